@@ -200,21 +200,11 @@ func (p *Permissions) AskAll(id *Identity, right Right, d Destination) Answer {
 	return Answer{By: a.By}
 }
 
-// Permitted returns patterns that together match those destinations of the wildcard name d on which id has
-// a permission. No pattern covers another.
-func (p *Permissions) Permitted(id *Identity, right Right, d Destination) (patterns []string) {
-	if p.AskAll(id, right, d).Allowed {
-		return []string{d.Name}
-	}
+// Granted returns the patterns of the entries that give id a permission on some match of the wildcard name d.
+func (p *Permissions) Granted(id *Identity, right Right, d Destination) (patterns []string) {
 	for i := range p.Entries {
-		e := &p.Entries[i]
-		entry := wildcard.Extent(e.Pattern)
-		if e.Kind != d.Kind || !e.allows(id, right) || !wildcard.Overlap(entry, d.Name) {
-			continue
-		}
-		part := wildcard.Intersect(entry, d.Name)
-		if !slices.ContainsFunc(patterns, func(o string) bool { return wildcard.Covers(o, part) }) {
-			patterns = append(slices.DeleteFunc(patterns, func(o string) bool { return wildcard.Covers(part, o) }), part)
+		if e := &p.Entries[i]; e.Kind == d.Kind && e.allows(id, right) && wildcard.Overlap(e.Pattern, d.Name) {
+			patterns = append(patterns, wildcard.Extent(e.Pattern))
 		}
 	}
 	return patterns

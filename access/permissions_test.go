@@ -130,25 +130,3 @@ func FuzzHolds(f *testing.F) {
 		}
 	})
 }
-
-// The patterns of Permitted match exactly the names of a wildcard that the user may read.
-func TestPermitted(t *testing.T) {
-	patterns := strings.Fields("> * *.* *.> *.b a a.* a.> a.b a.b.> a.*.c")
-	names := strings.Fields("a b a.a a.b b.b b.c a.b.c a.a.c b.a.c")
-	id := &Identity{Groups: []string{"g"}}
-	for _, first := range patterns {
-		for _, second := range patterns {
-			p := &Permissions{Entries: []Entry{{Kind: Queue, Pattern: first, Read: id.Groups}, {Kind: Queue, Pattern: second, Read: id.Groups},
-				{Kind: Queue, Pattern: ">", Write: id.Groups}, {Kind: Topic, Pattern: ">", Read: id.Groups}}}
-			for _, asked := range patterns {
-				got := p.Permitted(id, Read, Destination{Queue, asked})
-				for _, name := range names {
-					want := wildcard.Match(asked, name) && p.Ask(id, Read, Destination{Queue, name}).Allowed
-					if slices.ContainsFunc(got, func(s string) bool { return wildcard.Match(s, name) }) != want {
-						t.Errorf("entries %s and %s, wildcard %s: %q is wrong for %s", first, second, asked, got, name)
-					}
-				}
-			}
-		}
-	}
-}

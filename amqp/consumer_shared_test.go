@@ -63,3 +63,17 @@ func TestSharedLinks(t *testing.T) {
 		unsubscribe(false)
 	})
 }
+
+// A link with this name would keep the clients of $share/a/prices from subscribing.
+func TestSharedNameOfMQTTIsRefused(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true})
+		p := open(t, address, "a")
+		p.write(&wire.Attach{Name: "SHARED:prices", Role: wire.RoleReceiver, Target: &wire.Target{}, Source: &wire.Source{
+			Address: wire.Some("topic://other"), Durable: wire.DurableUnsettled, Capabilities: []wire.Symbol{"topic", "shared"},
+		}})
+		if want[*wire.Attach](p).Source != nil || want[*wire.Detach](p).Error.Condition != wire.NotAllowed {
+			t.Error("the link was not refused as expected")
+		}
+	})
+}

@@ -4,9 +4,11 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
+	mqttsession "github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -70,6 +72,9 @@ func (k *consumer) subscriptionSpec(a *wire.Attach) (broker.Spec, *wire.Source, 
 		spec.DurableName, spec.Durable = k.name, true
 	}
 	if shared && spec.Destination.Kind == message.Topic {
+		if strings.HasPrefix(k.name, mqttsession.SharedNamePrefix) {
+			return spec, nil, newError(wire.NotAllowed, "the names of shared subscriptions must not begin with %s, which is reserved for MQTT", mqttsession.SharedNamePrefix)
+		}
 		k.share(slices.Contains(source.Capabilities, globalLink), &spec)
 	}
 	return spec, &source, nil

@@ -17,13 +17,13 @@ type claims struct {
 }
 
 // A claim identifies a consumer, its destination and the source broker. A durable subscriber is
-// identified by its name and its broker instead of its consumer ID.
+// identified by its name instead of its consumer ID.
 type claim struct {
-	consumer      wire.ConsumerID
-	durable       subscriber
-	dest          message.Destination
-	from          string
-	durableBroker string // ID of the durable subscriber's broker
+	consumer wire.ConsumerID
+	durable  subscriber
+	dest     message.Destination
+	from     string
+	home     string // ID of the consumer's broker; a client keeps its consumer IDs when it moves
 }
 
 // A claimant is a flow that has learned of a consumer, with the consumer's description.
@@ -72,12 +72,12 @@ func (c *claims) release(f *flow, match func(*wire.ConsumerInfo) bool) (next []c
 // claimOf returns the claim for a consumer. For a network subscription, the claim identifies the
 // original consumer.
 func claimOf(info *wire.ConsumerInfo, dest message.Destination, from, to string) claim {
-	k := claim{dest: dest, from: from}
+	k := claim{dest: dest, from: from, home: to}
 	switch path := info.NetworkConsumerPath; {
 	case isDurable(info):
-		k.durable, k.durableBroker = subscriberOf(info), to
-	case len(path) > 0 && path[0] != nil:
-		k.consumer = *path[0]
+		k.durable = subscriberOf(info)
+	case len(path) > 0 && path[0] != nil && len(info.BrokerPath) > 0 && info.BrokerPath[0] != nil:
+		k.consumer, k.home = *path[0], info.BrokerPath[0].Value
 	default:
 		k.consumer = *info.ConsumerID
 	}

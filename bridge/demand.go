@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"crypto/rand"
 	"iter"
 	"maps"
 	"slices"
@@ -30,7 +31,7 @@ type demand struct {
 // A member is one consumer that a demand serves.
 type member struct {
 	info    *wire.ConsumerInfo
-	exact   bool // the consumer's destination equals the demand's
+	exact   bool // the consumer's destination and queue filter equal the demand's
 	durable bool // the consumer needs a durable subscription
 }
 
@@ -94,10 +95,13 @@ const maxHops = 64
 
 func within(path []*wire.BrokerID, ttl int) bool { return ttl < 0 || len(path) < ttl }
 
-// reachesAsFar reports whether every broker upstream that accepts the path b also accepts a.
-func reachesAsFar(a, b []*wire.BrokerID) bool {
-	return len(a) <= len(b) && !slices.ContainsFunc(a, func(id *wire.BrokerID) bool {
-		return id != nil && id.Value != unknownBroker.Value && !contains(b, id.Value)
+// hides reports whether a broker upstream might accept the path of a consumer, but not that of a demand.
+func (t *table) hides(d *demand, info *wire.ConsumerInfo) bool {
+	if ttl := t.terms.ConsumerTTL; ttl >= 0 && len(info.BrokerPath)+1 >= ttl {
+		return false // this is the consumer's last hop
+	}
+	return len(d.info.BrokerPath) > len(info.BrokerPath) || slices.ContainsFunc(d.info.BrokerPath, func(id *wire.BrokerID) bool {
+		return id != nil && id.Value != unknownBroker.Value && !contains(info.BrokerPath, id.Value)
 	})
 }
 
@@ -170,7 +174,7 @@ func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand
 		all = append(all, t.new(info, dest, durable))
 	}
 	for _, d := range all {
-		d.join(member{info, dest == *d.info.Destination, durable})
+		d.join(member{info, dest == *d.info.Destination && filterOf(info, dest) == d.info.QueueFilter(), durable})
 		t.invalidate(d)
 	}
 	return all
@@ -184,16 +188,26 @@ func (t *table) needsDurable(info *wire.ConsumerInfo, dest wire.Destination) boo
 // because the flow must drop the second copy of each message otherwise.
 func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination) bool {
 	switch {
-	case !d.durable() && !reachesAsFar(d.info.BrokerPath, info.BrokerPath):
+	case !d.durable() && t.hides(d, info):
 		return false // only a durable subscription can change its path without a gap
 	case isTopic(dest):
 		return true
 	case !t.terms.Conduit:
 		return false
+	case d.info.QueueFilter() != filterOf(info, dest) && !wildcard.Permits(d.info.QueueFilter(), dest.Name):
+		return false
 	case dest != *d.info.Destination && !d.static && !wildcard.Permits(t.terms.filter(message.Queue, true), d.info.Destination.Name):
 		return false // errUnlistedQueue may pause that demand
 	}
 	return t.terms.ConduitQueue || !d.proxy() && !info.NetworkSubscription
+}
+
+// filterOf returns the queue filter that applies to one destination of a consumer.
+func filterOf(info *wire.ConsumerInfo, dest wire.Destination) string {
+	if dest.Kind != wire.TypeQueue || !hasWildcardChar(dest.Name) {
+		return ""
+	}
+	return info.QueueFilter()
 }
 
 func (d *demand) join(p member) {
@@ -228,13 +242,19 @@ func (t *table) new(consumer *wire.ConsumerInfo, dest wire.Destination, durable 
 	info := *consumer
 	if isTopic(dest) {
 		info = wire.ConsumerInfo{BrokerPath: info.BrokerPath, NetworkSubscription: info.NetworkSubscription, Retroactive: info.Retroactive}
+		for _, other := range t.byName[dest] { // a hub must not need one subscription for each of its spokes
+			if !other.durable() && !durable {
+				info.BrokerPath = mergePaths([][]*wire.BrokerID{info.BrokerPath, other.info.BrokerPath})
+			}
+		}
 	}
+	info.SetQueueFilter(filterOf(consumer, dest))
 	info.Exclusive = info.Exclusive && !hasWildcardChar(dest.Name) // a wildcard can cover queues that the consumer may not read
 	if t.terms.Conduit {
 		info.Selector = "" // consumers with other selectors may join
 	}
 	if info.Destination = &dest; durable {
-		info.SubscriptionName = durablePrefix + t.name + "_" + dest.Name
+		info.SubscriptionName = t.subscriptionName(dest, "")
 	}
 	return t.insert(info)
 }
@@ -256,6 +276,22 @@ func hasWildcardChar(name string) bool { return strings.ContainsAny(name, "*>") 
 // durablePrefix starts the name of every durable subscription that a bridge creates. The name of
 // this broker and the topic follow.
 const durablePrefix = "NC-DS_"
+
+func (t *table) subscriptionName(dest wire.Destination, variant string) string {
+	return durablePrefix + t.name + variant + "_" + dest.Name
+}
+
+// rename switches a demand between its usual subscription name and a random one, and reports whether the name is
+// now random. Another user may hold the usual name, because it is predictable.
+func (t *table) rename(d *demand) bool {
+	usual := t.subscriptionName(*d.info.Destination, "")
+	if d.info.SubscriptionName != usual {
+		d.info.SubscriptionName = usual
+		return false
+	}
+	d.info.SubscriptionName = t.subscriptionName(*d.info.Destination, "~"+rand.Text())
+	return true
+}
 
 func (t *table) touch(d *demand) { t.changed = append(t.changed, d) }
 

@@ -131,6 +131,11 @@ func TestDemand(t *testing.T) {
 			s.addConsumer(1, "topic://a", "third")
 			s.addConsumer(2, "topic://a", "fourth", "third")
 		}, want: "topic://a"},
+		"subscribers at many spokes": {terms: func(t *Terms) { t.ConsumerTTL = 3 }, steps: func(s *scenario) {
+			for i := range int64(5) {
+				s.addConsumer(i, "topic://a", fmt.Sprint("spoke", i))
+			}
+		}, want: "topic://a, topic://a"},
 		"temporary disabled": {terms: func(t *Terms) { t.Temporary = false }, steps: func(s *scenario) { s.addConsumer(1, "temp-queue://a") }},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -320,18 +321,27 @@ func TestClientIDOfABridge(t *testing.T) {
 	}
 }
 
-// The user hr may not subscribe to its own topic under the name that a bridge needs for another.
-func TestSubscriptionNameOfABridgeIsRefused(t *testing.T) {
+// The user hr keeps a subscription to its own topic open under the name that the bridge needs for another.
+func TestSubscriptionNameOfABridgeIsInUse(t *testing.T) {
 	t.Parallel()
-	s := startWith(t, broker.Config{Name: "source", Access: func() *access.Guard { return guardFor(nil) }}, 0)
-	hr := s.client(func(o *client.Options) { o.Login, o.Passcode, o.ClientID = "hr", "hr", "NC_target_inbound_source" })
-	_, err := hr.Subscribe(s.ctx(), client.Spec{Destination: "/topic/hr.t", Durable: "NC-DS_source_shop.news"})
-	if err == nil || !strings.Contains(err.Error(), "reserved for bridges") {
-		t.Errorf("Subscribe returned %v", err)
-	}
+	forEachGuarded(t, "", "shop_hr.t", func(t *testing.T, l guardedLink) {
+		f := flow{near: &Near{Name: l.owner().name}, terms: &Terms{Name: "NC"}, inward: l.fetched}
+		id, remote := f.clientIDs("target")
+		if l.fetched {
+			id = remote
+		}
+		l.source.imitate(wire.ConsumerInfo{ClientID: id, Destination: new(protocolDestination(topics("hr.t")[0])), SubscriptionName: durablePrefix + l.owner().name + "_shop_hr.t"})
+		sub := l.subscribe("ann", "/topic/shop_hr.t", "d")
+		l.up(asNet)
+		l.source.awaitBridgeTopics("hr.t", "shop_hr.t")
+		l.down()
+		l.source.send(l.source.app(""), "/topic/shop_hr.t", "m")
+		l.up(asNet)
+		l.target.receive(sub, "m")
+	})
 }
 
-// ActiveMQ and release 0.3 accept such a name, and so does a broker without logins.
+// While the link is down, a client stores a subscription under the name that the bridge needs for another topic.
 func TestSubscriptionNameOfABridge(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		l.target.subscribe("bob", "hr.t", wire.ConsumerInfo{})
@@ -353,7 +363,7 @@ func TestWildcardFetchesPermittedQueues(t *testing.T) {
 	t.Parallel()
 	asApp := func(t *Terms) { t.User, t.Password, t.RemoteUser, t.RemotePassword = "app", "app", "app", "app" }
 	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
-		l.to.grant("a.>", "b.>")
+		l.to.grant("a.>")
 		here := l.source.app("")
 		for _, name := range []string{"secret", "a", "c"} {
 			l.source.send(here, "/queue/"+name+".orders", name)
@@ -361,10 +371,8 @@ func TestWildcardFetchesPermittedQueues(t *testing.T) {
 		sub := l.target.consume(l.target.client(func(o *client.Options) { o.Login, o.Passcode = "net", "net" }), client.Spec{Destination: "/queue/*.orders"})
 		l.up(asApp)
 		l.target.receive(sub, "a")
-		l.source.awaitConsumers("queue://b.orders", 1)
 		l.to.grant("a.>", "c.>")
 		l.target.receive(sub, "c")
-		l.source.awaitConsumers("queue://b.orders", 0)
 		l.source.receive(l.source.consume(here, client.Spec{Destination: "/queue/secret.orders"}), "secret")
 	})
 }
@@ -404,4 +412,32 @@ func TestExclusiveWildcard(t *testing.T) {
 		l.source.send(l.source.app(""), "/queue/shop.orders", "m")
 		l.source.receive(sub, "m")
 	})
+}
+
+// The user hr may read and write hr.in, which only forwards to a queue that hr may not read. It sends the id of
+// another user's message first.
+func TestReaderOfACompositeSuppressesNoMessage(t *testing.T) {
+	t.Parallel()
+	guard := guardFor([]string{">"})
+	source, target := start(t, "source"), startWith(t, broker.Config{Name: "target", Access: func() *access.Guard { return guard },
+		Virtual: broker.Virtual{Composites: []broker.Composite{{Destination: queue("hr.in"), Forward: []broker.Forward{{Destination: queue("secret")}}, ForwardOnly: true}}}}, 0)
+	sub := target.consume(target.app(""), client.Spec{Destination: "/queue/secret"})
+	victim, err := source.loginAsHR(wire.ConnectionInfo{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer victim.Close()
+	hr, err := target.loginAsHR(wire.ConnectionInfo{}, &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: "x"}, BrokerName: "x", NetworkConnection: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hr.Close()
+	for text, p := range map[string]*peer.Peer{"forged": hr, "real": victim} {
+		if err := p.Ask(source.ctx(), &wire.Message{Kind: wire.TypeBytesMessage, ProducerID: p.Producer(1), Destination: new(protocolDestination(queue("hr.in"))),
+			Persistent: true, MessageID: &wire.MessageID{ProducerID: victim.Producer(1), ProducerSequenceID: 1}, Content: []byte(text)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	source.connect(target, asNet, func(t *Terms) { t.Static = []message.Destination{queue("hr.in")} })
+	target.receive(sub, "forged", "real")
 }

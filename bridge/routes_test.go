@@ -56,7 +56,6 @@ func TestShortRouteFollowsLongRoute(t *testing.T) {
 func TestDistantSubscriberHidesNoNearerOne(t *testing.T) {
 	t.Parallel()
 	a, b, c, d := start(t, "a"), start(t, "b"), start(t, "c"), start(t, "d")
-	twoHops := func(t *Terms) { t.MessageTTL, t.ConsumerTTL = 2, 2 }
 	a.connect(b, twoHops)
 	b.connect(c, twoHops)
 	c.connect(d, twoHops)
@@ -66,4 +65,38 @@ func TestDistantSubscriberHidesNoNearerOne(t *testing.T) {
 	a.awaitConsumers("topic://t", 1)
 	a.send(a.client(), "/topic/t", "1", "2")
 	c.receive(sub, "1", "2")
+}
+
+// b does not forward local.> to c, so the wildcard consumer at c must not draw those queues from a to b.
+func TestExclusionAtTheSecondHop(t *testing.T) {
+	t.Parallel()
+	a, b, c := start(t, "a"), start(t, "b"), start(t, "c")
+	a.connect(b, twoHops)
+	b.connect(c, twoHops, func(t *Terms) { t.Excluded = []message.Destination{queue("local.>")} })
+	here := a.client()
+	a.send(here, "/queue/local.orders", "local")
+	a.send(here, "/queue/shop.orders", "shop")
+	c.receive(c.consume(c.client(), client.Spec{Destination: "/queue/*.orders"}), "shop")
+	a.receive(a.consume(here, client.Spec{Destination: "/queue/local.orders"}), "local")
+}
+
+// A client keeps its consumer id when it moves from c to e. The subscription that it has caused at b stays for another one.
+func TestSubscriberMovesToAnotherBroker(t *testing.T) {
+	t.Parallel()
+	a, b, c, e := start(t, "a"), start(t, "b"), start(t, "c"), start(t, "e")
+	a.connect(b, twoHops)
+	b.connect(c, twoHops)
+	a.connect(e, twoHops)
+	info := wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "ID:app-1:1", Value: 1}, Destination: new(protocolDestination(topics("t")[0]))}
+	for i, s := range []*testBroker{c, e} {
+		p, err := s.loginAsHR(wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: info.ConsumerID.ConnectionID}}, nil)
+		if err == nil {
+			defer p.Close()
+			err = p.Ask(s.ctx(), &info)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.awaitConsumers("topic://t", i+1)
+	}
 }

@@ -157,6 +157,9 @@ func (f *flow) subscribe(d *demand) {
 	if info.ClientID = ""; d.durable() {
 		info.ClientID = f.fromClient
 	} else {
+		if isQuorate(f.from) {
+			info.SetQueueFilter(d.info.QueueFilter())
+		}
 		info.AdditionalPredicate = &wire.NetworkBridgeFilter{NetworkBrokerID: f.toID, MessageTTL: int32(t.MessageTTL), ConsumerTTL: int32(t.ConsumerTTL)}
 	}
 	if info.Priority = 0; t.LowPriority {
@@ -200,6 +203,11 @@ func (f *flow) onSubscribed(d *demand, err error) {
 	if d.phase = open; err != nil {
 		d.phase = closed
 		delete(f.mu.byNumber, d.number)
+		if d.durable() && !d.exists && f.mu.restored && isQuorate(f.from) && f.mu.demands.rename(d) {
+			f.mu.demands.touch(d)
+			f.applyChanges()
+			return
+		}
 		f.pause(d, err)
 	} else {
 		d.exists = d.durable()

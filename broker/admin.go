@@ -171,7 +171,8 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	}
 	c := r.internalConn("")
 	defer c.Close()
-	c.operator, _ = ctx.Value(operatorKey{}).(string)
+	operator, _ := ctx.Value(operatorKey{}).(string)
+	c.scheduledBy = byOperator + operator
 	if IsMigrationQueue(m.Destination) {
 		return "", errorf(KindInvalidArgument, "send", "%s %s", m.Destination, internalQueue)
 	}
@@ -234,6 +235,9 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 	r, box, err := b.lookupQueue(op, name)
 	if err == nil {
 		err = checkTarget(op, to)
+	}
+	if err == nil && r.handover.begun.Load() { // browsers get no messages anymore
+		err = transferError(op)
 	}
 	if err == nil {
 		err = r.checkBulkOp(ctx, op, &s, &bulkOp{box: box, copies: true, to: forwardTo(r, op, to)})

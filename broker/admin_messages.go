@@ -200,6 +200,7 @@ type bulkOp struct {
 	forced    bool                        // a non-persistent message that the bin cannot keep is destroyed
 	filter    func(*message.Message) bool // nil: all messages
 	open      int                         // messages that are taken and not yet moved or put back
+	unspilled int                         // non-persistent messages that were put back; see maxUnspilled
 	copies    bool                        // the messages stay in box
 	full      map[*mailbox]*queueFull     // see dlqMove.reserve
 	cause     string                      // see Review.Cause; constant once done has a value
@@ -380,6 +381,9 @@ func (z *bulkOp) putBack(e *queue.Entry, cause string) {
 		}
 	}
 	z.box.shard.releaseMove(z.box)
+	if e.Volatile {
+		z.unspilled++
+	}
 	z.skip(cause)
 }
 
@@ -395,7 +399,14 @@ func (z *bulkOp) closed() {
 	}
 }
 
+// maxUnspilled ends an operation that has put back this many non-persistent messages. Their entries cannot return
+// to the spill, so they stay in memory.
+const maxUnspilled = 20 * bulkStepSize
+
 func (z *bulkOp) advance() {
+	if z.more && z.unspilled >= maxUnspilled {
+		z.cause, z.more = z.cause+"; the later messages were not examined", false
+	}
 	if z.more {
 		z.box.shard.inbox.post(event{kind: evFunc, box: z.box, call: z.step}) // lets the shard handle other events first
 		return

@@ -353,3 +353,24 @@ func TestQueueIsDeletedWhileARequestReadsIt(t *testing.T) {
 		wantKind(t, await(t, ended), KindInvalidDestination)
 	})
 }
+
+func TestRefusedMoveStopsReadingTheSpill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := spillRig(t, 4096, nil)
+		o, q := r.connect(""), queueNamed("q")
+		for range maxUnspilled + 2*bulkStepSize {
+			o.send(volatileMessage(q, "x"), nil)
+		}
+		if c, err := r.b.Move(t.Context(), "q", Selection{}, topicNamed("nobody")); err != nil || c.Done != 0 || c.Left < maxUnspilled || c.Left >= maxUnspilled+bulkStepSize {
+			t.Errorf("got %+v and %v", c, err)
+		}
+	})
+}
+
+func TestMoveToAListWithATemporaryQueue(t *testing.T) {
+	r := newRig(t, nil)
+	o := r.connect("")
+	o.sends(queueNamed("q"), 1, 1)
+	_, err := r.b.Move(t.Context(), "q", Selection{}, queueNamed("a,"+o.temp(message.TempQueue, "").String()))
+	wantKind(t, err, KindInvalidArgument)
+}

@@ -115,13 +115,17 @@ func (c *localConn) checkInternalConsumer(spec *Spec, all []message.Destination)
 
 // checkTarget returns an error if an operator may not move or copy messages to d.
 func checkTarget(op string, d message.Destination) error {
-	if all, err := d.Split(); err == nil && slices.ContainsFunc(all, IsMigrationQueue) {
+	all, _ := d.Split() // checkNames reports the error
+	if slices.ContainsFunc(all, IsMigrationQueue) {
 		return errorf(KindInvalidArgument, op, "%s %s", d, internalQueue)
+	}
+	if op == "move" && len(all) > 1 && slices.ContainsFunc(all, func(one message.Destination) bool { return one.Kind == message.TempQueue }) {
+		return errorf(KindInvalidArgument, op, "%s is a list with a temporary queue: name that queue alone", d)
 	}
 	return checkNames(op, d)
 }
 
-// A storeClaim applies the store limit to an operator's move or restore. After one refusal it refuses
+// A storeClaim applies the store limit to a move or a restore. After one refusal it refuses
 // every message, so that none overtakes a message that was left behind.
 type storeClaim struct {
 	planned int64 // bytes that a dry run would have added

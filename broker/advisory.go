@@ -167,9 +167,7 @@ func (p *properties) addIdentifiers(e *Event) {
 func (p *properties) consumer(s *Subscription) {
 	spec := &s.spec
 	p.text("consumerId", s.ID())
-	if d := s.directDemand(s.conn.principal.Load()); d != spec.Destination {
-		p.text("permittedDestination", d.String())
-	}
+	p.text("queueFilter", s.queueFilter(s.conn.principal.Load()))
 	p.text("selector", spec.Selector)
 	p.text("subscriptionName", spec.DurableName)
 	if spec.Group != "" || spec.durable() && spec.DurableName == "" { // clientId and subscriptionName do not identify the subscription

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -388,6 +389,27 @@ func (c *localConn) refreshPrincipal() {
 		}
 		s.announceDemand(previous)
 	}
+	if err := c.recheckTransactions(); err != nil {
+		c.closeUnauthorized(err)
+	}
+}
+
+// recheckTransactions checks again that the user may read the stored queues and subscriptions from which open
+// transactions consume. Their consumers may have closed.
+func (c *localConn) recheckTransactions() error {
+	c.mu.Lock()
+	txs := slices.Collect(maps.Keys(c.mu.txs))
+	c.mu.Unlock()
+	var refusal error
+	for _, t := range txs {
+		for d := range t.storedSources(c) {
+			if err := c.mayAll(access.Read, d); err != nil {
+				refusal = err
+				t.Fail(err) // the protocol may already have read the commit
+			}
+		}
+	}
+	return refusal
 }
 
 // closeUnauthorized closes a connection whose user has lost a required permission.

@@ -174,6 +174,9 @@ func (r *master) principalFor(record string) *principal {
 func (r *master) onBehalfOf(record string) *localConn {
 	c := r.internalConn("")
 	c.principal.Store(r.principalFor(record))
+	if strings.HasPrefix(record, byClaim) {
+		c.scheduledBy = record
+	}
 	return c
 }
 
@@ -301,14 +304,10 @@ func (c *localConn) mayReadDurable(s store.Subscription) error {
 
 // mayAddDurable refuses a new durable subscription in another user's persistent session, because
 // the owner of the session would receive the subscription's messages. A user who may read all
-// topics is not refused. A shared subscription belongs to no session. It also refuses the name that a
-// bridge needs for another topic.
+// topics is not refused. A shared subscription belongs to no session.
 func (c *localConn) mayAddDurable(want *store.Subscription) error {
 	if !c.authEnabled() || IsShared(want) {
 		return nil
-	}
-	if c.r.misnamesBridge(want) && c.mayMigrate() != nil {
-		return errorf(KindSecurity, "subscribe", "subscription names that begin with %s are reserved for bridges, and must end with _%s", bridgePrefix, clip(want.Topic))
 	}
 	notes, err := c.r.ownerNotes(want.Client)
 	if len(notes) == 0 || c.OwnsSession(notes) || !namesMQTTSubscription(want.Name) && c.sharesClientID() {
@@ -321,12 +320,6 @@ func (c *localConn) mayAddDurable(want *store.Subscription) error {
 		return c.RefuseSession(err)
 	}
 	return nil
-}
-
-// misnamesBridge reports whether a subscription has the name of a bridge's subscription to another topic.
-func (r *master) misnamesBridge(s *store.Subscription) bool {
-	separators := r.cfg.Virtual.PathSeparators
-	return strings.HasPrefix(s.Name, bridgePrefix) && !strings.HasSuffix(joinWithDots(s.Name, separators), joinWithDots("_"+s.Topic, separators))
 }
 
 func (c *localConn) RefuseSession(cause error) error {
@@ -375,7 +368,7 @@ func (c *localConn) withOwner(m *message.Message) *message.Message {
 		return m
 	}
 	if c.info.Protocol == internalProtocol {
-		return m.With(propOwner, []byte(byOperator+c.operator))
+		return m.With(propOwner, []byte(cmp.Or(c.scheduledBy, byOperator)))
 	}
 	return m.With(propOwner, []byte(c.recordOrClaim()))
 }

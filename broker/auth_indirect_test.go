@@ -598,3 +598,67 @@ func TestRollbackOnlyMarkBelongsToItsUser(t *testing.T) {
 		})
 	}
 }
+
+// rigWithRevocation returns a rig, and a function after which only root has permissions.
+func rigWithRevocation(t *testing.T, change func(*Config)) (*rig, func()) {
+	var now atomic.Pointer[access.Guard]
+	r := newRig(t, func(c *Config) {
+		withPermissions(c)
+		now.Store(c.Access())
+		c.Access = now.Load
+		change(c)
+	})
+	return r, func() {
+		g, root := *now.Load(), []string{"root"}
+		g.Permissions = &access.Permissions{Entries: []access.Entry{{Kind: access.Queue, Pattern: ">", Read: root, Write: root, Admin: root}}}
+		now.Store(&g)
+		r.b.AccessChanged()
+	}
+}
+
+func TestCommitAfterLossOfRead(t *testing.T) {
+	r, revoke := rigWithRevocation(t, func(*Config) {})
+	q, reader := queueNamed("t.q"), r.login("r")
+	r.login("root").send(persistent(q, "1"), nil)
+	s := reader.subscribe(Spec{Destination: q})
+	tx, err := reader.c.Begin()
+	r.must(err)
+	r.must(wait(t, func(done func(error)) { s.Ack(reader.expect("1")[0], false, tx, done) }))
+	r.must(wait(t, s.Close))
+	revoke()
+	wantKind(t, await(t, reader.closed), KindSecurity)
+	if err := wait(t, tx.Commit); err == nil || r.depth(q) != 1 {
+		t.Errorf("the commit returned %v, and the queue has %d messages", err, r.depth(q))
+	}
+}
+
+// A will from before the broker had logins schedules its message under the name that its client gave.
+func TestWillSchedulesAsItsClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, topic := newRig(t, nil), topicNamed("t.t")
+		c := r.connectAs(ConnInfo{ClientID: "device", User: "r"})
+		r.must(c.c.SetWill(&Will{Message: scheduledTo(topic, "x")}, false))
+		c.c.Close()
+		synctest.Wait()
+		withPermissions(&r.cfg)
+		r.failover()
+		r.fireFirstJob()
+		time.Sleep(time.Minute)
+		r.wantBodies("ActiveMQ.DLQ", "x")
+	})
+}
+
+func TestRefusedJobHoldsUpNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, revoke := rigWithRevocation(t, func(c *Config) {
+			c.Policies.Entries = []Entry{{Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *Policy) { p.QueueMessages = 3 })}}
+		})
+		q, root := queueNamed("t.q"), r.login("root")
+		r.must(root.c.Create(q))
+		r.login("w").send(persistent(q, "refused").With(propDelay, int64(1000)).With(propPeriod, int64(1000)).With(propRepeat, int64(-1)), nil)
+		revoke()
+		root.send(persistent(q, "permitted").With(propDelay, int64(10_000)), nil)
+		time.Sleep(time.Minute)
+		r.wantBodies("t.q", "permitted")
+	})
+}

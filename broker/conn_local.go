@@ -58,7 +58,6 @@ type connection struct {
 	connBase
 	main      *localConn // the first request queue
 	id        uint64
-	operator  string // see WithOperator
 	since     time.Time
 	expected  atomic.Bool       // ExpectReconnect was called
 	departing atomic.Bool       // an edge is disconnecting the client; see PrepareDisconnect
@@ -69,6 +68,8 @@ type connection struct {
 	stats     counters
 	label     *traceLabel
 	formerIDs []string // its keys in conns.salvaged, whose lock guards them
+
+	scheduledBy string // the propOwner of an internal connection without permissions
 
 	unackedBytes atomic.Int64 // see countUnacked
 

@@ -230,6 +230,21 @@ func (e *entered) enter(b *mailbox) bool {
 	return true
 }
 
+// enterQueues adds all stored queues of the messages, or none.
+func (e *entered) enterQueues(sends []outgoing) bool {
+	before := len(*e)
+	for i := range sends {
+		for _, box := range sends[i].boxes[:sends[i].stored] {
+			if box.dest.Kind == message.Queue && !e.enter(box) {
+				(*e)[before:].leave()
+				*e = (*e)[:before]
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // leave must be called as soon as the batch is proposed or given up.
 func (e entered) leave() {
 	for _, b := range e {
@@ -238,6 +253,9 @@ func (e entered) leave() {
 		}
 	}
 }
+
+// isBeingDeleted reports whether the outcome of a proposed deletion is unknown.
+func (b *mailbox) isBeingDeleted() bool { return b.intake.deleting.Load() > 0 && !b.removed.Load() }
 
 // proposeDeletion is proposeAndWait for the deletion of a mailbox; see entered.
 func (r *master) proposeDeletion(ctx context.Context, op string, x *exit, then func(store.Outcome, error)) (store.Outcome, error) {
@@ -324,7 +342,7 @@ func (r *master) inactive(b *mailbox) bool {
 		return false
 	}
 	info, ok := r.cfg.Store.Queue(b.id)
-	return ok && info.Depth == 0
+	return ok && info.Depth == 0 && b.intake.prepared.Load().orZero().messages == 0
 }
 
 // unused reports whether a queue has neither consumers nor messages in memory.
@@ -345,15 +363,16 @@ func (r *master) collectQueue(b *mailbox) {
 		reg.mu.Unlock()
 		return
 	}
-	if !b.unused() { // a consumer attached concurrently
+	ended := make(chan struct{})
+	if !b.unused() || !b.deletion.CompareAndSwap(nil, &ended) { // a consumer or a deletion came first
 		b.lastUse.begin(r.now())
 		reg.mu.Unlock()
 		return
 	}
 	reg.dropQueue(b)
 	reg.creating[name] = make(chan struct{})
+	put(&reg.collecting, name, b)
 	reg.mu.Unlock()
-	ended := make(chan struct{})
 	defer func() {
 		select {
 		case <-ended:
@@ -374,6 +393,10 @@ func (r *master) collectQueue(b *mailbox) {
 		}
 		defer close(ended)
 		r.cfg.Logger.Info(fmt.Sprintf("%s Inactive for longer than %d ms - removing ...", name, inactiveTime(b.policy())))
+		reg.mu.Lock()
+		delete(reg.collecting, name)
+		reg.generation.Add(1)
+		reg.mu.Unlock()
 		r.queueDeleted(name, b)
 	})
 	if err != nil {
@@ -430,6 +453,8 @@ func (r *master) restore(b *mailbox, done chan struct{}) {
 		reg := &r.registry
 		reg.mu.Lock()
 		defer reg.mu.Unlock()
+		delete(reg.collecting, b.dest.Name)
+		b.deletion.Store(nil)
 		reg.addQueue(b)
 	}})
 }

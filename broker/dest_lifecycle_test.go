@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -431,6 +433,101 @@ func TestInterruptedReplacementKeepsTheBacklog(t *testing.T) {
 		}
 		if kept != 2 {
 			t.Fatalf("the store has %d messages, want 2", kept)
+		}
+	})
+}
+
+// whilePaused starts the steps one after another while the log is paused, and returns after all have ended.
+func (r *rig) whilePaused(pause time.Duration, steps ...func()) {
+	resume := r.log.pause()
+	var running sync.WaitGroup
+	for _, step := range steps {
+		running.Go(step)
+		synctest.Wait()
+	}
+	time.Sleep(pause)
+	resume()
+	running.Wait()
+}
+
+// A send to several queues reaches all of them, although one is deleted at the same time.
+func TestSendToAListDuringADeletion(t *testing.T) {
+	simulate(t, "collection after the admission", func(t *testing.T) {
+		var c clock
+		var st stallingStore
+		r := newRig(t, withGC(&c, st.wrap))
+		o, sent := r.connect(""), make(chan error, 1)
+		o.sends(queueNamed("a"), 0, 0)
+		r.must(o.c.Create(queueNamed("b")))
+		resume := st.stall()
+		go func() { sent <- o.trySend(persistent(queueNamed("a,b"), "1"), nil) }()
+		synctest.Wait()
+		c.advance(11 * time.Second)
+		go r.sweep()
+		synctest.Wait()
+		resume()
+		r.must(<-sent)
+		r.wantBodies("b", "1")
+	})
+	simulate(t, "slow deletion", func(t *testing.T) {
+		r := newRig(t, nil)
+		o := r.connect("")
+		r.must(o.c.Create(queueNamed("a,b")))
+		r.whilePaused(3*deletionTimeout, func() { r.must(r.b.Delete(t.Context(), "b")) }, func() { o.send(persistent(queueNamed("a,b"), "1"), nil) })
+		r.wantBodies("b", "1")
+	})
+	simulate(t, "send with a note", func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Virtual = forwardOnly(topicNamed("t"), queueNamed("b")) })
+		o := r.connect("c")
+		once := func(id string) {
+			r.must(wait(t, func(done func(error)) { r.must(o.c.SendOnce("c", id, persistent(topicNamed("t"), id), done)) }))
+		}
+		once("0")
+		r.take(queueNamed("b"))
+		r.whilePaused(3*deletionTimeout, func() { r.must(r.b.Delete(t.Context(), "b")) }, func() { once("1") })
+		r.wantBodies("b", "1")
+	})
+	simulate(t, "move", func(t *testing.T) {
+		var c clock
+		r := newRig(t, withGC(&c, nil))
+		o := r.connect("")
+		o.sends(queueNamed("a"), 0, 0)
+		o.sends(queueNamed("src"), 1, 1)
+		r.must(o.c.Create(queueNamed("b")))
+		c.advance(11 * time.Second)
+		m := r.b.current()
+		change, err := m.runMove(t.Context(), "move", Selection{}, &bulkOp{box: r.queueBox("src"), reason: ReasonMoved,
+			to: func(ctx context.Context, msg *message.Message) (*outgoing, error) {
+				defer r.sweep()
+				return forwardTo(m, "move", queueNamed("a,b"))(ctx, msg)
+			}})
+		if r.must(err); change != (Change{Left: 1}) || r.depth(queueNamed("a")) != 1 {
+			t.Errorf("got %+v, and a has %d messages", change, r.depth(queueNamed("a")))
+		}
+	})
+}
+
+// The prepare of a branch makes the collection of a queue fail. A message of its virtual topic arrives meanwhile.
+func TestFailedCollectionKeepsAConsumerQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c clock
+		r := newRig(t, withGC(&c, func(c *Config) {
+			c.Virtual.Topics = []VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}
+		}))
+		o, q, topic := r.connect(""), queueNamed("Consumer.A.VirtualTopic.X"), topicNamed("VirtualTopic.X")
+		r.must(o.c.Create(q))
+		o.send(persistent(queueNamed("other"), "activates XA"), o.begin(branchName))
+		r.must(errorOf(o.prepare(branchName)))
+		o.mustCommit()
+		x := store.Xid{Format: 1, Global: "second"}
+		o.send(persistent(topic, "xa"), o.begin(x))
+		r.whilePaused(0, func() { r.must(errorOf(o.prepare(x))) },
+			func() { c.advance(11 * time.Second); r.sweep() },
+			func() { r.connect("").send(persistent(topic, "plain"), nil) })
+		r.must(o.commit(x, false))
+		r.wantBodies(q.Name, "plain", "xa")
+		if v := r.queueBox(q.Name).intake.prepared.Load().orZero(); v != (volume{}) {
+			t.Errorf("%+v still count as prepared", v)
 		}
 	})
 }

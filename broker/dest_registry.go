@@ -46,6 +46,7 @@ type registry struct {
 	topicNames       nameIndex
 	eviction         topicEviction
 	creating         map[string]chan struct{}      // queues that are being created; the channel is closed when the attempt ends
+	collecting       map[string]*mailbox           // queues that collectQueue has taken out of queues, and may restore
 	resent           map[string][]*message.Message // non-persistent messages that wait for such a queue; see resend
 	routes           map[message.Destination]*route
 	routesGeneration uint64 // generation of the cached routes

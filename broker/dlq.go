@@ -254,7 +254,7 @@ func (p *DeadLetter) destination(b *mailbox, m *message.Message) message.Destina
 // destinationFor is like destination, but takes the source name.
 func (p *DeadLetter) destinationFor(b *mailbox, source string) message.Destination {
 	shared := p.shared()
-	if p.Kind != DeadLetterIndividual {
+	if p.Kind != DeadLetterIndividual || b.dest.Kind.IsTemp() { // any client can choose any temporary name
 		return shared
 	}
 	prefix, suffix, topic := p.QueuePrefix, p.QueueSuffix, p.TopicForQueues

@@ -157,6 +157,14 @@ func (b *dlqMove) reserve() *queueFull {
 	return full
 }
 
+// claimSpace applies the store limit to a dead letter that was only in memory.
+func (b *dlqMove) claimSpace(r *master) error {
+	if b.bulk != nil || b.letter == nil || !b.entry.Volatile {
+		return nil
+	}
+	return new(storeClaim).take(r.ctx, r, len(b.header)+len(b.letter.Body), len(b.stored()))
+}
+
 // binDeadLetter moves a dead letter to the bin because no subscription of its topic selects it.
 func (s *shard) binDeadLetter(b dlqMove) {
 	b.count()
@@ -272,8 +280,8 @@ func (g *dlqMoves) proposeBatch(s *shard) (more bool) {
 	for moved := 0; n < len(g.waiting) && n < moveBatchMessages && batch.Size() < moveBatchBytes && moved < moveBatchBodyBytes; n++ {
 		b := g.waiting[n]
 		later := func(fn func()) { s.inbox.post(event{kind: evFunc, box: b.box, call: fn}) }
-		if to := b.stored(); len(to) > 1 && !slices.ContainsFunc(to, func(box *mailbox) bool { return box.id != 0 && targets.enter(box) }) {
-			if more = !slices.ContainsFunc(to, func(box *mailbox) bool { return box.id != 0 && !box.removed.Load() }); !more {
+		if to := b.stored(); len(to) > 1 && !b.enter(&targets) {
+			if more = !slices.ContainsFunc(to, (*mailbox).isBeingDeleted); !more {
 				break
 			}
 			later(func() { s.retryMove(b) })
@@ -284,6 +292,11 @@ func (g *dlqMoves) proposeBatch(s *shard) (more bool) {
 				break
 			}
 			later(func() { s.keepInMailbox(&b, full.explain()) })
+			continue
+		}
+		if err := b.claimSpace(s.r); err != nil {
+			b.room.release()
+			later(func() { s.keepInMailbox(&b, err.Error()) })
 			continue
 		}
 		size, leaves := b.log(&batch)
@@ -314,6 +327,11 @@ func (g *dlqMoves) proposeBatch(s *shard) (more bool) {
 	}
 	targets.leave()
 	return more
+}
+
+// enter reports whether the move will reach all its queues, and at least one target.
+func (b *dlqMove) enter(targets *entered) bool {
+	return targets.enterQueues([]outgoing{b.send()}) && slices.ContainsFunc(b.stored(), func(box *mailbox) bool { return box.id != 0 && targets.enter(box) })
 }
 
 // keepInMailbox ends a move that is impossible now. A dead letter is held back, and tried again.

@@ -503,3 +503,38 @@ func TestMessageWhoseTargetsAreAllDeletedSurvives(t *testing.T) {
 		})
 	}
 }
+
+// rejectInTemporaryQueue sends a persistent message to a new temporary queue, and rejects it.
+func (o *client) rejectInTemporaryQueue(name, body string) {
+	d := o.temp(message.TempQueue, name)
+	sub, m := o.subscribe(Spec{Destination: d}), persistent(d, "x")
+	m.Body = []byte(body)
+	o.send(m, nil)
+	sub.Reject(await(o.t, o.got), nil)
+	time.Sleep(time.Second)
+}
+
+// Any client can choose the name of another user's queue for its temporary queue.
+func TestTemporaryQueueHasNoIndividualDLQ(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind, p.DeadLetter.QueuePrefix = DeadLetterIndividual, "DLQ." })}
+		})
+		r.connect("").rejectInTemporaryQueue("payments", "forged")
+		r.wantBodies("ActiveMQ.DLQ", "forged")
+	})
+}
+
+func TestDeadLettersFromMemoryRespectTheStoreLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 1 << 20
+		r := newRig(t, func(c *Config) { c.Limits.Store = limit })
+		o := r.connect("")
+		for range 20 {
+			o.rejectInTemporaryQueue("", strings.Repeat("x", limit/8))
+		}
+		if n := r.depth(queueNamed("ActiveMQ.DLQ")); n != 8 {
+			t.Errorf("the dead letter queue has %d messages", n)
+		}
+	})
+}

@@ -51,18 +51,17 @@ func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 // An edge repeats its sends at the next master, so they need not enlarge a handover.
 func TestHandoverHoldsRelayedSends(t *testing.T) {
 	simulate(t, "transfer", func(t *testing.T) {
-		k := newCluster(t, broker.Config{Limits: broker.Limits{Handover: 2 * largeBody}})
+		k := newCluster(t, broker.Config{})
 		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "opens the pipeline"))
 		k.Broker.BeginHandover(t.Context())
 		var outcomes []outcome
 		for i := range 6 {
-			m := large(i)
-			m.Persistent = false
-			outcomes = append(outcomes, c.post(m, nil))
+			outcomes = append(outcomes, c.post(volatile(q, numbered(i)), nil))
 			synctest.Wait()
 		}
-		if n := k.Broker.VolatileMessages(); n != 1 {
-			t.Errorf("the old master has accepted %d messages, want 1", n)
+		if n := k.Broker.VolatileMessages(); n != 0 {
+			t.Fatalf("the old master has accepted %d messages", n)
 		}
 		k.Transfer()
 		for _, o := range outcomes {

@@ -228,12 +228,25 @@ func (u *usage) fullFor(s *outgoing, size int64) *limit {
 	if l == nil {
 		l = u.subscriptionLimit(s)
 	}
-	subscribed := func(t topicTarget) bool { return t.topic.subscribers.Load() != nil }
-	if l == nil && s.stored > 0 && (s.stored < len(s.boxes) || slices.ContainsFunc(s.topics, subscribed)) {
+	if l == nil && s.stored > 0 && (s.stored < len(s.boxes) || slices.ContainsFunc(s.topics, topicTarget.subscribed)) {
 		return u.spillLimit(u.r.admission.limit / 2)
 	}
 	return l
 }
+
+// repeatLimit returns the limit that postpones a repetition of a scheduled message, which frees no space. An empty
+// queue still gets its copy, because the scheduled messages that wait behind it may be what fills the store.
+func (u *usage) repeatLimit(s *outgoing) *limit {
+	if l := u.full(true, s.size); l != nil && slices.ContainsFunc(s.boxes[:s.stored], func(b *mailbox) bool { return b.volume().messages > 0 }) {
+		return l
+	}
+	if s.stored < len(s.boxes) || slices.ContainsFunc(s.topics, topicTarget.subscribed) {
+		return u.full(false, s.size)
+	}
+	return nil
+}
+
+func (t topicTarget) subscribed() bool { return t.topic.subscribers.Load() != nil }
 
 // spillLimit returns a limit if the spill has refused more than the given number of bytes, or nil.
 func (u *usage) spillLimit(allowed int64) *limit {

@@ -51,6 +51,8 @@ type handoverProgress struct {
 	passed atomic.Int64 // messages that are in the log for the next master
 	growth handoverGrowth
 
+	imported atomic.Int64 // bytes of the messages from the previous master, which no limit of this one may discard
+
 	removals atomic.Int64 // running purges, removals and moves; see beginRemoval
 	fenced   atomic.Bool  // no message enters or leaves a mailbox anymore; see master.fence
 	changing atomic.Int64 // running calls of unlessFenced

@@ -295,7 +295,7 @@ func (r *master) detachedLoop() {
 
 // expireDetached deletes the objects of the clients whose grace period has ended. While all
 // detached objects together hold more than twice Limits.Handover, it also deletes those of the
-// client with the largest backlog. It reports whether detached clients remain.
+// client with the largest backlog, unless a handover has begun. It reports whether detached clients remain.
 func (r *master) expireDetached(now time.Time) (more bool) {
 	reg := &r.registry
 	reg.mu.Lock()
@@ -313,7 +313,7 @@ func (r *master) expireDetached(now time.Time) (more bool) {
 			ended = append(ended, d)
 		}
 	}
-	if limit := 2 * max(r.cfg.Limits.Handover, r.share(limits.HandoverMemory)); total > limit {
+	if limit := 2*max(r.cfg.Limits.Handover, r.share(limits.HandoverMemory)) + r.handover.imported.Load(); total > limit && !r.handover.begun.Load() {
 		for _, d := range slices.SortedFunc(maps.Keys(sizes), func(a, b *detachedClient) int { return cmp.Compare(sizes[b], sizes[a]) }) {
 			if total > limit {
 				ended, total = append(ended, d), total-sizes[d]

@@ -34,7 +34,7 @@ func (r *master) volatileBytes() (size int64) {
 
 // countGrowth counts a volatile message that has entered a mailbox.
 func (h *handoverProgress) countGrowth(box *mailbox, size int64) {
-	if h.holds(box) {
+	if h.holds(box) || h.begun.Load() && len(box.allSources()) == 0 {
 		h.growth.left.Add(-size)
 	}
 }
@@ -42,12 +42,12 @@ func (h *handoverProgress) countGrowth(box *mailbox, size int64) {
 // tooLarge reports whether the backlog has grown so much that the wait for acknowledgements must end.
 func (g *handoverGrowth) tooLarge() bool { return g.exportLimit.Load() > 0 && g.left.Load() < 0 }
 
-// holdRelayedSends blocks the sends of a relayed connection once the growth is too large, until the handover
+// holdRelayedSends blocks the sends of a relayed connection that could add to the handover, until the handover
 // cancels them. The edge then repeats them at the next master. A direct client is never blocked, because
 // it does not repeat its asynchronous sends.
 func (c *localConn) holdRelayedSends(sends []outgoing) error {
 	volatile := func(s outgoing) bool { return s.stored < len(s.boxes) || len(s.topics) > 0 }
-	if !c.r.handover.growth.tooLarge() || !c.relayed() || !slices.ContainsFunc(sends, volatile) {
+	if !c.r.handover.begun.Load() || !c.relayed() || !slices.ContainsFunc(sends, volatile) {
 		return nil
 	}
 	<-c.ctx.Done()

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/quorate/quorate/internal/budget"
 )
 
 const handoverTestLimit = 105 << 10 // ten messages of handoverBody
@@ -109,5 +111,50 @@ func TestGrowingBacklogEndsTheWaitForAcknowledgements(t *testing.T) {
 				t.Errorf("%+v: the wait lasted %v", c, got)
 			}
 		})
+	}
+}
+
+// The limit for detached subscriptions does not apply to a handover, at this master or at the next ones.
+func TestDetachedSubscriptionsKeepTheGrowth(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Limits.Budget = budget.New(128 << 20) })
+		n := 2*r.b.current().cfg.Limits.Handover>>20 + 1
+		a, p, m := r.connectAs(resuming), r.connect(""), volatileMessage(topicNamed("t"), "m")
+		for i := range n {
+			a.subscribe(Spec{ID: fmt.Sprint(i), Destination: m.Destination})
+		}
+		r.b.BeginLosslessHandover(t.Context(), math.MaxInt64)
+		m.Body = make([]byte, 1<<20)
+		p.send(m, nil)
+		synctest.Wait()
+		a.c.ExpectReconnect()
+		a.c.Close()
+		for range 2 {
+			time.Sleep(2 * detachedCheck)
+			if report := r.export(); report.Messages != n {
+				t.Fatalf("got %+v, want %d messages", report, n)
+			}
+			r.failover()
+		}
+	})
+}
+
+func TestCopyDuringAHandover(t *testing.T) {
+	r := newRig(t, nil)
+	r.connect("").sends(queueNamed("q"), 1, 1)
+	r.b.BeginHandover(t.Context())
+	_, err := r.b.Copy(t.Context(), "q", Selection{}, queueNamed("to"))
+	wantKind(t, err, KindNotMaster)
+}
+
+func TestPurgedDeliveryIsNotDiscarded(t *testing.T) {
+	r := newRig(t, nil)
+	a, q := r.connect(""), queueNamed("q")
+	a.sendVolatile(q, "m")
+	a.subscribe(Spec{Destination: q})
+	a.expect("m")
+	r.must(r.b.Purge(t.Context(), "q"))
+	if report := r.export(); report != (HandoverReport{}) {
+		t.Errorf("got %+v", report)
 	}
 }

@@ -46,6 +46,7 @@ type boxSnapshot struct {
 	window           []queue.Carried
 	spill, offloaded spillKey
 	leaving          int64 // messages that a prepared XA branch consumes
+	purged           int64 // delivered messages that a purge has removed
 	bytes            int64 // in the window and in the spill
 }
 
@@ -61,7 +62,7 @@ func (r *master) exportState(ctx context.Context, wills []*handover.Will) (Hando
 			return HandoverReport{}, err
 		}
 	}
-	x := &export{r: r, limit: max(r.handoverLimit(), r.handover.growth.exportLimit.Load()), targets: map[*mailbox]*handover.Backlog{}}
+	x := &export{r: r, limit: max(r.handoverLimit(), r.handover.growth.exportLimit.Load(), r.handover.imported.Load()), targets: map[*mailbox]*handover.Backlog{}}
 	x.record.TermIndex, x.record.Wills = uint64(r.cfg.Store.ReignIndex()), wills
 	x.addClients()
 	r.eachEndangeredSend(func(s *outgoing, box *mailbox) {
@@ -182,6 +183,7 @@ func (s *shard) snapshot(box *mailbox, prepared map[*queue.Entry]bool) boxSnapsh
 	s.releaseHeld(box) // the export omits messages that are being dead-lettered
 	s.perform(box)     // a message may be on its way to the spill
 	snap := boxSnapshot{box: box, spill: box.spill, offloaded: box.offloaded, bytes: box.stats.spilled.Load()}
+	snap.purged = int64(box.machine.Purged())
 	snap.window = box.machine.Export(s.now(), func(e *queue.Entry) bool {
 		if prepared[e] {
 			snap.leaving++
@@ -268,7 +270,10 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 	}
 	x.report.Messages += int64(passed)
 	x.report.Discarded += snap.leaving // a rollback cannot return them
-	if lost := box.stats.volatile.Load() - snap.leaving - int64(passed); lost > 0 {
+	if snap.purged > 0 {
+		(&exit{box: box, reason: ReasonPurged}).countVolatile(snap.purged)
+	}
+	if lost := box.stats.volatile.Load() - snap.leaving - snap.purged - int64(passed); lost > 0 {
 		(&exit{box: box, reason: ReasonNotHandedOver}).countVolatile(lost)
 		if target != nil {
 			target.Partial = true
@@ -539,6 +544,7 @@ func (im *importer) messages(box *mailbox, list []queue.Carried) {
 	im.report.Messages += int64(len(list))
 	for i := range list {
 		box.keepLane(list[i].Lane)
+		im.r.handover.imported.Add(int64(list[i].Value.(*message.Message).Size()))
 	}
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		box.countRecovered(uint64(len(list)))

@@ -58,7 +58,7 @@ func (c *localConn) chargeConsumer(spec *Spec, all []message.Destination, virtua
 		object = limits.TopicConsumerBytes
 	}
 	want := chargeFor(resConsumer, c.account(resConsumer), object, len(spec.Destination.Name)+len(spec.ID)+len(spec.Via)+len(spec.DurableName)+len(spec.Group), selectors)
-	if c.relayed() { // the consumers of a direct connection share one string
+	if c.relayed() || strings.ContainsAny(spec.Destination.Name, "*>") { // the other consumers of a direct connection share one string
 		want.bytes += int32(len(spec.Queues))
 	}
 	if want.user != "" {

@@ -236,7 +236,7 @@ func (r *master) admit(c *localConn) (replaces *localConn, err error) {
 	}
 	if id := info.ClientID; id != "" {
 		r.conns.clients[c.clientKey()] = c
-		if r.conns.connected != nil && !info.Trusted && !info.AsOwner {
+		if r.conns.connected != nil && !info.Trusted && !info.AsOwner && !c.isBridgeWithLogin() {
 			r.conns.connected[id] = true
 		}
 	}

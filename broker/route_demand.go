@@ -47,37 +47,38 @@ func (c *localConn) mayWatch(d message.Destination) bool {
 	})
 }
 
-// demand returns the subscription's destination without those matches of its wildcards that p may not read.
-// Bridges would otherwise fetch messages that the consumer cannot take. It narrows only the given kinds.
-func (s *Subscription) demand(p *principal, kinds ...message.Kind) message.Destination {
-	whole := s.spec.Destination
-	if p == nil || p.guard.Permissions == nil || !strings.ContainsAny(whole.Name, "*>") {
-		return whole
-	}
-	parts, _ := whole.Split() // the subscription has checked the name
-	var narrowed []message.Destination
-	for _, d := range parts {
-		names := []string{d.Name}
-		if slices.Contains(kinds, d.Kind) {
-			names = p.guard.Permissions.Permitted(p.user, access.Read, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name})
-		}
-		if len(names) == 0 { // the connection is about to be closed
-			names = []string{wildcard.Literal(d.Name)}
-		}
-		for _, name := range names {
-			narrowed = append(narrowed, message.Destination{Kind: d.Kind, Name: name})
-		}
-	}
-	if slices.Equal(narrowed, parts) {
-		return whole
-	}
-	return message.Join(narrowed)
-}
+// maxQueueFilter is the length of the longest filter that an advisory passes on. It must fit into an OpenWire string.
+const maxQueueFilter = 20_000
 
-// directDemand is the demand in the consumer's advisory. It leaves topics unchanged, because a forwarded
-// topic message is missing nowhere, and a change of the demand would interrupt the forwarding.
-func (s *Subscription) directDemand(p *principal) message.Destination {
-	return s.demand(p, message.Queue)
+// queueFilter returns the queues that the subscription's wildcards can take if p is its user, in the form of Spec.Queues.
+// A bridge applies it, because it would otherwise fetch messages that no consumer takes.
+func (s *Subscription) queueFilter(p *principal) string {
+	if !strings.ContainsAny(s.spec.Destination.Name, "*>") {
+		return ""
+	}
+	parts, _ := s.spec.Destination.Split() // the subscription has checked the name
+	entries, partial := []string{"+"}, false
+	for _, d := range parts {
+		switch name := (access.Destination{Kind: access.Queue, Name: d.Name}); {
+		case d.Kind != message.Queue || !hasWildcard(d.Name) || p == nil:
+		case p.guard.CheckAll(p.user, access.Read, name) == nil:
+			entries = append(entries, wildcard.Extent(d.Name))
+		default:
+			entries, partial = append(entries, p.guard.Permissions.Granted(p.user, access.Read, name)...), true
+		}
+	}
+	filter := s.spec.Queues
+	if partial {
+		filter = wildcard.Both(filter, strings.Join(entries, ",+"))
+	}
+	if len(filter) > maxQueueFilter {
+		if r := s.conn.r; r.usage.shouldLog("queue filter") {
+			r.cfg.Logger.Warn("Bridges ignore the permissions of a wildcard consumer, because too many entries match it: use fewer entries or a narrower wildcard",
+				"user", clip(s.conn.info.User), "destination", clip(s.spec.Destination.String()))
+		}
+		return ""
+	}
+	return filter
 }
 
 // announceDemand tells the bridges how the demand differs from that of the connection's previous principal.
@@ -88,7 +89,7 @@ func (s *Subscription) announceDemand(previous *principal) {
 	if !s.announced || s.isClosed() {
 		return
 	}
-	if s.directDemand(previous) != s.directDemand(current) {
+	if s.queueFilter(previous) != s.queueFilter(current) {
 		for _, kind := range []EventKind{ConsumerRemoved, ConsumerAdded} {
 			r.advisor.enqueue(Event{Kind: kind, Destination: s.spec.Destination, Conn: s.conn.public(), Consumer: s, Count: count})
 		}
@@ -121,13 +122,11 @@ func (a *advisor) enqueueVirtual(e *Event) {
 	if a.watchers[virtualIndex].Load() == 0 {
 		return
 	}
-	var events []Event
-	if e.Kind == ConsumerAdded {
-		events = e.Consumer.virtualDemand(a.r.rules(), e.Consumer.conn.principal.Load(), e.Count)
-	} else {
-		events = a.r.virtualEvents(a.r.rules(), e)
+	var reader *principal
+	if e.Kind == ConsumerAdded { // a removal covers the demand under any earlier permissions
+		reader = e.Consumer.conn.principal.Load()
 	}
-	for _, v := range events {
+	for _, v := range a.r.virtualEvents(a.r.rules(), e, reader) {
 		a.waiting.Add(1)
 		a.inbox.post(v)
 	}
@@ -135,12 +134,14 @@ func (a *advisor) enqueueVirtual(e *Event) {
 
 // virtualDemand returns a ConsumerAdded event for each virtual destination that feeds the subscription, if p is its user.
 func (s *Subscription) virtualDemand(rules *ruleSet, p *principal, count int) []Event {
-	return s.conn.r.virtualEvents(rules, &Event{Kind: ConsumerAdded, Destination: s.demand(p, message.Queue, message.Topic), Consumer: s, Count: count})
+	return s.conn.r.virtualEvents(rules, &Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Consumer: s, Count: count}, p)
 }
 
 // virtualEvents returns one event for each virtual destination that gains or loses a consumer through e. It takes no lock.
-func (r *master) virtualEvents(rules *ruleSet, e *Event) (events []Event) {
+// It omits the composite destinations whose target reader may not read. reader may be nil.
+func (r *master) virtualEvents(rules *ruleSet, e *Event, reader *principal) (events []Event) {
 	var source virtualConsumer
+	var filter string
 	kind := e.Kind
 	switch e.Kind {
 	case ConsumerAdded, ConsumerRemoved:
@@ -149,6 +150,7 @@ func (r *master) virtualEvents(rules *ruleSet, e *Event) (events []Event) {
 			return nil
 		}
 		source = virtualConsumer{id: s.ID(), via: cmp.Or(s.spec.Via, s.conn.info.Via)}
+		filter = s.spec.Queues
 	case DestinationAdded, DestinationRemoved:
 		if !rules.Virtual.QueueDemand || e.Destination.Kind != message.Queue {
 			return nil
@@ -160,7 +162,11 @@ func (r *master) virtualEvents(rules *ruleSet, e *Event) (events []Event) {
 	default:
 		return nil
 	}
-	for _, d := range rules.virtualSources(e.Destination) {
+	takes := func(d message.Destination) bool {
+		return (d.Kind != message.Queue || wildcard.Permits(filter, d.Name)) &&
+			(reader == nil || reader.guard.Check(reader.user, access.Read, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name}) == nil)
+	}
+	for _, d := range rules.virtualSources(e.Destination, takes) {
 		v := source
 		v.id = "VIRTUAL-" + strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(d.String()))), 10) + "-" + source.id // a reload keeps the ids of unchanged virtual destinations
 		events = append(events, Event{Kind: kind, Destination: d, Count: e.Count, virtual: &v})
@@ -171,7 +177,7 @@ func (r *master) virtualEvents(rules *ruleSet, e *Event) (events []Event) {
 // virtualSources returns the virtual destinations that forward to the given destination, which may
 // be a list or have wildcards. As in ActiveMQ, the results have their configured names, so a
 // virtual topic appears as its pattern, such as "VirtualTopic.>".
-func (rs *ruleSet) virtualSources(of message.Destination) (sources []message.Destination) {
+func (rs *ruleSet) virtualSources(of message.Destination, takes func(target message.Destination) bool) (sources []message.Destination) {
 	targets, err := of.Split()
 	if err != nil {
 		return nil
@@ -198,7 +204,7 @@ func (rs *ruleSet) virtualSources(of message.Destination) (sources []message.Des
 					dotted = joinWithDots(to.Name, separators)
 				}
 				add(c.Destination, func(d message.Destination) bool {
-					return d.Kind == to.Kind && (d.Name == to.Name || Match(d.Name, dotted) || Match(dotted, d.Name))
+					return d.Kind == to.Kind && (d.Name == to.Name || Match(d.Name, dotted) || Match(dotted, d.Name)) && takes(message.Destination{Kind: to.Kind, Name: dotted})
 				})
 			}
 		}
@@ -228,7 +234,7 @@ func (r *master) virtualConsumersOf(rules *ruleSet) (events []Event) {
 	}
 	for _, b := range r.registry.boxes() {
 		if b.durable == nil {
-			events = append(events, r.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: b.dest})...)
+			events = append(events, r.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: b.dest}, nil)...)
 		}
 	}
 	for _, c := range r.connections() {

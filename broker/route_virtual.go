@@ -138,9 +138,18 @@ func (v *VirtualTopic) queuesOf(topic string) string {
 func (d *registry) consumerQueues(v *VirtualTopic, topic string) (all []*mailbox) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	for name := range d.queueNames.overlapping(v.queuesOf(topic)) {
-		if box := d.queues[name]; !IsMigrationQueue(box.dest) && (!hasWildcard(name) || v.feeds(name)) {
+	add := func(box *mailbox) {
+		if name := box.dest.Name; !IsMigrationQueue(box.dest) && (!hasWildcard(name) || v.feeds(name)) {
 			all = append(all, box)
+		}
+	}
+	pattern := v.queuesOf(topic)
+	for name := range d.queueNames.overlapping(pattern) {
+		add(d.queues[name])
+	}
+	for name, box := range d.collecting { // the sender waits for the outcome
+		if reaches(pattern, name) {
+			add(box)
 		}
 	}
 	return all

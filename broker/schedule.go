@@ -233,9 +233,9 @@ type scheduler struct {
 	wake chan struct{}
 
 	sender  jobSender
-	cursor  store.JobPos                         // position of the last job processed; only the scheduler's goroutine uses it
-	bad     map[store.JobID]struct{}             // unreadable jobs that were already logged; only the scheduler's goroutine uses it
-	waiting map[message.Destination]*waitingJobs // only the scheduler's goroutine uses it
+	cursor  store.JobPos             // position of the last job processed; only the scheduler's goroutine uses it
+	bad     map[store.JobID]struct{} // unreadable jobs that were already logged; only the scheduler's goroutine uses it
+	waiting map[waitKey]*waitingJobs // only the scheduler's goroutine uses it
 
 	mu       sync.Mutex
 	rewind   store.JobPos // the earliest job added since the last page was read; zero: none
@@ -252,7 +252,7 @@ func (discardOutlet) Close(error)       {}
 func (s *scheduler) init(r *master) {
 	s.r, s.wake = r, make(chan struct{}, 1)
 	s.inFlight, s.bad = map[store.JobPos]struct{}{}, map[store.JobID]struct{}{}
-	s.waiting = map[message.Destination]*waitingJobs{}
+	s.waiting = map[waitKey]*waitingJobs{}
 	s.c = newConn(&connection{connBase: connBase{r: r, info: ConnInfo{ID: r.name("ID:scheduler-"), Protocol: "scheduler"}, out: discardOutlet{}}, since: r.cfg.Now()})
 	s.c.ctx, s.c.cancel = r.ctx, func() {}
 }
@@ -393,7 +393,7 @@ func (s *scheduler) fire(j *store.Job) bool {
 		}
 		return true
 	}
-	if s.waitsBehind(m.Destination, j.JobPos) || !s.begin(j.JobPos) {
+	if s.waitsBehind(waitKey{dest: m.Destination}, j.JobPos) || !s.begin(j.JobPos) {
 		return true
 	}
 	o := occurrence{s: s, job: j.JobPos}
@@ -409,7 +409,9 @@ func (s *scheduler) fire(j *store.Job) bool {
 		fallthrough
 	case errors.Is(err, errJobWaits):
 		s.complete(j.JobPos)
-		s.wait(m.Destination, j.JobPos, o.retry)
+		if key := (waitKey{m.Destination, o.unroutable != nil}); !s.waitsBehind(key, j.JobPos) {
+			s.wait(key, j.JobPos, o.retry)
+		}
 		return true
 	case err != nil && endsConnection(err) || s.r.ctx.Err() != nil:
 	case errors.Is(err, errPermissionsPending): // the LDAP failure is logged elsewhere
@@ -517,6 +519,13 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 			return awaitNodes(err)
 		}
 	}
+	if l := r.usage.repeatLimit(send); l != nil && o.fire.Next != 0 {
+		if r.usage.shouldLog("jobs " + l.key()) {
+			r.cfg.Logger.Warn("Repeating scheduled messages wait: " + l.String())
+		}
+		o.retry = r.usage.wait()
+		return errJobWaits
+	}
 	room, full, err := o.s.c.admitNow(op, send)
 	switch {
 	case err != nil && errors.As(err, new(versionError)): // the nodes or the route have changed meanwhile
@@ -599,7 +608,7 @@ type waitingJobs struct {
 }
 
 // wait holds back the jobs of a destination, until retry is closed or loadRetry has passed.
-func (s *scheduler) wait(to message.Destination, first store.JobPos, retry <-chan struct{}) {
+func (s *scheduler) wait(to waitKey, first store.JobPos, retry <-chan struct{}) {
 	w := &waitingJobs{first: first}
 	s.waiting[to] = w
 	s.r.wg.Go(func() {
@@ -613,8 +622,15 @@ func (s *scheduler) wait(to message.Destination, first store.JobPos, retry <-cha
 	})
 }
 
+// A waitKey identifies the jobs that wait in order. The refused jobs of a destination wait for their dead letter
+// queue, and must not hold up the others.
+type waitKey struct {
+	dest    message.Destination
+	refused bool
+}
+
 // waitsBehind reports whether the job at p joins the waiting jobs of its destination.
-func (s *scheduler) waitsBehind(to message.Destination, p store.JobPos) bool {
+func (s *scheduler) waitsBehind(to waitKey, p store.JobPos) bool {
 	w := s.waiting[to]
 	if w != nil && p.Less(w.first) {
 		w.first = p
@@ -632,7 +648,7 @@ func (s *scheduler) resumeWaiting() {
 }
 
 // resume fires the jobs of a destination from next up to the cursor, or until they must wait again.
-func (s *scheduler) resume(to message.Destination, next store.JobPos) {
+func (s *scheduler) resume(to waitKey, next store.JobPos) {
 	for n := 2; s.r.ctx.Err() == nil && !s.r.handover.begun.Load(); n = min(2*n, jobPage) { // often only one job fits
 		page, err := s.r.cfg.Store.Jobs(store.JobPos{Due: next.Due, ID: next.ID - 1}, n, jobBytes)
 		if err != nil {
@@ -647,7 +663,7 @@ func (s *scheduler) resume(to message.Destination, next store.JobPos) {
 			if s.cursor.Less(j.JobPos) {
 				return
 			}
-			if m, err := message.DecodeHeader(j.Header); err == nil && m.Destination == to && !s.fire(j) {
+			if m, err := message.DecodeHeader(j.Header); err == nil && m.Destination == to.dest && !s.fire(j) {
 				s.wait(to, j.JobPos, nil)
 			}
 			if s.waiting[to] != nil {

@@ -510,3 +510,20 @@ func TestJobIsDueDuringATransfer(t *testing.T) {
 		r.wantBodies("q", "1")
 	})
 }
+
+func TestRepeatingJobWaitsForTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 1 << 20
+		r := newRig(t, func(c *Config) { c.Limits.Store = limit })
+		o, q := r.connect(""), queueNamed("q")
+		o.send(persistent(q, "x").With(propPeriod, int64(10)).With(propRepeat, int64(-1)).With("p", strings.Repeat("x", 16<<10)), nil)
+		time.Sleep(10 * time.Second)
+		if used := r.st.Usage().Used; used > 2*limit {
+			t.Errorf("the store has %d bytes", used)
+		}
+		r.must(r.b.Purge(t.Context(), "q"))
+		if time.Sleep(time.Second); r.depth(q) < 2 {
+			t.Error("the schedule has not resumed")
+		}
+	})
+}

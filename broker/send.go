@@ -116,7 +116,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 		s.shared = nil           // a commit does not merge routes
 		return tx.send(*s, done) // the commit continues with route
 	}
-	room, _, epoch, err := c.admit("send", one[:], nil)
+	a, err := c.admit("send", one[:], nil)
 	if err != nil {
 		return err
 	}
@@ -125,10 +125,10 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 		c.r.mergeRoutes(s)
 	}
 	o := newSendOp("send", s, done)
-	o.room = room
+	o.room = a.room
 	c.stats.enqueued.Add(1)
 	c.logAndPublish(o, c)
-	epoch.leave()
+	a.leave()
 	if len(s.msg.Body) > hugeBody {
 		c.r.admission.awaitRoom(c.ctx)
 	}
@@ -192,32 +192,46 @@ func (r *master) checkSize(m *message.Message) error {
 
 // Stage 3: admit.
 
+// admitted is what a request holds from its admission on.
+type admitted struct {
+	room     reservation
+	inFlight int64 // the sum of the sizes of the sends
+	entered  entered
+	epoch    *routeEpoch
+}
+
+// leave must be called as soon as the request is proposed or given up.
+func (a *admitted) leave() {
+	a.entered.leave()
+	a.epoch.leave()
+}
+
 // admit waits until the disks, the bytes in flight and the target queues have space for the routed
 // messages of one request. acks free space in their queues. After success, the caller must release
-// room and the inFlight bytes, which are the sum of the sizes of sends, and leave epoch.
-func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (room reservation, inFlight int64, epoch *routeEpoch, err error) {
+// room and the inFlight bytes, and call leave.
+func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (a admitted, err error) {
 	var disk, logged, copies int64
 	for i := range sends {
 		s := &sends[i]
 		own, further := s.weigh()
-		disk, copies, inFlight = disk+own+further, copies+further, inFlight+s.size
+		disk, copies, a.inFlight = disk+own+further, copies+further, a.inFlight+s.size
 		if s.logged() {
 			logged += own + further
 		}
 	}
 	if err := c.r.checkCopies(op, copies); err != nil {
-		return nil, 0, nil, err
+		return a, err
 	}
 	u := &c.r.usage
 	for i := range sends {
 		if s := &sends[i]; u.blocks(s, disk) {
 			if err := u.awaitSpace(c.ctx, c, s, disk); err != nil {
-				return nil, 0, nil, c.closedError(err)
+				return a, c.closedError(err)
 			}
 		}
 	}
 	if err := c.holdRelayedSends(sends); err != nil {
-		return nil, 0, nil, err
+		return a, err
 	}
 	var credit reservation
 	needs := func() (room reservation, err error) {
@@ -229,32 +243,42 @@ func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (room res
 		credit = room.deduct(acks)
 		return room, nil
 	}
-	for err == nil {
-		if room, err = c.awaitQueueSpace(op, inFlight, needs); err != nil {
-			break
+	for {
+		if a.room, err = c.awaitQueueSpace(op, a.inFlight, needs); err != nil {
+			return a, err
 		}
-		epoch = c.r.registry.enterEpoch(sends)
-		if epoch == nil || !slices.ContainsFunc(sends, func(s outgoing) bool { return s.epoch.ended() }) {
-			break
+		a.epoch = c.r.registry.enterEpoch(sends)
+		reserved := true
+		if a.epoch != nil && slices.ContainsFunc(sends, func(s outgoing) bool { return s.epoch.ended() }) {
+			a.room.release() // the routes may have changed
+			a.room, err = needs()
+			reserved = err == nil && a.room.take() == nil
 		}
-		room.release() // the routes may have changed
-		if room, err = needs(); err == nil && room.take() == nil {
-			break
+		if reserved {
+			if op == "send" && sends[0].failsAsAWhole() || a.entered.enterQueues(sends) {
+				break
+			}
+			a.room.release()
+			err = c.closedError(c.ctx.Err()) // otherwise needs waits for the deletion
 		}
-		epoch.leave() // a hold must not wait for flow control, or for the reservation of a held send
-		c.r.admission.release(inFlight)
-	}
-	if err != nil {
-		return room, inFlight, epoch, err
+		a.epoch.leave() // a hold must not wait for flow control, or for the reservation of a held send
+		if c.r.admission.release(a.inFlight); err != nil {
+			return a, err
+		}
 	}
 	credit.force() // a purge can free the space of the consumed messages before the commit
 	for box, v := range credit {
-		room[box] = room[box].plus(v)
+		a.room[box] = a.room[box].plus(v)
 	}
 	if logged > 0 {
 		u.take(logged)
 	}
-	return room, inFlight, epoch, nil
+	return a, nil
+}
+
+// failsAsAWhole reports whether nothing of a send takes effect if the log deletes its queue first.
+func (s *outgoing) failsAsAWhole() bool {
+	return len(s.boxes) <= 1 && len(s.topics) == 0 && s.note == nil
 }
 
 // admitNow is admit for a message of the broker itself. It ignores the disks, and returns the limit of

@@ -208,21 +208,36 @@ func (p *Producer) cutFirstDestination(to message.Destination) message.Destinati
 	return to
 }
 
-// mayDiscard reports whether the user has a permission to remove the messages of a destination.
+// mayDiscard reports whether the user has a permission to remove the messages that are sent to a destination.
 // Only such users share the duplicate detection keys of forwarded messages: any client can claim to
 // be a bridge, and a shared key lets it suppress the messages of other users.
 func (c *localConn) mayDiscard(d message.Destination) bool {
-	now, last := permit{c.principal.Load(), d}, &c.pipe.discardPermit
-	if last.permit != now {
-		allowed := c.mayAll(access.Delete, d) == nil || !d.Kind.IsTopic() && !d.Composite() && c.mayAll(access.Read, d) == nil
-		*last = discardPermit{now, allowed}
+	now, rules, last := permit{c.principal.Load(), d}, c.r.rules(), &c.pipe.discardPermit
+	if last.permit != now || last.rules != rules.serial {
+		*last = discardPermit{now, rules.serial, c.mayDiscardAt(d) && (!rules.applyTo(d) && !d.Composite() || c.mayDiscardCopies(d))}
 	}
 	return last.allowed
+}
+
+// mayDiscardAt is mayDiscard without the routing rules.
+func (c *localConn) mayDiscardAt(d message.Destination) bool {
+	return c.mayAll(access.Delete, d) == nil || !d.Kind.IsTopic() && !d.Composite() && c.mayAll(access.Read, d) == nil
+}
+
+// mayDiscardCopies is mayDiscardAt for all destinations that the rules lead to. It covers the future consumer queues
+// of virtual topics, so that a resend has the same keys.
+func (c *localConn) mayDiscardCopies(d message.Destination) bool {
+	rt, virtual, err := c.r.planRoute("send", d)
+	return err == nil && !slices.ContainsFunc(rt.legs, func(l leg) bool { return !c.mayDiscardAt(l.to) }) &&
+		!slices.ContainsFunc(virtual, func(v *VirtualTopic) bool {
+			return !c.mayDiscardAt(message.Destination{Kind: message.Queue, Name: v.queuesOf(v.Name)})
+		})
 }
 
 // A discardPermit caches the last result of mayDiscard.
 type discardPermit struct {
 	permit
+	rules   uint64 // ruleSet.serial
 	allowed bool
 }
 

@@ -146,6 +146,9 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 	if err := c.maySubscribe(all, spec.durable(), virtual); err != nil {
 		return nil, err
 	}
+	if spec.Remotes != "" && !c.mayDiscardAt(spec.Destination) { // the claim keeps other bridges from serving those consumers
+		spec.Remotes = ""
+	}
 	if err := c.checkInternalConsumer(&spec, all); err != nil {
 		return nil, err
 	}

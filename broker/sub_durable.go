@@ -442,7 +442,11 @@ func (r *master) sharedCleanupLoop() {
 
 // conflictingDurable returns the subscription that prevents the creation of want, or nil. A shared
 // and an unshared subscription cannot have the same name and client id [JMS 2.0 §8.3.4].
+// The groups of MQTT are no client ids.
 func (r *master) conflictingDurable(want *store.Subscription) *mailbox {
+	if namesMQTTSubscription(want.Name) {
+		return nil
+	}
 	client, shared := strings.CutPrefix(want.Client, sharedPrefix)
 	if !shared {
 		client = sharedPrefix + client

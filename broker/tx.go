@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 
@@ -89,6 +90,20 @@ func (t *Tx) send(s outgoing, done func(error)) error {
 	return nil
 }
 
+// storedSources returns the destinations of the stored mailboxes from which c has consumed in the transaction.
+func (t *Tx) storedSources(c *localConn) (all map[message.Destination]struct{}) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, a := range t.acks {
+		for _, d := range a.held {
+			if box := d.source.box; box.id != 0 && d.source.sub.conn.is(c) {
+				put(&all, box.dest, struct{}{})
+			}
+		}
+	}
+	return all
+}
+
 // ackBytes is the charge for one acknowledgement in an open transaction.
 const ackBytes = 512
 
@@ -161,10 +176,7 @@ type txWork struct {
 	held  int64 // bytes charged for acks
 	err   error // set by Fail
 
-	room     reservation // set by admit
-	inFlight int64       // set by admit
-	entered  entered     // set by admit
-	epoch    *routeEpoch // set by admit
+	admitted // set by admit
 
 	touched map[destinationUse]struct{} // destinations of a prepared branch; read-only
 }
@@ -235,8 +247,7 @@ func (t localTx) commit(done func(error)) {
 		c.submit(failedOp("commit", done, err))
 		return
 	}
-	defer g.entered.leave()
-	defer g.epoch.leave()
+	defer g.leave()
 	o := &op{name: "commit", done: done, room: g.room, work: &g, undo: func(*op) { g.undo(queue.Lost) }}
 	sends := g.sends
 	b := g.log(c.r)
@@ -295,14 +306,17 @@ const largeTransaction = 1 << 20
 // unload releases the body of a logged message whose targets are all in the store. The body is read
 // again for delivery.
 func (s *outgoing) unload() {
-	if s.scheduled != nil || len(s.topics) > 0 || s.stored < len(s.boxes) {
-		return
+	if s.scheduled == nil && !s.publishesBody() {
+		s.dropBody()
 	}
-	for _, box := range s.boxes {
-		if box.policy().Advise.Delivery {
-			return
-		}
-	}
+}
+
+// publishesBody reports whether publish needs the body.
+func (s *outgoing) publishesBody() bool {
+	return len(s.topics) > 0 || s.stored < len(s.boxes) || slices.ContainsFunc(s.boxes, func(b *mailbox) bool { return b.policy().Advise.Delivery })
+}
+
+func (s *outgoing) dropBody() {
 	m := *s.msg
 	m.Body = nil
 	s.msg, s.bare = &m, true
@@ -310,7 +324,7 @@ func (s *outgoing) unload() {
 
 // admit routes the transaction's messages and waits until flow control admits all of them. The
 // messages count as sent at the commit, so subscriptions that were created since the send receive
-// them. After success, the caller must release g.room and g.inFlight, and leave g.entered and g.epoch.
+// them. After success, the caller must release g.room and g.inFlight, and call g.leave.
 func (t *Tx) admit(g *txWork) (err error) {
 	sends, copies := g.sends, int64(0)
 	if len(sends) == 0 {
@@ -333,22 +347,8 @@ func (t *Tx) admit(g *txWork) (err error) {
 			return err
 		}
 	}
-	if g.room, g.inFlight, g.epoch, err = t.c.admit("commit", sends, g.acks); err != nil {
-		return err
-	}
-	for i := range sends {
-		s := &sends[i]
-		for _, box := range s.boxes[:s.stored] {
-			if box.dest.Kind == message.Queue && !g.entered.enter(box) {
-				g.entered.leave()
-				g.epoch.leave()
-				g.room.release()
-				t.c.r.admission.release(g.inFlight)
-				return errorf(KindInUse, "commit", "%s is being deleted", box.dest)
-			}
-		}
-	}
-	return nil
+	g.admitted, err = t.c.admit("commit", sends, g.acks)
+	return err
 }
 
 // applyCommit applies the effects of a commit: the arrivals in send order, and then the

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -227,8 +228,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		end(false, &Error{Kind: KindTxRolledBack, Op: op, Detail: "transaction " + x.String() + " was rolled back", Err: err})
 		return
 	}
-	defer g.entered.leave()
-	defer g.epoch.leave()
+	defer g.leave()
 	g.countUnlogged(1)
 	r.propose(batch, func(res store.Result, err error) {
 		g.countUnlogged(-1)
@@ -238,7 +238,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		switch {
 		case err == nil:
 			r.countPrepared(r.cfg.Store.Touches(x), 1)
-			g.unloadPrepared()
+			g.unloadPrepared(r)
 			g.touched = g.destinations()
 			r.branches.set(b, tx, &g)
 		case !endsConnection(err):
@@ -279,15 +279,39 @@ func preparedError(op string, x store.Xid, res store.Result, err error) error {
 }
 
 // unloadPrepared releases the memory of a prepared branch's messages that are in the store.
-func (g *txWork) unloadPrepared() {
+func (g *txWork) unloadPrepared(r *master) {
+	_, readable := r.cfg.Store.(preparedBodies)
 	for i := range g.sends {
 		s := &g.sends[i]
 		s.size = 0 // the in-flight bytes of the message were already released
-		if s.logged() {
+		if readable || !s.logged() {
+			s.dropBody()
+		} else {
 			s.unload()
 		}
 	}
 	g.bytes, g.held = 0, 0
+}
+
+// reloadPrepared returns the sends of a prepared branch with the bodies that their publication needs.
+func (g *txWork) reloadPrepared(r *master, touches []store.Touch) ([]outgoing, error) {
+	bodies, readable := r.cfg.Store.(preparedBodies)
+	sends := slices.Clone(g.sends)
+	for i, n := 0, 0; i < len(sends) && n < len(touches) && readable; i++ { // the touches begin with the logged sends
+		s := &sends[i]
+		if !s.logged() {
+			continue
+		}
+		if n++; s.publishesBody() {
+			body, err := bodies.PreparedBody(&touches[n-1])
+			if err != nil {
+				return nil, &Error{Kind: KindInternal, Op: "commit", Detail: "cannot read message " + s.msg.ID, Err: err}
+			}
+			m := *s.msg
+			m.Body, s.msg, s.bare = body, &m, false
+		}
+	}
+	return sends, nil
 }
 
 // pruneEpochs keeps the prepared branches, which can stay in doubt for days, from holding every subscription
@@ -499,21 +523,23 @@ func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error
 		return
 	}
 	var sends []outgoing
+	var err error
 	switch {
 	case v.commit && prepared != nil:
-		sends = prepared.sends
+		sends, err = prepared.reloadPrepared(r, touches)
 	case v.commit:
 		sends = r.recoverSends(op, touches)
 	}
-	for i := range sends { // subscribers may have joined since the prepare
+	for i := 0; i < len(sends) && err == nil; i++ { // subscribers may have joined since the prepare
 		if s := &sends[i]; s.msg != nil && s.msg.Persistent {
-			if err := r.exposeRecipients(r.ctx, op, s); err != nil {
-				r.admission.release(inFlight)
-				r.branches.release(b)
-				done(err)
-				return
-			}
+			err = r.exposeRecipients(r.ctx, op, s)
 		}
+	}
+	if err != nil {
+		r.admission.release(inFlight)
+		r.branches.release(b)
+		done(err)
+		return
 	}
 	r.propose(&batch, func(res store.Result, err error) {
 		r.admission.release(inFlight)
@@ -566,7 +592,7 @@ func (r *master) applyDecision(b *branch, v xaDecision, touches []store.Touch, s
 	case v.commit:
 		// The error is ignored: a message for a durable subscription that was deleted in the
 		// meantime is correctly dropped. A queue cannot be deleted while a branch sends to it.
-		_ = tx.applyCommit(g, store.Result{Ops: outs})
+		_ = tx.applyCommit(&txWork{sends: sends, acks: g.acks}, store.Result{Ops: outs})
 	case v.operator:
 		g.giveBack()
 	default:
@@ -583,7 +609,7 @@ func (r *master) boxOf(id store.QueueID) *mailbox {
 	reg := &r.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	box := reg.queues[info.Name]
+	box := cmp.Or(reg.queues[info.Name], reg.collecting[info.Name])
 	if s := info.Subscription; s != nil {
 		box = reg.subs[subscriber{s.Client, s.Name}]
 	}

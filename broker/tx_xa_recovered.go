@@ -61,11 +61,14 @@ func (r *master) recoverSends(op string, touches []store.Touch) []outgoing {
 	return sends
 }
 
+// preparedBodies is the part of a Store that reads the messages of prepared branches.
+type preparedBodies interface {
+	PreparedBody(*store.Touch) ([]byte, error)
+}
+
 // routeRecovered reads the body of a recovered send, and finds its topics and temporary queues.
 func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) (err error) {
-	bodies, ok := r.cfg.Store.(interface {
-		PreparedBody(*store.Touch) ([]byte, error)
-	})
+	bodies, ok := r.cfg.Store.(preparedBodies)
 	if !ok {
 		return errors.ErrUnsupported
 	}

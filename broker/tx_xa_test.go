@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -486,4 +487,23 @@ func TestPreparedSendKeepsItsLane(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A branch can stay prepared for days, and no limit counts its memory.
+func TestPreparedBranchHoldsNoBodies(t *testing.T) {
+	r := newRig(t, nil)
+	o, topic := r.connect(""), topicNamed("t")
+	o.subscribe(Spec{Destination: topic})
+	tx := o.begin(branchName)
+	for _, m := range []*message.Message{persistent(topic, "1"), persistent(queueNamed("q"), "2"), scheduledTo(topic, "later"), volatileMessage(topic, "3")} {
+		o.send(m, tx)
+	}
+	r.must(errorOf(o.prepare(branchName)))
+	bs := &r.b.current().branches
+	_, prepared := bs.get(bs.known(branchName))
+	if slices.ContainsFunc(prepared.sends, func(s outgoing) bool { return s.msg.Body != nil }) {
+		t.Error("a body is in memory")
+	}
+	o.mustCommit()
+	o.expect("1", "3")
 }

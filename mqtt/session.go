@@ -118,6 +118,9 @@ func (c *connection) openSession(p *wire.Connect, old *storedSession) (err error
 	if ack.Present {
 		next = old.Session
 	}
+	if old.Owner != "" && old.Owner != c.bc.OwnerNote() && !c.bc.OwnsSession(old.notes) {
+		next.Received = nil // the messages of another user must not make this user's look like duplicates
+	}
 	if c.persistent = c.persistent || ack.Present; c.persistent {
 		next.Owner, next.Expires, next.Expiry, next.Left = c.bc.OwnerNote(), true, c.expiry, nil
 	}
@@ -137,7 +140,7 @@ func (c *connection) openSession(p *wire.Connect, old *storedSession) (err error
 	c.add(item{packet: ack})
 	if ack.Present {
 		c.mu.window.lastID = uint16(rand.IntN(maxSequentialID)) // the client may still hold earlier messages under the lowest identifiers
-		c.received = old.Received
+		c.received = next.Received
 		c.resumeExchanges(&old.Session)
 	}
 	c.mu.Unlock()

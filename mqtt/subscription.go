@@ -68,7 +68,7 @@ func (c *connection) newSubscription(filter string, qos byte, persistent bool) *
 	s := &subscription{filter: filter, qos: qos, target: c.strategy.target(c.clientID, filter, qos, persistent)}
 	if group, topics, ok := parseShared(filter); ok {
 		s.qos, s.member = min(qos, maxSharedQoS), session.TransientMember
-		s.target = target{from: c.strategy.topic(topics), durable: sharedNamePrefix + topics, group: sharePrefix + group}
+		s.target = target{from: c.strategy.topic(topics), durable: session.SharedNamePrefix + topics, group: sharePrefix + group}
 		if persistent {
 			s.member = c.clientID
 		}

@@ -12,9 +12,8 @@ import (
 // leaves.
 
 const (
-	sharePrefix      = "$share/"
-	sharedNamePrefix = "SHARED:" // prefix of the durable subscription's name
-	maxSharedQoS     = 1         // an unacknowledged message may go to another member
+	sharePrefix  = "$share/"
+	maxSharedQoS = 1 // an unacknowledged message may go to another member
 )
 
 // sharedGracePeriod is how long a shared subscription without persistent members is kept, so that

@@ -245,7 +245,8 @@ func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool
 	}
 	n := r.n
 	if err := n.awaitHandoverSupport(ctx); err != nil {
-		return r.withoutHandover(err), 0, false
+		report = r.withoutHandover(err)
+		return report, report.Discarded, false
 	}
 	available := time.Until(deadline)
 	step := func(limit time.Duration, share int, run func(context.Context)) {
@@ -275,7 +276,9 @@ func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool
 		passed, err := r.broker.HandOver(ctx)
 		report = console.Handover{Messages: passed.Messages, Bytes: passed.Bytes, Temporary: passed.Temporary, Subscriptions: passed.Subscriptions, Discarded: passed.Discarded}
 		report.Cut, report.Unacknowledged, excess = cut, passed.Unacknowledged, passed.Excess
-		if err != nil {
+		if broker.KindOf(err) == broker.KindUnknown {
+			report.Reason = "the log did not confirm the messages in time, and the next master logs whether it has received them: " + err.Error()
+		} else if err != nil {
 			report.Reason = "the messages could not be written to the log: " + err.Error()
 		} else if passed.Discarded > 0 {
 			report.Reason = "they exceed usage.handoverLimit or the free disk space, a prepared XA transaction holds them, or their clients cannot resume a temporary queue or subscription"

@@ -62,9 +62,6 @@ func consumerInfo(m *message.Message) *wire.ConsumerInfo {
 		NoLocal: flag("noLocal"), Retroactive: flag("retroactive"), DispatchAsync: true, BrokerPath: parsePath(stringProperty(m, "brokerPath")),
 	}
 	info.NetworkSubscription = info.BrokerPath != nil
-	if d, err := message.ParseDestination(stringProperty(m, "permittedDestination")); err == nil && !d.IsZero() {
-		info.Destination = toDestination(d)
-	}
 	if e, ok := m.Attached.(*broker.Event); ok && e.Consumer != nil {
 		info.NetworkConsumerPath = splitConsumerPath(e.Consumer.Spec().Remotes) // lets a bridge recognize a consumer that it reaches on two routes
 	}
@@ -72,6 +69,8 @@ func consumerInfo(m *message.Message) *wire.ConsumerInfo {
 		info.ClientID, info.BlankSubscription = owner, info.SubscriptionName == ""
 	} else if info.SubscriptionName != "" {
 		info.ClientID = stringProperty(m, "clientId")
+	} else {
+		info.SetQueueFilter(stringProperty(m, "queueFilter"))
 	}
 	return info
 }

@@ -1,11 +1,13 @@
 package openwire
 
 import (
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -69,6 +71,9 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	}
 	if k.from.Kind == message.Queue {
 		spec.Queues = c.queueFilter
+		if strings.ContainsAny(k.from.Name, "*>") {
+			spec.Queues = wildcard.Both(c.queueFilter, info.QueueFilter())
+		}
 	}
 	spec.Remotes = joinConsumerPath(info.NetworkConsumerPath)
 	k.prefetch.eligible, k.prefetch.policy = c.bridge == "" && !info.NetworkSubscription, l.conn.PolicyPrefetch(&spec)

@@ -38,6 +38,16 @@ func (m *Machine) Export(now int64, consumed func(*Entry) bool) []Carried {
 	return list
 }
 
+// Purged returns the number of volatile messages that Export omits because of a purge.
+func (m *Machine) Purged() (n int) {
+	for _, e := range m.window.live() {
+		if e.Volatile && e.purged && !m.keepPurged && e.state != Gone {
+			n++
+		}
+	}
+	return n
+}
+
 // Import adds a volatile message of an earlier master at e.Place. Later volatile messages get higher
 // places. A message that was delivered before enters the window whatever the limits, because the
 // spill does not keep its flags and its consumer may still claim it.

@@ -73,3 +73,6 @@ func (c *Change) Empty() bool { return len(c.Add)+len(c.Remove)+len(c.Targets) =
 func IsQueue(name string) bool {
 	return strings.HasPrefix(name, "Consumer.") && strings.Contains(name, "_ONCE.VirtualTopic.")
 }
+
+// SharedNamePrefix begins the name of the durable subscription of a shared subscription. The filter follows.
+const SharedNamePrefix = "SHARED:"

@@ -67,7 +67,8 @@ func Intersect(a, b string) string {
 
 // Permits reports whether a filter permits every name that name covers. A filter is a
 // comma-separated list of patterns, each preceded by "-" to exclude it or by "+" to include it.
-// Exclusions take precedence, and a filter without inclusions includes everything.
+// Exclusions take precedence, and a filter without inclusions includes everything. The entry "&"
+// separates filters that must all permit the name.
 func Permits(filter, name string) bool {
 	listed, included := false, false
 	for entry := range strings.SplitSeq(filter, ",") {
@@ -75,7 +76,22 @@ func Permits(filter, name string) bool {
 			listed, included = true, included || Includes(p, name)
 		} else if p, ok := strings.CutPrefix(entry, "-"); ok && Reaches(p, name) {
 			return false
+		} else if entry == "&" {
+			if listed && !included {
+				return false
+			}
+			listed, included = false, false
 		}
 	}
 	return included || !listed
+}
+
+// Both returns the filter that permits what both a and b permit.
+func Both(a, b string) string {
+	if a == "" || a == b {
+		return b
+	} else if b == "" {
+		return a
+	}
+	return a + ",&," + b
 }

@@ -24,6 +24,11 @@ func TestNameStandsForItsMatches(t *testing.T) {
 			if got := Permits("+"+p, name); got != (len(both) == len(matches(name, names))) {
 				t.Errorf("with only %s, %s is permitted: %v", p, name, got)
 			}
+			for _, other := range []string{"", "+a.>", "-a.b", "+"} {
+				if got := Permits(Both("+"+p, other), name); got != (Permits("+"+p, name) && Permits(other, name)) {
+					t.Errorf("with only %s and with %q, %s is permitted: %v", p, other, name, got)
+				}
+			}
 			if got := Intersect(p, name); len(both) > 0 && !slices.Equal(matches(got, names), both) {
 				t.Errorf("the intersection of %s and %s is %s", p, name, got)
 			}

@@ -1,5 +1,7 @@
 package wire
 
+import "strings"
+
 // ConsumerInfo creates a consumer.
 type ConsumerInfo struct {
 	Head
@@ -26,6 +28,24 @@ type ConsumerInfo struct {
 	// BlankSubscription is true if SubscriptionName is empty rather than null. Such a subscription
 	// is still durable.
 	BlankSubscription bool
+}
+
+// Only a durable subscription needs a ClientID, so Quorate's bridges use that field for the filter of other consumers.
+const queueFilterPrefix = "quorateQueues="
+
+// QueueFilter returns the filter that restricts the queues of the consumer's wildcards, or "".
+func (x *ConsumerInfo) QueueFilter() string {
+	if filter, ok := strings.CutPrefix(x.ClientID, queueFilterPrefix); ok && x.SubscriptionName == "" && !x.BlankSubscription {
+		return filter
+	}
+	return ""
+}
+
+// SetQueueFilter sets the QueueFilter of a consumer that is not durable.
+func (x *ConsumerInfo) SetQueueFilter(filter string) {
+	if x.ClientID = ""; filter != "" {
+		x.ClientID = queueFilterPrefix + filter
+	}
 }
 
 // Type returns TypeConsumerInfo.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/quorate/quorate/mqtt"
@@ -116,5 +117,20 @@ func byExpiry(f *fixture, _ operation) func() {
 			mqtt.ExpireSessions(ctx, f.Broker, mqtt.Options{SweepPeriod: time.Millisecond, Now: func() time.Time { return time.Now().Add(time.Hour) }})
 		})
 		f.await("the end of the session", func() bool { return len(f.Broker.Noted("for ")[clientID]) == 0 })
+	}
+}
+
+// An unfinished QoS 2 exchange of the session's previous user is not the exchange of the next user.
+func TestExchangeOfAnotherUser(t *testing.T) {
+	f := newFixture(t, allGroups)
+	for _, user := range []string{"ann", "root"} {
+		d := f.connectMQTT(user, wire.Connect{ClientID: "till"}, 3600)
+		d.ask(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "public/news", QoS: 1}}})
+		d.ask(&wire.Publish{Topic: "shop/orders", QoS: 2, ID: 2, Payload: []byte("order")})
+		d.ask(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		f.await("the end of the connection", func() bool { return !f.Broker.HasClient("till") })
+	}
+	if n := len(f.messages("shop.received")); n != 2 {
+		t.Errorf("the broker has stored %d of 2 messages", n)
 	}
 }
