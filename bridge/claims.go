@@ -23,6 +23,7 @@ type claim struct {
 	durable  subscriber
 	dest     message.Destination
 	from     string
+	excluded string // for a wildcard, the names that the flow leaves to others
 	home     string // ID of the consumer's broker; a client keeps its consumer IDs when it moves
 }
 
@@ -91,8 +92,11 @@ func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
 	if once := f.terms.OnceQueues; !once && !d.Kind.IsTopic() || !f.terms.OnceTopics && d.Kind.IsTopic() {
 		return true
 	}
-	first := f.near.claims.acquire(claimOf(info, d, f.fromID.Value, f.toID.Value), claimant{f, info})
-	dest := protocolDestination(d)
+	dest, k := protocolDestination(d), claimOf(info, d, f.fromID.Value, f.toID.Value)
+	if hasWildcardChar(d.Name) {
+		k.excluded = f.terms.filter(d.Kind, false)
+	}
+	first := f.near.claims.acquire(k, claimant{f, info})
 	return first || (isDurable(info) || f.mu.demands.forced(dest)) && f.mu.demands.stores(dest)
 }
 

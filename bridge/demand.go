@@ -134,6 +134,12 @@ func (t *table) add(info *wire.ConsumerInfo) {
 		if t.terms.DynamicOnly && isListed(info) && !t.stores(dest) {
 			continue // with dynamicOnly, an offline subscriber keeps an existing subscription but does not create one
 		}
+		for _, d := range t.covering(dest) { // the target announces a consumer again if its filter changes
+			if old := d.members[*info.ConsumerID].info; old != nil && old.QueueFilter() != info.QueueFilter() && !isTopic(dest) {
+				d.removeConsumer(*info.ConsumerID)
+				t.invalidate(d)
+			}
+		}
 		if t.serves(info, destination(&dest)) {
 			t.assign(info, dest)
 		}
@@ -148,7 +154,9 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 			return
 		}
 		for _, d := range all {
-			d.Name, _, _ = strings.Cut(d.Name, "?") // strip the consumer's options
+			if t.foreign { // ActiveMQ announces the consumer's options, but Quorate has checked the permissions for the whole name
+				d.Name, _, _ = strings.Cut(d.Name, "?")
+			}
 			if d.Name != "" && t.permits(d) && !yield(protocolDestination(d)) {
 				return
 			}
@@ -289,7 +297,7 @@ func (t *table) rename(d *demand) bool {
 		d.info.SubscriptionName = usual
 		return false
 	}
-	d.info.SubscriptionName = t.subscriptionName(*d.info.Destination, "~"+rand.Text())
+	d.info.SubscriptionName = t.subscriptionName(*d.info.Destination, "_~"+rand.Text())
 	return true
 }
 

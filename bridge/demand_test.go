@@ -107,9 +107,13 @@ func TestDemand(t *testing.T) {
 		}, want: "topic://a.>, topic://a.>=NC-DS_near_a.>"},
 		"narrower is not shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
 			want: "queue://a.*, queue://a.>"},
-		"composite":        {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b,queue://c?consumer.priority=2") }, want: "queue://a, queue://c, topic://b"},
-		"composite closes": {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b"); s.removeConsumer(1) }},
-		"no conduit":       {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a, queue://a x=1"},
+		"composite": {steps: func(s *scenario) {
+			s.table.foreign = true
+			s.addConsumer(1, "queue://a,topic://b,queue://c?consumer.priority=2")
+		}, want: "queue://a, queue://c, topic://b"},
+		"question mark at Quorate": {steps: func(s *scenario) { s.addConsumer(1, "queue://secret?.*") }, want: "queue://secret?.*"},
+		"composite closes":         {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b"); s.removeConsumer(1) }},
+		"no conduit":               {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a, queue://a x=1"},
 		"no conduit, topic": {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) { s.addConsumer(1, "topic://a x=1"); s.addConsumer(2, "topic://a") },
 			want: "topic://a"},
 		"durable subscriber remains": {steps: func(s *scenario) { s.addConsumer(1, "topic://a/=d"); s.removeConsumer(1) }, want: "topic://a=NC-DS_near_a"},

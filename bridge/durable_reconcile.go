@@ -83,6 +83,7 @@ func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.haveList, f.mu.informed = true, f.mu.informed || f.mu.watching
+	f.mu.restored = f.mu.restored && !f.inward // the permissions may have hidden a subscription from an earlier list
 	f.mu.remoteDurables = slices.DeleteFunc(info.SubscriptionInfos, func(s *wire.ConsumerInfo) bool {
 		return s == nil || s.Destination == nil || s.Destination.Kind != wire.TypeTopic
 	})

@@ -240,3 +240,20 @@ func TestListsLongerThanAnOpenWireString(t *testing.T) {
 	far.send(far.client(), "/queue/in", "2")
 	near.receive(near.consume(near.client(), client.Spec{Destination: "/queue/in"}), "2")
 }
+
+// Each connector excludes one topic of a subscriber's wildcard, so the subscriber needs both.
+func TestWildcardNeedsTwoConnectors(t *testing.T) {
+	t.Parallel()
+	source, target := start(t, "source"), start(t, "target")
+	sub, here := target.consume(target.client(), client.Spec{Destination: "/topic/shop.>"}), source.client()
+	for i, name := range []string{"shop.us", "shop.eu"} {
+		source.connect(target, func(t *Terms) { t.Name, t.Excluded = name, topics(name) })
+		source.await("the subscription", func() bool {
+			return len(slices.DeleteFunc(source.Broker.Connections(), func(c broker.ConnStats) bool { return c.Via == "" || c.Subscriptions == 0 })) == i+1
+		})
+	}
+	for _, name := range []string{"eu", "us", "other"} {
+		source.send(here, "/topic/shop."+name, name)
+		target.receive(sub, name)
+	}
+}

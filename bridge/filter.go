@@ -31,6 +31,18 @@ func (t *Terms) filter(kind message.Kind, inclusions bool) string {
 	return strings.Join(entries, ",")
 }
 
+// topicFilter returns the connector's exclusions if a topic subscription has wildcards. Such a subscription replaces that of
+// another connector only for the topics that it forwards.
+func (t *Terms) topicFilter(d wire.Destination) string {
+	if d.Kind != wire.TypeTopic || !hasWildcardChar(d.Name) {
+		return ""
+	}
+	if filter := t.filter(message.Topic, false); len(filter) <= maxQueuesProperty {
+		return filter
+	}
+	return ""
+}
+
 // maxQueuesProperty leaves space for the other network properties in an OpenWire string of 32 KiB.
 const maxQueuesProperty = 32000
 

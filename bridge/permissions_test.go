@@ -441,3 +441,19 @@ func TestReaderOfACompositeSuppressesNoMessage(t *testing.T) {
 	source.connect(target, asNet, func(t *Terms) { t.Static = []message.Destination{queue("hr.in")} })
 	target.receive(sub, "forged", "real")
 }
+
+// A client can make its filter too long for an advisory. It must not get a wider one.
+func TestLongFilterFetchesNoForbiddenQueue(t *testing.T) {
+	t.Parallel()
+	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
+		here := l.source.app("")
+		l.source.send(here, "/queue/secret.orders", "secret")
+		l.source.send(here, "/queue/hr.orders", "hr")
+		info := wire.ConsumerInfo{Destination: new(protocolDestination(queue("*.orders")))}
+		info.SetQueueFilter(strings.Repeat("-x,", 10_000))
+		l.target.imitate(info)
+		l.up(asNet)
+		l.target.receive(l.subscribe("", "/queue/hr.orders", ""), "hr")
+		l.source.receive(l.source.consume(here, client.Spec{Destination: "/queue/secret.orders"}), "secret")
+	})
+}

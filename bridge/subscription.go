@@ -158,7 +158,7 @@ func (f *flow) subscribe(d *demand) {
 		info.ClientID = f.fromClient
 	} else {
 		if isQuorate(f.from) {
-			info.SetQueueFilter(d.info.QueueFilter())
+			info.SetQueueFilter(cmp.Or(d.info.QueueFilter(), t.topicFilter(*info.Destination)))
 		}
 		info.AdditionalPredicate = &wire.NetworkBridgeFilter{NetworkBrokerID: f.toID, MessageTTL: int32(t.MessageTTL), ConsumerTTL: int32(t.ConsumerTTL)}
 	}
@@ -210,7 +210,9 @@ func (f *flow) onSubscribed(d *demand, err error) {
 		}
 		f.pause(d, err)
 	} else {
-		d.exists = d.durable()
+		if d.exists = d.durable(); d.exists && d.refused && f.inward {
+			f.relistAt(f.from)
+		}
 	}
 	if d.refused = err != nil; d.collectsNothing() {
 		f.mu.demands.split(d)

@@ -140,7 +140,7 @@ func (a *advisor) handle(e *Event) {
 func (a *advisor) publishRestricted(e *Event, to message.Destination, all []*source) {
 	var trusted, others []*source
 	for _, l := range all {
-		if l.sub.conn.mayAll(access.Read, e.Destination) == nil { // the name of a subscription may have wildcards or commas
+		if l.sub.conn.mayInspect(access.Read, e.Destination) == nil { // the name of a subscription may have wildcards or commas
 			trusted = append(trusted, l)
 		} else {
 			others = append(others, l)

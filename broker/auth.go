@@ -402,7 +402,7 @@ func (c *localConn) recheckTransactions() error {
 	c.mu.Unlock()
 	var refusal error
 	for _, t := range txs {
-		for d := range t.storedSources(c) {
+		for d := range t.storedSources() {
 			if err := c.mayAll(access.Read, d); err != nil {
 				refusal = err
 				t.Fail(err) // the protocol may already have read the commit

@@ -28,13 +28,17 @@ func (c *localConn) mayReplace(o *localConn) bool {
 // A clientKey is what only one connection can hold at a time.
 type clientKey struct{ id, user string }
 
-// clientKey includes the user for a bridge. The client id of a bridge is predictable, and the operator of
+// clientKeyOf includes the user for a bridge. The client id of a bridge is predictable, and the operator of
 // this broker cannot change it, so another user must not be able to occupy it.
-func (c *localConn) clientKey() clientKey {
-	if c.isBridgeWithLogin() {
-		return clientKey{c.info.ClientID, c.info.User}
+func clientKeyOf(id, user string, bridge bool) clientKey {
+	if bridge {
+		return clientKey{id, user}
 	}
-	return clientKey{id: c.info.ClientID}
+	return clientKey{id: id}
+}
+
+func (c *localConn) clientKey() clientKey {
+	return clientKeyOf(c.info.ClientID, c.info.User, c.isBridgeWithLogin())
 }
 
 func (c *localConn) isBridgeWithLogin() bool {
@@ -67,11 +71,14 @@ func (c *localConn) mayRoute(d message.Destination, m *message.Message) error {
 // deliver it to the forbidden destination. Path separators in the name are converted to dots before
 // the check, because a retry does not convert them.
 func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
-	if m.Original.IsZero() || !c.authEnabled() {
+	if !c.authEnabled() {
 		return m
 	}
 	if topic := originalTopic(m); !topic.IsZero() && c.mayAll(access.Write, topic) != nil {
 		m = m.Without(propTopic)
+	}
+	if m.Original.IsZero() {
+		return m
 	}
 	original := c.r.dotted(m.Original)
 	retried := *m
@@ -276,20 +283,19 @@ func (c *localConn) mayUseClientID() error {
 			break
 		}
 	}
-	if err != nil && !c.sharesClientID() {
+	if err != nil && !c.isBridgeWithLogin() && !c.sharesClientID() {
 		return c.RefuseSession(err)
 	}
 	return nil
 }
 
-// sharesClientID reports whether the connection is a bridge, or the client id has a durable subscription outside
-// its MQTT session that the user may read. The owner of the session must not lock that user out.
+// sharesClientID reports whether the client id has a durable subscription of an application outside its MQTT
+// session that the user may read. The owner of a later session must not lock that user out.
 func (c *localConn) sharesClientID() bool {
-	if c.isBridgeWithLogin() {
-		return true
-	}
 	all := append(c.OwnDurables(), c.r.registry.durablesOfClient(SharedBy(c.info.ClientID, true))...)
-	return slices.ContainsFunc(all, func(s store.Subscription) bool { return !namesMQTTSubscription(s.Name) && c.mayReadDurable(s) == nil })
+	return slices.ContainsFunc(all, func(s store.Subscription) bool {
+		return !namesMQTTSubscription(s.Name) && !strings.HasPrefix(s.Name, bridgePrefix) && c.mayReadDurable(s) == nil
+	})
 }
 
 // namesMQTTSubscription reports whether MQTT treats a durable subscription of this name as its own.
@@ -304,9 +310,9 @@ func (c *localConn) mayReadDurable(s store.Subscription) error {
 
 // mayAddDurable refuses a new durable subscription in another user's persistent session, because
 // the owner of the session would receive the subscription's messages. A user who may read all
-// topics is not refused. A shared subscription belongs to no session.
+// topics is not refused. A shared subscription belongs to no session, and neither does that of a bridge.
 func (c *localConn) mayAddDurable(want *store.Subscription) error {
-	if !c.authEnabled() || IsShared(want) {
+	if !c.authEnabled() || IsShared(want) || strings.HasPrefix(want.Name, bridgePrefix) {
 		return nil
 	}
 	notes, err := c.r.ownerNotes(want.Client)
@@ -529,7 +535,32 @@ func (c *localConn) mayManage(right access.Right, m *message.Message) error {
 			return nil
 		}
 	}
-	return c.mayAll(right, m.Destination)
+	return c.mayInspect(right, m.Destination)
+}
+
+// mayInspect is mayAll for access to messages without a consumer. The permissions for temporary destinations do
+// not separate their owners, so another user needs the permission for all queues or all topics.
+func (c *localConn) mayInspect(right access.Right, d message.Destination) error {
+	err := c.mayAll(right, d)
+	if err != nil || !c.authEnabled() {
+		return err
+	}
+	all, _ := d.Split() // mayAll has accepted the list
+	for _, one := range all {
+		if one.Kind.IsTemp() && !c.ownsTemp(one) {
+			err = cmp.Or(err, c.mayAll(right, message.Destination{Kind: one.Kind - (message.TempQueue - message.Queue), Name: ">"}))
+		}
+	}
+	return err
+}
+
+// ownsTemp reports whether a temporary destination belongs to a connection of the user.
+func (c *localConn) ownsTemp(d message.Destination) bool {
+	reg := &c.r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	temp := reg.temps[d]
+	return temp != nil && tempOwner(temp).authEnabled() && c.mayReplace(tempOwner(temp))
 }
 
 // mayRemove is mayManage for a stored job. Only operators can remove a job whose header cannot be

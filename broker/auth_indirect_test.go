@@ -662,3 +662,37 @@ func TestRefusedJobHoldsUpNoOther(t *testing.T) {
 		r.wantBodies("t.q", "permitted")
 	})
 }
+
+// withAdvisoryTopics has the default permissions for temporary destinations, and lets every user use the advisory topics.
+func withAdvisoryTopics(c *Config) {
+	withPermissions(c)
+	g, all := *c.Access(), []string{"*"}
+	g.Permissions = &access.Permissions{Entries: append(slices.Clone(g.Permissions.Entries), access.Entry{Kind: access.Topic, Pattern: "ActiveMQ.Advisory.>", Read: all, Write: all})}
+	c.Access = func() *access.Guard { return &g }
+	c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Advise.Delivery, p.Advise.IncludeBody = true, true })}
+}
+
+func TestTemporaryQueueOfAnotherUserIsPrivate(t *testing.T) {
+	r := newRig(t, withAdvisoryTopics)
+	root, other := r.login("root"), r.login("a")
+	temp := root.temp(message.TempQueue, "")
+	other.subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.MessageDelivered.>")})
+	root.send(persistent(temp, "secret"), nil)
+	other.expect("")
+	root.send(scheduledTo(temp, "secret"), nil)
+	r.must(other.manage(actionRemoveAll))
+	if n := r.b.Usage().Jobs; n != 1 {
+		t.Errorf("%d jobs remain", n)
+	}
+}
+
+func TestBrowseReplyIsNoAdvisory(t *testing.T) {
+	r := newRig(t, withAdvisoryTopics)
+	o, to := r.login("a"), topicNamed("ActiveMQ.Advisory.Consumer.Queue.hidden")
+	o.subscribe(Spec{Destination: to})
+	o.send(scheduledTo(o.temp(message.TempQueue, ""), "x").With("event", "ConsumerAdded"), nil)
+	o.send((&message.Message{Destination: topicNamed(jobDestination), ReplyTo: to}).With(propAction, actionBrowse), nil)
+	if m := o.expect("x")[0].Message; m.Type == advisoryType {
+		t.Errorf("got %+v", m)
+	}
+}

@@ -60,6 +60,7 @@ type connection struct {
 	id        uint64
 	since     time.Time
 	expected  atomic.Bool       // ExpectReconnect was called
+	left      atomic.Bool       // Leave was called
 	departing atomic.Bool       // an edge is disconnecting the client; see PrepareDisconnect
 	done      chan struct{}     // closed when all resources of the connection are released
 	lastID    atomic.Uint64     // ID of the last delivery
@@ -72,6 +73,7 @@ type connection struct {
 	scheduledBy string // the propOwner of an internal connection without permissions
 
 	unackedBytes atomic.Int64 // see countUnacked
+	admitting    atomic.Int32 // commits and prepares of its transactions that wait for flow control
 
 	charge  charge
 	advised atomic.Bool // the connection has already opened the one advisory consumer that is exempt from the limits
@@ -126,6 +128,7 @@ func (c *localConn) Close() {
 }
 
 func (c *localConn) Leave() {
+	c.left.Store(true)
 	c.endSubscriptions()
 	c.ReleaseClientID() // last, so that the next connection with this client id finds the durable subscriptions inactive
 }

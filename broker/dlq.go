@@ -198,6 +198,9 @@ func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.C
 		return message.Destination{}
 	}
 	to := b.shard.r.confined(p.destination(b, m))
+	if p.PerDurable && b.durable != nil && b.shard.r.registry.resources.halfOfDestinations() && !b.shard.r.registry.has(to) {
+		to = p.shared() // clients choose these names, and no limit refuses a dead letter queue
+	}
 	if to.Kind.IsTopic() && isDeadLetter(m) && (cause == queue.Expired || cause == queue.Overflow || b.mayReceiveFrom(to)) {
 		to = p.shared() // with wildcard subscribers, each round through a topic would multiply the copies
 	}
@@ -500,6 +503,8 @@ type heldMessages struct {
 func (s *shard) hold(box *mailbox, e *queue.Entry, warning string) {
 	if !e.Volatile {
 		e.Value = nil // the message can be read again from the store
+	} else if m, ok := e.Value.(*message.Message); ok && s.r.cfg.Spill != nil && box.machine != nil && e.State() == queue.Held && !e.Bare {
+		s.offload(box, e, m) // no limit counts a message that has come from the spill
 	}
 	e.Redelivered, e.Inherited = true, false
 	box.moveEnded(e)

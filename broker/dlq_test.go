@@ -2,11 +2,14 @@ package broker
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -535,6 +538,50 @@ func TestDeadLettersFromMemoryRespectTheStoreLimit(t *testing.T) {
 		}
 		if n := r.depth(queueNamed("ActiveMQ.DLQ")); n != 8 {
 			t.Errorf("the dead letter queue has %d messages", n)
+		}
+	})
+}
+
+func TestSubscriptionNamesLeaveHalfOfTheDestinations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Limits.Quotas = &limits.Quotas{Destinations: 10}
+			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind, p.DeadLetter.PerDurable = DeadLetterIndividual, true })}
+		})
+		o, topic := r.connect("c"), topicNamed("t")
+		for i := range 20 {
+			sub := o.subscribe(Spec{Destination: topic, DurableName: fmt.Sprint(i)})
+			o.send(persistent(topic, "x"), nil)
+			sub.Reject(await(t, o.got), nil)
+			synctest.Wait()
+			r.must(wait(t, sub.Close))
+		}
+		r.must(o.c.Create(queueNamed("orders")))
+	})
+}
+
+func TestHeldDeadLettersLeaveTheMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := spillRig(t, 4096, func(c *Config) {
+			c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = true
+			c.Policies.Entries = []Entry{{Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}}
+		})
+		o, q := r.connect(""), queueNamed("q")
+		for i := range 100 {
+			m := volatileMessage(q, fmt.Sprint(i))
+			m.Expiration = time.Now().UnixMilli() + 1000
+			o.send(m, nil)
+		}
+		time.Sleep(40 * time.Second)
+		box := r.queueBox("q")
+		r.must(box.shard.runAndWait(t.Context(), func() {
+			if held := box.held.entries; len(held) != 99 || slices.ContainsFunc(held, func(e *queue.Entry) bool { return e.Value != nil }) {
+				t.Errorf("%d messages are held, want 99 without their values", len(held))
+			}
+		}))
+		r.reload(defaultEntry(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true }))
+		if time.Sleep(2 * time.Minute); r.depth(queueNamed("ActiveMQ.DLQ")) != 100 {
+			t.Errorf("the dead letter queue has %d of 100 messages", r.depth(queueNamed("ActiveMQ.DLQ")))
 		}
 	})
 }

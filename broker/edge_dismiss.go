@@ -47,6 +47,8 @@ func (ec *edgeConn) dismiss(reason string) {
 	ec.dismissed, ec.departing = true, true
 	ec.will = edgeWill{revoked: true} // the client has not failed
 	ec.repeatRevocation()
+	ec.expected = true // now, because a request in doubt closes the socket before Depart
+	callExpectReconnect.report(ec, 0, none{})
 	c := ec.main
 	q := callStopDeliveries.request(c, none{})
 	q.done = func(error) { // after an error, the connection is closed at once

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -743,5 +744,21 @@ func TestTransferAfterACloseWithABlockedSend(t *testing.T) {
 		k.Transfer()
 		next.ack(nil, d...)
 		next.expect("blocked")
+	})
+}
+
+func TestBridgeOfAnotherUserSharesAClientIDAtATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		users := access.NewUsers()
+		users.Add("ann", "pw", "all")
+		users.Add("eve", "pw", "all")
+		g := &access.Guard{Login: users}
+		k := newCluster(t, broker.Config{Access: func() *access.Guard { return g }})
+		ann, err := dial(t, k.a.Broker(), broker.ConnInfo{ClientID: "till", User: "ann", Password: "pw"})
+		check(t, err)
+		_, err = dial(t, k.a.Broker(), broker.ConnInfo{ClientID: "till", User: "eve", Password: "pw", Via: "[x]"})
+		check(t, err)
+		k.Transfer()
+		ann.send(nil, stored(q, "still connected"))
 	})
 }

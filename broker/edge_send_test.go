@@ -50,27 +50,99 @@ func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 
 // An edge repeats its sends at the next master, so they need not enlarge a handover.
 func TestHandoverHoldsRelayedSends(t *testing.T) {
-	simulate(t, "transfer", func(t *testing.T) {
-		k := newCluster(t, broker.Config{})
-		c := k.connect(k.a, "")
-		c.send(nil, stored(q, "opens the pipeline"))
-		k.Broker.BeginHandover(t.Context())
-		var outcomes []outcome
-		for i := range 6 {
-			outcomes = append(outcomes, c.post(volatile(q, numbered(i)), nil))
-			synctest.Wait()
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{Limits: broker.Limits{Handover: 4 * largeBody}})
+		c, m := k.connect(k.a, ""), large(0)
+		m.Destination, m.Persistent = topic("t"), false
+		for range 3 {
+			c.subscribe(broker.Spec{Destination: m.Destination, Pull: true})
 		}
-		if n := k.Broker.VolatileMessages(); n != 0 {
-			t.Fatalf("the old master has accepted %d messages", n)
+		k.Broker.BeginHandover(t.Context())
+		c.send(nil, volatile(m.Destination, "fits"))
+		sent := c.post(m, nil)
+		if synctest.Wait(); k.Broker.VolatileMessages() != 3 {
+			t.Errorf("the old master has %d messages, want 3", k.Broker.VolatileMessages())
 		}
 		k.Transfer()
-		for _, o := range outcomes {
-			check(t, await(t, o))
-		}
-		if n := k.Broker.VolatileMessages(); n != 6 {
-			t.Errorf("the next master has %d messages, want 6", n)
+		check(t, await(t, sent))
+		if synctest.Wait(); k.Broker.VolatileMessages() != 6 {
+			t.Errorf("the next master has %d messages, want 6", k.Broker.VolatileMessages())
 		}
 	})
+}
+
+// A prepare waits on the connection that began its branch. The handover must end that wait too.
+func TestBlockedPrepareOfAnotherConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, c := withFullQueue(t)
+		c.send(nil, volatile(queue("other"), "confirmed"))
+		tx, err := c.Branch(branchID, false)
+		check(t, err)
+		c.send(tx, stored(q, "blocked"))
+		k.connect(k.b, "").Prepare(branchID, func(bool, error) {})
+		synctest.Wait()
+		began := time.Now()
+		if k.Transfer(); k.pending("other") != 1 || time.Since(began) > time.Second {
+			t.Errorf("%d messages are left after %v", k.pending("other"), time.Since(began))
+		}
+	})
+}
+
+// The transfer ends a blocked prepare, and with it the connection. The client returns to its temporary queue.
+func TestBlockedPrepareKeepsTemporaryQueues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, other := withFullQueue(t)
+		c, err := dial(t, k.a.Broker(), broker.ConnInfo{ID: "ID:c", Resumes: true})
+		check(t, err)
+		temp, err := c.TempDestination(message.TempQueue, "ID:c:1")
+		check(t, err)
+		other.send(nil, stored(temp, "reply"))
+		c.send(c.branch(), stored(q, "blocked"))
+		c.prepare(func(error) {})
+		synctest.Wait()
+		k.Transfer()
+		await(t, c.closed)
+		c.Conn.Close()
+		if time.Sleep(time.Second); k.Broker.VolatileMessages() != 1 {
+			t.Error("the reply is lost")
+		}
+	})
+}
+
+func TestWillBehindABlockedSendSurvivesATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, watcher := withFullQueue(t)
+		c := k.connect(k.a, "device")
+		check(t, c.SetWill(&broker.Will{Message: stored(queue("status"), "offline")}, false))
+		go c.post(stored(q, "blocked"), nil)
+		synctest.Wait()
+		c.Conn.Close()
+		time.Sleep(time.Second)
+		k.Transfer()
+		time.Sleep(10 * time.Second)
+		watcher.consume("status")
+		watcher.expect("offline")
+	})
+}
+
+// The next master dismisses these connections, which ends their subscriptions.
+func TestBacklogOfADismissedConnectionPreventsATransfer(t *testing.T) {
+	for name, prepare := range map[string]func(*client){
+		"browser": func(c *client) { c.subscribe(broker.Spec{Destination: q, Browser: true, Pull: true}) },
+		"branch":  func(c *client) { c.branch() },
+	} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			c := k.connect(k.a, "")
+			c.subscribe(broker.Spec{Destination: topic("t"), Pull: true})
+			c.send(nil, stored(topic("t"), "m"))
+			_, before := k.Broker.HandoverSize()
+			prepare(c)
+			if _, after := k.Broker.HandoverSize(); !before || after {
+				t.Errorf("the handover is complete: %v before, %v afterwards", before, after)
+			}
+		})
+	}
 }
 
 // A client that resends the refused message on its next connection must not find later messages

@@ -242,9 +242,11 @@ func (rv reservation) releaseAfterArrival() {
 }
 
 // countPrepared adds (sign 1) or subtracts (sign -1) the sends of a prepared XA branch. Its commit
-// cannot be refused, so the sends occupy their queues from the prepare on.
+// cannot be refused, so the sends occupy their queues and the store from the prepare on.
 func (r *master) countPrepared(touches []store.Touch, sign int64) {
 	for _, t := range touches {
+		r.branches.storedBytes.Add(sign * int64(len(t.Header)+t.BodySize))
+		r.branches.memory.Add(sign * int64(len(t.Header)+ackBytes))
 		for _, to := range t.Targets {
 			if box := r.boxOf(to.Queue); box != nil {
 				box.intake.prepared.add(volume{sign, sign * int64(len(t.Header)+t.BodySize)})

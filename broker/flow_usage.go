@@ -140,7 +140,7 @@ func (u *usage) refresh() {
 		free = cfg.Room()
 	}
 	st := cfg.Store.Usage()
-	u.store.set(st.Used, l.Store, free.Store-u.inflow.recent(), free.Where)
+	u.store.set(st.Used+u.r.branches.storedBytes.Load(), l.Store, free.Store-u.inflow.recent(), free.Where)
 	u.store.full.Store(st.Disk-st.Bin-garbageAllowance(l.Store) > l.Store)
 	u.warn(u.storeLimit())
 	if cfg.Spill != nil {
@@ -228,25 +228,12 @@ func (u *usage) fullFor(s *outgoing, size int64) *limit {
 	if l == nil {
 		l = u.subscriptionLimit(s)
 	}
-	if l == nil && s.stored > 0 && (s.stored < len(s.boxes) || slices.ContainsFunc(s.topics, topicTarget.subscribed)) {
+	subscribed := func(t topicTarget) bool { return t.topic.subscribers.Load() != nil }
+	if l == nil && s.stored > 0 && (s.stored < len(s.boxes) || slices.ContainsFunc(s.topics, subscribed)) {
 		return u.spillLimit(u.r.admission.limit / 2)
 	}
 	return l
 }
-
-// repeatLimit returns the limit that postpones a repetition of a scheduled message, which frees no space. An empty
-// queue still gets its copy, because the scheduled messages that wait behind it may be what fills the store.
-func (u *usage) repeatLimit(s *outgoing) *limit {
-	if l := u.full(true, s.size); l != nil && slices.ContainsFunc(s.boxes[:s.stored], func(b *mailbox) bool { return b.volume().messages > 0 }) {
-		return l
-	}
-	if s.stored < len(s.boxes) || slices.ContainsFunc(s.topics, topicTarget.subscribed) {
-		return u.full(false, s.size)
-	}
-	return nil
-}
-
-func (t topicTarget) subscribed() bool { return t.topic.subscribers.Load() != nil }
 
 // spillLimit returns a limit if the spill has refused more than the given number of bytes, or nil.
 func (u *usage) spillLimit(allowed int64) *limit {

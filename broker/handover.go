@@ -291,20 +291,38 @@ func (r *master) losesBacklog(box *mailbox) bool {
 	}
 	waiting := box.stats.volatile.Load()
 	for _, l := range box.allSources() {
-		if box.isTopicSubscriber() && l.sub.resumable() {
+		if box.isTopicSubscriber() && l.sub.resumable() && !l.sub.conn.endsAtTransfer() {
 			return false
 		}
 		if l.sub.room == nil || l.sub.room.Used() == 0 { // otherwise some deliveries are suspended, and not sent
 			waiting -= int64(l.sub.unsettled())
 		}
 	}
+	var owner *localConn
+	if sources := box.allSources(); !box.isTopicSubscriber() {
+		if owner = tempOwner(box); owner.resumable() && !owner.endsAtTransfer() {
+			return false
+		}
+	} else if len(sources) > 0 {
+		owner = sources[0].sub.conn
+	}
 	r.registry.mu.RLock()
 	defer r.registry.mu.RUnlock()
-	if box.isTopicSubscriber() {
-		return waiting > 0 && slices.ContainsFunc(box.allSources(), func(l *source) bool { return r.detached.holder(l.sub.conn) == nil })
+	return waiting > 0 && owner != nil && r.detached.holder(owner) == nil
+}
+
+// endsAtTransfer reports whether an edge would dismiss the connection, and its client would not return to its objects.
+func (c *localConn) endsAtTransfer() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	dismissed := false
+	for s := range c.mu.subs {
+		dismissed = dismissed || s.spec.Browser
 	}
-	owner := tempOwner(box)
-	return waiting > 0 && !owner.resumable() && r.detached.holder(owner) == nil
+	for t := range c.mu.txs {
+		dismissed = dismissed || t.xid != nil
+	}
+	return dismissed && !c.info.Resumes
 }
 
 // countVolatile returns the number of messages that are not in the store, and the number of
@@ -418,17 +436,11 @@ func (h *handoverProgress) beginRemoval(op string) error {
 func (h *handoverProgress) endRemoval() { h.removals.Add(-1) }
 
 // awaitRemovals waits until the running operations have finished their current steps, and until no
-// non-persistent message is being dead-lettered. Flow control may block a move, so the wait uses at most
-// a quarter of the time that ctx has left.
+// non-persistent message is being dead-lettered. Flow control may block a move.
 func (r *master) awaitRemovals(ctx context.Context) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := partOf(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
-	if deadline, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4)
-		defer cancel()
-	}
 	if r.syncLog(ctx) != nil || r.syncShards(ctx) != nil { // a send in flight can start a resend
 		return
 	}
@@ -439,6 +451,14 @@ func (r *master) awaitRemovals(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// partOf returns a context with a quarter of the time that ctx has left. It is for a wait that must leave time for the export.
+func partOf(ctx context.Context) (context.Context, context.CancelFunc) {
+	if deadline, ok := ctx.Deadline(); ok {
+		return context.WithTimeout(ctx, time.Until(deadline)/4)
+	}
+	return context.WithCancel(ctx)
 }
 
 // movesVolatile reports whether a mailbox with non-persistent messages has pending moves.

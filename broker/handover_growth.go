@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"slices"
 	"sync/atomic"
 )
 
@@ -11,6 +10,7 @@ import (
 type handoverGrowth struct {
 	exportLimit atomic.Int64 // replaces master.handoverLimit
 	left        atomic.Int64 // bytes until tooLarge reports true
+	relayed     atomic.Int64 // bytes of the relayed sends, counted before they arrive
 }
 
 // expectGrowth starts the count. The growth may take half of the space between the backlog and size.
@@ -42,14 +42,32 @@ func (h *handoverProgress) countGrowth(box *mailbox, size int64) {
 // tooLarge reports whether the backlog has grown so much that the wait for acknowledgements must end.
 func (g *handoverGrowth) tooLarge() bool { return g.exportLimit.Load() > 0 && g.left.Load() < 0 }
 
-// holdRelayedSends blocks the sends of a relayed connection that could add to the handover, until the handover
+// holdRelayedSends blocks the sends of a relayed connection that would make the growth too large, until the handover
 // cancels them. The edge then repeats them at the next master. A direct client is never blocked, because
 // it does not repeat its asynchronous sends.
 func (c *localConn) holdRelayedSends(sends []outgoing) error {
-	volatile := func(s outgoing) bool { return s.stored < len(s.boxes) || len(s.topics) > 0 }
-	if !c.r.handover.begun.Load() || !c.relayed() || !slices.ContainsFunc(sends, volatile) {
+	g := &c.r.handover.growth
+	if g.exportLimit.Load() == 0 || !c.relayed() {
+		return nil
+	}
+	var size int64
+	for i := range sends {
+		size += sends[i].volatileCopies() * int64(sends[i].msg.Size())
+	}
+	if size == 0 || g.relayed.Add(size) <= g.left.Load() {
 		return nil
 	}
 	<-c.ctx.Done()
 	return c.closedError(c.ctx.Err())
+}
+
+// volatileCopies returns the largest number of mailboxes that can receive the message in memory.
+func (s *outgoing) volatileCopies() int64 {
+	n := len(s.boxes) - s.stored
+	for _, t := range s.topics {
+		if set := t.topic.recipients(); set != nil {
+			n += set.n
+		}
+	}
+	return int64(n)
 }

@@ -192,6 +192,14 @@ func (rs *resources) takeInPlaceOf(op string, c charge, old *charge) (charge, er
 	return c, nil
 }
 
+// halfOfDestinations reports whether at least half of the permitted destinations exist.
+func (rs *resources) halfOfDestinations() bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	limit := rs.limit[resDestination].max
+	return limit > 0 && rs.used[resDestination] >= limit/2
+}
+
 // check returns the error that take would return.
 func (rs *resources) check(op string, c charge) error {
 	rs.mu.Lock()

@@ -513,6 +513,8 @@ func (b *Broker) freezeEdges(ctx context.Context) {
 	if r == nil {
 		return
 	}
+	ctx, cancel := partOf(ctx)
+	defer cancel()
 	r.relays.mu.Lock()
 	r.relays.closed = true
 	r.relays.mu.Unlock()
@@ -550,6 +552,7 @@ func (rl *relay) freeze(ctx context.Context) {
 	}
 	poll, grace := time.NewTicker(freezePoll), time.After(freezeGrace)
 	defer poll.Stop()
+	var stuck <-chan time.Time
 	for rl.active.Load() > 0 {
 		select {
 		case <-poll.C:
@@ -557,6 +560,14 @@ func (rl *relay) freeze(ctx context.Context) {
 			rl.r.awaitLogged(ctx)
 			for _, rc := range conns {
 				rc.cancelBlocked()
+			}
+			stuck = time.After(freezeGrace)
+		case <-stuck: // the prepare of an XA branch waits on the connection that began the branch
+			rl.r.awaitLogged(ctx)
+			for _, c := range rl.r.connections() {
+				if c.relayed() && c.admitting.Load() > 0 {
+					c.cancel()
+				}
 			}
 		case <-ctx.Done():
 			return
@@ -570,6 +581,7 @@ func (rl *relay) freeze(ctx context.Context) {
 	select { // an edge that learns of the next master first would abandon the unread rest of the stream
 	case <-rl.informed:
 	case <-time.After(liveness.Timeout(freezeReply)):
+		rl.r.cfg.Logger.Warn("A node does not answer during the transfer: the latest non-persistent messages of its clients may be lost", "node", rl.node)
 	case <-ctx.Done():
 	case <-rl.ctx.Done():
 	}

@@ -58,7 +58,7 @@ func (r *master) restoreEdges(edges []*relay) error {
 	slices.SortStableFunc(subs, func(a, b *resumingSub) int {
 		return cmp.Or(compareBools(a.weak(), b.weak()), cmp.Compare(a.Rank, b.Rank))
 	})
-	owners := map[[2]string]*resumingConn{}
+	owners := map[[3]string]*resumingConn{}
 	for _, c := range conns {
 		if c.err = c.checkUnique(owners); c.err == nil {
 			c.err = c.restore()
@@ -89,8 +89,9 @@ func compareBools(a, b bool) int { return cmp.Compare(flagIf(a, uint64(1)), flag
 
 // checkUnique returns an error if an earlier connection has the same ID or client id. One of the two
 // has missed that the previous master closed it. Unless that is known to be c, both are closed.
-func (c *resumingConn) checkUnique(owners map[[2]string]*resumingConn) (err error) {
-	for _, key := range [][2]string{{"connection id", c.Login.ID}, {"client id", c.Login.ClientID}} {
+func (c *resumingConn) checkUnique(owners map[[3]string]*resumingConn) (err error) {
+	client := clientKeyOf(c.Login.ClientID, c.Login.User, c.Login.Via != "" && c.Login.Record != "")
+	for _, key := range [][3]string{{"connection id", c.Login.ID}, {"client id", client.id, client.user}} {
 		switch other := owners[key]; {
 		case key[1] == "":
 		case other == nil:

@@ -67,18 +67,22 @@ func (s *Subscription) queueFilter(p *principal) string {
 			entries, partial = append(entries, p.guard.Permissions.Granted(p.user, access.Read, name)...), true
 		}
 	}
-	filter := s.spec.Queues
+	var permitted string
 	if partial {
-		filter = wildcard.Both(filter, strings.Join(entries, ",+"))
+		slices.Sort(entries[1:])
+		permitted = strings.Join(slices.Compact(entries), ",+")
 	}
-	if len(filter) > maxQueueFilter {
+	if len(permitted) > maxQueueFilter { // a wider filter would let a client choose to fetch any queue
+		permitted = permitted[:strings.LastIndexByte(permitted[:maxQueueFilter], ',')]
 		if r := s.conn.r; r.usage.shouldLog("queue filter") {
-			r.cfg.Logger.Warn("Bridges ignore the permissions of a wildcard consumer, because too many entries match it: use fewer entries or a narrower wildcard",
+			r.cfg.Logger.Warn("Bridges omit some queues of a wildcard consumer, because too many permission entries match it: use fewer entries or a narrower wildcard",
 				"user", clip(s.conn.info.User), "destination", clip(s.spec.Destination.String()))
 		}
-		return ""
 	}
-	return filter
+	if both := wildcard.Both(s.spec.Queues, permitted); len(both) <= maxQueueFilter {
+		return both
+	}
+	return permitted
 }
 
 // announceDemand tells the bridges how the demand differs from that of the connection's previous principal.
@@ -89,10 +93,8 @@ func (s *Subscription) announceDemand(previous *principal) {
 	if !s.announced || s.isClosed() {
 		return
 	}
-	if s.queueFilter(previous) != s.queueFilter(current) {
-		for _, kind := range []EventKind{ConsumerRemoved, ConsumerAdded} {
-			r.advisor.enqueue(Event{Kind: kind, Destination: s.spec.Destination, Conn: s.conn.public(), Consumer: s, Count: count})
-		}
+	if s.advised == 0 && s.queueFilter(previous) != s.queueFilter(current) { // the event would repeat the replay for a reader of advisories
+		r.advisor.enqueue(Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Conn: s.conn.public(), Consumer: s, Count: count})
 	}
 	if rules := r.rules(); rules.Virtual.ConsumerDemand {
 		r.adviseVirtualChanges(s.virtualDemand(rules, previous, count), s.virtualDemand(rules, current, count))

@@ -393,7 +393,7 @@ func (s *scheduler) fire(j *store.Job) bool {
 		}
 		return true
 	}
-	if s.waitsBehind(waitKey{dest: m.Destination}, j.JobPos) || !s.begin(j.JobPos) {
+	if s.waitsBehind(waitKey{m.Destination, forDestination}, j.JobPos) || !s.begin(j.JobPos) {
 		return true
 	}
 	o := occurrence{s: s, job: j.JobPos}
@@ -409,7 +409,7 @@ func (s *scheduler) fire(j *store.Job) bool {
 		fallthrough
 	case errors.Is(err, errJobWaits):
 		s.complete(j.JobPos)
-		if key := (waitKey{m.Destination, o.unroutable != nil}); !s.waitsBehind(key, j.JobPos) {
+		if key := (waitKey{m.Destination, o.waits}); !s.waitsBehind(key, j.JobPos) {
 			s.wait(key, j.JobPos, o.retry)
 		}
 		return true
@@ -444,6 +444,7 @@ type occurrence struct {
 	room    reservation
 	entered entered
 	retry   <-chan struct{} // after errJobWaits, closed when a full queue may have space; may be nil
+	waits   waitReason
 
 	unroutable *message.Message // the message, if it cannot reach its destination; send then has its dead letter, if any
 }
@@ -483,7 +484,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 		if r.usage.shouldLog("unroutable " + m.Destination.Name) {
 			r.cfg.Logger.Warn("Cannot send a scheduled message to its destination", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
 		}
-		if o.unroutable = m; retain {
+		if o.unroutable, o.waits = m, forDLQ; retain {
 			m = m.With(propRetain, true) // for a retry
 		}
 		if send.msg = r.unroutableLetter(m, err); send.msg == nil {
@@ -519,11 +520,11 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 			return awaitNodes(err)
 		}
 	}
-	if l := r.usage.repeatLimit(send); l != nil && o.fire.Next != 0 {
+	if l := r.usage.fullFor(send, send.size); l != nil && o.fire.Next != 0 { // only the last firing frees space
 		if r.usage.shouldLog("jobs " + l.key()) {
 			r.cfg.Logger.Warn("Repeating scheduled messages wait: " + l.String())
 		}
-		o.retry = r.usage.wait()
+		o.retry, o.waits = r.usage.wait(), forDisk
 		return errJobWaits
 	}
 	room, full, err := o.s.c.admitNow(op, send)
@@ -622,12 +623,20 @@ func (s *scheduler) wait(to waitKey, first store.JobPos, retry <-chan struct{}) 
 	})
 }
 
-// A waitKey identifies the jobs that wait in order. The refused jobs of a destination wait for their dead letter
-// queue, and must not hold up the others.
+// A waitKey identifies the jobs that wait in order.
 type waitKey struct {
-	dest    message.Destination
-	refused bool
+	dest   message.Destination
+	reason waitReason
 }
+
+// A waitReason keeps refused and repeating jobs from holding up the other jobs of their destination.
+type waitReason uint8
+
+const (
+	forDestination waitReason = iota
+	forDLQ
+	forDisk
+)
 
 // waitsBehind reports whether the job at p joins the waiting jobs of its destination.
 func (s *scheduler) waitsBehind(to waitKey, p store.JobPos) bool {

@@ -503,6 +503,7 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 
 // sendReply sends the broker's reply to a request of the connection.
 func (c *localConn) sendReply(m *message.Message) error {
+	m = c.stripForgedAdvisory(m) // the client chooses the destination, and the properties of its own jobs
 	// The client's connection creates the reply destination, so that its permissions and limits apply.
 	if err := c.mayRoute(m.Destination, m); err != nil {
 		return err

@@ -516,10 +516,15 @@ func TestRepeatingJobWaitsForTheStore(t *testing.T) {
 		const limit = 1 << 20
 		r := newRig(t, func(c *Config) { c.Limits.Store = limit })
 		o, q := r.connect(""), queueNamed("q")
+		o.send(persistent(q, "once").With(propDelay, int64(30_000)), nil)
 		o.send(persistent(q, "x").With(propPeriod, int64(10)).With(propRepeat, int64(-1)).With("p", strings.Repeat("x", 16<<10)), nil)
 		time.Sleep(10 * time.Second)
 		if used := r.st.Usage().Used; used > 2*limit {
 			t.Errorf("the store has %d bytes", used)
+		}
+		before := r.depth(q)
+		if time.Sleep(time.Minute); r.depth(q) != before+1 {
+			t.Errorf("the queue has grown from %d to %d messages, want only the delayed one", before, r.depth(q))
 		}
 		r.must(r.b.Purge(t.Context(), "q"))
 		if time.Sleep(time.Second); r.depth(q) < 2 {

@@ -39,7 +39,7 @@ type Spec struct {
 	ID          string // consumer id, unique in the cluster; generated if empty
 	Via         string // the brokers between the consumer and this broker, such as "[east, west]"; included in advisories
 	Remotes     string // the consumers on other brokers for which a bridge subscribes, in the protocol's own format; included in advisories
-	Queues      string // restricts the queues that wildcards add, as in "+orders.>,-orders.secret"; empty: all
+	Queues      string // restricts the queues that wildcards add, as in "+orders.>,-orders.secret"; empty: all. For topics, those that a bridge forwards
 	Resumed     bool   // the subscription is part of a resumed persistent session, so the default, broker and user limits do not refuse it
 	Value       any    // the caller's data; available through Delivery.Sub, even before Subscribe returns
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -58,6 +59,7 @@ func (t *topic) alreadyForwarded(l *source) bool {
 	to := l.sub.spec.adjacentBroker()
 	return to != "" && slices.ContainsFunc(t.listeners(), func(o *source) bool {
 		return o.sub.spec.adjacentBroker() == to && o.sub.spec.Selector == l.sub.spec.Selector && !o.sub.conn.is(l.sub.conn) &&
+			wildcard.Permits(o.sub.spec.Queues, t.dest.Name) &&
 			(o.sub.conn.Sender() == l.sub.conn.Sender() || o.sub.conn.mayAll(access.Delete, t.dest) == nil)
 	})
 }

@@ -90,13 +90,13 @@ func (t *Tx) send(s outgoing, done func(error)) error {
 	return nil
 }
 
-// storedSources returns the destinations of the stored mailboxes from which c has consumed in the transaction.
-func (t *Tx) storedSources(c *localConn) (all map[message.Destination]struct{}) {
+// storedSources returns the destinations of the stored mailboxes from which the transaction has consumed.
+func (t *Tx) storedSources() (all map[message.Destination]struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, a := range t.acks {
 		for _, d := range a.held {
-			if box := d.source.box; box.id != 0 && d.source.sub.conn.is(c) {
+			if box := d.source.box; box.id != 0 {
 				put(&all, box.dest, struct{}{})
 			}
 		}
@@ -107,10 +107,13 @@ func (t *Tx) storedSources(c *localConn) (all map[message.Destination]struct{}) 
 // ackBytes is the charge for one acknowledgement in an open transaction.
 const ackBytes = 512
 
+func (r *master) openTxLimit() int64 {
+	return limits.OpenTransactions(r.cfg.Limits.Transaction, r.share(limits.TransactionMemory))
+}
+
 // reserveTxBytes charges bytes to the limit for all open transactions.
 func (r *master) reserveTxBytes(op string, bytes int64) error {
-	one := r.cfg.Limits.Transaction
-	limit := limits.OpenTransactions(one, r.share(limits.TransactionMemory))
+	one, limit := r.cfg.Limits.Transaction, r.openTxLimit()
 	if sum := r.openTxBytes.Add(bytes); sum > limit {
 		r.openTxBytes.Add(-bytes)
 		return errorf(KindResourceLimit, op, "the open transactions of all connections would have %d bytes, and their combined limit is %d (transactionLimit, for one transaction, is %d)",
@@ -347,6 +350,8 @@ func (t *Tx) admit(g *txWork) (err error) {
 			return err
 		}
 	}
+	t.c.admitting.Add(1)
+	defer t.c.admitting.Add(-1)
 	g.admitted, err = t.c.admit("commit", sends, g.acks)
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/feature"
@@ -40,6 +41,8 @@ type branches struct {
 	all          map[store.Xid]*branch
 	rollbackOnly map[string]*rollbackOnlySet // by Conn.Sender, so that no user can remove the marks of another
 	warnedShared sync.Once
+
+	storedBytes, memory atomic.Int64 // of the prepared branches; see countPrepared
 }
 
 // A branch is an XA transaction branch. Like a local transaction, it collects sends and
@@ -255,6 +258,9 @@ func (t *Tx) prepare(g *txWork, x store.Xid) (*store.Batch, error) {
 	if g.err != nil {
 		return nil, g.err
 	}
+	if used, limit := r.branches.memory.Load(), r.openTxLimit(); used >= limit {
+		return nil, errorf(KindResourceLimit, "prepare", "the prepared branches use %d bytes of memory, and their limit is %d: commit them or roll them back", used, limit)
+	}
 	if err := r.activate(t.c.ctx, "prepare", feature.XA); err != nil {
 		return nil, err
 	}
@@ -343,7 +349,7 @@ func (c *localConn) CommitBranch(x store.Xid, onePhase bool, done func(error)) {
 		} else {
 			done(&Error{Kind: KindInvalidArgument, Op: "commit", Detail: "transaction " + x.String(), Err: ErrNotPrepared})
 		}
-	}, xaDecision{commit: true})
+	}, xaDecision{commit: true, twoPhase: !onePhase})
 }
 
 func (c *localConn) RollbackBranch(x store.Xid, done func(error)) {
@@ -456,6 +462,7 @@ func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error 
 // An xaDecision is the decision to commit or roll back a prepared branch.
 type xaDecision struct {
 	commit   bool
+	twoPhase bool // the transaction manager has seen a prepare succeed
 	operator bool // an operator made the decision
 }
 
@@ -467,14 +474,15 @@ func (c *localConn) decide(op string, x store.Xid, done func(error), open func(*
 		done(err)
 		return
 	}
-	if err := c.mayEnd(b); err != nil {
+	repeated := v.twoPhase && c.r.cfg.Store.Branch(x).State == store.BranchCommitted // whoever has begun the id again since
+	if err := c.mayEnd(b); err != nil && !repeated {
 		c.r.branches.release(b)
 		done(err)
 		return
 	}
 	tx, prepared := c.r.branches.get(b)
 	switch {
-	case prepared != nil:
+	case prepared != nil, repeated:
 	case tx != nil:
 		c.r.branches.release(b)
 		open(tx)

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -506,4 +508,43 @@ func TestPreparedBranchHoldsNoBodies(t *testing.T) {
 	}
 	o.mustCommit()
 	o.expect("1", "3")
+}
+
+func TestPreparedBranchesHaveLimits(t *testing.T) {
+	for name, c := range map[string]struct {
+		limits       Limits
+		body, header int
+	}{
+		"store":  {Limits{Store: 1 << 20, SendTimeout: -1}, 64 << 10, 0},
+		"memory": {Limits{Transaction: 1 << 20, Budget: budget.New(32 << 20)}, 0, 48 << 10},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(cfg *Config) { cfg.Limits = c.limits })
+			o, m := r.connect(""), persistent(queueNamed("q"), "x").With("p", strings.Repeat("x", c.header))
+			m.Body = make([]byte, c.body)
+			for i := range 1000 {
+				x := store.Xid{Global: fmt.Sprint(i)}
+				o.send(m, o.begin(x))
+				if _, err := o.prepare(x); err != nil {
+					if !strings.Contains(err.Error(), name) {
+						t.Errorf("prepare %d: %v", i, err)
+					}
+					return
+				}
+				time.Sleep(usagePeriod)
+			}
+			t.Error("no prepare was refused")
+		})
+	}
+}
+
+func TestRepeatedCommitIgnoresALaterUseOfItsID(t *testing.T) {
+	r := newRig(t, withPermissions)
+	root, other := r.login("root"), r.login("a")
+	root.send(persistent(queueNamed("t.q"), "1"), root.begin(branchName))
+	r.must(errorOf(root.prepare(branchName)))
+	root.mustCommit()
+	other.begin(branchName)
+	other.c.Close()
+	root.mustCommit()
 }

@@ -369,7 +369,11 @@ func (ws *wills) handOver(ctx context.Context) (all []*handover.Will) {
 	now := ws.r.now()
 	wallTime := func(t time.Time) int64 { return now + max(time.Until(t), 0).Milliseconds() }
 	for _, w := range ws.byClient {
-		if w.state == willInGrace || w.state == willDelayed {
+		left := w.state == willHeld && w.from.left.Load() // its edge still repeats the sends that precede the will
+		if left {
+			w.record, w.due = w.from.recordOrClaim(), time.Now().Add(max(w.Delay, willTimeout))
+		}
+		if left || w.state == willInGrace || w.state == willDelayed {
 			c := &handover.Will{Client: w.client, UserRecord: w.record, Delay: w.Delay, Due: wallTime(w.due), Message: w.Message}
 			if w.state == willInGrace {
 				c.GraceEnd = wallTime(w.graceEnd)

@@ -71,9 +71,9 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	}
 	if k.from.Kind == message.Queue {
 		spec.Queues = c.queueFilter
-		if strings.ContainsAny(k.from.Name, "*>") {
-			spec.Queues = wildcard.Both(c.queueFilter, info.QueueFilter())
-		}
+	}
+	if strings.ContainsAny(k.from.Name, "*>") {
+		spec.Queues = wildcard.Both(spec.Queues, info.QueueFilter())
 	}
 	spec.Remotes = joinConsumerPath(info.NetworkConsumerPath)
 	k.prefetch.eligible, k.prefetch.policy = c.bridge == "" && !info.NetworkSubscription, l.conn.PolicyPrefetch(&spec)
