@@ -93,7 +93,7 @@ func (m Modules) recheck(id *Identity) *Identity {
 	if !slices.EqualFunc(m, id.method.chain, func(a, b Module) bool { return a.Flag == b.Flag && a.Check.name() == b.Check.name() }) {
 		return nil
 	}
-	answers := id.method.answers
+	answers, proven := id.method.answers, false
 	now := m.run(id.User, func(i int, c Checker) answer {
 		switch {
 		case i >= len(answers):
@@ -101,11 +101,14 @@ func (m Modules) recheck(id *Identity) *Identity {
 		case answers[i].verdict != passed:
 			return answers[i]
 		}
-		return c.recheck(id.User, answers[i])
+		again := c.recheck(id.User, answers[i])
+		proven = proven || again.verdict == passed && classOf(c) != anyoneModule
+		return again
 	})
-	if now != nil {
-		now.method = loginMethod{chain: m, answers: answers}
+	if now == nil || id.Proven() && !proven { // a removed user does not continue as a guest
+		return nil
 	}
+	now.method = loginMethod{chain: m, answers: answers}
 	return now
 }
 

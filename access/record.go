@@ -21,6 +21,7 @@ type record struct {
 	// module accepted the login. Modules is empty for a simpleAuthenticationPlugin.
 	Modules string   `json:"modules,omitempty"`
 	Groups  []string `json:"groups,omitempty"` // the groups that LDAP and token modules reported at login
+	LDAP    bool     `json:"ldap,omitempty"`   // an LDAP module accepted the login; earlier releases omit it
 }
 
 // The classes of login modules.
@@ -49,6 +50,8 @@ func (id *Identity) Record() string {
 		if i < len(id.method.answers) && id.method.answers[i].verdict == passed {
 			if class == externalModule {
 				r.Groups = append(r.Groups, id.method.answers[i].groups...)
+				_, directory := m.Check.(*Directory)
+				r.LDAP = r.LDAP || directory
 			}
 			class = strings.ToUpper(class)
 		}
@@ -121,11 +124,11 @@ func (g *Guard) Refresher(text string) func(context.Context) (string, error) {
 		if classOf(m.Check) != externalModule || !r.acceptedBy(chain, i) {
 			continue
 		}
-		d, ok := m.Check.(*Directory)
-		if !ok { // the groups may be those of a token
+		if d, ok := m.Check.(*Directory); ok {
+			servers = append(servers, d)
+		} else if !r.LDAP { // the groups may be those of a token
 			return nil
 		}
-		servers = append(servers, d)
 	}
 	if len(servers) == 0 {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -23,7 +24,7 @@ type claim struct {
 	durable  subscriber
 	dest     message.Destination
 	from     string
-	excluded string // for a wildcard, the names that the flow leaves to others
+	filter   string // for a wildcard, the names that this route forwards
 	home     string // ID of the consumer's broker; a client keeps its consumer IDs when it moves
 }
 
@@ -94,7 +95,7 @@ func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
 	}
 	dest, k := protocolDestination(d), claimOf(info, d, f.fromID.Value, f.toID.Value)
 	if hasWildcardChar(d.Name) {
-		k.excluded = f.terms.filter(d.Kind, false)
+		k.filter = wildcard.Both(f.terms.filter(d.Kind, false), info.QueueFilter())
 	}
 	first := f.near.claims.acquire(k, claimant{f, info})
 	return first || (isDurable(info) || f.mu.demands.forced(dest)) && f.mu.demands.stores(dest)

@@ -428,9 +428,6 @@ const groupsMaxAge = time.Minute
 // refresh returns a record with its user's current LDAP groups. It returns errJobWaits until they are
 // known, so that a slow server does not delay the jobs for other destinations.
 func (s *jobSender) refresh(r *master, record string) (string, error) {
-	if r.cfg.Access == nil {
-		return record, nil
-	}
 	if time.Since(s.since) >= groupsMaxAge {
 		s.lookups, s.since = map[string]*groupLookup{}, time.Now()
 	}
@@ -453,7 +450,14 @@ func (s *jobSender) refresh(r *master, record string) (string, error) {
 }
 
 func lookUpGroups(r *master, record string) *groupLookup {
-	l, ask := &groupLookup{make(chan struct{}), record}, r.cfg.Access().Refresher(record)
+	var ask func(context.Context) (string, error)
+	if r.cfg.Access != nil {
+		ask = r.cfg.Access().Refresher(record)
+	}
+	if ask == nil && r.cfg.OperatorRefresher != nil {
+		ask = r.cfg.OperatorRefresher(record)
+	}
+	l := &groupLookup{make(chan struct{}), record}
 	if ask == nil {
 		close(l.done)
 		return l

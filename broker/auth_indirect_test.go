@@ -12,6 +12,8 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/schedule"
+	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/testkit/issuer"
 	"github.com/quorate/quorate/internal/testkit/slapd"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -695,4 +697,74 @@ func TestBrowseReplyIsNoAdvisory(t *testing.T) {
 	if m := o.expect("x")[0].Message; m.Type == advisoryType {
 		t.Errorf("got %+v", m)
 	}
+}
+
+// loginModules builds the first entry of a login.config whose properties files are u and g.
+func loginModules(t *testing.T, entry, users string) access.Modules {
+	realms, err := access.ParseRealms([]byte(entry))
+	if err != nil {
+		t.Fatal(err)
+	}
+	chain, _, err := realms[0].Build(access.Reading{
+		Expand:  func(text string) (string, error) { return text, nil },
+		Decrypt: func(_, value string) (string, error) { return value, nil },
+		Read:    func(path string) ([]byte, error) { return []byte(map[string]string{"u": users}[path]), nil },
+		Trust:   func(*tls.Config) error { return nil },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return chain
+}
+
+func TestLDAPJobIsCheckedBesideANewTokenModule(t *testing.T) {
+	r, q := newRig(t, withPermissions), queueNamed("t.q")
+	r.login("root").send(persistent(q, "first"), nil)
+	withLDAPUsers(t, &r.cfg, map[string]string{"removed": "w"})
+	r.failover()
+	r.login("removed").send(scheduledTo(q, "removed"), nil)
+	withLDAPUsers(t, &r.cfg, map[string]string{"other": "w"})
+	g := r.cfg.Access()
+	g.Login = append(loginModules(t, `a { org.apache.activemq.oauth2.OAuth2LoginModule sufficient issuer="`+issuer.New(t).URL+`" audience="broker"; };`, ""), g.Login.(access.Modules)...)
+	r.failover()
+	r.fireFirstJob()
+	r.until("the job has fired", func() bool { return r.b.Usage().Jobs == 0 })
+	r.wantBodies("t.q", "first")
+}
+
+func TestRemovedUserDoesNotContinueAsAGuest(t *testing.T) {
+	const entry = `a { org.apache.activemq.jaas.PropertiesLoginModule optional org.apache.activemq.jaas.properties.user="u" org.apache.activemq.jaas.properties.group="g";
+		org.apache.activemq.jaas.GuestLoginModule optional; };`
+	var now atomic.Pointer[access.Guard]
+	now.Store(&access.Guard{Login: loginModules(t, entry, "ann=pw\n")})
+	r := newRig(t, func(c *Config) { c.Access = now.Load })
+	ann := r.login("ann")
+	now.Store(&access.Guard{Login: loginModules(t, entry, "bob=pw\n")})
+	r.b.AccessChanged()
+	wantKind(t, await(t, ann.closed), KindSecurity)
+}
+
+func TestSpellingsOfAnLDAPUserShareTheLimit(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		withPermissions(c)
+		withLDAPUsers(t, c, map[string]string{"ann": "w"})
+		c.Limits.Quotas = &limits.Quotas{UserConnections: limits.PerUser{Default: 1}}
+	})
+	r.login("ann")
+	wantKind(t, errorOf(r.b.Connect(ConnInfo{User: "Ann ", Password: "pw"}, discardOutlet{})), KindResourceLimit)
+}
+
+func TestWillWaitsForLDAPPermissions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var now atomic.Pointer[access.Guard]
+		r := newRig(t, func(c *Config) { withPermissions(c); now.Store(c.Access()); c.Access = now.Load })
+		loaded, device := now.Load(), r.login("rwa")
+		r.must(device.c.SetWill(&Will{Message: persistent(queueNamed("t.q"), "will"), Delay: time.Second}, false))
+		device.c.Close()
+		now.Store(access.AskingDirectory(loaded.Login, &access.DirectoryMap{}))
+		time.Sleep(time.Minute)
+		now.Store(loaded)
+		time.Sleep(time.Minute)
+		r.wantBodies("t.q", "will")
+	})
 }

@@ -249,6 +249,9 @@ func (b *mailbox) markSeen(list []*queue.Entry) {
 
 // awaitCounts waits until the bin has the counts of the messages that have left a mailbox of this name.
 func (b *mailbox) awaitCounts(ctx context.Context) error {
+	if err := b.shard.r.syncLog(ctx); err != nil { // a move into the bin causes its count
+		return err
+	}
 	if err := b.shard.runAndWait(ctx, b.shard.flushCounts); err != nil {
 		return err
 	}
@@ -392,8 +395,15 @@ func (r *master) binExpiry(all []store.QueueInfo) *store.Batch {
 
 // binLimit returns the size limit of the bin in bytes, or 0 if the bin is disabled or unavailable.
 func (r *master) binLimit() int64 {
+	if r.checkFeature(feature.Bin) != nil {
+		return 0
+	}
+	return r.configuredBinLimit()
+}
+
+func (r *master) configuredBinLimit() int64 {
 	switch n := r.cfg.Bin.Bytes; {
-	case r.cfg.Bin.Keep <= 0 || r.checkFeature(feature.Bin) != nil:
+	case r.cfg.Bin.Keep <= 0:
 		return 0
 	case n > 0:
 		return n
@@ -408,7 +418,7 @@ func (r *master) binLimit() int64 {
 // Messages can arrive after a request has checked the limit. The entries of the last binGrace may
 // therefore exceed the limit, by at most the size of the store.
 func (r *master) expiredBinEntries(all []store.QueueInfo) (ids []store.QueueID) {
-	limit := r.binLimit()
+	limit := r.configuredBinLimit()
 	total, sum, early := int64(0), int64(0), uint64(0)
 	for i := range all {
 		total += int64(all[i].Bytes)
@@ -587,8 +597,8 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 			return false, errors.Join(err, b.log(ctx, op, &batch, on))
 		}
 		failed := st.Count
-		if st.Index < b.r.cfg.Store.ReignIndex() {
-			failed = max(failed, 1) // an earlier master may have delivered the message
+		if st.Index < b.r.cfg.Store.ReignIndex() || st.Pos.Seq > b.from.Last {
+			failed = max(failed, 1) // an earlier master may have delivered the message, or its count is still on its way
 		}
 		m, header := b.r.storedAsCopy(m, st.Header, b.to)
 		room, full := b.reserve(ctx, len(header)+st.BodySize, len(on) == 0)

@@ -720,3 +720,24 @@ func TestReplaceSubscriptionWithAPreparedSendAndNoBin(t *testing.T) {
 		c.subscribe(Spec{Destination: topicNamed("other"), DurableName: "s"})
 	})
 }
+
+func TestOlderNodeDoesNotEmptyTheBin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var older atomic.Bool
+		r := newRig(t, func(c *Config) {
+			c.Bin.Keep = 24 * time.Hour
+			c.CheckVersion = func(uint64, bool) error {
+				if older.Load() {
+					return errors.New("node3 runs an earlier version")
+				}
+				return nil
+			}
+		})
+		r.connect("").sends(queueNamed("q"), 1, 3)
+		r.must(r.b.Purge(t.Context(), "q"))
+		older.Store(true)
+		if time.Sleep(2 * binGrace); len(r.b.InBin()) != 1 {
+			t.Error("the bin is empty")
+		}
+	})
+}

@@ -497,3 +497,25 @@ func TestRejectedMessageLeavesTheBinWithTheFlag(t *testing.T) {
 		}
 	})
 }
+
+// A purged message reaches the bin when its consumer closes. A restore reads it before the log has its count.
+func TestRestoreDuringAMoveToTheBin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, q := newRig(t, withBin), queueNamed("q")
+		a, b := r.connect(""), r.connect("")
+		a.sendVolatile(q, "seen", "waiting")
+		b.subscribe(Spec{Destination: q, Prefetch: 1})
+		b.expect("seen")
+		r.must(r.b.Purge(t.Context(), "q"))
+		id, done, resume := r.b.InBin()[0].ID, make(chan error, 1), r.log.pause()
+		b.c.Close()
+		synctest.Wait()
+		go func() { done <- errorOf(r.b.RestoreFromBin(t.Context(), id)) }()
+		r.log.slowly(resume)
+		r.must(await(t, done))
+		a.subscribe(Spec{Destination: q})
+		if got := a.expect("waiting", "seen"); got[0].Redelivered || !got[1].Redelivered {
+			t.Errorf("the redelivered flags are %v and %v", got[0].Redelivered, got[1].Redelivered)
+		}
+	})
+}

@@ -59,6 +59,8 @@ type Config struct {
 	// OperatorMaySend reports whether a console user, as recorded by WithOperator, may still send
 	// messages. nil means that there is no console.
 	OperatorMaySend func(record string) bool
+	// OperatorRefresher is access.Guard.Refresher for such a record. nil means that Access has all console users.
+	OperatorRefresher func(record string) func(context.Context) (string, error)
 
 	Destinations    []message.Destination // queues and topics that Start creates
 	Virtual         Virtual

@@ -22,6 +22,8 @@ type localConn struct {
 	lastPermit permit     // caches the last successful write check; zero before the first
 	nextTag    requestTag // set by a relay for the duration of a send
 
+	resumesClosing bool // set by a relay while it restores a consumer that only settles its last deliveries
+
 	refused map[message.Destination]error // the destinations whose last forwarded message found no space
 }
 

@@ -103,8 +103,10 @@ func (s *Subscription) checkIdle() error {
 	credit := 0
 	if s.pool != nil {
 		credit = s.pool.Free() - s.pool.Flowing()
+	} else if sources := s.currentSources(); len(sources) == 0 {
+		return fmt.Errorf("a browser or closing consumer of %s is still open", s.spec.Destination)
 	} else {
-		l := s.currentSources()[0]
+		l := sources[0]
 		if err := l.box.shard.runAndWait(s.conn.r.ctx, func() { credit = l.consumer.Credit - l.box.machine.Flowing(l.consumer) }); err != nil {
 			return err
 		}

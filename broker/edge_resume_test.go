@@ -762,3 +762,41 @@ func TestBridgeOfAnotherUserSharesAClientIDAtATransfer(t *testing.T) {
 		ann.send(nil, stored(q, "still connected"))
 	})
 }
+
+// A client that returns after a planned disconnect uses the id of its detached subscription for another topic.
+func TestTwoSubscriptionsWithOneID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, info := newCluster(t, broker.Config{}), broker.ConnInfo{ID: "ID:c", Resumes: true}
+		c, err := dial(t, k.a.Broker(), info)
+		check(t, err)
+		c.subscribe(broker.Spec{ID: "s", Destination: topic("old")})
+		c.ExpectReconnect()
+		c.Conn.Close()
+		c, err = dial(t, k.a.Broker(), info)
+		check(t, err)
+		s := c.subscribe(broker.Spec{ID: "s", Destination: topic("t"), Pull: true})
+		c.send(nil, stored(topic("t"), "confirmed"))
+		k.Transfer()
+		check(t, s.Flow(1, -1, nil))
+		c.expect("confirmed")
+	})
+}
+
+// The master fails before it has logged the last acknowledgement of a closed consumer. The next consumer is already open.
+func TestClosingDurableConsumerBesideItsSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, spec := newCluster(t, broker.Config{}), broker.Spec{Destination: topic("t"), DurableName: "d"}
+		c := k.connect(k.a, "c")
+		old := c.subscribe(spec)
+		c.send(nil, stored(topic("t"), "acknowledged"))
+		d := c.expect("acknowledged")[0]
+		k.Hold(true, false)
+		acknowledged := start(func(done func(error)) { old.Ack(d, false, nil, done) })
+		old.Close(nil)
+		c.subscribe(spec)
+		k.Crash()
+		check(t, await(t, acknowledged))
+		c.send(nil, stored(topic("t"), "next"))
+		c.expect("next")
+	})
+}

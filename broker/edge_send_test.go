@@ -130,6 +130,12 @@ func TestBacklogOfADismissedConnectionPreventsATransfer(t *testing.T) {
 	for name, prepare := range map[string]func(*client){
 		"browser": func(c *client) { c.subscribe(broker.Spec{Destination: q, Browser: true, Pull: true}) },
 		"branch":  func(c *client) { c.branch() },
+		"prepared acknowledgement": func(c *client) {
+			c.send(nil, stored(q, "work"))
+			c.consume("q")
+			c.ack(c.branch(), c.expect("work")...)
+			check(c.t, finish(c.t, c.prepare))
+		},
 	} {
 		simulate(t, name, func(t *testing.T) {
 			k := newCluster(t, broker.Config{})

@@ -312,17 +312,14 @@ func (r *master) losesBacklog(box *mailbox) bool {
 }
 
 // endsAtTransfer reports whether an edge would dismiss the connection, and its client would not return to its objects.
+// See edgeConn.dismissIfIncomplete.
 func (c *localConn) endsAtTransfer() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	dismissed := false
-	for s := range c.mu.subs {
-		dismissed = dismissed || s.spec.Browser
-	}
-	for t := range c.mu.txs {
-		dismissed = dismissed || t.xid != nil
-	}
-	return dismissed && !c.info.Resumes
+	rc, relayed := c.out.(*relayConn)
+	return relayed && !c.info.Resumes && (rc.hasBranch() || slices.ContainsFunc(c.subscriptions(), func(s *Subscription) bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.spec.Browser || s.staged > 0 && slices.ContainsFunc(s.pending[s.head:], func(d *Delivery) bool { return d.tx != nil && d.tx.xid != nil })
+	}))
 }
 
 // countVolatile returns the number of messages that are not in the store, and the number of
@@ -436,11 +433,17 @@ func (h *handoverProgress) beginRemoval(op string) error {
 func (h *handoverProgress) endRemoval() { h.removals.Add(-1) }
 
 // awaitRemovals waits until the running operations have finished their current steps, and until no
-// non-persistent message is being dead-lettered. Flow control may block a move.
+// non-persistent message is being dead-lettered. Flow control may block a move, so the wait uses at most
+// a quarter of the time that ctx has left.
 func (r *master) awaitRemovals(ctx context.Context) {
-	ctx, cancel := partOf(ctx)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4)
+		defer cancel()
+	}
 	if r.syncLog(ctx) != nil || r.syncShards(ctx) != nil { // a send in flight can start a resend
 		return
 	}
@@ -451,14 +454,6 @@ func (r *master) awaitRemovals(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// partOf returns a context with a quarter of the time that ctx has left. It is for a wait that must leave time for the export.
-func partOf(ctx context.Context) (context.Context, context.CancelFunc) {
-	if deadline, ok := ctx.Deadline(); ok {
-		return context.WithTimeout(ctx, time.Until(deadline)/4)
-	}
-	return context.WithCancel(ctx)
 }
 
 // movesVolatile reports whether a mailbox with non-persistent messages has pending moves.

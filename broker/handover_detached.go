@@ -168,13 +168,19 @@ func (d *detachedClient) restoreSubscription(spec Spec, complete bool) (*mailbox
 	if err := d.conn.maySubscribe(all, false, nil); err != nil { // virtual topics affect only the names of queues
 		return nil, err
 	}
+	reg := &d.conn.r.registry
+	reg.mu.RLock()
+	taken := d.subs[spec.ID] != nil
+	reg.mu.RUnlock()
+	if taken { // the client has reused the id, and a handover lists its open subscription first
+		return nil, errorf(KindInUse, op, "another subscription has the id %s", clip(spec.ID))
+	}
 	spec.Pull, spec.Resumed = true, true
 	s := newLocalSub(&Subscription{conn: d.conn, spec: spec, selector: sel, carriedOver: complete})
 	if err := s.open(all); err != nil {
 		s.end(queue.Seen)
 		return nil, err
 	}
-	reg := &d.conn.r.registry
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	box := s.box
@@ -202,7 +208,8 @@ func (s *Subscription) takeOverDetached() {
 		return
 	}
 	delete(d.subs, s.spec.ID)
-	s.carriedOver = s.inheritLocked(old, false) && old.carriedOver
+	s.inherited = s.inheritLocked(old, false)
+	s.carriedOver = s.inherited && old.carriedOver
 }
 
 // inheritLocked moves the mailbox and the topics of a non-durable topic subscription to s. No

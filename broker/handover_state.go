@@ -500,6 +500,7 @@ func (im *importer) client(c *handover.Client) {
 		im.report.Temporary++
 		if box, ok := temp.(*mailbox); ok {
 			box.owner.carriedOver.Store(!t.Partial)
+			box.owner.persistent.Store(slices.ContainsFunc(t.Messages, func(c queue.Carried) bool { return c.Value.(*message.Message).Persistent }))
 			im.messages(box, t.Messages)
 		}
 	}

@@ -513,8 +513,6 @@ func (b *Broker) freezeEdges(ctx context.Context) {
 	if r == nil {
 		return
 	}
-	ctx, cancel := partOf(ctx)
-	defer cancel()
 	r.relays.mu.Lock()
 	r.relays.closed = true
 	r.relays.mu.Unlock()

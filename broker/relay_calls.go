@@ -280,7 +280,12 @@ func (rc *relayConn) sendDeferred(a deferredSend) error {
 	if _, err := r.relayedPrincipal(a.Login, rc.rl.node); err != nil {
 		return err
 	}
-	return r.sendDeferred(rc.rl.ctx, a.Login.Record, a.Login.ClientID, m)
+	ctx, cancel := context.WithCancel(rc.rl.ctx)
+	defer cancel()
+	rc.mu.Lock()
+	rc.cancelDeferred = cancel
+	rc.mu.Unlock()
+	return r.sendDeferred(ctx, a.Login.Record, a.Login.ClientID, m)
 }
 
 // subscribed is the result of the call Subscribe.
@@ -298,7 +303,7 @@ func (rc *relayConn) subscribe(line *relayLine, number uint64, spec Spec) (subsc
 	if err != nil {
 		return subscribed{}, err
 	}
-	inherits := s.carriedOver && !s.readsAdvisories() && rc.rl.r.edgeGate.open.Load() // in a resume, the edge knows the exposure
+	inherits := s.inherited && !s.readsAdvisories() && rc.rl.r.edgeGate.open.Load() // in a resume, the edge knows the exposure
 	if rs.sub = s; inherits || s.replayed.Load() {
 		rc.rl.notify(relaywire.Notice{Kind: relaywire.NoticeExposed, Conn: rc.number})
 	}

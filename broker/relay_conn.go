@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,8 +53,9 @@ type relayConn struct {
 	subs    map[uint64]*relaySub
 	txs     map[uint64]*relayTx
 
-	lastBranch uint64 // number of the last XA branch
-	unreserve  func() // ends a ReserveSubscriptions
+	lastBranch     uint64 // number of the last XA branch
+	unreserve      func() // ends a ReserveSubscriptions
+	cancelDeferred func() // ends a sendDeferred, which has no connection
 }
 
 // A relayLine is one request queue of a relayed connection.
@@ -98,10 +101,21 @@ func (rc *relayConn) isStopped() bool {
 	return rc.stopped
 }
 
+// hasBranch reports whether the connection takes part in an XA branch that is not prepared.
+func (rc *relayConn) hasBranch() bool {
+	rc.mu.Lock()
+	all := slices.Collect(maps.Values(rc.txs))
+	rc.mu.Unlock()
+	return slices.ContainsFunc(all, func(t *relayTx) bool { return t.tx.xid != nil && !t.tx.hasEnded() })
+}
+
 // cancelBlocked ends the wait of any blocked request.
 func (rc *relayConn) cancelBlocked() {
 	rc.mu.Lock()
 	blocked := rc.current != nil || rc.busy > 0
+	if rc.cancelDeferred != nil {
+		rc.cancelDeferred()
+	}
 	rc.mu.Unlock()
 	if c := rc.conn.Load(); c != nil && blocked {
 		c.cancel()

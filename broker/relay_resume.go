@@ -147,7 +147,9 @@ func (s *resumingSub) restore() error {
 			return errorf(KindNotFound, "resume", "the durable subscription %s was deleted or replaced", clip(spec.DurableName))
 		}
 	}
-	if _, err := rc.subscribe(line, s.Number, spec); err != nil {
+	line.conn.resumesClosing = s.Weak && spec.Pull // its successor may have the durable subscription already
+	_, err = rc.subscribe(line, s.Number, spec)
+	if line.conn.resumesClosing = false; err != nil {
 		return err
 	}
 	rs := rc.subs[s.Number]

@@ -67,22 +67,19 @@ func (s *Subscription) queueFilter(p *principal) string {
 			entries, partial = append(entries, p.guard.Permissions.Granted(p.user, access.Read, name)...), true
 		}
 	}
-	var permitted string
+	filter := s.spec.Queues
 	if partial {
 		slices.Sort(entries[1:])
-		permitted = strings.Join(slices.Compact(entries), ",+")
+		filter = wildcard.Both(filter, strings.Join(slices.Compact(entries), ",+"))
 	}
-	if len(permitted) > maxQueueFilter { // a wider filter would let a client choose to fetch any queue
-		permitted = permitted[:strings.LastIndexByte(permitted[:maxQueueFilter], ',')]
-		if r := s.conn.r; r.usage.shouldLog("queue filter") {
-			r.cfg.Logger.Warn("Bridges omit some queues of a wildcard consumer, because too many permission entries match it: use fewer entries or a narrower wildcard",
-				"user", clip(s.conn.info.User), "destination", clip(s.spec.Destination.String()))
-		}
+	if len(filter) <= maxQueueFilter {
+		return filter
 	}
-	if both := wildcard.Both(s.spec.Queues, permitted); len(both) <= maxQueueFilter {
-		return both
+	if r := s.conn.r; r.usage.shouldLog("queue filter") {
+		r.cfg.Logger.Warn("Bridges fetch no queues for a wildcard consumer, because too many permission entries or connector lists apply to it: use fewer entries or a narrower wildcard",
+			"user", clip(s.conn.info.User), "destination", clip(s.spec.Destination.String()))
 	}
-	return permitted
+	return "+" // a wider filter would let a client choose to fetch any queue
 }
 
 // announceDemand tells the bridges how the demand differs from that of the connection's previous principal.

@@ -80,7 +80,8 @@ type Subscription struct {
 
 	borrowed []*mailbox // see wildcardQueues; constant once the subscription has a source
 
-	carriedOver bool        // it continues a detached subscription whose backlog is complete; see ExpectReconnect
+	inherited   bool        // it continues a detached subscription; see ExpectReconnect
+	carriedOver bool        // and that backlog is complete
 	replayed    atomic.Bool // a persistent message was replayed to it
 
 	// Guarded by the registry's lock.

@@ -24,7 +24,7 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 		return err
 	}
 	box, err := s.durableMailbox(want)
-	for err == nil && !box.acquire(s.spec.Group != "" && !s.spec.Exclusive) {
+	for err == nil && !box.acquire(s.spec.Group != "" && !s.spec.Exclusive, c.resumesClosing) {
 		if !box.awaitDelete(c.ctx) {
 			return inUse(&want)
 		}
@@ -302,6 +302,7 @@ func (c *localConn) RemoveDurable(client, name string, done func(error)) {
 type sharedConsumers struct {
 	sync.Mutex
 	n        int
+	closing  int           // resumed consumers that are closing, beside the one that holds the subscription
 	deleting chan struct{} // set while the subscription is being deleted; closed when the attempt ends
 }
 
@@ -337,10 +338,14 @@ func isNonDurableShared(s *store.Subscription) bool {
 
 // acquire admits a consumer to a durable subscription. It reports false if the subscription is
 // being deleted. It also reports false if the subscription already has a consumer, unless both that
-// consumer and the new one share the subscription.
-func (b *mailbox) acquire(shares bool) bool {
+// consumer and the new one share the subscription, or the new one is closing.
+func (b *mailbox) acquire(shares, closing bool) bool {
 	b.shared.Lock()
 	defer b.shared.Unlock()
+	if closing && !shares && b.active.Load() && b.shared.deleting == nil {
+		b.shared.closing++
+		return true
+	}
 	if (!shares || b.shared.n == 0) && !b.active.CompareAndSwap(false, true) {
 		return false
 	}
@@ -355,6 +360,10 @@ func (b *mailbox) acquire(shares bool) bool {
 func (b *mailbox) release() (last bool) {
 	b.shared.Lock()
 	defer b.shared.Unlock()
+	if b.shared.closing > 0 {
+		b.shared.closing--
+		return false
+	}
 	b.shared.n = max(b.shared.n-1, 0)
 	b.active.Store(b.shared.n > 0)
 	return isNonDurableShared(b.durable) && b.beginDeleteLocked()

@@ -204,7 +204,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	tx, prepared := r.branches.get(b)
 	if tx == nil || prepared != nil {
 		switch s := r.cfg.Store.Branch(x).State; {
-		case prepared != nil || s == store.BranchPrepared || s == store.BranchCommitted:
+		case prepared != nil || s == store.BranchPrepared || c.hasCommitted(x):
 			end(false, nil)
 		case r.branches.endRollbackOnly(c.Sender(), x):
 			end(false, rollbackOnlyError(op, x))
@@ -474,7 +474,7 @@ func (c *localConn) decide(op string, x store.Xid, done func(error), open func(*
 		done(err)
 		return
 	}
-	repeated := v.twoPhase && c.r.cfg.Store.Branch(x).State == store.BranchCommitted // whoever has begun the id again since
+	repeated := v.twoPhase && c.hasCommitted(x)
 	if err := c.mayEnd(b); err != nil && !repeated {
 		c.r.branches.release(b)
 		done(err)
@@ -678,6 +678,20 @@ func (bs *branches) isRollbackOnly(x store.Xid) bool {
 		}
 	}
 	return false
+}
+
+// hasCommitted reports whether a branch is committed, and the user has lost no work under its id since. What other users
+// have done with the id does not change the outcome.
+func (c *localConn) hasCommitted(x store.Xid) bool {
+	bs, user := &c.r.branches, c.Sender()
+	committed := c.r.cfg.Store.Branch(x).State == store.BranchCommitted
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	if set := bs.rollbackOnly[user]; set != nil {
+		_, torn := set.all[x]
+		return committed && !torn
+	}
+	return committed
 }
 
 // endRollbackOnly reports whether a branch has lost work, and forgets that if the work was the user's.

@@ -548,3 +548,14 @@ func TestRepeatedCommitIgnoresALaterUseOfItsID(t *testing.T) {
 	other.c.Close()
 	root.mustCommit()
 }
+
+func TestReusedIDDoesNotConfirmLostWork(t *testing.T) {
+	r := newRig(t, nil)
+	a, q := r.connect(""), queueNamed("q")
+	a.send(persistent(q, "1"), a.begin(branchName))
+	r.must(errorOf(a.prepare(branchName)))
+	a.mustCommit()
+	a.send(persistent(q, "lost"), a.begin(branchName))
+	a.c.Close()
+	wantKind(t, errorOf(r.connect("").prepare(branchName)), KindTxRolledBack)
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/internal/handover"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/message"
 )
 
@@ -306,6 +307,9 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 	r.edgeGate.await(ctx)
 	if c := w.from; c != nil {
 		_ = c.await(ctx, func(done func(error)) error { c.After(done); return nil }) // the will does not depend on the outcome of these messages
+	}
+	for r.cfg.Access != nil && r.cfg.Access().Pending() && sleep.For(ctx, loadRetry) == nil {
+		continue
 	}
 	now := r.now()
 	if m.Expiration != 0 {

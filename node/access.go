@@ -165,6 +165,10 @@ func (n *Node) operatorMaySend(record string) bool {
 	return web.MaySend(record, n.guard.Load(), n.realm.Load())
 }
 
+func (n *Node) operatorRefresher(record string) func(context.Context) (string, error) {
+	return web.Refresher(record, n.guard.Load(), n.realm.Load())
+}
+
 // checkComplete returns an error if cfg lacks logins or files that the running configuration has. A
 // missing file is an error because, without a property file, the default values of its properties
 // would become valid passwords.

@@ -49,13 +49,13 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	cfg := n.brokerConfig(st.Term)
 	cfg.MasterID, cfg.Gated = r.edges.masterID, r.edges.gated
 	cfg.TraceTerm = n.model.Traces.Term(uint64(n.store.TermIndex()), uint64(n.store.PreviousTermIndex()))
+	n.awaitPermissions(ctx) // before Start, whose import needs them
 	r.broker = broker.New(cfg)
 	if err := r.broker.Start(ctx); errors.Is(err, broker.ErrUnknown) || errors.Is(err, broker.ErrNotMaster) {
 		return nil, fmt.Errorf("%w: %w", errLeadershipLost, err) // the broker could not delete the record of a handover
 	} else if err != nil {
 		return nil, fmt.Errorf("start the broker: %w", err)
 	}
-	n.awaitPermissions(ctx)
 	if err := r.admitEdges(ctx); err != nil {
 		r.stop(broker.ErrUnknown)
 		return nil, fmt.Errorf("%w: %w", errLeadershipLost, err)

@@ -60,7 +60,7 @@ func (n *Node) brokerConfig(term uint64) broker.Config {
 	if n.guard.Load() != nil {
 		c.Access, c.LoggedIn = n.guard.Load, n.loggedIn
 	}
-	c.OperatorMaySend = n.operatorMaySend
+	c.OperatorMaySend, c.OperatorRefresher = n.operatorMaySend, n.operatorRefresher
 	c.Store, c.Spill, c.Room = n.storeForTerm(term), n.spill, n.spaceForClients
 	c.URL, c.Shards = n.brokerURL(), shardCount(runtime.GOMAXPROCS(0))
 	c.Statistics.BrokerID, c.Statistics.SSL = n.brokerID(), n.connectorURL("ssl", "tcp", true)

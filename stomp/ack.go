@@ -18,6 +18,8 @@ type unacked struct {
 	d         *broker.Delivery
 	messageID string       // set before STOMP 1.2, where an ACK names the message ID
 	tx        *transaction // the open transaction that has acknowledged the delivery, if any
+
+	cumulative bool // tx has also acknowledged the earlier deliveries
 }
 
 // appendAckID appends the ack header of STOMP 1.2, "<connection>:<subscription>:<delivery>". An ID
@@ -182,19 +184,19 @@ func (sub *subscription) drop(from, to int) {
 }
 
 // stage marks delivery i as acknowledged by t. If cumulative is set, it also marks the earlier
-// deliveries, back to the previous delivery that t has marked.
+// deliveries, back to the previous cumulative acknowledgement of t.
 func (sub *subscription) stage(i int, cumulative bool, t *transaction) {
 	if t.subs == nil {
 		t.subs = make(map[*subscription]struct{})
 	}
 	t.subs[sub] = struct{}{}
-	for ; i >= 0 && sub.unacked[i].tx != t; i-- {
-		if sub.unacked[i].tx == nil {
-			sub.unacked[i].tx = t
+	for j := i; j >= 0 && (cumulative || j == i) && !(sub.unacked[j].tx == t && sub.unacked[j].cumulative); j-- {
+		if sub.unacked[j].tx == nil {
+			sub.unacked[j].tx = t
 		}
-		if !cumulative {
-			return
-		}
+	}
+	if u := &sub.unacked[i]; u.tx == t && cumulative {
+		u.cumulative = true
 	}
 }
 
@@ -211,7 +213,7 @@ func (sub *subscription) release(t *transaction, committed bool) {
 	}
 	for i := range sub.unacked {
 		if sub.unacked[i].tx == t {
-			sub.unacked[i].tx = nil
+			sub.unacked[i].tx, sub.unacked[i].cumulative = nil, false
 		}
 	}
 }

@@ -23,3 +23,15 @@ func TestAckOfSharedMessageIDTakesTheOldest(t *testing.T) {
 		}
 	}
 }
+
+func TestCumulativeAckAfterANackInOneTransaction(t *testing.T) {
+	sub, tx := new(subscription), new(transaction)
+	for id := range uint64(4) {
+		sub.unacked = append(sub.unacked, unacked{d: &broker.Delivery{ID: id + 1}})
+	}
+	sub.stage(1, false, tx)
+	sub.stage(2, true, tx)
+	if sub.release(tx, true); len(sub.unacked) != 1 || sub.unacked[0].d.ID != 4 {
+		t.Errorf("%d deliveries are left, want only the last", len(sub.unacked))
+	}
+}

@@ -37,7 +37,7 @@ func isGatewayRequest(r *http.Request) bool {
 type gateway struct{ readers readers }
 
 func newGateway() http.Handler {
-	return &gateway{readers: readers{all: map[[2]string]*reader{}}}
+	return &gateway{readers: readers{all: map[readerKey]*reader{}}}
 }
 
 // ServeHTTP implements http.Handler.
@@ -113,7 +113,7 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 		return err
 	}
 	if r.FormValue("action") == "unsubscribe" && r.FormValue("clientId") != "" {
-		g.readers.unsubscribe(s.User.Name, r.FormValue("clientId"))
+		g.readers.unsubscribe(keyOf(s, r.FormValue("clientId")))
 		return nil
 	}
 	to, err := destination(r)

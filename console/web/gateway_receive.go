@@ -167,10 +167,20 @@ func (r *reader) abandon(subKey subscriptionKey, d *broker.Delivery) {
 	}
 }
 
-// readers holds the readers that have a client id, keyed by user name and client id.
+// A readerKey keeps a console user, whose connection skips the permissions, apart from a broker user with the same name.
+type readerKey struct {
+	user, client string
+	ofBroker     bool
+}
+
+func keyOf(s *model.Session, client string) readerKey {
+	return readerKey{s.User.Name, client, s.User.OfBroker}
+}
+
+// readers holds the readers that have a client id.
 type readers struct {
 	mu  sync.Mutex
-	all map[[2]string]*reader
+	all map[readerKey]*reader
 }
 
 // acquire returns the reader for a request, and a function to call when the request ends. Pass
@@ -180,7 +190,7 @@ func (rs *readers) acquire(s *model.Session, client string) (r *reader, release 
 		r = newReader()
 		return r, func(bool) { r.conn.Close() }, r.connect(s)
 	}
-	key := [2]string{s.User.Name, client}
+	key := keyOf(s, client)
 	r, fresh, err := rs.find(key, grantOf(s))
 	if err != nil {
 		return nil, nil, err
@@ -202,7 +212,7 @@ func (rs *readers) acquire(s *model.Session, client string) (r *reader, release 
 // find reserves the reader of a client id for one request. If fresh is true, the caller must
 // connect the reader. The caller connects without the lock, so a slow login does not delay other
 // clients.
-func (rs *readers) find(key [2]string, grant string) (r *reader, fresh bool, err error) {
+func (rs *readers) find(key readerKey, grant string) (r *reader, fresh bool, err error) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	r = rs.all[key]
@@ -237,7 +247,7 @@ func (rs *readers) find(key [2]string, grant string) (r *reader, fresh bool, err
 	return r, fresh, nil
 }
 
-func (rs *readers) drop(key [2]string, r *reader) {
+func (rs *readers) drop(key readerKey, r *reader) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if rs.all[key] == r {
@@ -258,10 +268,9 @@ func (r *reader) end() {
 }
 
 // unsubscribe closes the reader of a client id.
-func (rs *readers) unsubscribe(user, client string) {
+func (rs *readers) unsubscribe(key readerKey) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	key := [2]string{user, client}
 	if r := rs.all[key]; r != nil {
 		delete(rs.all, key)
 		r.end()

@@ -15,11 +15,11 @@ import (
 
 // TestSlowLogin checks that a login that hangs on an LDAP server does not block other clients.
 func TestSlowLogin(t *testing.T) {
-	rs := &readers{all: map[[2]string]*reader{}}
-	if _, fresh, err := rs.find([2]string{"ann", "slow"}, ""); !fresh || err != nil {
+	rs := &readers{all: map[readerKey]*reader{}}
+	if _, fresh, err := rs.find(readerKey{user: "ann", client: "slow"}, ""); !fresh || err != nil {
 		t.Fatal(fresh, err)
 	}
-	if _, _, err := rs.find([2]string{"ann", "slow"}, ""); !errors.Is(err, errBusy) {
+	if _, _, err := rs.find(readerKey{user: "ann", client: "slow"}, ""); !errors.Is(err, errBusy) {
 		t.Errorf("a second request while the first logs in: %v", err)
 	}
 	st := station.New(t, broker.Config{})
@@ -28,8 +28,8 @@ func TestSlowLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	release(true)
-	rs.unsubscribe("ann", "slow")
-	rs.unsubscribe("bob", "quick")
+	rs.unsubscribe(readerKey{user: "ann", client: "slow"})
+	rs.unsubscribe(readerKey{user: "bob", client: "quick"})
 	if len(rs.all) != 0 {
 		t.Errorf("%d readers are left", len(rs.all))
 	}

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -160,6 +161,13 @@ func (s *Server) verifyLogin(r *http.Request, name, password string, guard, real
 		id, err := realm.Enter(a)
 		if err == nil && id.Proven() {
 			k.identify(id, true)
+			if k.user.Client && k.user.Role < model.Operator && guard != nil && guard.Login.Again(id) != nil { // the broker may have the same logins
+				same, err := guard.Enter(a)
+				k.user.OfBroker = err == nil && same.Proven()
+				if failure := withReason(nil, err); failure != nil { // a failed LDAP query must not skip the permissions
+					return k, failure
+				}
+			}
 			return k, nil
 		}
 		cause = withReason(cause, err)
@@ -218,6 +226,28 @@ const ofRealm = "realm "
 func MaySend(record string, guard, realm *access.Guard) bool {
 	k := cachedLogin{guard: guard, realm: realm}
 	return k.resume(record) && (k.user.Role >= model.Operator || !k.user.OfBroker && k.user.Client)
+}
+
+// Refresher is access.Guard.Refresher for a model.User.Record. The other arguments are those of MaySend.
+func Refresher(record string, guard, realm *access.Guard) func(context.Context) (string, error) {
+	text, inRealm := strings.CutPrefix(record, ofRealm)
+	if inRealm {
+		guard = realm
+	}
+	if guard == nil {
+		return nil
+	}
+	ask := guard.Refresher(text)
+	if ask == nil || !inRealm {
+		return ask
+	}
+	return func(ctx context.Context) (string, error) {
+		current, err := ask(ctx)
+		if err != nil {
+			return "", err
+		}
+		return ofRealm + current, nil
+	}
 }
 
 // withReason returns err if it carries the reason why a login module refused the login. Otherwise

@@ -26,15 +26,12 @@ func bearer(r *http.Request) (text string, given bool) {
 	return text, text != "" && strings.EqualFold(scheme, "Bearer")
 }
 
-// grantOf returns a value that identifies the credentials of a request: a digest for a token, ""
-// for the password of a broker user, and "realm" for a console user. A request may reuse a broker
-// connection only if the value matches, because two tokens of one user may grant different groups.
+// grantOf returns a value that identifies the credentials of a request: a digest for a token, and otherwise the
+// user's record. A request may reuse a broker connection only if the value matches, because two tokens or
+// LDAP logins of one user may grant different groups.
 func grantOf(s *model.Session) string {
-	if !s.User.OfBroker { // a console user's connection skips permission checks, so a broker user with the same name must not reuse it
-		return "realm"
-	}
 	if !oauth.IsToken(s.User.Password) {
-		return ""
+		return s.User.Record
 	}
 	d := digestOf(s.User.Name, s.User.Password, "")
 	return string(d[:])

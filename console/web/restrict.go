@@ -146,7 +146,7 @@ func (re *restriction) admit(r *http.Request, k *cachedLogin) error {
 		return re.policyError
 	}
 	for _, need := range re.requirements {
-		if need.NeedsRole() && k.user.OfBroker && k.realm != nil {
+		if need.NeedsRole() && k.user.OfBroker && k.realm != nil && !strings.HasPrefix(k.user.Record, ofRealm) {
 			return fmt.Errorf("%w: jetty.xml limits this request to the users of its login service, and %s is a user of the broker only", model.ErrForbidden, k.user.Name)
 		}
 		if roles := need.MissingRoles(k.groups); roles != nil {

@@ -3,6 +3,8 @@ package limits
 import (
 	"cmp"
 	"strings"
+
+	"golang.org/x/text/unicode/norm"
 )
 
 // The defaults of Quotas for a node with BaseMemory or less. They grow in proportion to more memory.
@@ -83,6 +85,8 @@ func (p *PerUser) Of(key string) int {
 	return p.Default
 }
 
-// UserKey returns the name under which the resources of a user are counted. Case is ignored,
-// because LDAP servers compare names case-insensitively.
-func UserKey(user string) string { return strings.ToLower(cmp.Or(user, "anonymous")) }
+// UserKey returns the name under which the resources of a user are counted. It ignores the differences
+// that LDAP servers ignore: case, spacing and equivalent characters.
+func UserKey(user string) string {
+	return strings.ToLower(cmp.Or(strings.Join(strings.Fields(norm.NFKC.String(user)), " "), "anonymous"))
+}

@@ -1,0 +1,146 @@
+package node
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/go-ldap/ldap/v3"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/testkit/ca"
+	"github.com/quorate/quorate/internal/testkit/slapd"
+)
+
+const gatewayFile = `<beans><broker brokerName="b" dataDirectory="%s" schedulerSupport="true"><plugins>
+  <jaasAuthenticationPlugin configuration="activemq"/>
+  <authorizationPlugin><map><authorizationMap><authorizationEntries>
+    <authorizationEntry queue=">" read="admins" write="admins" admin="admins"/>
+    <authorizationEntry topic=">" read="admins" write="admins" admin="admins"/>
+    <authorizationEntry queue="pay.>" read="pay"/>
+  </authorizationEntries></authorizationMap></map></authorizationPlugin></plugins>
+  <transportConnectors><transportConnector name="tcp" uri="tcp://127.0.0.1:0"/></transportConnectors>
+</broker>%s</beans>`
+
+const (
+	sharedLoginsJetty = `<beans><bean id="jaasLoginService" class="org.eclipse.jetty.jaas.JAASLoginService"><property name="name" value="ActiveMQRealm"/><property name="loginModuleName" value="activemq"/></bean></beans>`
+	fileLogins        = `activemq { org.apache.activemq.jaas.PropertiesLoginModule required
+		org.apache.activemq.jaas.properties.user="users.properties" org.apache.activemq.jaas.properties.group="groups.properties"; };`
+)
+
+type gatewayNode struct {
+	*testNode
+	t *testing.T
+}
+
+func startGatewayNode(t *testing.T, files map[string]string) gatewayNode {
+	dir, imports := t.TempDir(), ""
+	for name, text := range files {
+		ca.File(t, dir, name, []byte(strings.ReplaceAll(text, "DIR", dir)))
+	}
+	if files["jetty.xml"] != "" {
+		imports = `<import resource="jetty.xml"/>`
+	}
+	n := runStandalone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, gatewayFile, dir, imports)), "QUORATE_CONSOLE=127.0.0.1:0")
+	eventually(t, "the console is open", func() bool { return n.Status().Console != "" })
+	return gatewayNode{n, t}
+}
+
+// want sends a request with a login of the form "user:password", and checks the status.
+func (n gatewayNode) want(status int, login, method, path, body string) {
+	n.t.Helper()
+	r, err := http.NewRequestWithContext(n.t.Context(), method, n.Status().Console+path, strings.NewReader(body))
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	user, password, _ := strings.Cut(login, ":")
+	r.SetBasicAuth(user, password)
+	r.Header.Set("Content-Type", "application/json")
+	r.Close = true
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	if text, _ := io.ReadAll(answer.Body); answer.StatusCode != status {
+		n.t.Fatalf("%s %s as %s: got %s %.200s, want %d", method, path, login, answer.Status, text, status)
+	}
+}
+
+// ldapLogins returns a login.config and a connection that can change the users.
+func ldapLogins(t *testing.T, groups map[string]string) (string, *ldap.Conn) {
+	entries := "dn: dc=x\nobjectClass: domain\ndc: x\n"
+	for user, group := range groups {
+		entries += fmt.Sprintf("\ndn: cn=%[1]s,dc=x\nobjectClass: person\ncn: %[1]s\nsn: %s\nuserPassword: pw\n", user, group)
+	}
+	s := slapd.New(t, entries)
+	c, err := ldap.DialURL("ldap://" + s.Address)
+	if err == nil {
+		err = c.Bind("cn=root,dc=x", "secret")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return `activemq { org.apache.activemq.jaas.LDAPLoginModule required connectionURL="ldap://` + s.Address + `"
+		connectionUsername="cn=root,dc=x" connectionPassword=secret userBase="dc=x" userSearchMatching="(cn={0})" userRoleName=sn; };`, c
+}
+
+// In ActiveMQ 6, the console and the broker use the same entry of login.config.
+func TestSharedLoginsKeepThePermissions(t *testing.T) {
+	n := startGatewayNode(t, map[string]string{"jetty.xml": sharedLoginsJetty, "login.config": fileLogins,
+		"users.properties": "ann=pw\nbob=pw\nboss=pw\n", "groups.properties": "users=ann,bob\npay=bob\nadmins=boss\n"})
+	const path = "/api/message/pay.out?type=queue"
+	n.want(http.StatusOK, "boss:pw", http.MethodPost, path, "secret")
+	n.want(http.StatusForbidden, "ann:pw", http.MethodGet, path, "")
+	n.want(http.StatusForbidden, "ann:pw", http.MethodPost, path, "forged")
+	n.want(http.StatusOK, "bob:pw", http.MethodGet, path, "")
+}
+
+func TestReaderDoesNotKeepLDAPGroups(t *testing.T) {
+	logins, directory := ldapLogins(t, map[string]string{"ann": "pay", "boss": "admins"})
+	n := startGatewayNode(t, map[string]string{"login.config": logins})
+	const path = "/api/message/pay.a?type=queue"
+	n.want(http.StatusOK, "boss:pw", http.MethodPost, path, "1")
+	n.want(http.StatusOK, "ann:pw", http.MethodGet, path+"&clientId=c", "")
+	change := ldap.NewModifyRequest("cn=ann,dc=x", nil)
+	change.Replace("sn", []string{"nothing"})
+	change.Replace("userPassword", []string{"new"}) // bypasses the cache of logins
+	if err := directory.Modify(change); err != nil {
+		t.Fatal(err)
+	}
+	n.want(http.StatusOK, "boss:pw", http.MethodPost, path, "2")
+	n.want(http.StatusForbidden, "ann:new", http.MethodGet, path+"&clientId=c", "")
+}
+
+func TestJobOfARemovedLDAPUserOfTheConsole(t *testing.T) {
+	logins, directory := ldapLogins(t, map[string]string{"ann": "operators"})
+	n := startGatewayNode(t, map[string]string{"login.config": logins, "jetty.xml": sharedLoginsJetty})
+	id, err := n.realm.Load().Enter(access.Attempt{User: "ann", Password: "pw"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	record := "realm " + id.Record()
+	for _, want := range []bool{true, false} {
+		current, err := n.operatorRefresher(record)(t.Context())
+		if err != nil || n.operatorMaySend(current) != want {
+			t.Fatalf("got %s and %v, want the permission to be %v", current, err, want)
+		}
+		if err := directory.Del(ldap.NewDelRequest("cn=ann,dc=x", nil)); want && err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestNamesakeKeepsTheReaderOfAConsoleUser(t *testing.T) {
+	n := startGatewayNode(t, map[string]string{"login.config": fileLogins, "users.properties": "ann=pw\nboss=pw\n", "groups.properties": "admins=boss\n",
+		"realm.properties": "ann: realm, user\n",
+		"jetty.xml":        `<beans><bean id="s" class="org.eclipse.jetty.security.HashLoginService"><property name="config" value="DIR/realm.properties"/></bean></beans>`})
+	const path = "/api/message/news?clientId=c"
+	n.want(http.StatusNoContent, "ann:realm", http.MethodGet, path+"&readTimeout=0", "")
+	n.want(http.StatusOK, "boss:pw", http.MethodPost, path, "1")
+	n.want(http.StatusOK, "ann:pw", http.MethodPost, path+"&action=unsubscribe", "")
+	n.want(http.StatusOK, "ann:realm", http.MethodGet, path, "")
+}
