@@ -163,6 +163,18 @@ func (g *Guard) passwordModules() Modules {
 	return chain
 }
 
+// SharesModuleOf reports whether g has a login module that has authenticated id, which may come from another guard.
+func (g *Guard) SharesModuleOf(id *Identity) bool {
+	for i, a := range id.method.answers {
+		used := id.method.chain[i].Check
+		same := func(m Module) bool { return m.Check.name() == used.name() }
+		if a.verdict == passed && classOf(used) != anyoneModule && slices.ContainsFunc(g.passwordModules(), same) {
+			return true
+		}
+	}
+	return false
+}
+
 // acceptedBy reports whether module i of a chain accepted the recorded login. If the chain has changed
 // since the login, modules are matched by class instead of by position.
 func (r record) acceptedBy(chain Modules, i int) bool {

@@ -32,23 +32,34 @@ type claim struct {
 type claimant struct {
 	f    *flow
 	info *wire.ConsumerInfo
+	key  claim
 }
 
 func newClaims() *claims { return &claims{held: map[claim][]claimant{}} }
 
-// acquire registers a claimant and reports whether it is the one that serves the consumer.
-func (c *claims) acquire(k claim, consumer claimant) bool {
+// acquire registers a claimant and reports whether it is the one that serves the consumer. With onlyKnown, it
+// ignores a flow that has released the claim.
+func (c *claims) acquire(consumer claimant, onlyKnown bool) bool {
+	k := consumer.key
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := c.held[k]
 	i := slices.IndexFunc(all, func(o claimant) bool { return o.f == consumer.f })
-	if i < 0 {
+	if i < 0 && onlyKnown {
+		return false
+	} else if i < 0 {
 		i = len(all)
 		c.held[k] = append(all, consumer)
 	} else {
 		all[i] = consumer
 	}
 	return i == 0
+}
+
+func (c *claims) holds(consumer claimant) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.held[consumer.key], func(o claimant) bool { return o.f == consumer.f })
 }
 
 // release removes the claims of f for which match returns true. It returns the claimants that now
@@ -97,7 +108,7 @@ func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
 	if hasWildcardChar(d.Name) {
 		k.filter = wildcard.Both(f.terms.filter(d.Kind, false), info.QueueFilter())
 	}
-	first := f.near.claims.acquire(k, claimant{f, info})
+	first := f.near.claims.acquire(claimant{f, info, k}, f.mu.inheriting)
 	return first || (isDurable(info) || f.mu.demands.forced(dest)) && f.mu.demands.stores(dest)
 }
 
@@ -116,12 +127,14 @@ func (f *flow) releaseUnlisted() {
 	notifyClaimants(next)
 }
 
-// notifyClaimants makes each claimant serve its consumer.
+// notifyClaimants makes each claimant serve its consumer, unless its flow has learned meanwhile that the consumer has closed.
 func notifyClaimants(all []claimant) {
 	for _, next := range all {
 		next.f.mu.Lock()
-		if !next.f.mu.demands.unlisted(next.info) {
+		if next.f.near.claims.holds(next) && !next.f.mu.demands.unlisted(next.info) {
+			next.f.mu.inheriting = true
 			next.f.mu.demands.add(next.info)
+			next.f.mu.inheriting = false
 			next.f.applyChanges()
 		}
 		next.f.mu.Unlock()

@@ -61,3 +61,22 @@ func TestUnderscoresInBrokerNames(t *testing.T) {
 		}
 	}
 }
+
+// Both flows learn that a consumer has closed. The first has already chosen the second as its successor.
+func TestClosedConsumerIsNotInherited(t *testing.T) {
+	near, terms := &Near{claims: newClaims()}, &Terms{ConsumerTTL: 1, OnceTopics: true}
+	info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c"}, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "t"}}
+	flows := []*flow{newFlow(near, terms, false), newFlow(near, terms, false)}
+	for _, f := range flows {
+		f.fromID, f.toID = &wire.BrokerID{Value: "a"}, &wire.BrokerID{Value: "b"}
+		f.mu.demands = newTable(terms, "a", "a", f.serves)
+		f.mu.demands.add(info)
+	}
+	all := func(*wire.ConsumerInfo) bool { return true }
+	next := near.claims.release(flows[0], all)
+	near.claims.release(flows[1], all)
+	notifyClaimants(next)
+	if len(next) != 1 || len(near.claims.held)+len(flows[1].mu.demands.byName) > 0 {
+		t.Errorf("%d successors, claims %v, demands %v", len(next), near.claims.held, flows[1].mu.demands.byName)
+	}
+}

@@ -95,21 +95,11 @@ const maxHops = 64
 
 func within(path []*wire.BrokerID, ttl int) bool { return ttl < 0 || len(path) < ttl }
 
-// travels reports whether a broker upstream may serve a consumer too.
-func (t *table) travels(info *wire.ConsumerInfo) bool {
-	return t.terms.ConsumerTTL < 0 || len(info.BrokerPath)+1 < t.terms.ConsumerTTL
-}
-
-// hides reports whether a broker upstream might serve a consumer of dest, but not a demand. Its lists and
-// permissions may refuse a wider name, and its TTL a longer path.
-func (t *table) hides(d *demand, info *wire.ConsumerInfo, dest wire.Destination) bool {
-	switch {
-	case !t.travels(info):
+// hides reports whether a broker upstream might accept the path of a consumer, but not that of a demand. A durable
+// subscription can change its path without a gap.
+func (t *table) hides(d *demand, info *wire.ConsumerInfo) bool {
+	if ttl := t.terms.ConsumerTTL; d.durable() || ttl >= 0 && len(info.BrokerPath)+1 >= ttl {
 		return false
-	case dest != *d.info.Destination:
-		return true
-	case d.durable():
-		return false // it can change its path without a gap
 	}
 	return len(d.info.BrokerPath) > len(info.BrokerPath) || slices.ContainsFunc(d.info.BrokerPath, func(id *wire.BrokerID) bool {
 		return id != nil && id.Value != unknownBroker.Value && !contains(info.BrokerPath, id.Value)
@@ -186,7 +176,7 @@ func (t *table) stores(dest wire.Destination) bool {
 func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand {
 	durable := t.needsDurable(info, dest)
 	all := slices.DeleteFunc(t.covering(dest), func(d *demand) bool {
-		revives := durable && dest == *d.info.Destination && (t.travels(info) || !t.covered(d)) && !d.misnamed
+		revives := durable && dest == *d.info.Destination && !t.covered(d) && !d.misnamed
 		return !t.shares(d, info, dest) || durable && !d.durable() || d.replaced && !revives || d.blocks(dest, durable)
 	})
 	if len(all) == 0 {
@@ -207,7 +197,7 @@ func (t *table) needsDurable(info *wire.ConsumerInfo, dest wire.Destination) boo
 // because the flow must drop the second copy of each message otherwise.
 func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination) bool {
 	switch {
-	case t.hides(d, info, dest):
+	case t.hides(d, info):
 		return false
 	case isTopic(dest):
 		return true

@@ -229,3 +229,16 @@ func TestPredecessor(t *testing.T) {
 		}
 	}
 }
+
+// The entry of staticallyIncludedDestinations is no subscriber, so it does not end the wait for one.
+func TestStaticBacklogAwaitsASubscriber(t *testing.T) {
+	s := newScenario(func(t *Terms) { t.Static, t.ForceDurable = topics("t"), topics("t") })
+	s.table.static(0, s.terms.Static[0])
+	d := s.table.changed[0]
+	if d.awaiting = true; d.reads() {
+		t.Error("the backlog is read without a subscriber")
+	}
+	if s.addConsumer(1, "topic://t"); !d.reads() {
+		t.Error("the backlog is not read for a subscriber")
+	}
+}

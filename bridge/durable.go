@@ -193,13 +193,12 @@ func (t *table) invalidate(d *demand) {
 
 // review decides whether a durable subscription is needed. The result does not depend on the order in which
 // subscribers became known: a topic has a subscription if a subscriber asks for exactly that topic and no wider
-// subscription serves it. A broker upstream needs the topic's own subscription in any case.
+// subscription serves it.
 func (t *table) review(d *demand) {
-	exact, connected, travels := false, false, false
+	exact, connected := false, false
 	var paths [][]*wire.BrokerID
 	for p := range d.allMembers() {
 		exact, connected = exact || p.exact && p.durable, connected || !isListed(p.info)
-		travels = travels || t.travels(p.info)
 		if paths = append(paths, p.info.BrokerPath); exact && connected && len(p.info.BrokerPath) == 0 {
 			break // further consumers change nothing
 		}
@@ -208,7 +207,7 @@ func (t *table) review(d *demand) {
 		d.path = mergePaths(paths)
 	}
 	d.stale = false
-	d.needed = exact && (travels || !t.covered(d)) || d.restored && !t.complete && !d.excluded && !d.misnamed
+	d.needed = exact && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
 	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected
 	if d.needed {
 		d.probing, d.replaced, d.drained, d.successors = false, false, false, nil

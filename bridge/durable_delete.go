@@ -23,7 +23,7 @@ func (f *flow) stepDurable(d *demand) {
 	if d.stale {
 		t.review(d)
 	}
-	read := !d.paused && !d.dormant && !d.drained && (d.wanted() || !d.awaiting)
+	read := d.reads()
 	switch {
 	case d.phase != closed:
 		f.stepOpen(d, read)
@@ -40,6 +40,11 @@ func (f *flow) stepDurable(d *demand) {
 		d.info.BrokerPath = d.path
 		f.subscribe(d)
 	}
+}
+
+// reads reports whether the durable subscription of a reviewed demand should be open.
+func (d *demand) reads() bool {
+	return !d.paused && !d.dormant && !d.drained && (!d.awaiting || len(d.durables) > 0 || len(d.consumers()) > 0)
 }
 
 // later calls change after a delay and then updates the subscription of d. It does nothing if the

@@ -55,6 +55,7 @@ type flow struct {
 		byNumber       map[int64]*demand             // by subscription number
 		temps          map[wire.Destination]struct{} // temporary destinations of the target, mirrored at the source
 		deletedTemps   map[wire.Destination]struct{} // temps that are deleted at the target but not yet at the source
+		inheriting     bool                          // notifyClaimants is adding a consumer
 		ending         bool
 		idle           chan struct{} // if not nil, closed when no message is in flight
 		empty          chan struct{} // if not nil, closed when the flow has no subscription

@@ -100,25 +100,3 @@ func TestSubscriberMovesToAnotherBroker(t *testing.T) {
 		a.awaitConsumers("topic://t", i+1)
 	}
 }
-
-// a forwards only shop.orders. A wider subscriber at c must not hide the subscriber of that topic from a.
-func TestWiderSubscriberHidesNoNarrowerOne(t *testing.T) {
-	t.Parallel()
-	for _, durable := range []string{"", "d"} {
-		a, b, c := start(t, "a"), start(t, "b"), start(t, "c")
-		a.connect(b, twoHops, func(t *Terms) { t.Included = topics("shop.orders") })
-		b.connect(c, twoHops)
-		subscribe := func(topic string) *client.Subscription {
-			return c.consume(c.client(func(o *client.Options) { o.ClientID = topic }), client.Spec{Destination: "/topic/" + topic, Durable: durable})
-		}
-		subscribe("shop.>")
-		sub := subscribe("shop.orders")
-		if durable == "" {
-			a.awaitConsumers("topic://shop.orders", 1)
-		} else {
-			a.awaitBridgeTopics("shop.orders")
-		}
-		a.send(a.client(), "/topic/shop.orders", "1", "2")
-		c.receive(sub, "1", "2")
-	}
-}

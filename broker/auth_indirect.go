@@ -25,25 +25,11 @@ func (c *localConn) mayReplace(o *localConn) bool {
 	return self == nil || other == nil || self.user.Is(other.user) || !self.user.Proven() && !other.user.Proven() && self.user.User == other.user.User
 }
 
-// A clientKey is what only one connection can hold at a time.
-type clientKey struct{ id, user string }
+// A clientKey is what only one connection can hold at a time. For a bridge it includes the user's record. The client id of a
+// bridge is predictable, and the operator of this broker cannot change it, so another user must not be able to occupy it.
+type clientKey struct{ id, bridgeUser string }
 
-// clientKeyOf includes the user for a bridge. The client id of a bridge is predictable, and the operator of
-// this broker cannot change it, so another user must not be able to occupy it.
-func clientKeyOf(id, user string, bridge bool) clientKey {
-	if bridge {
-		return clientKey{id, user}
-	}
-	return clientKey{id: id}
-}
-
-func (c *localConn) clientKey() clientKey {
-	return clientKeyOf(c.info.ClientID, c.info.User, c.isBridgeWithLogin())
-}
-
-func (c *localConn) isBridgeWithLogin() bool {
-	return c.info.Via != "" && c.authEnabled()
-}
+func (c *localConn) clientKey() clientKey { return clientKey{c.info.ClientID, c.bridgeUser} }
 
 // mayRoute checks that the user may create every destination that a send of m to d would create,
 // including the targets of composite destinations. It creates nothing. If m is nil, the targets
@@ -279,11 +265,11 @@ func (c *localConn) mayUseClientID() error {
 		return err
 	}
 	for _, s := range c.OwnDurables() {
-		if err = c.mayReadDurable(s); err != nil {
-			break
+		if err == nil && !strings.HasPrefix(s.Name, bridgePrefix) {
+			err = c.mayReadDurable(s)
 		}
 	}
-	if err != nil && !c.isBridgeWithLogin() && !c.sharesClientID() {
+	if err != nil && c.bridgeUser == "" && !c.sharesClientID() {
 		return c.RefuseSession(err)
 	}
 	return nil

@@ -72,6 +72,7 @@ type connection struct {
 	label     *traceLabel
 	formerIDs []string // its keys in conns.salvaged, whose lock guards them
 
+	bridgeUser  string // see clientKey
 	scheduledBy string // the propOwner of an internal connection without permissions
 
 	unackedBytes atomic.Int64 // see countUnacked

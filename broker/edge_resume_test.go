@@ -800,3 +800,24 @@ func TestClosingDurableConsumerBesideItsSuccessor(t *testing.T) {
 		c.expect("next")
 	})
 }
+
+// The acknowledgement and the close of a consumer wait behind a send, and its temporary queue is already deleted.
+func TestClosingConsumerOfADeletedTemporaryQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		temp, err := c.TempDestination(message.TempQueue, "")
+		check(t, err)
+		s := c.subscribe(broker.Spec{Destination: temp})
+		c.send(nil, stored(q, "first"), volatile(temp, "reply"))
+		d := c.expect("reply")[0]
+		k.Hold(true, false)
+		sent := c.post(stored(q, "second"), nil)
+		s.Ack(d, false, nil, nil)
+		s.Close(nil)
+		check(t, c.DeleteTemp(temp))
+		k.Crash()
+		check(t, await(t, sent))
+		c.alive()
+	})
+}

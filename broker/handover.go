@@ -311,15 +311,11 @@ func (r *master) losesBacklog(box *mailbox) bool {
 	return waiting > 0 && owner != nil && r.detached.holder(owner) == nil
 }
 
-// endsAtTransfer reports whether an edge would dismiss the connection, and its client would not return to its objects.
+// endsAtTransfer reports whether an edge may dismiss the connection, and its client would not return to its objects.
 // See edgeConn.dismissIfIncomplete.
 func (c *localConn) endsAtTransfer() bool {
 	rc, relayed := c.out.(*relayConn)
-	return relayed && !c.info.Resumes && (rc.hasBranch() || slices.ContainsFunc(c.subscriptions(), func(s *Subscription) bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.spec.Browser || s.staged > 0 && slices.ContainsFunc(s.pending[s.head:], func(d *Delivery) bool { return d.tx != nil && d.tx.xid != nil })
-	}))
+	return relayed && !c.info.Resumes && (rc.usesXA() || slices.ContainsFunc(c.subscriptions(), func(s *Subscription) bool { return s.spec.Browser }))
 }
 
 // countVolatile returns the number of messages that are not in the store, and the number of

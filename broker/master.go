@@ -175,6 +175,9 @@ func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*localConn, e
 	}
 	c := newConn(&connection{connBase: connBase{r: r, info: info, out: out}, since: r.cfg.Now(), id: r.ids.Add(1)})
 	c.principal.Store(p)
+	if info.Via != "" {
+		c.bridgeUser = c.userRecord()
+	}
 	c.room = queue.NewByteBudget(maxUnwritten, c.reopened)
 	c.ctx, c.cancel = context.WithCancel(r.ctx)
 	if err := c.mayUseClientID(); err != nil {
@@ -236,7 +239,7 @@ func (r *master) admit(c *localConn) (replaces *localConn, err error) {
 	}
 	if id := info.ClientID; id != "" {
 		r.conns.clients[c.clientKey()] = c
-		if r.conns.connected != nil && !info.Trusted && !info.AsOwner && !c.isBridgeWithLogin() {
+		if r.conns.connected != nil && !info.Trusted && !info.AsOwner && c.bridgeUser == "" {
 			r.conns.connected[id] = true
 		}
 	}

@@ -550,7 +550,6 @@ func (rl *relay) freeze(ctx context.Context) {
 	}
 	poll, grace := time.NewTicker(freezePoll), time.After(freezeGrace)
 	defer poll.Stop()
-	var stuck <-chan time.Time
 	for rl.active.Load() > 0 {
 		select {
 		case <-poll.C:
@@ -559,14 +558,12 @@ func (rl *relay) freeze(ctx context.Context) {
 			for _, rc := range conns {
 				rc.cancelBlocked()
 			}
-			stuck = time.After(freezeGrace)
-		case <-stuck: // the prepare of an XA branch waits on the connection that began the branch
-			rl.r.awaitLogged(ctx)
-			for _, c := range rl.r.connections() {
+			for _, c := range rl.r.connections() { // the prepare of an XA branch waits on the connection that began the branch
 				if c.relayed() && c.admitting.Load() > 0 {
 					c.cancel()
 				}
 			}
+			grace = time.After(freezeGrace) // a request may block only later
 		case <-ctx.Done():
 			return
 		case <-rl.ctx.Done():

@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -101,12 +99,11 @@ func (rc *relayConn) isStopped() bool {
 	return rc.stopped
 }
 
-// hasBranch reports whether the connection takes part in an XA branch that is not prepared.
-func (rc *relayConn) hasBranch() bool {
+// usesXA reports whether the connection has ever taken part in an XA branch.
+func (rc *relayConn) usesXA() bool {
 	rc.mu.Lock()
-	all := slices.Collect(maps.Values(rc.txs))
-	rc.mu.Unlock()
-	return slices.ContainsFunc(all, func(t *relayTx) bool { return t.tx.xid != nil && !t.tx.hasEnded() })
+	defer rc.mu.Unlock()
+	return rc.lastBranch > 0
 }
 
 // cancelBlocked ends the wait of any blocked request.

@@ -90,8 +90,11 @@ func compareBools(a, b bool) int { return cmp.Compare(flagIf(a, uint64(1)), flag
 // checkUnique returns an error if an earlier connection has the same ID or client id. One of the two
 // has missed that the previous master closed it. Unless that is known to be c, both are closed.
 func (c *resumingConn) checkUnique(owners map[[3]string]*resumingConn) (err error) {
-	client := clientKeyOf(c.Login.ClientID, c.Login.User, c.Login.Via != "" && c.Login.Record != "")
-	for _, key := range [][3]string{{"connection id", c.Login.ID}, {"client id", client.id, client.user}} {
+	var bridgeUser string // as in clientKey
+	if c.Login.Via != "" {
+		bridgeUser = c.Login.Record
+	}
+	for _, key := range [][3]string{{"connection id", c.Login.ID}, {"client id", c.Login.ClientID, bridgeUser}} {
 		switch other := owners[key]; {
 		case key[1] == "":
 		case other == nil:
@@ -191,6 +194,9 @@ func (c *localConn) lostSource(spec *Spec) bool {
 		return box == nil || *box.durable != want
 	}
 	return !slices.ContainsFunc(all, func(d message.Destination) bool {
+		if d.Kind.IsTemp() {
+			return reg.temps[d] != nil
+		}
 		return d.Kind != message.Queue || virtual.watches(d) || reg.queues[d.Name] != nil
 	})
 }

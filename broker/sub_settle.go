@@ -313,7 +313,7 @@ func (s *Subscription) release(a *ackSet, settled bool) {
 func (s *Subscription) unstage(held []*Delivery, settled bool) (closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.upTo.tx != nil && len(held) > 0 && s.upTo.tx == held[0].tx {
+	if len(held) > 0 && (!settled || s.upTo.tx == held[0].tx) { // another transaction may have skipped these deliveries
 		s.upTo.tx = nil
 	}
 	for _, d := range held {

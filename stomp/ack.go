@@ -212,8 +212,8 @@ func (sub *subscription) release(t *transaction, committed bool) {
 		return
 	}
 	for i := range sub.unacked {
-		if sub.unacked[i].tx == t {
-			sub.unacked[i].tx, sub.unacked[i].cumulative = nil, false
+		if sub.unacked[i].cumulative = false; sub.unacked[i].tx == t {
+			sub.unacked[i].tx = nil
 		}
 	}
 }

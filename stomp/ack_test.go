@@ -4,6 +4,9 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/stomp/frame"
 )
 
 // Before STOMP 1.2, an ACK names a message id, which several messages may share. The ACK then
@@ -34,4 +37,25 @@ func TestCumulativeAckAfterANackInOneTransaction(t *testing.T) {
 	if sub.release(tx, true); len(sub.unacked) != 1 || sub.unacked[0].d.ID != 4 {
 		t.Errorf("%d deliveries are left, want only the last", len(sub.unacked))
 	}
+}
+
+// The cumulative acknowledgement of b skips the message that a holds. b acknowledges it after the abort of a.
+func TestAckAfterAnotherTransactionAborts(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{}, nil)
+		c := h.login()
+		c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nack:client\n\n^@")
+		for range 2 {
+			c.send("SEND\ndestination:/queue/q\npersistent:true\n\nm^@")
+			c.want(frame.Message)
+		}
+		ack := func(tx string, i int) string { return "ACK\ntransaction:" + tx + "\nid:" + c.acks[i] + "\n\n^@" }
+		c.send("BEGIN\ntransaction:a\n\n^@BEGIN\ntransaction:b\n\n^@" + ack("a", 0) + ack("b", 1) + "ABORT\ntransaction:a\nreceipt:r\n\n^@")
+		c.want(frame.Receipt)
+		c.send(ack("b", 0) + "COMMIT\ntransaction:b\nreceipt:r\n\n^@")
+		c.want(frame.Receipt)
+		if q, _ := h.log.Broker.Destination(message.Destination{Kind: message.Queue, Name: "q"}); q.Pending != 0 {
+			t.Errorf("the queue has %d messages", q.Pending)
+		}
+	})
 }

@@ -161,13 +161,7 @@ func (s *Server) verifyLogin(r *http.Request, name, password string, guard, real
 		id, err := realm.Enter(a)
 		if err == nil && id.Proven() {
 			k.identify(id, true)
-			if k.user.Client && k.user.Role < model.Operator && guard != nil && guard.Login.Again(id) != nil { // the broker may have the same logins
-				same, err := guard.Enter(a)
-				k.user.OfBroker = err == nil && same.Proven()
-				if failure := withReason(nil, err); failure != nil { // a failed LDAP query must not skip the permissions
-					return k, failure
-				}
-			}
+			k.user.OfBroker = k.user.Client && k.user.Role < model.Operator && guard != nil && guard.SharesModuleOf(id)
 			return k, nil
 		}
 		cause = withReason(cause, err)
