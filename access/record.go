@@ -41,6 +41,11 @@ func classOf(c Checker) string {
 	return externalModule
 }
 
+func isDirectory(c Checker) bool {
+	_, is := c.(*Directory)
+	return is
+}
+
 // Record encodes the identity as text, which can be stored with work that runs after the user has
 // disconnected. [Guard.Resume] converts the text back to an Identity.
 func (id *Identity) Record() string {
@@ -50,8 +55,7 @@ func (id *Identity) Record() string {
 		if i < len(id.method.answers) && id.method.answers[i].verdict == passed {
 			if class == externalModule {
 				r.Groups = append(r.Groups, id.method.answers[i].groups...)
-				_, directory := m.Check.(*Directory)
-				r.LDAP = r.LDAP || directory
+				r.LDAP = r.LDAP || isDirectory(m.Check)
 			}
 			class = strings.ToUpper(class)
 		}
@@ -124,11 +128,11 @@ func (g *Guard) Refresher(text string) func(context.Context) (string, error) {
 		if classOf(m.Check) != externalModule || !r.acceptedBy(chain, i) {
 			continue
 		}
-		if d, ok := m.Check.(*Directory); ok {
-			servers = append(servers, d)
-		} else if !r.LDAP { // the groups may be those of a token
+		d, ok := m.Check.(*Directory)
+		if !ok { // the groups may be those of a token
 			return nil
 		}
+		servers = append(servers, d)
 	}
 	if len(servers) == 0 {
 		return nil
@@ -163,11 +167,12 @@ func (g *Guard) passwordModules() Modules {
 	return chain
 }
 
-// SharesModuleOf reports whether g has a login module that has authenticated id, which may come from another guard.
+// SharesModuleOf reports whether a login module of g has the same users as one that has authenticated id, which may
+// come from another guard.
 func (g *Guard) SharesModuleOf(id *Identity) bool {
 	for i, a := range id.method.answers {
 		used := id.method.chain[i].Check
-		same := func(m Module) bool { return m.Check.name() == used.name() }
+		same := func(m Module) bool { return usersOf(m.Check) == usersOf(used) }
 		if a.verdict == passed && classOf(used) != anyoneModule && slices.ContainsFunc(g.passwordModules(), same) {
 			return true
 		}
@@ -175,12 +180,28 @@ func (g *Guard) SharesModuleOf(id *Identity) bool {
 	return false
 }
 
+// usersOf identifies the users of a login module. One directory can have several addresses.
+func usersOf(c Checker) string {
+	switch c := c.(type) {
+	case *Directory:
+		return "ldap " + strings.ToLower(strings.ReplaceAll(c.users.base, " ", ""))
+	case *tokens:
+		return "issuer " + c.verifier.Issuer
+	}
+	return c.name()
+}
+
 // acceptedBy reports whether module i of a chain accepted the recorded login. If the chain has changed
 // since the login, modules are matched by class instead of by position.
 func (r record) acceptedBy(chain Modules, i int) bool {
-	classes := ""
+	classes, directories := "", 0
 	for _, module := range chain {
-		classes += classOf(module.Check)
+		if classes += classOf(module.Check); isDirectory(module.Check) {
+			directories++
+		}
+	}
+	if directory := isDirectory(chain[i].Check); r.LDAP && classes[i:i+1] == externalModule && (!directory || directories == 1) {
+		return directory && r.accepted(externalModule) // a token module has the same class, and may have taken its position
 	}
 	return r.accepted(classes[i:i+1]) && (classes != strings.ToLower(r.Modules) || r.Modules[i] != classes[i])
 }
@@ -237,7 +258,7 @@ func (g *Guard) RecordOfName(user string) string {
 	unlisted, needsLDAP := g.Resume(listed.String()) == nil, false
 	for _, m := range g.passwordModules() {
 		class := classOf(m.Check)
-		_, directory := m.Check.(*Directory)
+		directory := isDirectory(m.Check)
 		if directory || class == listModule && m.Check.find(user).verdict == passed {
 			class = strings.ToUpper(class)
 		}

@@ -106,7 +106,7 @@ func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
 	}
 	dest, k := protocolDestination(d), claimOf(info, d, f.fromID.Value, f.toID.Value)
 	if hasWildcardChar(d.Name) {
-		k.filter = wildcard.Both(f.terms.filter(d.Kind, false), info.QueueFilter())
+		k.filter = wildcard.Both(f.terms.omissions(d), info.QueueFilter())
 	}
 	first := f.near.claims.acquire(claimant{f, info, k}, f.mu.inheriting)
 	return first || (isDurable(info) || f.mu.demands.forced(dest)) && f.mu.demands.stores(dest)

@@ -31,7 +31,7 @@ type demand struct {
 // A member is one consumer that a demand serves.
 type member struct {
 	info    *wire.ConsumerInfo
-	exact   bool // the consumer's destination and queue filter equal the demand's
+	exact   bool // the consumer has the demand's destination, and for a queue also its filter and its distance
 	durable bool // the consumer needs a durable subscription
 }
 
@@ -183,7 +183,8 @@ func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand
 		all = append(all, t.new(info, dest, durable))
 	}
 	for _, d := range all {
-		d.join(member{info, dest == *d.info.Destination && filterOf(info, dest) == d.info.QueueFilter(), durable})
+		same := isTopic(dest) || filterOf(info, dest) == d.info.QueueFilter() && len(info.BrokerPath) <= len(d.info.BrokerPath)
+		d.join(member{info, dest == *d.info.Destination && same, durable})
 		t.invalidate(d)
 	}
 	return all
@@ -390,7 +391,7 @@ func (t *table) permits(d message.Destination) bool {
 	switch {
 	case d.Kind.IsTemp():
 		return c.Temporary
-	case among(c.Excluded), broker.IsMigrationQueue(d), broker.IsRequest(d):
+	case c.excludes(d), broker.IsMigrationQueue(d), broker.IsRequest(d):
 		return false
 	case among(c.Static):
 		return true

@@ -140,7 +140,8 @@ func TestDemand(t *testing.T) {
 				s.addConsumer(i, "topic://a", fmt.Sprint("spoke", i))
 			}
 		}, want: "topic://a, topic://a"},
-		"temporary disabled": {terms: func(t *Terms) { t.Temporary = false }, steps: func(s *scenario) { s.addConsumer(1, "temp-queue://a") }},
+		"exclusion covers a part": {terms: func(t *Terms) { t.Excluded = topics("t.*") }, steps: func(s *scenario) { s.addConsumer(1, "topic://t.>") }, want: "topic://t.>"},
+		"temporary disabled":      {terms: func(t *Terms) { t.Temporary = false }, steps: func(s *scenario) { s.addConsumer(1, "temp-queue://a") }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScenario(c.terms)
@@ -240,5 +241,27 @@ func TestStaticBacklogAwaitsASubscriber(t *testing.T) {
 	}
 	if s.addConsumer(1, "topic://t"); !d.reads() {
 		t.Error("the backlog is not read for a subscriber")
+	}
+}
+
+// A subscription with the path of a closed consumer would fetch messages that cannot reach the distant one.
+func TestQueueDemandEndsWithItsNearestConsumer(t *testing.T) {
+	s := newScenario(func(t *Terms) { t.ConsumerTTL, t.ConduitQueue = 2, true })
+	s.addConsumer(1, "queue://q")
+	s.addConsumer(2, "queue://q", "third")
+	if s.removeConsumer(1); !s.table.changed[0].tooWide() {
+		t.Error("the demand stays")
+	}
+}
+
+func TestOmissions(t *testing.T) {
+	for want, terms := range map[string]Terms{
+		"":     {Excluded: topics("other"), Included: topics("t.>", "t.a")},
+		"-t.x": {Excluded: topics("other", "t.x")},
+		"+t.*": {Included: topics("other", "t.*")},
+	} {
+		if got := terms.omissions(topics("t.>")[0]); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -80,7 +80,7 @@ func (t *table) restore(s *wire.ConsumerInfo) *demand {
 	}
 	d := t.insert(wire.ConsumerInfo{Destination: s.Destination, SubscriptionName: s.SubscriptionName, Selector: s.Selector, NoLocal: s.NoLocal})
 	d.exists, d.restored = true, true
-	d.excluded = firstMatch(t.terms.Excluded, destination(s.Destination)) >= 0
+	d.excluded = t.terms.excludes(destination(s.Destination))
 	d.misnamed = !strings.HasSuffix(s.SubscriptionName, "_"+s.Destination.Name)
 	d.replaced = d.excluded || d.misnamed
 	return d

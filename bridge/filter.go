@@ -31,16 +31,22 @@ func (t *Terms) filter(kind message.Kind, inclusions bool) string {
 	return strings.Join(entries, ",")
 }
 
-// topicFilter returns the connector's exclusions if a topic subscription has wildcards. Such a subscription replaces that of
-// another connector only for the topics that it forwards.
-func (t *Terms) topicFilter(d wire.Destination) string {
-	if d.Kind != wire.TypeTopic || !hasWildcardChar(d.Name) {
+// omissions returns the entries of the connector's lists that keep it from forwarding all matches of a wildcard, in the form of
+// wildcard.Permits. A subscription replaces that of another connector only for the names that it forwards.
+func (t *Terms) omissions(d message.Destination) string {
+	if !hasWildcardChar(d.Name) {
 		return ""
 	}
-	if filter := t.filter(message.Topic, false); len(filter) <= maxQueuesProperty {
-		return filter
-	}
-	return ""
+	entries := strings.Split(t.filter(d.Kind, true), ",")
+	whole := slices.ContainsFunc(entries, func(e string) bool { return strings.HasPrefix(e, "+") && wildcard.Includes(e[1:], d.Name) })
+	return strings.Join(slices.DeleteFunc(entries, func(e string) bool {
+		return len(e) < 2 || whole && e[0] == '+' || !wildcard.Overlap(e[1:], d.Name)
+	}), ",")
+}
+
+// excludes reports whether one exclusion covers all matches of a name.
+func (t *Terms) excludes(d message.Destination) bool {
+	return slices.ContainsFunc(t.Excluded, func(p message.Destination) bool { return p.Kind == d.Kind && wildcard.Covers(p.Name, d.Name) })
 }
 
 // maxQueuesProperty leaves space for the other network properties in an OpenWire string of 32 KiB.

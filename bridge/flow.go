@@ -163,6 +163,11 @@ func (f *flow) handleTarget(c wire.Data) {
 		if dest := d.Message.Destination; dest != nil && strings.HasPrefix(dest.Name, virtualConsumers) {
 			data.SubscriptionName, data.BlankSubscription = "", false // the name belongs to a subscription to another topic
 		}
+		if data.ConsumerID != nil && data.Destination != nil && hasWildcardChar(data.Destination.Name) { // a claim includes the filter
+			f.releaseClaims(func(old *wire.ConsumerInfo) bool {
+				return *old.ConsumerID == *data.ConsumerID && old.QueueFilter() != data.QueueFilter()
+			})
+		}
 	case *wire.RemoveInfo:
 		if id, ok := data.ObjectID.(*wire.ConsumerID); ok {
 			f.releaseClaims(func(info *wire.ConsumerInfo) bool { return !isDurable(info) && *info.ConsumerID == *id })

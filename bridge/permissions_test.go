@@ -363,15 +363,15 @@ func TestWildcardFetchesPermittedQueues(t *testing.T) {
 	t.Parallel()
 	asApp := func(t *Terms) { t.User, t.Password, t.RemoteUser, t.RemotePassword = "app", "app", "app", "app" }
 	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
-		l.to.grant("a.>")
+		l.to.grant("a.>", allAdvisories)
 		here := l.source.app("")
 		for _, name := range []string{"secret", "a", "c"} {
 			l.source.send(here, "/queue/"+name+".orders", name)
 		}
-		sub := l.target.consume(l.target.client(func(o *client.Options) { o.Login, o.Passcode = "net", "net" }), client.Spec{Destination: "/queue/*.orders"})
+		sub := l.target.consume(l.target.client(func(o *client.Options) { o.Login, o.Passcode = "net", "net" }), client.Spec{Destination: "/queue/*.orders,topic://" + advisories + "TempTopic"})
 		l.up(asApp)
 		l.target.receive(sub, "a")
-		l.to.grant("a.>", "c.>")
+		l.to.grant("a.>", "c.>", allAdvisories)
 		l.target.receive(sub, "c")
 		l.source.receive(l.source.consume(here, client.Spec{Destination: "/queue/secret.orders"}), "secret")
 	})

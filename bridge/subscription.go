@@ -157,8 +157,12 @@ func (f *flow) subscribe(d *demand) {
 	if info.ClientID = ""; d.durable() {
 		info.ClientID = f.fromClient
 	} else {
-		if isQuorate(f.from) {
-			info.SetQueueFilter(cmp.Or(d.info.QueueFilter(), t.topicFilter(*info.Destination)))
+		filter := d.info.QueueFilter()
+		if isTopic(*info.Destination) {
+			filter = t.omissions(destination(info.Destination))
+		}
+		if isQuorate(f.from) && len(filter) <= maxQueuesProperty {
+			info.SetQueueFilter(filter)
 		}
 		info.AdditionalPredicate = &wire.NetworkBridgeFilter{NetworkBrokerID: f.toID, MessageTTL: int32(t.MessageTTL), ConsumerTTL: int32(t.ConsumerTTL)}
 	}

@@ -255,6 +255,7 @@ type Event struct {
 	Limit       string
 	Used        int64
 
+	update     bool // repeats an earlier ConsumerAdded; see announceDemand
 	bridge     *bridgePeer
 	virtual    *virtualConsumer // in place of Consumer, if Destination is a virtual destination
 	dispatched chan struct{}    // not nil in a barrier, which publishes nothing; see advisor.awaitDispatch

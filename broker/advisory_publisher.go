@@ -43,7 +43,7 @@ func (a *advisor) init(r *master) {
 
 // enqueue queues an event for publication. It does not block.
 func (a *advisor) enqueue(e Event) {
-	comes := e.Kind == ConsumerAdded && e.Consumer.advised != 0
+	comes := e.Kind == ConsumerAdded && e.Consumer.advised != 0 && !e.update
 	if !comes && (!a.wants(&e) || isAdvisory(e.Destination)) || a.off {
 		return
 	}
@@ -106,7 +106,7 @@ func (a *advisor) handle(e *Event) {
 	if e.virtual != nil && a.r.recreated(e) {
 		return
 	}
-	if e.Kind == ConsumerAdded && e.virtual == nil && e.Consumer.advised != 0 {
+	if e.Kind == ConsumerAdded && e.virtual == nil && e.Consumer.advised != 0 && !e.update {
 		a.replay(e.Consumer)
 		if e.Consumer.replayDone != nil {
 			a.signalReplayDone(e.Consumer)

@@ -24,7 +24,8 @@ type localConn struct {
 
 	resumesClosing bool // set by a relay while it restores a consumer that only settles its last deliveries
 
-	refused map[message.Destination]error // the destinations whose last forwarded message found no space
+	refused      map[message.Destination]error // the destinations whose last forwarded message found no space
+	refusedBytes int
 }
 
 // newLine returns a new request queue.

@@ -90,8 +90,8 @@ func (s *Subscription) announceDemand(previous *principal) {
 	if !s.announced || s.isClosed() {
 		return
 	}
-	if s.advised == 0 && s.queueFilter(previous) != s.queueFilter(current) { // the event would repeat the replay for a reader of advisories
-		r.advisor.enqueue(Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Conn: s.conn.public(), Consumer: s, Count: count})
+	if s.queueFilter(previous) != s.queueFilter(current) {
+		r.advisor.enqueue(Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Conn: s.conn.public(), Consumer: s, Count: count, update: true})
 	}
 	if rules := r.rules(); rules.Virtual.ConsumerDemand {
 		r.adviseVirtualChanges(s.virtualDemand(rules, previous, count), s.virtualDemand(rules, current, count))

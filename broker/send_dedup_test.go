@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -435,4 +436,20 @@ func TestDroppedCopyPassesFullQueue(t *testing.T) {
 			t.Errorf("the queue has %d messages", r.depth(full))
 		}
 	})
+}
+
+// Each spelling of a list is another destination whose refusal the connection remembers.
+func TestRefusalsOfABridgeAreBounded(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		c.Limits.SendTimeout = -1
+		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}
+	})
+	o := r.connect("")
+	o.send(persistent(queueNamed("full"), "1"), nil)
+	for i := 0; len(o.closed) == 0; i++ {
+		if i > maxRefusedBytes/refusalOverhead {
+			t.Fatal("the connection is still open")
+		}
+		wantKind(t, o.c.SendFrom(Producer{Forwarded: true}, persistent(queueNamed("full,"+strings.Repeat(" ", i)+"full"), "2"), nil, nil), KindResourceLimit)
+	}
 }

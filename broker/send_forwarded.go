@@ -23,14 +23,23 @@ func (c *localConn) sendForwarded(p Producer, m *message.Message, tx *Tx, done f
 	if err := c.refused[to]; err != nil && p.Follows {
 		return err
 	}
-	delete(c.refused, to)
+	if c.refused[to] != nil {
+		delete(c.refused, to)
+		c.refusedBytes -= refusalOverhead + 2*len(to.Name)
+	}
 	p.Follows = false // the keys of two copies must be equal
 	err := c.sendTo(outgoing{msg: m, producer: p}, tx, done)
 	if e, ok := errors.AsType[*Error](err); ok && e.noSpace {
 		put(&c.refused, to, err)
+		if c.refusedBytes += refusalOverhead + 2*len(to.Name); c.refusedBytes > maxRefusedBytes {
+			c.fail(err) // forgetting a refusal would break the order, whereas the bridge resends after a reconnect
+		}
 	}
 	return err
 }
+
+// The limit of localConn.refused, and the bytes of one entry besides its name, which the error repeats.
+const maxRefusedBytes, refusalOverhead = 4 << 20, 400
 
 // sharedKeys relates a forwarded message to the copies that take other routes.
 type sharedKeys struct {

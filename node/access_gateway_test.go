@@ -97,6 +97,9 @@ func TestSharedLoginsKeepThePermissions(t *testing.T) {
 	n.want(http.StatusForbidden, "ann:pw", http.MethodGet, path, "")
 	n.want(http.StatusForbidden, "ann:pw", http.MethodPost, path, "forged")
 	n.want(http.StatusOK, "bob:pw", http.MethodGet, path, "")
+	if id, err := n.realm.Load().Enter(access.Attempt{User: "ann", Password: "pw"}); err != nil || n.operatorMaySend("realm "+id.Record()) {
+		t.Errorf("a schedule from ann's time as an operator may still send; %v", err)
+	}
 }
 
 func TestReaderDoesNotKeepLDAPGroups(t *testing.T) {

@@ -161,7 +161,6 @@ func (s *Server) verifyLogin(r *http.Request, name, password string, guard, real
 		id, err := realm.Enter(a)
 		if err == nil && id.Proven() {
 			k.identify(id, true)
-			k.user.OfBroker = k.user.Client && k.user.Role < model.Operator && guard != nil && guard.SharesModuleOf(id)
 			return k, nil
 		}
 		cause = withReason(cause, err)
@@ -187,6 +186,7 @@ func (k *cachedLogin) identify(id *access.Identity, inRealm bool) {
 	if inRealm {
 		k.user = roleOf(id, realmRoles)
 		k.user.Record = ofRealm + id.Record()
+		k.user.OfBroker = k.user.Client && k.user.Role < model.Operator && k.guard != nil && k.guard.SharesModuleOf(id)
 		return
 	}
 	k.user = roleOf(id, groupRoles)
