@@ -32,6 +32,7 @@ type session struct {
 	window         uint32                // transfers that the client can still accept
 	nextDelivery   uint32                // starts at 0, the only first id that Proton accepts after a reconnect
 	unsettled      map[uint32]*unsettled // by delivery id
+	returned       []uint32              // ids of the oldest deliveries that the latest detached links have returned to their queues
 	unsettledCount int                   // deliveries that count toward Options.Unsettled
 	warned         bool                  // a pause for unsettled deliveries was logged
 	stalled        []*consumer           // consumers that request messages again when the window opens
@@ -96,6 +97,7 @@ func (c *connection) begin(channel uint16, b *wire.Begin) error {
 // handle processes one frame of the session. An error closes the connection.
 func (s *session) handle(f *wire.Frame) error {
 	if s.ended() {
+		s.c.dropWork(f.Body)
 		return nil
 	}
 	switch body := f.Body.(type) {

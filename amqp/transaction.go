@@ -82,6 +82,23 @@ func (t *transaction) markRollbackOnly(err error) {
 	}
 }
 
+// dropWork fails the transaction of a frame that an ended session drops. Another session can still commit it.
+func (c *connection) dropWork(body wire.Composite) {
+	var state wire.State
+	switch body := body.(type) {
+	case *wire.Transfer:
+		state = body.State
+	case *wire.Disposition:
+		state = body.State
+	}
+	if inTx, ok := state.(*wire.TransactionalState); ok {
+		c.mu.Lock()
+		t := c.transactionOf(inTx)
+		c.mu.Unlock()
+		t.markRollbackOnly(newError(wire.TransactionRollback, "a session of the transaction has ended"))
+	}
+}
+
 // finishWork records that the broker has accepted or refused a pending message of the transaction.
 // t may be nil.
 func (t *transaction) finishWork(c *connection) {

@@ -1,7 +1,9 @@
 package amqp
 
 import (
+	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
@@ -42,6 +44,17 @@ func (t *transaction) stage(u *unsettled, state *wire.TransactionalState) {
 	k.txs[t] = struct{}{}
 }
 
+// maxReturned limits session.returned.
+const maxReturned = 256
+
+// noteReturned remembers deliveries for which a transaction can no longer give an outcome. A client handles the oldest first.
+// mu is held.
+func (s *session) noteReturned(ids []uint32) {
+	slices.SortFunc(ids, func(a, b uint32) int { return cmp.Compare(int32(a-b), 0) })
+	s.returned = append(s.returned, ids[:min(len(ids), maxReturned/2)]...)
+	s.returned = slices.Delete(s.returned, 0, max(len(s.returned)-maxReturned, 0))
+}
+
 // A retirement holds the deliveries of a transactional disposition, grouped by the action that they
 // need.
 type retirement struct {
@@ -50,6 +63,7 @@ type retirement struct {
 	failed   []*unsettled // the client settled them after the transaction was rolled back
 	excess   []*unsettled // they would exceed the byte limit of tx
 	conflict bool         // a delivery already has an outcome in another transaction
+	returned bool         // a delivery is back in its queue, because its link has ended
 	unknown  bool         // the disposition needs a transaction that is not open
 }
 
@@ -61,7 +75,9 @@ func (s *session) classifyRetirement(d *wire.Disposition, state *wire.Transactio
 	if r.unknown || !isFinal(d) {
 		return r
 	}
-	for _, u := range s.unsettledRange(d.First, d.Last.Or(d.First)) {
+	last := d.Last.Or(d.First)
+	r.returned = int32(last-d.First) >= 0 && slices.ContainsFunc(s.returned, func(id uint32) bool { return id-d.First <= last-d.First })
+	for _, u := range s.unsettledRange(d.First, last) {
 		same := u.txID == string(state.TxnID)
 		switch {
 		case u.updateStaged(d):
@@ -99,7 +115,12 @@ func (s *session) handleTxDisposition(d *wire.Disposition, state *wire.Transacti
 	}
 	c.mu.Unlock()
 	for _, run := range groupByConsumer(r.staged) {
-		run[0].consumer.settle(run[0].delivery, run[len(run)-1].delivery, brokerOutcome(run[0].outcome), r.tx.tx, nil)
+		if !run[0].consumer.settle(run[0].delivery, run[len(run)-1].delivery, brokerOutcome(run[0].outcome), r.tx.tx, nil) {
+			r.returned = true
+		}
+	}
+	if r.returned {
+		r.tx.markRollbackOnly(newError(wire.TransactionRollback, "the link of a delivery has ended, and its message has returned to its queue"))
 	}
 	for _, u := range r.failed {
 		u.consumer.settle(u.delivery, u.delivery, broker.Outcome{Result: broker.Tried}, nil, nil)

@@ -276,3 +276,31 @@ func TestPostedMessageHasTransactionalOutcome(t *testing.T) {
 		wantMessages(t, n, "q", 2)
 	})
 }
+
+// The message is back in its queue, so the transaction must not commit its result.
+func TestRetirementAfterADetach(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, p, tx, id := inTransaction(t)
+		p.write(&wire.Detach{Handle: 0, Closed: true})
+		p.retire(id, tx, accepted, true)
+		if state := p.outcomeOf(p.discharge(tx, false)); state.Type() != wire.TypeRejected {
+			t.Errorf("the commit has the outcome %v", state.Type())
+		}
+	})
+}
+
+// The broker ends a session and drops its frames, which belong to a transaction of another session.
+func TestEndedSessionFailsItsTransaction(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, withoutSASL)
+		p := open(t, address, "a")
+		tx := p.declare(9)
+		second := func(body wire.Composite, payload []byte) { p.raw(wire.AppendFrame(nil, 1, body, payload)) }
+		second(&wire.Begin{IncomingWindow: 100, OutgoingWindow: 100}, nil)
+		second(&wire.Disposition{Role: wire.RoleReceiver, State: &wire.TransactionalState{TxnID: []byte("unknown"), Outcome: accepted}}, nil)
+		second(&wire.Transfer{DeliveryID: wire.Some[uint32](0), DeliveryTag: []byte{0}, Settled: wire.Some(true), State: &wire.TransactionalState{TxnID: tx}}, text("m"))
+		if state := p.outcomeOf(p.discharge(tx, false)); state.Type() != wire.TypeRejected {
+			t.Errorf("the commit has the outcome %v", state.Type())
+		}
+	})
+}

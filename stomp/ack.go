@@ -40,6 +40,9 @@ func (s *session) acknowledge(f *frame.Frame, expedited bool) error {
 	}
 	s.mu.Lock()
 	sub, d, err := s.find(f)
+	if err == nil && sub.holder(d) != nil && sub.holder(d) != t {
+		err = &broker.Error{Kind: broker.KindInUse, Op: "acknowledge", Detail: "another open transaction has acknowledged the message"}
+	}
 	if err != nil {
 		s.mu.Unlock()
 		return err
@@ -123,6 +126,14 @@ func (s *session) byAckID(id string) (*subscription, *broker.Delivery) {
 		return sub, sub.unacked[i].d
 	}
 	return sub, nil
+}
+
+// holder returns the open transaction that has acknowledged a delivery, or nil.
+func (sub *subscription) holder(d *broker.Delivery) *transaction {
+	if i, ok := sub.indexOf(d.ID); ok {
+		return sub.unacked[i].tx
+	}
+	return nil
 }
 
 // indexOf returns the index of a delivery in sub.unacked.

@@ -2,6 +2,7 @@ package stomp
 
 import (
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -58,4 +59,37 @@ func TestAckAfterAnotherTransactionAborts(t *testing.T) {
 			t.Errorf("the queue has %d messages", q.Pending)
 		}
 	})
+}
+
+// A refused ACK leaves the message outstanding, and fails its own transaction.
+func TestAckOfAMessageThatATransactionHolds(t *testing.T) {
+	const (
+		held  = "BEGIN\ntransaction:a\n\n^@ACK\ntransaction:a\nid:${ack1}\n\n^@"
+		abort = "ABORT\ntransaction:a\n\n^@"
+		plain = "ACK\nid:${ack1}\n\n^@"
+		other = "BEGIN\ntransaction:b\n\n^@ACK\ntransaction:b\nid:${ack1}\n\n^@SEND\ntransaction:b\ndestination:/queue/result\n\nresult^@COMMIT\ntransaction:b\n\n^@"
+		block = "SEND\ndestination:/queue/new\npersistent:true\n\nm^@"
+	)
+	for name, tc := range map[string]struct{ frames, empty string }{
+		"again":                  {plain + abort + plain, "q"},
+		"behind a blocked send":  {block + abort + plain, "q"},
+		"in another transaction": {other, "result"},
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			h := newTestServer(t, broker.Limits{}, nil)
+			c := h.login()
+			c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nack:client-individual\n\n^@SEND\ndestination:/queue/q\npersistent:true\n\nm^@")
+			c.want(frame.Message)
+			h.log.Hold(true, false)
+			c.send(held)
+			time.Sleep(100 * time.Millisecond)
+			c.send(tc.frames)
+			time.Sleep(100 * time.Millisecond)
+			h.log.Hold(false, false)
+			time.Sleep(time.Second)
+			if q, _ := h.log.Broker.Destination(message.Destination{Kind: message.Queue, Name: tc.empty}); q.Pending != 0 {
+				t.Errorf("the queue %s has %d messages", tc.empty, q.Pending)
+			}
+		})
+	}
 }

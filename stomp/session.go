@@ -101,7 +101,7 @@ func (s *session) route(f *frame.Frame) {
 	if busy {
 		sub = s.cumulativeOwner(f)
 	}
-	if busy && !overtakes(f, sub) {
+	if busy && (!overtakes(f, sub) || s.isHeld(f)) {
 		kept := *f
 		kept.Headers = slices.Clone(f.Headers)
 		sub.countQueued(1)
@@ -132,6 +132,14 @@ func (s *session) cumulativeOwner(f *frame.Frame) *subscription {
 		return sub
 	}
 	return nil
+}
+
+// isHeld reports whether a transaction holds the delivery of an ACK or NACK. The frame must then follow a waiting ABORT.
+func (s *session) isHeld(f *frame.Frame) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sub, d, err := s.find(f)
+	return err == nil && sub.holder(d) != nil
 }
 
 // countQueued changes queuedAcks. sub may be nil.
