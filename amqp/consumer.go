@@ -383,15 +383,13 @@ func (k *consumer) detach(closed bool, done func()) {
 // outcome in a transaction are removed only if staged is true. mu is held.
 func (k *consumer) forgetAll(staged bool) {
 	if k.used.count > 0 || staged && len(k.txs) > 0 {
-		var returned []uint32
 		for _, u := range k.s.unsettled {
 			if u.consumer == k && (staged || u.tx == nil) {
 				if k.s.forget(u); u.tx == nil {
-					returned = append(returned, u.id)
+					k.s.returned.include(u.id)
 				}
 			}
 		}
-		k.s.noteReturned(returned)
 	}
 	k.s.c.resumeConsumers()
 }

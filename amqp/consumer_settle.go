@@ -36,6 +36,9 @@ func (s *session) handleDisposition(d *wire.Disposition) {
 	}
 	c := s.c
 	c.mu.Lock()
+	if d.Settled {
+		s.returned.trim(d)
+	}
 	all, refused := slices.DeleteFunc(s.unsettledRange(d.First, d.Last.Or(d.First)), func(u *unsettled) bool { return u.updateStaged(d) }), refusesRedelivery(d.State)
 	for _, u := range all {
 		u.separate = u.consumer.returning > 0 || refused

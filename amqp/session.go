@@ -32,7 +32,7 @@ type session struct {
 	window         uint32                // transfers that the client can still accept
 	nextDelivery   uint32                // starts at 0, the only first id that Proton accepts after a reconnect
 	unsettled      map[uint32]*unsettled // by delivery id
-	returned       []uint32              // ids of the oldest deliveries that the latest detached links have returned to their queues
+	returned       idSpan                // covers the deliveries that ended links have returned to their queues
 	unsettledCount int                   // deliveries that count toward Options.Unsettled
 	warned         bool                  // a pause for unsettled deliveries was logged
 	stalled        []*consumer           // consumers that request messages again when the window opens

@@ -269,6 +269,8 @@ func (t *transaction) complete(c *connection, committed bool, answer func()) {
 			u.count(1)
 		case !committed && u.settledInTx:
 			failed = append(failed, u)
+		case !committed:
+			s.returned.include(u.id)
 		}
 	}
 	c.mu.Unlock()

@@ -1,9 +1,7 @@
 package amqp
 
 import (
-	"cmp"
 	"encoding/binary"
-	"slices"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
@@ -44,15 +42,41 @@ func (t *transaction) stage(u *unsettled, state *wire.TransactionalState) {
 	k.txs[t] = struct{}{}
 }
 
-// maxReturned limits session.returned.
-const maxReturned = 256
+// An idSpan is a range of delivery ids, which may wrap around.
+type idSpan struct{ first, count uint32 }
 
-// noteReturned remembers deliveries for which a transaction can no longer give an outcome. A client handles the oldest first.
+// include extends the span to id.
+func (r *idSpan) include(id uint32) {
+	switch offset := id - r.first; {
+	case r.count == 0 || offset > 1<<30 && -offset > 1<<30: // no client holds a delivery for so long
+		*r = idSpan{id, 1}
+	case int32(offset) < 0:
+		*r = idSpan{id, r.count - offset}
+	default:
+		r.count = max(r.count, offset+1)
+	}
+}
+
+// within returns the part of the span that a disposition names.
+func (r idSpan) within(d *wire.Disposition) idSpan {
+	from := int64(int32(r.first - d.First))
+	to := min(from+int64(r.count), int64(int32(d.Last.Or(d.First)-d.First))+1)
+	from = max(from, 0)
+	return idSpan{d.First + uint32(from), uint32(max(to-from, 0))}
+}
+
+// trim removes the ids of a disposition if they are at the start of the span.
+func (r *idSpan) trim(d *wire.Disposition) {
+	if part := r.within(d); part.first == r.first {
+		*r = idSpan{r.first + part.count, r.count - part.count}
+	}
+}
+
+// namesReturned reports whether a disposition names a delivery that an ended link may have returned to its queue.
 // mu is held.
-func (s *session) noteReturned(ids []uint32) {
-	slices.SortFunc(ids, func(a, b uint32) int { return cmp.Compare(int32(a-b), 0) })
-	s.returned = append(s.returned, ids[:min(len(ids), maxReturned/2)]...)
-	s.returned = slices.Delete(s.returned, 0, max(len(s.returned)-maxReturned, 0))
+func (s *session) namesReturned(d *wire.Disposition) bool {
+	part := s.returned.within(d)
+	return part.count > 0 && len(s.unsettledRange(part.first, part.first+part.count-1)) < int(part.count)
 }
 
 // A retirement holds the deliveries of a transactional disposition, grouped by the action that they
@@ -75,9 +99,8 @@ func (s *session) classifyRetirement(d *wire.Disposition, state *wire.Transactio
 	if r.unknown || !isFinal(d) {
 		return r
 	}
-	last := d.Last.Or(d.First)
-	r.returned = int32(last-d.First) >= 0 && slices.ContainsFunc(s.returned, func(id uint32) bool { return id-d.First <= last-d.First })
-	for _, u := range s.unsettledRange(d.First, last) {
+	r.returned = s.namesReturned(d)
+	for _, u := range s.unsettledRange(d.First, d.Last.Or(d.First)) {
 		same := u.txID == string(state.TxnID)
 		switch {
 		case u.updateStaged(d):

@@ -1,7 +1,9 @@
 package amqp
 
 import (
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
@@ -301,6 +303,76 @@ func TestEndedSessionFailsItsTransaction(t *testing.T) {
 		second(&wire.Transfer{DeliveryID: wire.Some[uint32](0), DeliveryTag: []byte{0}, Settled: wire.Some(true), State: &wire.TransactionalState{TxnID: tx}}, text("m"))
 		if state := p.outcomeOf(p.discharge(tx, false)); state.Type() != wire.TypeRejected {
 			t.Errorf("the commit has the outcome %v", state.Type())
+		}
+	})
+}
+
+// work consumes deliveries and sends a result in a new transaction. It reports whether that committed.
+func (p *peer) work(first, last uint32) bool {
+	tx := p.outcomeOf(p.control(&wire.Declare{})).(*wire.Declared).TxnID
+	p.write(&wire.Disposition{Role: wire.RoleReceiver, First: first, Last: wire.Some(last), Settled: true, State: &wire.TransactionalState{TxnID: tx, Outcome: accepted}})
+	p.send(5, text("result"), 512, &wire.TransactionalState{TxnID: tx})
+	return p.outcomeOf(p.discharge(tx, false)).Type() == wire.TypeAccepted
+}
+
+func TestRetirementAfterADetachAndARollback(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, p, tx, id := inTransaction(t)
+		p.produce(5, "result")
+		p.retire(id, tx, accepted, false)
+		p.write(&wire.Detach{Handle: 0, Closed: true})
+		time.Sleep(100 * time.Millisecond)
+		p.wantAccepted(p.discharge(tx, true))
+		if p.work(id, id) {
+			t.Error("the transaction has committed")
+		}
+		wantMessages(t, n, "q", 1)
+	})
+}
+
+func TestRetirementOfADetachedPrefetch(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, withoutSASL)
+		fill(t, address, "q", slices.Repeat([][]byte{text("work")}, 200)...)
+		p := open(t, address, "a")
+		p.declare(9)
+		p.produce(5, "result")
+		p.consume(0, "q", 200)
+		p.write(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: 1000, OutgoingWindow: 1000})
+		var ids []uint32
+		for range 200 {
+			ids = append(ids, p.expect("work"))
+		}
+		p.write(&wire.Detach{Handle: 0, Closed: true})
+		for _, id := range ids {
+			if p.work(id, id) {
+				t.Fatalf("the transaction of delivery %d has committed", id)
+			}
+		}
+		wantMessages(t, n, "q", 200)
+		wantMessages(t, n, "result", 0)
+	})
+}
+
+// The client has settled delivery 1 of the closed link. A later range spans it.
+func TestRetirementSpansAReleasedDelivery(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, withoutSASL)
+		p := open(t, address, "a")
+		p.declare(9)
+		p.produce(5, "result")
+		p.consume(0, "q", 10)
+		p.consume(1, "other", 10)
+		fill(t, address, "q", text("a"))
+		a := p.expect("a")
+		fill(t, address, "other", text("b"))
+		b := p.expect("b")
+		fill(t, address, "q", text("c"))
+		c := p.expect("c")
+		p.write(&wire.Detach{Handle: 1, Closed: true})
+		p.settle(b, b, &wire.Released{})
+		if !p.work(a, c) {
+			t.Error("the commit was refused")
 		}
 	})
 }

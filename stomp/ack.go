@@ -70,7 +70,7 @@ func (s *session) find(f *frame.Frame) (*subscription, *broker.Delivery, error) 
 		if d != nil {
 			return sub, d, nil
 		}
-		return nil, nil, unexpectedAck(f, id, err, sub != nil || id == "" && onlyAuto(s.allSubscriptions()))
+		return nil, nil, unexpectedAck(f, id, err, sub != nil || id == "" && s.onlyAuto(s.allSubscriptions()))
 	}
 	id, err := requiredHeader(f, "message-id")
 	var all []*subscription
@@ -84,7 +84,7 @@ func (s *session) find(f *frame.Frame) (*subscription, *broker.Delivery, error) 
 			return sub, d, nil
 		}
 	}
-	return nil, nil, unexpectedAck(f, id, err, onlyAuto(all))
+	return nil, nil, unexpectedAck(f, id, err, s.onlyAuto(all))
 }
 
 // unexpectedAck returns the error for an ACK or NACK that matches no delivery. done means that the
@@ -100,9 +100,10 @@ func unexpectedAck(f *frame.Frame, id string, missing error, done bool) error {
 	return protocolErrorf(unknownMessage, "Unexpected %s received for message-id [%.200s]: there is no such message on this connection, or it was acknowledged.", f.Command, id)
 }
 
-// onlyAuto reports whether subs is not empty and all its subscriptions use the auto mode.
-func onlyAuto(subs []*subscription) bool {
-	return len(subs) > 0 && !slices.ContainsFunc(subs, func(sub *subscription) bool { return sub.mode != ackAuto })
+// onlyAuto reports whether subs is not empty and all its subscriptions use the auto mode, as did those that have ended.
+// mu is held.
+func (s *session) onlyAuto(subs []*subscription) bool {
+	return !s.mu.returned && len(subs) > 0 && !slices.ContainsFunc(subs, func(sub *subscription) bool { return sub.mode != ackAuto })
 }
 
 // byAckID looks up a STOMP 1.2 ack ID. If the delivery is already acknowledged, it returns only the

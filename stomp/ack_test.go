@@ -87,8 +87,56 @@ func TestAckOfAMessageThatATransactionHolds(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			h.log.Hold(false, false)
 			time.Sleep(time.Second)
-			if q, _ := h.log.Broker.Destination(message.Destination{Kind: message.Queue, Name: tc.empty}); q.Pending != 0 {
-				t.Errorf("the queue %s has %d messages", tc.empty, q.Pending)
+			if n := pendingIn(h, tc.empty); n != 0 {
+				t.Errorf("the queue %s has %d messages", tc.empty, n)
+			}
+		})
+	}
+}
+
+func pendingIn(h *testServer, name string) int {
+	q, _ := h.log.Broker.Destination(message.Destination{Kind: message.Queue, Name: name})
+	return int(q.Pending)
+}
+
+func TestAckAfterUnsubscribeFailsItsTransaction(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{}, nil)
+		c := h.dial()
+		c.send("CONNECT\n\n^@")
+		c.want(frame.Connected)
+		c.send("SUBSCRIBE\ndestination:/topic/control\n\n^@SUBSCRIBE\ndestination:/queue/q\nack:client\n\n^@SEND\ndestination:/queue/q\npersistent:true\n\nm^@")
+		id := c.want(frame.Message).Value("message-id")
+		c.send("UNSUBSCRIBE\ndestination:/queue/q\n\n^@BEGIN\ntransaction:a\n\n^@ACK\ntransaction:a\nmessage-id:" + id + "\n\n^@SEND\ntransaction:a\ndestination:/queue/result\npersistent:true\n\nr^@COMMIT\ntransaction:a\nreceipt:r\n\n^@")
+		c.want(frame.Error)
+		c.want(frame.Error)
+		time.Sleep(time.Second)
+		if q, r := pendingIn(h, "q"), pendingIn(h, "result"); q != 1 || r != 0 {
+			t.Errorf("q has %d, result has %d", q, r)
+		}
+	})
+}
+
+func TestCumulativeAckFollowsAnAbort(t *testing.T) {
+	for name, hold := range map[string]bool{"free": false, "blocked": true} {
+		solo.Run(t, name, func(t *testing.T) {
+			h := newTestServer(t, broker.Limits{}, nil)
+			c := h.login()
+			c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nack:client\n\n^@")
+			for range 2 {
+				c.send("SEND\ndestination:/queue/q\npersistent:true\n\nm^@")
+				c.want(frame.Message)
+			}
+			c.send("BEGIN\ntransaction:a\n\n^@ACK\ntransaction:a\nreceipt:x\nid:" + c.acks[0] + "\n\n^@")
+			c.want(frame.Receipt)
+			h.log.Hold(hold, false)
+			c.send("SEND\ndestination:/queue/new\npersistent:true\n\nm^@ABORT\ntransaction:a\n\n^@ACK\nreceipt:r\nid:" + c.acks[1] + "\n\n^@")
+			time.Sleep(100 * time.Millisecond)
+			h.log.Hold(false, false)
+			c.want(frame.Receipt)
+			time.Sleep(time.Second)
+			if q := pendingIn(h, "q"); q != 0 {
+				t.Errorf("q has %d", q)
 			}
 		})
 	}

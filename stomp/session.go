@@ -50,8 +50,10 @@ type session struct {
 
 	mu struct {
 		sync.Mutex
-		subs      map[string][]*subscription // by subscription ID, or by destination if a 1.0 client gave no ID
-		numbers   map[uint64]*subscription
+		subs    map[string][]*subscription // by subscription ID, or by destination if a 1.0 client gave no ID
+		numbers map[uint64]*subscription
+
+		returned  bool                           // an ended subscription may have returned messages to their queue
 		tempNames map[message.Destination]string // the inverse of temps
 		replies   []*reply                       // pending replies, in frame order
 	}
@@ -134,12 +136,18 @@ func (s *session) cumulativeOwner(f *frame.Frame) *subscription {
 	return nil
 }
 
-// isHeld reports whether a transaction holds the delivery of an ACK or NACK. The frame must then follow a waiting ABORT.
+// isHeld reports whether a transaction holds a delivery that an ACK or NACK covers. The frame must then follow a waiting ABORT.
 func (s *session) isHeld(f *frame.Frame) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sub, d, err := s.find(f)
-	return err == nil && sub.holder(d) != nil
+	if err != nil {
+		return false
+	}
+	if i, ok := sub.indexOf(d.ID); ok && sub.mode == ackClient && f.Command == frame.Ack {
+		return slices.ContainsFunc(sub.unacked[:i+1], func(u unacked) bool { return u.tx != nil })
+	}
+	return sub.holder(d) != nil
 }
 
 // countQueued changes queuedAcks. sub may be nil.

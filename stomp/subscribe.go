@@ -82,6 +82,7 @@ func (s *session) unregister(sub *subscription) {
 		delete(s.mu.subs, sub.key)
 	}
 	delete(s.mu.numbers, sub.number)
+	s.mu.returned = s.mu.returned || sub.mode != ackAuto
 }
 
 // parseSubscribe parses and validates a SUBSCRIBE frame.
