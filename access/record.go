@@ -172,7 +172,7 @@ func (g *Guard) passwordModules() Modules {
 func (g *Guard) SharesModuleOf(id *Identity) bool {
 	for i, a := range id.method.answers {
 		used := id.method.chain[i].Check
-		same := func(m Module) bool { return usersOf(m.Check) == usersOf(used) }
+		same := func(m Module) bool { return shareUsers(m.Check, used) }
 		if a.verdict == passed && classOf(used) != anyoneModule && slices.ContainsFunc(g.passwordModules(), same) {
 			return true
 		}
@@ -180,15 +180,19 @@ func (g *Guard) SharesModuleOf(id *Identity) bool {
 	return false
 }
 
-// usersOf identifies the users of a login module. One directory can have several addresses.
-func usersOf(c Checker) string {
-	switch c := c.(type) {
+// shareUsers reports whether two login modules may have a user in common. One directory can have several addresses,
+// and a search base contains the bases below it.
+func shareUsers(a, b Checker) bool {
+	switch a := a.(type) {
 	case *Directory:
-		return "ldap " + strings.ToLower(strings.ReplaceAll(c.users.base, " ", ""))
+		base := func(d *Directory) string { return strings.ToLower(strings.ReplaceAll(d.users.base, " ", "")) }
+		b, ok := b.(*Directory)
+		return ok && (strings.HasSuffix(base(a), base(b)) || strings.HasSuffix(base(b), base(a)))
 	case *tokens:
-		return "issuer " + c.verifier.Issuer
+		b, ok := b.(*tokens)
+		return ok && a.verifier.Issuer == b.verifier.Issuer
 	}
-	return c.name()
+	return a.name() == b.name()
 }
 
 // acceptedBy reports whether module i of a chain accepted the recorded login. If the chain has changed

@@ -450,7 +450,7 @@ func TestLongFilterFetchesNoForbiddenQueue(t *testing.T) {
 		l.source.send(here, "/queue/secret.orders", "secret")
 		l.source.send(here, "/queue/hr.orders", "hr")
 		info := wire.ConsumerInfo{Destination: new(protocolDestination(queue("*.orders")))}
-		info.SetQueueFilter(strings.Repeat("-x,", 10_000))
+		info.SetQueueFilter(strings.Repeat("-x.orders,-y.orders,", 1500))
 		l.target.imitate(info)
 		l.up(asNet)
 		l.target.receive(l.subscribe("", "/queue/hr.orders", ""), "hr")

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/quorate/quorate/client"
@@ -99,4 +100,19 @@ func TestSubscriberMovesToAnotherBroker(t *testing.T) {
 		}
 		a.awaitConsumers("topic://t", i+1)
 	}
+}
+
+// The lists exceed the filter of an advisory, but none of their entries concerns the consumer.
+func TestLongListsOverTwoHops(t *testing.T) {
+	t.Parallel()
+	lists := func(t *Terms) {
+		for i := range 500 {
+			t.Excluded = append(t.Excluded, queue(fmt.Sprintf("local.department.application.requests.%04d", i)))
+		}
+	}
+	a, b, c := start(t, "a"), start(t, "b"), start(t, "c")
+	a.connect(b, twoHops, lists)
+	b.connect(c, twoHops, lists)
+	a.send(a.client(), "/queue/shop.orders", "1")
+	c.receive(c.consume(c.client(), client.Spec{Destination: "/queue/shop.>"}), "1")
 }

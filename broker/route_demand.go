@@ -72,6 +72,9 @@ func (s *Subscription) queueFilter(p *principal) string {
 		slices.Sort(entries[1:])
 		filter = wildcard.Both(filter, strings.Join(slices.Compact(entries), ",+"))
 	}
+	if len(filter) > maxQueueFilter {
+		filter = withoutUnrelated(filter, parts)
+	}
 	if len(filter) <= maxQueueFilter {
 		return filter
 	}
@@ -80,6 +83,20 @@ func (s *Subscription) queueFilter(p *principal) string {
 			"user", clip(s.conn.info.User), "destination", clip(s.spec.Destination.String()))
 	}
 	return "+" // a wider filter would let a client choose to fetch any queue
+}
+
+// withoutUnrelated drops the entries of a queue filter that match none of the names.
+func withoutUnrelated(filter string, names []message.Destination) string {
+	var kept []string
+	for entry := range strings.SplitSeq(filter, ",") {
+		switch {
+		case len(entry) < 2 || slices.ContainsFunc(names, func(d message.Destination) bool { return wildcard.Overlap(entry[1:], d.Name) }):
+			kept = append(kept, entry)
+		case entry[0] == '+':
+			kept = append(kept, "+") // a list without inclusions would permit everything
+		}
+	}
+	return strings.Join(slices.Compact(kept), ",")
 }
 
 // announceDemand tells the bridges how the demand differs from that of the connection's previous principal.

@@ -147,3 +147,15 @@ func TestNamesakeKeepsTheReaderOfAConsoleUser(t *testing.T) {
 	n.want(http.StatusOK, "ann:pw", http.MethodPost, path+"&action=unsubscribe", "")
 	n.want(http.StatusOK, "ann:realm", http.MethodGet, path, "")
 }
+
+// The console searches a part of the broker's directory, so its users are users of the broker.
+func TestNarrowerLDAPBaseKeepsThePermissions(t *testing.T) {
+	logins, _ := ldapLogins(t, map[string]string{"ann": "users", "boss": "admins"})
+	logins = strings.Replace(logins, "userRoleName=sn", "userSearchSubtree=true userRoleName=sn", 1)
+	web := strings.NewReplacer("activemq {", "web {", `userBase="dc=x"`, `userBase="cn=ann,dc=x"`).Replace(logins)
+	n := startGatewayNode(t, map[string]string{"login.config": logins + "\n" + web,
+		"jetty.xml": strings.Replace(sharedLoginsJetty, `value="activemq"`, `value="web"`, 1)})
+	const path = "/api/message/pay.out?type=queue"
+	n.want(http.StatusOK, "boss:pw", http.MethodPost, path, "secret")
+	n.want(http.StatusForbidden, "ann:pw", http.MethodGet, path, "")
+}
