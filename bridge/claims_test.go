@@ -3,7 +3,9 @@ package bridge
 import (
 	"testing"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -79,4 +81,30 @@ func TestClosedConsumerIsNotInherited(t *testing.T) {
 	if len(next) != 1 || len(near.claims.held)+len(flows[1].mu.demands.byName) > 0 {
 		t.Errorf("%d successors, claims %v, demands %v", len(next), near.claims.held, flows[1].mu.demands.byName)
 	}
+}
+
+// A connector that takes a consumer over must not apply the permissions that its user had earlier.
+func TestClaimsFollowThePermissions(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, "near"), new(guardedBroker)
+	far.guard.Store(guardFor([]string{"a.>", "secret.>"}))
+	far.testBroker = startWith(t, broker.Config{Name: "far", Access: far.guard.Load}, 0)
+	far.consume(far.client(func(o *client.Options) { o.Login, o.Passcode = "net", "net" }), client.Spec{Destination: "/queue/*.orders"})
+	for _, name := range []string{"one", "two"} {
+		near.connect(far.testBroker, func(t *Terms) { t.Name, t.OnceQueues, t.RemoteUser, t.RemotePassword = name, true, "app", "app" })
+	}
+	awaitClaim := func(secret bool) {
+		near.await("one claim of both connectors", func() bool {
+			c := near.network.near.claims
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			for _, all := range c.held {
+				return len(c.held) == 1 && len(all) == 2 && wildcard.Permits(all[1].info.QueueFilter(), "secret.orders") == secret
+			}
+			return false
+		})
+	}
+	awaitClaim(true)
+	far.grant("a.>")
+	awaitClaim(false)
 }

@@ -131,6 +131,11 @@ func TestDemand(t *testing.T) {
 			want: "queue://a, queue://a"},
 		"nearer subscriber": {terms: func(t *Terms) { t.ConsumerTTL = 3 }, steps: func(s *scenario) { s.addConsumer(1, "topic://a", "third"); s.addConsumer(2, "topic://a") },
 			want: "topic://a, topic://a"},
+		"narrower names share over several hops": {terms: func(t *Terms) { t.ConsumerTTL = 3 }, steps: func(s *scenario) {
+			for i, dest := range []string{"queue://a.>", "queue://a.b", "topic://a.>/=wide", "topic://a.b/=narrow", "topic://a.c"} {
+				s.addConsumer(int64(i), dest)
+			}
+		}, want: "queue://a.>, topic://a.>=NC-DS_near_a.>"},
 		"more distant subscriber": {terms: func(t *Terms) { t.ConsumerTTL = 3 }, steps: func(s *scenario) {
 			s.addConsumer(1, "topic://a", "third")
 			s.addConsumer(2, "topic://a", "fourth", "third")

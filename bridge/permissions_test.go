@@ -338,6 +338,10 @@ func TestSubscriptionNameOfABridgeIsInUse(t *testing.T) {
 		l.source.send(l.source.app(""), "/topic/shop_hr.t", "m")
 		l.up(asNet)
 		l.target.receive(sub, "m")
+		l.down()
+		l.source.send(l.source.app(""), "/topic/shop_hr.t", "after a rename")
+		l.up(asNet, func(t *Terms) { t.Name = "renamed" })
+		l.target.receive(sub, "after a rename")
 	})
 }
 
@@ -455,5 +459,43 @@ func TestLongFilterFetchesNoForbiddenQueue(t *testing.T) {
 		l.up(asNet)
 		l.target.receive(l.subscribe("", "/queue/hr.orders", ""), "hr")
 		l.source.receive(l.source.consume(here, client.Spec{Destination: "/queue/secret.orders"}), "secret")
+	})
+}
+
+// The bridge logs in without permissions, so the source's first list omits the subscription that has the backlog.
+func TestBacklogIsHiddenAtTheLogin(t *testing.T) {
+	t.Parallel()
+	from := new(guardedBroker)
+	from.guard.Store(guardFor([]string{">"}))
+	from.testBroker = startWith(t, broker.Config{Name: "source", Access: from.guard.Load}, 0)
+	l := link{from.testBroker, start(t, "target"), true}
+	l.target.subscribe("ann", "shop.news", wire.ConsumerInfo{})
+	l.up(asNet)
+	l.source.awaitBridgeTopics("shop.news")
+	l.down()
+	l.target.unsubscribe("ann", "ann")
+	l.target.subscribe("bob", "shop.>", wire.ConsumerInfo{})
+	l.source.send(l.source.app(""), "/topic/shop.news", "m")
+	from.grant()
+	l.up(asNet)
+	l.target.awaitTrouble("shop.>")
+	from.grant(">")
+	l.target.receive(l.target.resume("bob", "shop.>"), "m")
+}
+
+// A consumer has a topic and a queue wildcard. A new filter for its queues does not interrupt the topic.
+func TestNewPermissionsLoseNoTopicMessage(t *testing.T) {
+	t.Parallel()
+	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
+		l.to.grant("a.>")
+		sub := l.target.consume(l.target.client(func(o *client.Options) { o.Login, o.Passcode = "net", "net" }), client.Spec{Destination: "/topic/a.t,queue://*.orders"})
+		l.up(func(t *Terms) { t.User, t.Password, t.RemoteUser, t.RemotePassword = "app", "app", "app", "app" })
+		l.source.awaitConsumers("topic://a.t", 1)
+		here := l.source.app("")
+		for i := range 20 {
+			l.to.grant("a.>", fmt.Sprint("b", i, ".>"))
+			l.source.send(here, "/topic/a.t", numbers(5*i+1, 5*i+5)...)
+		}
+		l.target.receive(sub, numbers(1, 100)...)
 	})
 }

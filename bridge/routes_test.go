@@ -116,3 +116,18 @@ func TestLongListsOverTwoHops(t *testing.T) {
 	a.send(a.client(), "/queue/shop.orders", "1")
 	c.receive(c.consume(c.client(), client.Spec{Destination: "/queue/shop.>"}), "1")
 }
+
+// a reaches c through b, which excludes one queue of the consumer's wildcard. That route must not suppress the direct one.
+func TestDirectRouteServesAnExcludedQueue(t *testing.T) {
+	t.Parallel()
+	once := func(t *Terms) { t.OnceQueues = true }
+	a, b, c := start(t, "a"), start(t, "b"), start(t, "c")
+	sub, here := c.consume(c.client(), client.Spec{Destination: "/queue/q.>"}), a.client()
+	b.connect(c, twoHops, once, func(t *Terms) { t.Excluded = []message.Destination{queue("q.excluded")} })
+	a.connect(b, twoHops, once)
+	a.send(here, "/queue/q.other", "through b")
+	c.receive(sub, "through b")
+	a.connect(c, twoHops, once, func(t *Terms) { t.Name = "direct" })
+	a.send(here, "/queue/q.excluded", "direct")
+	c.receive(sub, "direct")
+}

@@ -732,6 +732,27 @@ func TestLDAPJobIsCheckedBesideANewTokenModule(t *testing.T) {
 	r.wantBodies("t.q", "first")
 }
 
+// The record of a job lists the classes of the modules. A token module has the class of an LDAP module.
+func TestLDAPJobIsCheckedAfterAReorderingOfModules(t *testing.T) {
+	r, q := newRig(t, withPermissions), queueNamed("t.q")
+	r.login("root").send(persistent(q, "first"), nil)
+	tokens := loginModules(t, `a { org.apache.activemq.oauth2.OAuth2LoginModule sufficient issuer="`+issuer.New(t).URL+`" audience="broker"; };`, "")
+	use := func(user string, position int) {
+		withLDAPUsers(t, &r.cfg, map[string]string{user: "w"})
+		g := r.cfg.Access()
+		directory := g.Login.(access.Modules)[0]
+		directory.Flag = access.Sufficient
+		g.Login = slices.Insert(slices.Clone(tokens), position, directory)
+		r.failover()
+	}
+	use("removed", 0)
+	r.login("removed").send(scheduledTo(q, "removed"), nil)
+	use("other", 1)
+	r.fireFirstJob()
+	r.until("the job has fired", func() bool { return r.b.Usage().Jobs == 0 })
+	r.wantBodies("t.q", "first")
+}
+
 func TestRemovedUserDoesNotContinueAsAGuest(t *testing.T) {
 	const entry = `a { org.apache.activemq.jaas.PropertiesLoginModule optional org.apache.activemq.jaas.properties.user="u" org.apache.activemq.jaas.properties.group="g";
 		org.apache.activemq.jaas.GuestLoginModule optional; };`
@@ -767,4 +788,41 @@ func TestWillWaitsForLDAPPermissions(t *testing.T) {
 		time.Sleep(time.Minute)
 		r.wantBodies("t.q", "will")
 	})
+}
+
+// The connection that has acknowledged the message is not the one that commits.
+func TestJoinedBranchAfterLossOfRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, revoke := rigWithRevocation(t, func(*Config) {})
+		q, first, joined := queueNamed("t.q"), r.loginAgain("r"), r.loginAgain("r")
+		r.login("root").send(persistent(q, "1"), nil)
+		first.begin(branchName)
+		s, tx := joined.subscribe(Spec{Destination: q}), joined.begin(branchName)
+		r.must(wait(t, func(done func(error)) { s.Ack(joined.expect("1")[0], false, tx, done) }))
+		r.must(wait(t, s.Close))
+		revoke()
+		synctest.Wait()
+		if err := first.commit(branchName, true); err == nil || r.depth(q) != 1 {
+			t.Errorf("the commit returned %v, and the queue has %d messages", err, r.depth(q))
+		}
+	})
+}
+
+func TestBridgeOfAGuestOccupiesNoClientID(t *testing.T) {
+	const entry = `a { org.apache.activemq.jaas.PropertiesLoginModule sufficient org.apache.activemq.jaas.properties.user="u" org.apache.activemq.jaas.properties.group="g";
+		org.apache.activemq.jaas.GuestLoginModule sufficient; };`
+	g := &access.Guard{Login: loginModules(t, entry, "ann=pw\n")}
+	r := newRig(t, func(c *Config) { c.Access = func() *access.Guard { return g } })
+	r.connectAs(ConnInfo{ClientID: "ann", Via: "[x]"})
+	r.login("ann")
+}
+
+// A subscription that stands for other consumers keeps bridges from serving them, so reading the topic is not enough.
+func TestReaderStandsForNoOtherConsumer(t *testing.T) {
+	r := newRig(t, withPermissions)
+	for _, c := range []struct{ user, want string }{{"root", "other"}, {"r", ""}} {
+		if s := r.login(c.user).subscribe(Spec{Destination: topicNamed("t.t"), Remotes: "other"}); s.spec.Remotes != c.want {
+			t.Errorf("the subscription of %s stands for %q, want %q", c.user, s.spec.Remotes, c.want)
+		}
+	}
 }

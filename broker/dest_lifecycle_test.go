@@ -531,3 +531,21 @@ func TestFailedCollectionKeepsAConsumerQueue(t *testing.T) {
 		}
 	})
 }
+
+// The collector runs while the commit of a branch is on its way through the log.
+func TestCommitDuringACollectionFreesItsSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c clock
+		r := newRig(t, withGC(&c, func(c *Config) {
+			c.Policies.Default.Policy.QueueMessages, c.Policies.Default.Policy.ProducerFlowControl = 1, false
+		}))
+		o, q := r.connect(""), queueNamed("q")
+		o.send(persistent(q, "xa"), o.begin(branchName))
+		r.must(errorOf(o.prepare(branchName)))
+		c.advance(11 * time.Second)
+		r.whilePaused(0, o.mustCommit, r.sweep)
+		r.take(q)
+		o.send(persistent(q, "fits"), nil)
+		r.must(r.b.Delete(t.Context(), "q"))
+	})
+}

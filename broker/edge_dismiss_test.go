@@ -665,3 +665,27 @@ func TestEndedTermCannotChangeTheStore(t *testing.T) {
 		}
 	})
 }
+
+// The handover discards one message of a subscription and passes on a persistent one, which the crash then loses.
+func TestCrashReportsTheLossOfAPartialBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{Limits: broker.Limits{Handover: 4096}})
+		info, spec := broker.ConnInfo{ID: "ID:c", Resumes: true}, broker.Spec{ID: "s", Destination: topic("t"), Pull: true}
+		c, err := dial(t, k.a.Broker(), info)
+		check(t, err)
+		c.subscribe(spec)
+		tooLarge := volatile(topic("t"), "too large")
+		tooLarge.Body = make([]byte, 8192)
+		c.send(nil, stored(topic("t"), "confirmed"), tooLarge)
+		c.ExpectReconnect()
+		c.Conn.Close()
+		k.Transfer()
+		c, err = dial(t, k.b.Broker(), info)
+		check(t, err)
+		if c.subscribe(spec); k.Broker.VolatileMessages() != 1 {
+			t.Fatalf("the subscription has %d messages, want 1", k.Broker.VolatileMessages())
+		}
+		k.Crash()
+		await(t, c.closed)
+	})
+}

@@ -1,7 +1,9 @@
 package broker_test
 
 import (
+	"context"
 	"errors"
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -299,5 +301,101 @@ func TestEmptyPullOnAnEdge(t *testing.T) {
 		}
 		check(t, s.Flow(1, -1, nil))
 		c.expect("m")
+	})
+}
+
+// A deferred send has no connection at the master, but the handover must end its wait too.
+func TestBlockedDeferredSendAtATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, c := withFullQueue(t)
+		c.send(nil, volatile(queue("other"), "confirmed"))
+		go func() { _ = c.SendDeferred(t.Context(), stored(q, "deferred")) }()
+		synctest.Wait()
+		began := time.Now()
+		if k.Transfer(); k.pending("other") != 1 || time.Since(began) > time.Second {
+			t.Errorf("%d messages are left after %v", k.pending("other"), time.Since(began))
+		}
+	})
+}
+
+// The prepare first waits for the log to create a queue again. It blocks on the full queue only during the handover.
+func TestPrepareBlocksDuringATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const stall = 1500 * time.Millisecond
+		k, c := withFullQueue(t)
+		c.send(nil, volatile(queue("other"), "confirmed"))
+		first := k.connect(k.b, "")
+		first.send(first.branch(), stored(q, "blocked"), stored(queue("deleted"), "work"))
+		check(t, finish(t, func(done func(error)) { c.Delete(queue("deleted"), done) }))
+		k.Hold(true, false)
+		time.AfterFunc(stall, func() { k.Hold(false, false) })
+		c.prepare(func(error) {})
+		synctest.Wait()
+		began := time.Now()
+		if k.Transfer(); k.pending("other") != 1 || time.Since(began) > stall+time.Second {
+			t.Errorf("%d messages are left after %v", k.pending("other"), time.Since(began))
+		}
+	})
+}
+
+// The sends exceed what a handover can pass on, so the edge must repeat most of them at the next master.
+func TestHandoverHoldsSendsToAnUnreadTemporaryQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = 80
+		k := newCluster(t, broker.Config{Limits: broker.Limits{Handover: 1 << 20, InFlight: 1 << 20, Transaction: 1 << 20}})
+		c, sent := k.connect(k.a, ""), make(chan error, 1)
+		temp, err := k.connect(k.b, "").TempDestination(message.TempQueue, "")
+		check(t, err)
+		k.Broker.BeginHandover(t.Context())
+		go func() {
+			var err error
+			for i := range n {
+				m := large(i)
+				m.Destination, m.Persistent = temp, false
+				err = errors.Join(err, <-c.post(m, nil))
+			}
+			sent <- err
+		}()
+		synctest.Wait()
+		k.Transfer()
+		check(t, await(t, sent))
+		if synctest.Wait(); k.Broker.VolatileMessages() != n {
+			t.Errorf("the next master has %d messages, want %d", k.Broker.VolatileMessages(), n)
+		}
+	})
+}
+
+// The log applies an entry every 200 ms, so the handover waits for seconds. A send arrives meanwhile.
+func TestSendDuringASlowHandover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const inFlight = 15
+		k, posted := newCluster(t, broker.Config{}), make(chan outcome, 1)
+		busy, c := k.connect(k.a, ""), k.connect(k.a, "")
+		busy.send(nil, stored(queue("busy"), "first"))
+		c.send(nil, volatile(q, "before"))
+		k.Broker.BeginLosslessHandover(t.Context(), math.MaxInt64)
+		k.Hold(true, false)
+		for i := range inFlight {
+			busy.post(stored(queue("busy"), numbered(i)), nil)
+		}
+		synctest.Wait()
+		go func() {
+			for range inFlight {
+				time.Sleep(200 * time.Millisecond)
+				k.CommitHeld(1)
+			}
+			k.Hold(false, false)
+		}()
+		time.AfterFunc(100*time.Millisecond, func() { posted <- c.post(volatile(q, "during"), nil) })
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second) // as in package node
+		defer cancel()
+		_, err := k.Broker.HandOver(ctx)
+		check(t, err)
+		k.Crash()
+		check(t, await(t, await(t, posted)))
+		c.alive()
+		if synctest.Wait(); k.pending("q") != 2 {
+			t.Errorf("the queue has %d of 2 confirmed messages", k.pending("q"))
+		}
 	})
 }

@@ -532,3 +532,30 @@ func TestRepeatingJobWaitsForTheStore(t *testing.T) {
 		}
 	})
 }
+
+// The queue never grows, but each firing moves the previous message to the dead letter queue.
+func TestRepeatingJobDoesNotOverfillTheDLQ(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 1 << 20
+		r := newRig(t, func(c *Config) {
+			c.Limits.Store = limit
+			c.Policies.Entries = []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 1, OverflowDropOldest })}}
+		})
+		r.connect("").send(persistent(queueNamed("q"), "x").With(propPeriod, int64(100)).With(propRepeat, int64(-1)).With("p", strings.Repeat("x", 32<<10)), nil)
+		time.Sleep(15 * time.Second)
+		if used, dead := r.st.Usage().Used, r.depth(queueNamed("ActiveMQ.DLQ")); used > 2*limit || dead == 0 {
+			t.Errorf("the store has %d bytes and %d dead letters", used, dead)
+		}
+	})
+}
+
+func TestRepeatingJobForATopicLeavesSpaceForQueues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Limits.Store, c.Limits.SendTimeout = 2<<20, -1 })
+		o, topic := r.connect("c"), topicNamed("t")
+		r.must(wait(t, o.subscribe(Spec{Destination: topic, DurableName: "d"}).Close))
+		o.send(persistent(topic, "x").With(propPeriod, int64(1000)).With(propRepeat, int64(-1)).With("p", strings.Repeat("x", 32<<10)), nil)
+		time.Sleep(100 * time.Second)
+		o.send(persistent(queueNamed("q"), "fits"), nil)
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -148,14 +149,31 @@ func TestNamesakeKeepsTheReaderOfAConsoleUser(t *testing.T) {
 	n.want(http.StatusOK, "ann:realm", http.MethodGet, path, "")
 }
 
-// The console searches a part of the broker's directory, so its users are users of the broker.
-func TestNarrowerLDAPBaseKeepsThePermissions(t *testing.T) {
-	logins, _ := ldapLogins(t, map[string]string{"ann": "users", "boss": "admins"})
-	logins = strings.Replace(logins, "userRoleName=sn", "userSearchSubtree=true userRoleName=sn", 1)
-	web := strings.NewReplacer("activemq {", "web {", `userBase="dc=x"`, `userBase="cn=ann,dc=x"`).Replace(logins)
-	n := startGatewayNode(t, map[string]string{"login.config": logins + "\n" + web,
-		"jetty.xml": strings.Replace(sharedLoginsJetty, `value="activemq"`, `value="web"`, 1)})
-	const path = "/api/message/pay.out?type=queue"
-	n.want(http.StatusOK, "boss:pw", http.MethodPost, path, "secret")
-	n.want(http.StatusForbidden, "ann:pw", http.MethodGet, path, "")
+// The console has its own entry of login.config. The broker's permissions apply if the two entries have users in common.
+func TestSeparateLoginsOfTheConsole(t *testing.T) {
+	directory, _ := ldapLogins(t, map[string]string{"ann": "users", "boss": "admins"})
+	directory = strings.Replace(directory, "userRoleName=sn", "userSearchSubtree=true userRoleName=sn", 1)
+	below := func(user string) string {
+		return strings.Replace(directory, `userBase="dc=x"`, `userBase="cn=`+user+`,dc=x"`, 1)
+	}
+	sufficient := strings.Replace(fileLogins, "required", "sufficient", 1)
+	for name, c := range map[string]struct {
+		broker, console string
+		status          int
+	}{
+		"another flag":       {sufficient, fileLogins, http.StatusForbidden},
+		"another module":     {strings.Replace(sufficient, "};", "org.apache.activemq.jaas.GuestLoginModule sufficient credentialsInvalidate=true; };", 1), fileLogins, http.StatusForbidden},
+		"another LDAP URL":   {regexp.MustCompile(`ldap://[^"]+`).ReplaceAllString(directory, "$0/"), directory, http.StatusForbidden},
+		"narrower LDAP base": {directory, below("ann"), http.StatusForbidden},
+		"disjoint LDAP base": {below("boss"), below("ann"), http.StatusOK},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startGatewayNode(t, map[string]string{"login.config": c.broker + "\n" + strings.Replace(c.console, "activemq {", "web {", 1),
+				"jetty.xml":        strings.Replace(sharedLoginsJetty, `value="activemq"`, `value="web"`, 1),
+				"users.properties": "ann=pw\nboss=pw\n", "groups.properties": "users=ann\nadmins=boss\n"})
+			const path = "/api/message/pay.out?type=queue"
+			n.want(http.StatusOK, "boss:pw", http.MethodPost, path, "secret")
+			n.want(c.status, "ann:pw", http.MethodGet, path, "")
+		})
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/mqtt"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -133,4 +134,39 @@ func TestExchangeOfAnotherUser(t *testing.T) {
 	if n := len(f.messages("shop.received")); n != 2 {
 		t.Errorf("the broker has stored %d of 2 messages", n)
 	}
+}
+
+type discardOutlet struct{}
+
+func (discardOutlet) Deliver(*broker.Delivery) {}
+func (discardOutlet) Close(error)              {}
+
+// Any user can claim to be a bridge, and store a subscription under the client id of a session. ann may use only "public".
+func TestBridgeLeavesASessionAlone(t *testing.T) {
+	begin := func(t *testing.T, filter, bridgeUser string, spec broker.Spec) *fixture {
+		f := newFixture(t, "public")
+		d := f.connectMQTT("root", wire.Connect{ClientID: "till"}, 3600)
+		d.ask(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: filter, QoS: 1}}})
+		d.ask(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		f.await("the end of the connection", func() bool { return !f.Broker.HasClient("till") })
+		c, err := f.Broker.Connect(broker.ConnInfo{ClientID: "till", User: bridgeUser, Password: password, Via: "[x]"}, discardOutlet{})
+		f.must(err)
+		defer c.Close()
+		_, err = c.Subscribe(spec)
+		f.must(err)
+		return f
+	}
+	t.Run("the client id stays protected", func(t *testing.T) {
+		f := begin(t, "shop/news", "ann", broker.Spec{Destination: topic("public.news"), DurableName: "NC-DS_x"})
+		if c, err := f.Broker.Connect(broker.ConnInfo{ClientID: "till", User: "ann", Password: password}, discardOutlet{}); err == nil {
+			c.Close()
+			t.Error("ann can use the client id of a session that she may not read")
+		}
+	})
+	t.Run("a reader can take the session over", func(t *testing.T) {
+		f := begin(t, "public/news", "root", broker.Spec{Destination: topic("shop.news"), DurableName: "NC-DS_x"})
+		if f.connectMQTT("ann", wire.Connect{ClientID: "till"}, 3600) == nil {
+			t.Error("ann may read all topics of the session, but is refused")
+		}
+	})
 }
