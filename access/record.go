@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 )
@@ -191,6 +192,12 @@ func shareUsers(a, b Checker) bool {
 	case *tokens:
 		b, ok := b.(*tokens)
 		return ok && a.verifier.Issuer == b.verifier.Issuer
+	case *Files:
+		x, errX := os.Stat(a.file)
+		y, errY := os.Stat(b.name())
+		if errX == nil && errY == nil && os.SameFile(x, y) {
+			return true
+		}
 	}
 	return a.name() == b.name()
 }

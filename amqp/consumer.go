@@ -43,6 +43,7 @@ type consumer struct {
 	failed          bool                 // Subscribe returned an error
 	onSubClosed     func(error)          // set if the link ended before Subscribe returned; called when sub has ended
 	closed          bool
+	detached        bool // the Detach has been answered
 	onlyPrefetched  bool // the application has seen no unsettled delivery; constant once closed is set
 	queue           []*broker.Delivery
 	scheduled       bool                      // the consumer is in session.ready
@@ -336,7 +337,8 @@ func (k *consumer) detach(closed bool, done func()) {
 	c := k.s.c
 	answer := func() {
 		c.mu.Lock()
-		k.forgetAll(true)
+		k.detached = true
+		k.forgetAll()
 		c.mu.Unlock()
 		done()
 	}
@@ -362,7 +364,7 @@ func (k *consumer) detach(closed bool, done func()) {
 	if k.stalled {
 		k.s.stalled = slices.DeleteFunc(k.s.stalled, func(other *consumer) bool { return other == k })
 	}
-	k.forgetAll(false)
+	k.forgetAll()
 	for t := range k.txs {
 		t.controlLink.awaitOutcomes(ended) // the discharge may be in progress
 	}
@@ -379,15 +381,14 @@ func (k *consumer) detach(closed bool, done func()) {
 	}
 }
 
-// forgetAll removes the link's unsettled deliveries from its session. Deliveries that have an
-// outcome in a transaction are removed only if staged is true. mu is held.
-func (k *consumer) forgetAll(staged bool) {
-	if k.used.count > 0 || staged && len(k.txs) > 0 {
+// forgetAll removes the link's unsettled deliveries from its session, except those that have an
+// outcome in an open transaction. mu is held.
+func (k *consumer) forgetAll() {
+	if k.used.count > 0 {
 		for _, u := range k.s.unsettled {
-			if u.consumer == k && (staged || u.tx == nil) {
-				if k.s.forget(u); u.tx == nil {
-					k.s.returned.include(u.id)
-				}
+			if u.consumer == k && u.tx == nil {
+				k.s.forget(u)
+				k.s.returned.include(u.id)
 			}
 		}
 	}

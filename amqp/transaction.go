@@ -261,6 +261,10 @@ func (t *transaction) complete(c *connection, committed bool, answer func()) {
 	for _, u := range t.staged {
 		s := u.consumer.s
 		switch open := s.unsettled[u.id] == u; {
+		case open && u.consumer.detached:
+			if s.forget(u); !committed {
+				s.returned.include(u.id)
+			}
 		case committed && open:
 			s.forget(u)
 			s.sendOutcome(wire.RoleSender, u.id, u.outcome)
@@ -269,8 +273,6 @@ func (t *transaction) complete(c *connection, committed bool, answer func()) {
 			u.count(1)
 		case !committed && u.settledInTx:
 			failed = append(failed, u)
-		case !committed:
-			s.returned.include(u.id)
 		}
 	}
 	c.mu.Unlock()

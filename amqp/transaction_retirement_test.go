@@ -376,3 +376,26 @@ func TestRetirementSpansAReleasedDelivery(t *testing.T) {
 		}
 	})
 }
+
+func TestSecondTransactionAfterDetach(t *testing.T) {
+	for name, detach := range map[string]bool{"attached": false, "detached": true} {
+		solo.Run(t, name, func(t *testing.T) {
+			n, p, tx, id := inTransaction(t)
+			p.produce(5, "result")
+			p.retire(id, tx, accepted, false)
+			if detach {
+				p.write(&wire.Detach{Handle: 0, Closed: true})
+			}
+			time.Sleep(100 * time.Millisecond)
+			tx2 := p.outcomeOf(p.control(&wire.Declare{})).(*wire.Declared).TxnID
+			p.retire(id, tx2, accepted, true)
+			p.send(5, text("result"), 512, &wire.TransactionalState{TxnID: tx2})
+			p.wantAccepted(p.discharge(tx, true))
+			if p.outcomeOf(p.discharge(tx2, false)).Type() == wire.TypeAccepted {
+				t.Error("the second transaction has committed")
+			}
+			wantMessages(t, n, "q", 1)
+			wantMessages(t, n, "result", 0)
+		})
+	}
+}

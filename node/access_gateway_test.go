@@ -1,9 +1,12 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -157,12 +160,21 @@ func TestSeparateLoginsOfTheConsole(t *testing.T) {
 		return strings.Replace(directory, `userBase="dc=x"`, `userBase="cn=`+user+`,dc=x"`, 1)
 	}
 	sufficient := strings.Replace(fileLogins, "required", "sufficient", 1)
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "conf")
+	if err := errors.Join(os.Symlink(dir, link), os.WriteFile(filepath.Join(dir, "users.properties"), []byte("ann=pw\nboss=pw\n"), 0o600),
+		os.WriteFile(filepath.Join(dir, "groups.properties"), []byte("users=ann\nadmins=boss\n"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	in := func(dir string) string {
+		return strings.Replace(fileLogins, "required", `required baseDir="`+dir+`"`, 1)
+	}
 	for name, c := range map[string]struct {
 		broker, console string
 		status          int
 	}{
 		"another flag":       {sufficient, fileLogins, http.StatusForbidden},
 		"another module":     {strings.Replace(sufficient, "};", "org.apache.activemq.jaas.GuestLoginModule sufficient credentialsInvalidate=true; };", 1), fileLogins, http.StatusForbidden},
+		"linked directory":   {in(dir), in(link), http.StatusForbidden},
 		"another LDAP URL":   {regexp.MustCompile(`ldap://[^"]+`).ReplaceAllString(directory, "$0/"), directory, http.StatusForbidden},
 		"narrower LDAP base": {directory, below("ann"), http.StatusForbidden},
 		"disjoint LDAP base": {below("boss"), below("ann"), http.StatusOK},

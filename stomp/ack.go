@@ -100,8 +100,8 @@ func unexpectedAck(f *frame.Frame, id string, missing error, done bool) error {
 	return protocolErrorf(unknownMessage, "Unexpected %s received for message-id [%.200s]: there is no such message on this connection, or it was acknowledged.", f.Command, id)
 }
 
-// onlyAuto reports whether subs is not empty and all its subscriptions use the auto mode, as did those that have ended.
-// mu is held.
+// onlyAuto reports whether subs is not empty and all its subscriptions use the auto mode, and no ended
+// subscription has returned a message. mu is held.
 func (s *session) onlyAuto(subs []*subscription) bool {
 	return !s.mu.returned && len(subs) > 0 && !slices.ContainsFunc(subs, func(sub *subscription) bool { return sub.mode != ackAuto })
 }

@@ -1,6 +1,7 @@
 package stomp
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -137,6 +138,46 @@ func TestCumulativeAckFollowsAnAbort(t *testing.T) {
 			time.Sleep(time.Second)
 			if q := pendingIn(h, "q"); q != 0 {
 				t.Errorf("q has %d", q)
+			}
+		})
+	}
+}
+
+// No ABORT waits, so the ACK has to overtake the blocked SEND.
+func TestCumulativeAckOvertakesBesideATransaction(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
+		c := h.login()
+		c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nack:client\n\n^@")
+		for range 2 {
+			c.send("SEND\ndestination:/queue/q\n\nm^@")
+			c.want(frame.Message)
+		}
+		c.send("BEGIN\ntransaction:a\n\n^@ACK\ntransaction:a\nreceipt:x\nid:" + c.acks[0] + "\n\n^@")
+		c.want(frame.Receipt)
+		h.log.Hold(true, false)
+		c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+strings.Repeat("x", 3000)+"^@", 2) + "ACK\nid:" + c.acks[1] + "\n\n^@")
+		time.Sleep(2 * time.Second)
+		if n := pendingIn(h, "q"); n != 1 {
+			t.Errorf("q has %d, want 1: the ACK waits behind the SEND", n)
+		}
+		h.log.Hold(false, false)
+	})
+}
+
+func TestAutoAckAfterUnrelatedUnsubscribe(t *testing.T) {
+	for name, extra := range map[string]string{"control": "", "unsubscribed": "SUBSCRIBE\nid:o\ndestination:/queue/empty\nack:client\n\n^@UNSUBSCRIBE\nid:o\n\n^@"} {
+		solo.Run(t, name, func(t *testing.T) {
+			h := newTestServer(t, broker.Limits{}, nil)
+			c := h.dial()
+			c.send("CONNECT\naccept-version:1.1\nhost:x\n\n^@")
+			c.want(frame.Connected)
+			c.send(extra + "SUBSCRIBE\nid:s\ndestination:/queue/q\n\n^@SEND\ndestination:/queue/q\npersistent:true\n\nm^@")
+			id := c.want(frame.Message).Value("message-id")
+			c.send("BEGIN\ntransaction:a\n\n^@ACK\ntransaction:a\nsubscription:s\nmessage-id:" + id + "\n\n^@SEND\ntransaction:a\ndestination:/queue/result\npersistent:true\n\nr^@COMMIT\ntransaction:a\nreceipt:r\n\n^@")
+			time.Sleep(time.Second)
+			if q, r := pendingIn(h, "q"), pendingIn(h, "result"); q != 0 || r != 1 {
+				t.Errorf("q has %d, result has %d", q, r)
 			}
 		})
 	}

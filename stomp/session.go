@@ -46,14 +46,14 @@ type session struct {
 
 	loggedOut atomic.Bool // DISCONNECT was handled; later frames are ignored
 
-	requests duplex.Line // orders all frames except acknowledgements that overtake
+	requests     duplex.Line  // orders all frames except acknowledgements that overtake
+	queuedAborts atomic.Int32 // ABORT frames that wait in requests
 
 	mu struct {
 		sync.Mutex
-		subs    map[string][]*subscription // by subscription ID, or by destination if a 1.0 client gave no ID
-		numbers map[uint64]*subscription
-
-		returned  bool                           // an ended subscription may have returned messages to their queue
+		subs      map[string][]*subscription // by subscription ID, or by destination if a 1.0 client gave no ID
+		numbers   map[uint64]*subscription
+		returned  bool                           // an ended subscription has returned messages to their queue
 		tempNames map[message.Destination]string // the inverse of temps
 		replies   []*reply                       // pending replies, in frame order
 	}
@@ -103,19 +103,19 @@ func (s *session) route(f *frame.Frame) {
 	if busy {
 		sub = s.cumulativeOwner(f)
 	}
-	if busy && (!overtakes(f, sub) || s.isHeld(f)) {
+	if busy && (!overtakes(f, sub) || s.queuedAborts.Load() > 0 && s.isHeld(f)) {
 		kept := *f
 		kept.Headers = slices.Clone(f.Headers)
-		sub.countQueued(1)
+		s.countQueued(&kept, sub, 1)
 		handle := func() {
 			s.handle(&kept, false)
-			sub.countQueued(-1)
+			s.countQueued(&kept, sub, -1)
 			s.WaitForWriter(maxPendingReplies)
 		}
 		if s.Turns.Leave(&s.requests, len(f.Body), handle) {
 			return
 		}
-		sub.countQueued(-1)
+		s.countQueued(&kept, sub, -1)
 		busy = false
 	}
 	s.handle(f, busy)
@@ -150,8 +150,11 @@ func (s *session) isHeld(f *frame.Frame) bool {
 	return sub.holder(d) != nil
 }
 
-// countQueued changes queuedAcks. sub may be nil.
-func (sub *subscription) countQueued(n int32) {
+// countQueued counts a frame that waits behind a blocked one. sub is its cumulativeOwner.
+func (s *session) countQueued(f *frame.Frame, sub *subscription, n int32) {
+	if f.Command == frame.Abort {
+		s.queuedAborts.Add(n)
+	}
 	if sub != nil {
 		sub.queuedAcks.Add(n)
 	}

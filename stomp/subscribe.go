@@ -82,7 +82,7 @@ func (s *session) unregister(sub *subscription) {
 		delete(s.mu.subs, sub.key)
 	}
 	delete(s.mu.numbers, sub.number)
-	s.mu.returned = s.mu.returned || sub.mode != ackAuto
+	s.mu.returned = s.mu.returned || len(sub.unacked) > 0
 }
 
 // parseSubscribe parses and validates a SUBSCRIBE frame.
