@@ -25,7 +25,7 @@ func (c *localConn) mayReplace(o *localConn) bool {
 	return self == nil || other == nil || self.user.Is(other.user) || !self.user.Proven() && !other.user.Proven() && self.user.User == other.user.User
 }
 
-// A clientKey is what only one connection can hold at a time. For a bridge it includes the user's record. The client id of a
+// A clientKey is unique among the open connections. For a bridge it includes the user's record. The client id of a
 // bridge is predictable, and the operator of this broker cannot change it, so another user must not be able to occupy it.
 type clientKey struct{ id, bridgeUser string }
 

@@ -99,7 +99,7 @@ func withoutUnrelated(filter string, names []message.Destination) string {
 	return strings.Join(slices.Compact(kept), ",")
 }
 
-// announceDemand tells the bridges how the demand differs from that of the connection's previous principal.
+// announceDemand publishes the advisories for a subscription whose user's permissions have changed.
 func (s *Subscription) announceDemand(previous *principal) {
 	r, current, count := s.conn.r, s.conn.principal.Load(), s.consumerCount()
 	s.announceMu.Lock()

@@ -192,7 +192,7 @@ func (r *master) checkSize(m *message.Message) error {
 
 // Stage 3: admit.
 
-// admitted is what a request holds from its admission on.
+// admitted holds the resources that admit has reserved for a request.
 type admitted struct {
 	room     reservation
 	inFlight int64 // the sum of the sizes of the sends

@@ -680,8 +680,8 @@ func (bs *branches) isRollbackOnly(x store.Xid) bool {
 	return false
 }
 
-// hasCommitted reports whether a branch is committed, and the user has lost no work under its id since. What other users
-// have done with the id does not change the outcome.
+// hasCommitted reports whether a branch is committed, and the user has lost no work under its id since.
+// Another user's use of the id does not change the outcome.
 func (c *localConn) hasCommitted(x store.Xid) bool {
 	bs, user := &c.r.branches, c.Sender()
 	committed := c.r.cfg.Store.Branch(x).State == store.BranchCommitted

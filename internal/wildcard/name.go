@@ -86,7 +86,7 @@ func Permits(filter, name string) bool {
 	return included || !listed
 }
 
-// Both returns the filter that permits what both a and b permit.
+// Both returns the intersection of two filters.
 func Both(a, b string) string {
 	if a == "" || a == b {
 		return b
