@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -247,10 +246,26 @@ func (r *master) ownerPrincipal(client string) (*principal, error) {
 	if len(notes) == 0 {
 		return nil, err
 	}
-	if r.cfg.Access().Pending() {
-		return nil, errPermissionsPending
+	record, err := r.currentRecord(r.ctx, strings.TrimPrefix(slices.Min(notes), ownerPrefix))
+	if err != nil {
+		return nil, err
 	}
-	return r.principalFor(strings.TrimPrefix(slices.Min(notes), ownerPrefix)), nil
+	return r.principalFor(record), nil
+}
+
+// currentRecord returns a record with its user's current LDAP groups, or an error while the permissions of that user are unknown.
+func (r *master) currentRecord(ctx context.Context, record string) (string, error) {
+	if r.cfg.Access == nil {
+		return record, nil
+	}
+	guard := r.cfg.Access()
+	if guard.Pending() {
+		return "", errPermissionsPending
+	}
+	if ask := guard.Refresher(record); ask != nil {
+		return ask(ctx)
+	}
+	return record, nil
 }
 
 // mayUseClientID returns an error if the connection's client id belongs to another user's
@@ -591,13 +606,35 @@ func (c *localConn) mayEnd(b *branch) error {
 	if !c.authEnabled() {
 		return nil
 	}
-	user := c.principal.Load().user
 	tx, prepared := c.r.branches.get(b)
-	if tx != nil && (tx.c.is(c) || tx.c.authEnabled() && user.Is(tx.c.principal.Load().user)) {
+	if c.began(tx) || (tx == nil || prepared != nil) && c.mayPerform(c.r.cfg.Store.Touches(b.xid)) && c.mayUseDestinations(prepared) {
 		return nil
 	}
-	if tx != nil && prepared == nil || !c.mayPerform(c.r.cfg.Store.Touches(b.xid)) || !c.mayUseDestinations(prepared) {
-		return &Error{Kind: KindSecurity, Detail: fmt.Sprintf("User %s is not authorized to end: transaction %s", user.User, b.xid)}
+	return c.refuseBranch(b.xid)
+}
+
+// began reports whether the connection's user has begun tx, which may be nil.
+func (c *localConn) began(tx *Tx) bool {
+	return tx != nil && (tx.c.is(c) || tx.c.authEnabled() && c.principal.Load().user.Is(tx.c.principal.Load().user))
+}
+
+func (c *localConn) refuseBranch(x store.Xid) error {
+	return errorf(KindSecurity, "", "User %s is not authorized to end: transaction %s", c.principal.Load().user.User, x)
+}
+
+// mayRollBack adds a check to mayEnd: a rollback destroys the prepared messages, so the user must have sent them, or
+// be permitted to remove them. Release 0.3 recorded no sender.
+func (c *localConn) mayRollBack(b *branch) error {
+	tx, _ := c.r.branches.get(b)
+	if !c.authEnabled() || c.began(tx) {
+		return nil
+	}
+	own := []string{"", c.Sender()}
+	for _, t := range c.r.cfg.Store.Touches(b.xid) {
+		m, err := message.DecodeHeader(t.Header)
+		if err == nil && (tx != nil || !slices.Contains(own, wireOf(m).Sender)) && !c.mayDiscardAt(m.Destination) {
+			return c.refuseBranch(b.xid)
+		}
 	}
 	return nil
 }
@@ -626,7 +663,7 @@ func (c *localConn) mayForget(x store.Xid) error {
 	if !exists {
 		return nil
 	}
-	return &Error{Kind: KindSecurity, Detail: fmt.Sprintf("User %s is not authorized to end: transaction %s", c.principal.Load().user.User, x)}
+	return c.refuseBranch(x)
 }
 
 // A destinationUse is a destination that a branch uses, and the permission that the use needs.

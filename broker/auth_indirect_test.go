@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/go-ldap/ldap/v3"
+
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/internal/limits"
@@ -427,6 +429,34 @@ func withLDAPUsers(t *testing.T, c *Config, groups map[string]string) *slapd.Ser
 	g := &access.Guard{Login: chain, Permissions: c.Access().Permissions}
 	c.Access = func() *access.Guard { return g }
 	return s
+}
+
+func TestWillsAndSessionsUseCurrentLDAPGroups(t *testing.T) {
+	r, q := newRig(t, withPermissions), queueNamed("t.q")
+	r.login("root").send(persistent(q, "first"), nil)
+	server := withLDAPUsers(t, &r.cfg, map[string]string{"removed": "w", "unchanged": "w"})
+	r.failover()
+	var devices []*client
+	for _, user := range []string{"removed", "unchanged"} {
+		o := r.connectAs(ConnInfo{ClientID: user, User: user, Password: "pw"})
+		m := persistent(q, user)
+		m.ID = "ID:" + user
+		r.must(o.c.SetWill(&Will{Message: m, Delay: time.Millisecond}, false))
+		r.must(wait(t, func(done func(error)) { r.must(o.c.Note(user, o.c.OwnerNote(), done)) }))
+		devices = append(devices, o)
+	}
+	directory, err := ldap.DialURL("ldap://" + server.Address)
+	r.must(err)
+	defer directory.Close()
+	r.must(directory.Bind("cn=root,dc=x", "secret"))
+	r.must(directory.Del(ldap.NewDelRequest("cn=removed,dc=x", nil)))
+	for _, o := range devices {
+		o.c.Close()
+	}
+	r.until("both wills have ended", func() bool { return r.b.Totals().Count(ReasonRefused) == 1 && r.depth(q) == 2 })
+	r.wantBodies(q.Name, "first", "unchanged")
+	r.must(r.connectAs(ConnInfo{ClientID: "unchanged", AsOwner: true}).c.MaySend(q))
+	wantKind(t, r.connectAs(ConnInfo{ClientID: "removed", AsOwner: true}).c.MaySend(q), KindSecurity)
 }
 
 func TestScheduledMessagesUseCurrentLDAPGroups(t *testing.T) {

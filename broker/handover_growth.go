@@ -50,15 +50,33 @@ func (c *localConn) holdRelayedSends(sends []outgoing) error {
 	if g.exportLimit.Load() == 0 || !c.relayed() {
 		return nil
 	}
-	var size int64
-	for i := range sends {
-		size += sends[i].volatileCopies() * int64(sends[i].msg.Size())
-	}
-	if size == 0 || g.relayed.Add(size) <= g.left.Load() {
+	if size := volatileSize(sends); size == 0 || g.relayed.Add(size) <= g.left.Load() {
 		return nil
 	}
 	<-c.ctx.Done()
 	return c.closedError(c.ctx.Err())
+}
+
+// checkGrowth refuses the commit of a prepared branch if the handover could not pass on its messages. The branch stays
+// prepared, and the next master commits it.
+func (r *master) checkGrowth(op string, sends []outgoing) error {
+	limit := r.handover.growth.exportLimit.Load()
+	if limit == 0 {
+		return nil
+	}
+	if size := volatileSize(sends); size > 0 && size+r.volatileBytes() > limit {
+		return errorf(KindResourceLimit, op, "leadership is being transferred, and the messages would exceed handoverLimit: try again")
+	}
+	return nil
+}
+
+func volatileSize(sends []outgoing) (size int64) {
+	for i := range sends {
+		if n := sends[i].volatileCopies(); n > 0 {
+			size += n * int64(sends[i].msg.Size())
+		}
+	}
+	return size
 }
 
 // volatileCopies returns the largest number of mailboxes that can receive the message in memory.

@@ -158,3 +158,26 @@ func TestPurgedDeliveryIsNotDiscarded(t *testing.T) {
 		t.Errorf("got %+v", report)
 	}
 }
+
+func TestCommitBeyondTheHandoverStaysPrepared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const subscribers = 50
+		r := newRig(t, func(c *Config) { c.Limits = Limits{Handover: 1 << 20, InFlight: 1 << 20, Transaction: 1 << 20} })
+		a, topic := r.connect(""), topicNamed("t")
+		for i, o := 0, r.connectAs(resuming); i < subscribers; i++ {
+			o.subscribe(Spec{ID: fmt.Sprint(i), Destination: topic, Pull: true})
+		}
+		m := volatileMessage(topic, "m")
+		m.Body = make([]byte, 100<<10)
+		a.send(m, a.begin(branchName))
+		r.must(errorOf(a.prepare(branchName)))
+		r.b.BeginLosslessHandover(t.Context(), math.MaxInt64)
+		wantKind(t, wait(t, func(done func(error)) { a.c.CommitBranch(branchName, false, done) }), KindResourceLimit)
+		r.export()
+		r.failover()
+		r.connect("").mustCommit()
+		if synctest.Wait(); r.b.VolatileMessages() != subscribers {
+			t.Errorf("%d subscribers have the message, want %d", r.b.VolatileMessages(), subscribers)
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/handover"
@@ -477,6 +478,9 @@ func (im *importer) client(c *handover.Client) {
 	p := r.principalFor(c.UserRecord)
 	if p != nil {
 		p.anyTopic = true
+		if p.guard.Pending() { // the checks at the client's return suffice
+			p.guard = &access.Guard{Login: p.guard.Login}
+		}
 	}
 	r.registry.mu.Lock()
 	d := r.detachedClientLocked(c.ID, c.User, p)

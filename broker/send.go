@@ -28,6 +28,7 @@ type outgoing struct {
 	size       int64          // bytes that count as in flight
 	scheduled  *scheduledSend // set for a scheduled message; boxes and topics are then empty
 	bare       bool           // msg has no body; the body is in the log
+	bodyLost   bool           // the log has the prepared message, but no node can read its body
 	forceStore bool           // store the message where possible, even if it is not persistent
 	prepared   bool           // an XA branch prepares the message
 	noDrop     bool           // refuse the message if it would displace an older one
@@ -40,7 +41,7 @@ type outgoing struct {
 
 // logged reports whether the message needs a log entry.
 func (s *outgoing) logged() bool {
-	return s.stored > 0 || s.scheduled != nil || s.needsVolatileTarget()
+	return s.stored > 0 || s.scheduled != nil || s.needsVolatileTarget() || s.bodyLost
 }
 
 func (c *localConn) Send(m *message.Message, tx *Tx, done func(error)) error {

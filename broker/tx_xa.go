@@ -204,10 +204,12 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	tx, prepared := r.branches.get(b)
 	if tx == nil || prepared != nil {
 		switch s := r.cfg.Store.Branch(x).State; {
-		case prepared != nil || s == store.BranchPrepared || c.hasCommitted(x):
+		case prepared != nil || s == store.BranchPrepared:
 			end(false, nil)
 		case r.branches.endRollbackOnly(c.Sender(), x):
 			end(false, rollbackOnlyError(op, x))
+		case s == store.BranchCommitted:
+			end(false, reusedIDError(op, x))
 		default:
 			end(false, stateError(op, x, s))
 		}
@@ -310,7 +312,11 @@ func (g *txWork) reloadPrepared(r *master, touches []store.Touch) ([]outgoing, e
 		}
 		if n++; s.publishesBody() {
 			body, err := bodies.PreparedBody(&touches[n-1])
-			if err != nil {
+			if errors.Is(err, store.ErrLost) { // the other work of the branch must not stay locked
+				r.logFailure(err, "Cannot read a message of a committed XA transaction")
+				s.boxes, s.topics, s.bodyLost = s.boxes[:s.stored], nil, true
+				continue
+			} else if err != nil {
 				return nil, &Error{Kind: KindInternal, Op: "commit", Detail: "cannot read message " + s.msg.ID, Err: err}
 			}
 			m := *s.msg
@@ -474,8 +480,11 @@ func (c *localConn) decide(op string, x store.Xid, done func(error), open func(*
 		done(err)
 		return
 	}
-	repeated := v.twoPhase && c.hasCommitted(x)
-	if err := c.mayEnd(b); err != nil && !repeated {
+	repeated := v.twoPhase && c.r.cfg.Store.Branch(x).State == store.BranchCommitted
+	if err = c.mayEnd(b); err == nil && !v.commit {
+		err = c.mayRollBack(b)
+	}
+	if err != nil && !repeated {
 		c.r.branches.release(b)
 		done(err)
 		return
@@ -538,6 +547,9 @@ func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error
 	case v.commit:
 		sends = r.recoverSends(op, touches)
 	}
+	if err == nil {
+		err = r.checkGrowth(op, sends)
+	}
 	for i := 0; i < len(sends) && err == nil; i++ { // subscribers may have joined since the prepare
 		if s := &sends[i]; s.msg != nil && s.msg.Persistent {
 			err = r.exposeRecipients(r.ctx, op, s)
@@ -581,10 +593,13 @@ func copyBytesOf(touches []store.Touch) (n int64) {
 // result returns the outcome of the decision for a branch in state s, which is not the prepared
 // state.
 func (v xaDecision) result(op string, x store.Xid, s store.BranchState) error {
-	if v.commit && !v.operator && s == store.BranchCommitted {
+	switch {
+	case !v.commit || v.operator || s != store.BranchCommitted:
+		return stateError(op, x, s)
+	case v.twoPhase:
 		return nil // a repeated commit
 	}
-	return stateError(op, x, s)
+	return reusedIDError(op, x)
 }
 
 // applyDecision applies the effects of the commit or rollback of a prepared branch.
@@ -680,20 +695,6 @@ func (bs *branches) isRollbackOnly(x store.Xid) bool {
 	return false
 }
 
-// hasCommitted reports whether a branch is committed, and the user has lost no work under its id since.
-// Another user's use of the id does not change the outcome.
-func (c *localConn) hasCommitted(x store.Xid) bool {
-	bs, user := &c.r.branches, c.Sender()
-	committed := c.r.cfg.Store.Branch(x).State == store.BranchCommitted
-	bs.mu.Lock()
-	defer bs.mu.Unlock()
-	if set := bs.rollbackOnly[user]; set != nil {
-		_, torn := set.all[x]
-		return committed && !torn
-	}
-	return committed
-}
-
 // endRollbackOnly reports whether a branch has lost work, and forgets that if the work was the user's.
 // Such a branch is rolled back even if the client requests a commit.
 func (bs *branches) endRollbackOnly(user string, x store.Xid) bool {
@@ -710,6 +711,12 @@ func (bs *branches) endRollbackOnly(user string, x store.Xid) bool {
 
 func rollbackOnlyError(op string, x store.Xid) error {
 	return &Error{Kind: KindTxRolledBack, Op: op, Detail: "transaction " + x.String() + " was rolled back", Err: ErrTorn}
+}
+
+// reusedIDError answers a prepare or a one-phase commit that has the id of a committed branch, and no work. A commit in two
+// phases follows the answer to its prepare, so only a client that has reused the id can be waiting for this answer.
+func reusedIDError(op string, x store.Xid) error {
+	return &Error{Kind: KindTxRolledBack, Op: op, Detail: "transaction " + x.String() + " has the id of a committed one, so it cannot run after a reconnect: use each Xid once", Err: ErrTorn}
 }
 
 func (c *localConn) RepeatBranch(x store.Xid) error {

@@ -550,12 +550,78 @@ func TestRepeatedCommitIgnoresALaterUseOfItsID(t *testing.T) {
 }
 
 func TestReusedIDDoesNotConfirmLostWork(t *testing.T) {
-	r := newRig(t, nil)
-	a, q := r.connect(""), queueNamed("q")
-	a.send(persistent(q, "1"), a.begin(branchName))
+	for name, lose := range map[string]func(*rig, *client){
+		"close":    func(_ *rig, a *client) { a.c.Close() },
+		"failover": func(r *rig, _ *client) { r.failover() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, nil)
+			a, q := r.connect(""), queueNamed("q")
+			for _, text := range []string{"1", "2"} {
+				a.send(persistent(q, text), a.begin(branchName))
+				r.must(errorOf(a.prepare(branchName)))
+				a.mustCommit()
+			}
+			a.send(persistent(q, "lost"), a.begin(branchName))
+			lose(r, a)
+			b := r.connect("")
+			for range 2 {
+				wantKind(t, errorOf(b.prepare(branchName)), KindTxRolledBack)
+			}
+			wantKind(t, wait(t, func(done func(error)) { b.c.CommitBranch(branchName, true, done) }), KindTxRolledBack)
+			r.wantBodies("q", "1", "2")
+		})
+	}
+}
+
+// A rollback destroys the prepared messages, so the permission to send is not enough for those of another user.
+func TestRollbackNeedsTheSenderOrAReader(t *testing.T) {
+	for _, failover := range []bool{false, true} {
+		for _, c := range []struct {
+			sender, user string
+			allowed      bool
+		}{{"root", "w", false}, {"w", "w", true}, {"w", "root", true}} {
+			t.Run(fmt.Sprint(c, failover), func(t *testing.T) {
+				r, q := newRig(t, withPermissions), queueNamed("t.q")
+				login := func(user string) *client { return r.connectAs(ConnInfo{User: user, Password: "pw"}) }
+				login("root").send(persistent(q, "first"), nil)
+				a := login(c.sender)
+				a.send(withWire(persistent(q, "1"), message.Wire{Sender: a.c.Sender()}), a.begin(branchName))
+				r.must(errorOf(a.prepare(branchName)))
+				if failover {
+					r.failover()
+				}
+				err := wait(t, func(done func(error)) { login(c.user).c.RollbackBranch(branchName, done) })
+				if c.allowed {
+					r.must(err)
+					r.wantBodies(q.Name, "first")
+					return
+				}
+				wantKind(t, err, KindSecurity)
+				login(c.sender).mustCommit()
+				r.wantBodies(q.Name, "first", "1")
+			})
+		}
+	}
+}
+
+type storeWithoutPreparedBodies struct{ Store }
+
+func (storeWithoutPreparedBodies) PreparedBody(*store.Touch) ([]byte, error) {
+	return nil, store.ErrLost
+}
+
+func TestLostBodyDoesNotBlockACommit(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.Store = storeWithoutPreparedBodies{c.Store} })
+	a := r.connect("")
+	a.subscribe(Spec{Destination: topicNamed("t"), Prefetch: 1})
+	tx := a.begin(branchName)
+	a.send(persistent(topicNamed("t"), "lost"), tx)
+	a.send(persistent(queueNamed("q"), "intact"), tx)
 	r.must(errorOf(a.prepare(branchName)))
 	a.mustCommit()
-	a.send(persistent(q, "lost"), a.begin(branchName))
-	a.c.Close()
-	wantKind(t, errorOf(r.connect("").prepare(branchName)), KindTxRolledBack)
+	r.wantBodies("q", "intact")
+	if len(a.got) != 0 {
+		t.Error("the subscriber has received a message without its body")
+	}
 }

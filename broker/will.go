@@ -308,9 +308,7 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 	if c := w.from; c != nil {
 		_ = c.await(ctx, func(done func(error)) error { c.After(done); return nil }) // the will does not depend on the outcome of these messages
 	}
-	for r.cfg.Access != nil && r.cfg.Access().Pending() && sleep.For(ctx, loadRetry) == nil {
-		continue
-	}
+	record := ws.awaitRecord(ctx, w)
 	now := r.now()
 	if m.Expiration != 0 {
 		m.Expiration += now - m.Timestamp
@@ -318,7 +316,7 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 	m.Timestamp = now
 	err, mayBeSent := ctx.Err(), false
 	if err == nil {
-		err = r.sendDeferred(ctx, w.record, w.client, m)
+		err = r.sendDeferred(ctx, record, w.client, m)
 		mayBeSent = KindOf(err) == KindUnknown
 	}
 	switch handedOver := errors.Is(context.Cause(ctx), errWillHandedOver); {
@@ -334,6 +332,19 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 	r.notEnqueued(ReasonRefused, m.Destination, r.ledgerOf(m.Destination), m, w.from)
 	r.cfg.Logger.Warn("Cannot publish a will", "client", clip(w.client), "destination", clip(m.Destination.String()), "error", err)
 	return willEnded
+}
+
+// awaitRecord returns the user of a will when its permissions are known, or ctx has ended. A will without a
+// delay keeps the LDAP groups of its connection.
+func (ws *wills) awaitRecord(ctx context.Context, w *will) string {
+	for r := ws.r; r.cfg.Access != nil && (w.Delay > 0 || r.cfg.Access().Pending()); {
+		if record, err := r.currentRecord(ctx, w.record); err == nil {
+			return record
+		} else if sleep.For(ctx, loadRetry) != nil {
+			break
+		}
+	}
+	return w.record
 }
 
 // stop ends all waits, so that this master publishes no further will.

@@ -37,11 +37,13 @@ const (
 
 // xaError converts a branch error to an XAException. Java clients parse the error code from the end
 // of the message.
-func xaError(err error) error {
+func xaError(err error) error { return xaErrorOr(xaFailed, err) }
+
+// xaErrorOr is xaError with another code for the errors that have none of their own.
+func xaErrorOr(code int, err error) error {
 	if err == nil || mustNotAnswer(err) {
 		return err
 	}
-	code := xaFailed
 	switch broker.KindOf(err) {
 	case broker.KindTxRolledBack:
 		code = xaRolledBack
@@ -132,8 +134,10 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 				c.respondVote(r, vote)
 			})
 		})
-	case wire.CommitOnePhase, wire.CommitTwoPhase:
-		c.blocking(l, func() { l.conn.CommitBranch(x, info.Step == wire.CommitOnePhase, done) })
+	case wire.CommitOnePhase:
+		c.blocking(l, func() { l.conn.CommitBranch(x, true, done) })
+	case wire.CommitTwoPhase: // XAER_RMERR would mean that the branch is rolled back [XA xa_commit]
+		c.blocking(l, func() { l.conn.CommitBranch(x, false, func(err error) { c.answer(r, xaErrorOr(xaUnavailable, err)) }) })
 	case wire.Rollback:
 		c.blocking(l, func() {
 			l.conn.RollbackBranch(x, func(err error) {

@@ -178,6 +178,25 @@ func TestRepeatedBranch(t *testing.T) {
 	})
 }
 
+// A client replays a branch whose commit it has repeated. It waits only for the answer to the commit.
+func TestReplayOfACommittedBranch(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		x, p := branchID("x"), login(t, address, "c")
+		p.sendInBranch(x, "once")
+		p.steps(x, wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
+		p.conn.Close()
+		p = login(t, address, "c", func(i *wire.ConnectionInfo) { i.FailoverReconnect = true })
+		p.sendInBranch(x, "once")
+		p.steps(x, wire.Prepare, "100", wire.CommitTwoPhase, "done")
+		p.sendInBranch(x, "under a reused id")
+		p.steps(x, wire.CommitOnePhase, "100")
+		p.send("out", "last")
+		p.consume("out", 1, 10)
+		p.receive("once", "last")
+	})
+}
+
 // sendInBranch begins a branch, sends a message in it and ends the branch.
 func (p *peer) sendInBranch(x *wire.XATransactionID, text string) {
 	p.t.Helper()
