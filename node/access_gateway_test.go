@@ -59,8 +59,9 @@ func (n gatewayNode) want(status int, login, method, path, body string) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	user, password, _ := strings.Cut(login, ":")
-	r.SetBasicAuth(user, password)
+	if user, password, ok := strings.Cut(login, ":"); ok {
+		r.SetBasicAuth(user, password)
+	}
 	r.Header.Set("Content-Type", "application/json")
 	r.Close = true
 	answer, err := http.DefaultClient.Do(r)
@@ -188,4 +189,17 @@ func TestSeparateLoginsOfTheConsole(t *testing.T) {
 			n.want(c.status, "ann:pw", http.MethodGet, path, "")
 		})
 	}
+}
+
+func TestOpenGatewayKeepsTheLoginsOfTheBroker(t *testing.T) {
+	const open, pay = `<bean class="org.eclipse.jetty.security.ConstraintMapping"><property name="pathSpec" value="/api/message/*"/><property name="constraint">
+		<bean class="org.eclipse.jetty.util.security.Constraint"><property name="authenticate" value="false"/></bean></property></bean></beans>`, "/api/message/pay.out?type=queue&readTimeout=5000"
+	n := startGatewayNode(t, map[string]string{"login.config": fileLogins, "users.properties": "ann=pw\nboss=pw\n", "groups.properties": "admins=boss\n",
+		"jetty.xml": strings.Replace(sharedLoginsJetty, "</beans>", open, 1)})
+	n.want(http.StatusOK, "boss:pw", http.MethodPost, pay, "secret")
+	n.want(http.StatusForbidden, "", http.MethodGet, pay, "")
+	n.want(http.StatusForbidden, "", http.MethodPost, pay, "forged")
+	n.want(http.StatusUnauthorized, "boss:wrong", http.MethodGet, pay, "")
+	n.want(http.StatusForbidden, "ann:pw", http.MethodGet, pay, "")
+	n.want(http.StatusOK, "boss:pw", http.MethodGet, pay, "")
 }

@@ -13,7 +13,7 @@ import (
 
 const (
 	readerIdleTimeout = 10 * time.Minute // an unused reader with a client id is closed after this time
-	maxReaders        = 1000
+	maxReaders        = 1000             // for each user
 )
 
 // errBusy is returned when a concurrent request uses the same client id.
@@ -227,7 +227,7 @@ func (rs *readers) find(key readerKey, grant string) (r *reader, fresh bool, err
 		}
 	}
 	if r == nil {
-		if len(rs.all) >= maxReaders {
+		if rs.countOf(key) >= maxReaders {
 			return nil, false, errors.New("too many client ids are in use: release one with action=unsubscribe")
 		}
 		r, fresh = newReader(), true
@@ -245,6 +245,16 @@ func (rs *readers) find(key readerKey, grant string) (r *reader, fresh bool, err
 	}
 	r.idle.Stop()
 	return r, fresh, nil
+}
+
+// countOf returns the number of readers of a key's user. The broker limits the connections of all users. mu is held.
+func (rs *readers) countOf(key readerKey) (n int) {
+	for k := range rs.all {
+		if k.user == key.user && k.ofBroker == key.ofBroker {
+			n++
+		}
+	}
+	return n
 }
 
 func (rs *readers) drop(key readerKey, r *reader) {

@@ -169,8 +169,11 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 		}
 		k, caller := cachedLogin{user: anonymous}, forward.CallerOf(r.Context())
 		var err error
-		switch {
-		case re.open && caller.Record == "":
+		_, _, given := credentials(r)
+		switch ofBroker := isGatewayRequest(r) && s.guard() != nil; { // as in ActiveMQ, jetty.xml cannot waive the broker's logins
+		case re.open && ofBroker && !given:
+			k.user = model.User{Client: true, OfBroker: true}
+		case re.open && !ofBroker && caller.Record == "":
 		case caller.Via != "":
 			k, err = s.resumeLogin(caller)
 			k.user.Role = min(k.user.Role, model.Role(caller.Role))

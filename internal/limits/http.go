@@ -5,7 +5,7 @@ var http = []Limit{
 		Beyond: "Status 431."},
 	{Resource: "Body for `/api/message`", Scope: "request", Source: "console/web.maxMessageBody", Unit: Bytes,
 		Beyond: "The request is refused."},
-	{Resource: "Client ids of `/api/message`", Scope: "node", Source: "console/web.maxReaders",
+	{Resource: "Client ids of `/api/message`", Scope: "user and node", Source: "console/web.maxReaders",
 		Beyond: "A request with another client id is refused."},
 	{Resource: "Connections reserved for health checks and pending logins", Scope: "port", Source: "console/web.HealthReserve",
 		Beyond: "The oldest connection without a login is closed."},
