@@ -21,9 +21,16 @@ type risks struct {
 
 // warnRisk logs a risk if the target is ActiveMQ. mu is held.
 func (f *flow) warnRisk(text string) {
-	if r := &f.mu.risks; f.toActiveMQ() && !r.logged[text] {
-		r.logged[text] = true
-		f.near.Logger.Warn("A bridge to ActiveMQ can lose or duplicate messages", "connector", f.terms.Name, "broker", f.to.Broker().BrokerName, "reason", text)
+	if f.toActiveMQ() {
+		f.warnOnce("A bridge to ActiveMQ can lose or duplicate messages", text)
+	}
+}
+
+// warnOnce logs a warning, unless the flow has logged one for the same reason. mu is held.
+func (f *flow) warnOnce(text, reason string, args ...any) {
+	if r := &f.mu.risks; !r.logged[reason] {
+		r.logged[reason] = true
+		f.near.Logger.Warn(text, append([]any{"connector", f.terms.Name, "broker", f.to.Broker().BrokerName, "reason", reason}, args...)...)
 	}
 }
 

@@ -158,11 +158,40 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 			if t.foreign { // ActiveMQ announces the consumer's options, but Quorate has checked the permissions for the whole name
 				d.Name, _, _ = strings.Cut(d.Name, "?")
 			}
-			if d.Name != "" && t.permits(d) && !yield(protocolDestination(d)) {
-				return
+			for _, part := range t.forwardedParts(d) {
+				if (part == d || isWildcardOrTaken(part, info)) && !yield(protocolDestination(part)) {
+					return
+				}
 			}
 		}
 	}
+}
+
+// forwardedParts returns d if the connector forwards it, and otherwise the parts of its wildcard that the lists include.
+// The wildcard may stand for narrower consumers at a more distant broker.
+func (t *table) forwardedParts(d message.Destination) (parts []message.Destination) {
+	if d.Name != "" && t.permits(d) {
+		return []message.Destination{d}
+	}
+	if !wildcard.IsPattern(d.Name) {
+		return nil
+	}
+	for _, entry := range slices.Concat(t.terms.Included, t.terms.Static) {
+		for name := range strings.SplitSeq(entry.Name, ",") {
+			if entry.Kind != d.Kind || !wildcard.Overlap(name, d.Name) {
+				continue
+			}
+			if part := (message.Destination{Kind: d.Kind, Name: wildcard.Intersect(d.Name, name)}); t.permits(part) && !slices.Contains(parts, part) {
+				parts = append(parts, part)
+			}
+		}
+	}
+	return parts
+}
+
+// isWildcardOrTaken applies a consumer's queue filter to a part of its wildcard. The source applies it to a pattern.
+func isWildcardOrTaken(part message.Destination, info *wire.ConsumerInfo) bool {
+	return part.Kind != message.Queue || hasWildcardChar(part.Name) || wildcard.Permits(info.QueueFilter(), part.Name)
 }
 
 // stores reports whether the flow has a durable subscription that covers a topic.

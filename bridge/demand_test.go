@@ -105,6 +105,10 @@ func TestDemand(t *testing.T) {
 			s.addConsumer(2, "topic://a.>")
 			s.refusePattern()
 		}, want: "topic://a.>, topic://a.>=NC-DS_near_a.>"},
+		"wildcard beyond the lists": {terms: func(t *Terms) { t.Included = append(topics("a.b.>", "a.c", "b.>"), queue("q.*.x")) }, steps: func(s *scenario) {
+			s.addConsumer(1, "topic://a.>/=d")
+			s.addConsumer(2, "queue://*.eu.>")
+		}, want: "queue://q.eu.x, topic://a.b.>=NC-DS_near_a.b.>, topic://a.c=NC-DS_near_a.c"},
 		"narrower is not shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
 			want: "queue://a.*, queue://a.>"},
 		"composite": {steps: func(s *scenario) {
@@ -268,5 +272,37 @@ func TestOmissions(t *testing.T) {
 		if got := terms.omissions(topics("t.>")[0]); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+// The target replaces a narrow subscription of its own bridge by a wider one, which the source does not accept.
+func TestNarrowerSubscriptionStaysUntilTheWiderOneExists(t *testing.T) {
+	for name, end := range map[string]func(s *scenario, wide *demand){
+		"accepted": func(s *scenario, wide *demand) { wide.exists = true; s.table.invalidate(wide) },
+		"deleted":  func(s *scenario, _ *demand) { s.table.removeSubscriber(subscriber{"client", durablePrefix + "wide"}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScenario(func(t *Terms) { t.ConsumerTTL = 2 })
+			s.addConsumer(1, "topic://a.b/="+durablePrefix+"narrow", "third")
+			narrow := s.table.changed[0]
+			narrow.exists = true
+			needed := func() bool {
+				for i := 0; i < len(s.table.changed); i++ {
+					if d := s.table.changed[i]; d.stale {
+						s.table.review(d)
+					}
+				}
+				return narrow.needed
+			}
+			s.addConsumer(2, "topic://a.>/="+durablePrefix+"wide", "third")
+			s.refusePattern()
+			s.table.removeSubscriber(subscriber{"client", durablePrefix + "narrow"})
+			if !needed() {
+				t.Error("the narrower subscription is given up while no other stores its messages")
+			}
+			if end(s, s.table.patterns[0]); needed() {
+				t.Error("the narrower subscription stays for ever")
+			}
+		})
 	}
 }

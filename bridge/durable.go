@@ -21,6 +21,7 @@ type durableState struct {
 	stale   bool             // review must run before the fields below are used
 	needed  bool             // if false, the subscription is drained and deleted
 	covers  bool             // the subscription makes those of narrower topics unnecessary
+	masks   bool             // the source lacks the subscription, and a bridge's subscription at the target may stand for narrower ones
 	dormant bool             // dynamicOnly: the subscription is not read until a subscriber connects
 	path    []*wire.BrokerID // the brokers beyond the target that lead to the consumers
 
@@ -207,15 +208,30 @@ func (t *table) review(d *demand) {
 		d.path = mergePaths(paths)
 	}
 	d.stale = false
-	d.needed = exact && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
+	d.needed = (exact || d.exists && !d.replaced && t.masked(d)) && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
 	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected
 	if d.needed {
 		d.probing, d.replaced, d.drained, d.successors = false, false, false, nil
 	}
-	if now := exact && d.exists; now != d.covers {
-		d.covers = now
+	covers, masks := exact && d.exists, exact && !d.exists && d.hasDistantSubscriber()
+	if covers != d.covers || masks != d.masks {
+		d.covers, d.masks = covers, masks
 		t.invalidateNarrower(d)
 	}
+}
+
+func (d *demand) hasDistantSubscriber() bool {
+	for s := range d.durables {
+		if isBridgeSubscription(s.name) {
+			return true
+		}
+	}
+	return false
+}
+
+// masked reports whether a subscription may still have distant subscribers, although the target announces only a wider one.
+func (t *table) masked(d *demand) bool {
+	return slices.ContainsFunc(t.covering(*d.info.Destination), func(w *demand) bool { return w.masks && w != d })
 }
 
 // covered reports whether a wider durable subscription stores all messages of a demand.

@@ -50,12 +50,12 @@ type flow struct {
 		restored       bool                        // the flow's subscriptions at the source broker are in the table
 		unverified     map[*wire.ConsumerInfo]bool // subscribers that may have been deleted; see markUnverified
 		started        bool
-		watching       bool                          // the target has accepted the subscription to its advisories
-		informed       bool                          // the flow knows the target's subscribers, or needs none
-		byNumber       map[int64]*demand             // by subscription number
-		temps          map[wire.Destination]struct{} // temporary destinations of the target, mirrored at the source
-		deletedTemps   map[wire.Destination]struct{} // temps that are deleted at the target but not yet at the source
-		inheriting     bool                          // notifyClaimants is adding a consumer
+		watching       bool                                  // the target has accepted the subscription to its advisories
+		informed       bool                                  // the flow knows the target's subscribers, or needs none
+		byNumber       map[int64]*demand                     // by subscription number
+		temps          map[wire.Destination][]*wire.BrokerID // temporary destinations of the target, mirrored at the source, with their broker paths
+		deletedTemps   map[wire.Destination]struct{}         // temps that are deleted at the target but not yet at the source
+		inheriting     bool                                  // notifyClaimants is adding a consumer
 		ending         bool
 		idle           chan struct{} // if not nil, closed when no message is in flight
 		empty          chan struct{} // if not nil, closed when the flow has no subscription
@@ -67,7 +67,7 @@ func newFlow(near *Near, t *Terms, inward bool) *flow {
 	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
 	f.mu.risks = risks{map[string]bool{}, map[wire.ProducerID]int64{}}
 	f.mu.last = firstDemand - 1
-	f.mu.byNumber, f.mu.temps, f.mu.deletedTemps = map[int64]*demand{}, map[wire.Destination]struct{}{}, map[wire.Destination]struct{}{}
+	f.mu.byNumber, f.mu.temps, f.mu.deletedTemps = map[int64]*demand{}, map[wire.Destination][]*wire.BrokerID{}, map[wire.Destination]struct{}{}
 	return f
 }
 
@@ -216,13 +216,20 @@ func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
 		return
 	}
 	if info.OperationType == wire.AddDestination {
-		f.mu.temps[*d] = struct{}{}
+		f.mu.temps[*d] = append(info.BrokerPath, f.toID)
 		delete(f.mu.deletedTemps, *d)
-		add := &wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: d, BrokerPath: append(info.BrokerPath, f.toID)}
-		_ = f.from.Send(add, func(error) {}) // fails if the source already has it, for example in a ring
+		f.createMirror(d)
 	} else if _, made := f.mu.temps[*d]; made {
 		f.mu.deletedTemps[*d] = struct{}{}
 		f.mu.demands.abandon(*d)
+	}
+}
+
+// createMirror creates a destination at the source if it is a temporary destination of the target. That fails while
+// another connection has the name, such as the bridge of a second route. mu is held.
+func (f *flow) createMirror(d *wire.Destination) {
+	if path := f.mu.temps[*d]; path != nil {
+		_ = f.from.Send(&wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: d, BrokerPath: path}, func(error) {})
 	}
 }
 

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -127,14 +128,17 @@ func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 				o.overlaps = true
 			}
 		}
+	} else if sent := cmp.Or(in.Message.OriginalDestination, in.Message.Destination); sent != nil && isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 {
+		f.warnOnce("A bridge forwards both a topic and a queue that the topic feeds, so exclude one of them",
+			"the queue gets each message twice if the other broker has the same virtual destination", "topic", sent.Name, "queue", in.Destination.Name)
 	}
 	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
-		hops: len(in.Message.BrokerPath), counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || isWildcardTopic(in.Destination)
+		hops: len(in.Message.BrokerPath), counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
 }
 
-// isWildcardTopic reports whether a message to d reaches the subscriptions of several topics.
-func isWildcardTopic(d *wire.Destination) bool {
-	return isTopic(*d) && wildcard.IsPattern(strings.ReplaceAll(d.Name, ",", "."))
+// namesSeveralTopics reports whether a message to d reaches the subscriptions of several topics.
+func namesSeveralTopics(d *wire.Destination) bool {
+	return isTopic(*d) && (strings.Contains(d.Name, ",") || wildcard.IsPattern(d.Name))
 }
 
 // mayForward reports whether a message may be sent to the target. For a non-durable subscription,
@@ -184,7 +188,7 @@ type transfer struct {
 	counted    inFlightKey
 	follows    bool        // the target must not accept the message ahead of a refused one; see wire.FollowingProducer
 	wildcard   bool        // see sentToWildcard
-	registered bool        // tracked by the dedup
+	registered []dedupKey  // tracked by the dedup
 	skipped    bool        // this subscription did not forward the message
 	duplicates []*transfer // copies that other subscriptions delivered
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -130,4 +131,76 @@ func TestDirectRouteServesAnExcludedQueue(t *testing.T) {
 	a.connect(c, twoHops, once, func(t *Terms) { t.Name = "direct" })
 	a.send(here, "/queue/q.excluded", "direct")
 	c.receive(sub, "direct")
+}
+
+// The wider subscription replaces the narrower one at b, and a forwards only the narrower topic.
+func TestWiderSubscriberDoesNotHideAnIncludedTopic(t *testing.T) {
+	t.Parallel()
+	a, b, c := start(t, "a"), start(t, "b"), start(t, "c")
+	c.subscribe("ann", "shop.orders", wire.ConsumerInfo{})
+	c.subscribe("bob", "shop.>", wire.ConsumerInfo{})
+	b.connect(c, twoHops)
+	b.awaitBridgeTopics("shop.>")
+	a.connect(b, twoHops, func(t *Terms) { t.Included = topics("shop.orders") })
+	a.awaitBridgeTopics("shop.orders")
+	a.send(a.client(), "/topic/shop.other", "not included")
+	a.send(a.client(), "/topic/shop.orders", "m")
+	c.receive(c.resume("ann", "shop.orders"), "m")
+	c.receive(c.resume("bob", "shop.>"), "m")
+}
+
+func TestPartsOfATopicListCrossOnce(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), start(t, "b")
+	a.connect(b)
+	b.subscribe("ann", "t.>", wire.ConsumerInfo{})
+	b.subscribe("bob", "*.x", wire.ConsumerInfo{})
+	b.subscribe("eve", "*.y", wire.ConsumerInfo{})
+	a.awaitBridgeTopics("*.x", "*.y", "t.>")
+	a.send(a.client(), "/topic/t.x,t.y", "1", "2", "3")
+	b.receive(b.resume("bob", "*.x"), "1", "2", "3")
+	b.receive(b.resume("eve", "*.y"), "1", "2", "3")
+}
+
+// listen opens a connection that collects its deliveries.
+func (s *testBroker) listen() (*peer.Peer, chan *wire.MessageDispatch) {
+	got := make(chan *wire.MessageDispatch, 1)
+	p, err := peer.Open(s.ctx(), s.dial(), peer.Options{Handle: func(d wire.Data) {
+		if m, ok := d.(*wire.MessageDispatch); ok {
+			got <- m
+		}
+	}})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { p.Break(peer.ErrClosed) })
+	return p, got
+}
+
+func TestSecondRouteTakesOverATemporaryQueue(t *testing.T) {
+	t.Parallel()
+	a, b, c := start(t, "a"), start(t, "b"), start(t, "c")
+	requester, got := c.listen()
+	d := &wire.Destination{Kind: wire.TypeTempQueue, Name: requester.ID().Value + ":1"}
+	for _, cmd := range []wire.Command{&wire.DestinationInfo{ConnectionID: requester.ID(), Destination: d}, &wire.ConsumerInfo{ConsumerID: requester.Consumer(1), Destination: d, PrefetchSize: 1}} {
+		if err := requester.Ask(t.Context(), cmd); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.connect(a, duplex, twoHops)
+	a.awaitConsumers("temp-queue://"+d.Name, 1)
+	b.connect(c, duplex, twoHops)
+	b.awaitConsumers("temp-queue://"+d.Name, 1)
+	a.connect(b, duplex, twoHops)
+	a.awaitTrouble("belongs to another connection")
+	c.network.Stop()
+	c.resetNetwork()
+	a.await("the end of the direct route", func() bool { return len(a.Broker.Connections()) == 2 })
+	a.awaitConsumers("temp-queue://"+d.Name, 1)
+	responder, _ := a.listen()
+	from := responder.Producer(1)
+	if err := responder.Ask(t.Context(), &wire.Message{Kind: wire.TypeBytesMessage, ProducerID: from, Destination: d, MessageID: &wire.MessageID{ProducerID: from, ProducerSequenceID: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	c.await("the reply", func() bool { return len(got) == 1 })
 }

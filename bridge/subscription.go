@@ -169,6 +169,9 @@ func (f *flow) subscribe(d *demand) {
 	if info.Priority = 0; t.LowPriority {
 		info.Priority = int8(max(t.Priority-priorityPenalty(len(info.BrokerPath)), -128))
 	}
+	if d.refused {
+		f.createMirror(info.Destination)
+	}
 	if id := info.ConsumerID; id.ConnectionID != f.from.ID().Value {
 		_ = f.from.Send(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: id.ConnectionID, Value: id.SessionID}}, nil) // an error shows in the response to the next command
 	}
