@@ -3,7 +3,6 @@ package bridge
 import (
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/quorate/quorate/openwire/peer"
@@ -38,13 +37,7 @@ type dedupKey struct {
 	hops     int // a copy from a shorter route can reach more brokers
 }
 
-// keys returns one key for each topic of a message. Two subscriptions can deliver different parts of a list.
-func (p *transfer) keys() (all []dedupKey) {
-	for name := range strings.SplitSeq(p.dest.Name, ",") {
-		all = append(all, dedupKey{p.id.Identity(), p.sender, wire.Destination{Kind: p.dest.Kind, Name: name}, p.hops})
-	}
-	return all
-}
+func (p *transfer) key() dedupKey { return dedupKey{p.id.Identity(), p.sender, *p.dest, p.hops} }
 
 // A direction is an ordered pair of broker IDs, source and target, with the login at the target. The flows
 // of a direction send on one connection, so they must have the same permissions. A password can be a token,
@@ -108,38 +101,24 @@ func (c *dedup) oldest() *flow {
 	return c.flows[max(i, 0)]
 }
 
-// send forwards a message to the topics that have not had a copy. All messages in this direction
+// send forwards a message unless a copy has already been forwarded. All messages in this direction
 // use the connection of one flow, because several connections would reorder them.
 func (c *dedup) send(via *peer.Peer, p *transfer, in *wire.MessageDispatch) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var first *transfer
-	var fresh []dedupKey
-	var names []string
-	for _, k := range p.keys() {
-		if other := c.inFlight[k]; other != nil {
-			first = other
-		} else if _, ok := c.recent[k]; !ok {
-			fresh, names = append(fresh, k), append(names, k.dest.Name)
-		}
-	}
-	switch {
-	case len(fresh) > 0:
-	case first != nil:
-		first.duplicates = append(first.duplicates, p) // settled together with the first copy
+	k := p.key()
+	if other := c.inFlight[k]; other != nil {
+		other.duplicates = append(other.duplicates, p) // settled together with the first copy
 		return nil
-	default:
+	}
+	if _, ok := c.recent[k]; ok {
 		return errDuplicate
 	}
-	in.Destination = &wire.Destination{Kind: p.dest.Kind, Name: strings.Join(names, ",")}
-	if err := c.oldest().transmit(via, p, in); err != nil {
-		return err
+	err := c.oldest().transmit(via, p, in)
+	if err == nil {
+		c.inFlight[k], p.registered = p, true
 	}
-	for _, k := range fresh {
-		c.inFlight[k] = p
-	}
-	p.registered = fresh
-	return nil
+	return err
 }
 
 // errDuplicate is returned for a message of which the target has already confirmed a copy.
@@ -149,10 +128,12 @@ var errDuplicate = errors.New("the target broker already has the message")
 func (c *dedup) finish(p *transfer, confirmed bool) []*transfer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, k := range p.registered {
-		if delete(c.inFlight, k); !confirmed {
-			continue
-		}
+	if !p.registered {
+		return nil
+	}
+	k := p.key()
+	delete(c.inFlight, k)
+	if confirmed {
 		if c.next == len(c.order) {
 			c.order = append(c.order, dedupKey{})
 		}

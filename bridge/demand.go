@@ -131,15 +131,17 @@ func (t *table) add(info *wire.ConsumerInfo) {
 	if info.Browser || info.ConsumerID == nil || info.Destination == nil || isDurable(info) && !t.record(info) || !t.reachable(info.BrokerPath) {
 		return
 	}
-	for dest := range t.destinations(info) {
-		if t.terms.DynamicOnly && isListed(info) && !t.stores(dest) {
-			continue // with dynamicOnly, an offline subscriber keeps an existing subscription but does not create one
-		}
-		for _, d := range t.covering(dest) { // the target announces a consumer again if its filter changes
-			if old := d.members[*info.ConsumerID].info; old != nil && old.QueueFilter() != info.QueueFilter() && !isTopic(dest) {
+	if hasWildcardChar(info.Destination.Name) { // the target announces such a consumer again if its filter changes
+		for d := range t.each() {
+			if old := d.members[*info.ConsumerID].info; old != nil && old.QueueFilter() != info.QueueFilter() && !isTopic(*d.info.Destination) {
 				d.removeConsumer(*info.ConsumerID)
 				t.invalidate(d)
 			}
+		}
+	}
+	for dest := range t.destinations(info) {
+		if t.terms.DynamicOnly && isListed(info) && !t.stores(dest) && !(isBridgeSubscription(info.SubscriptionName) && t.storesPartOf(dest)) {
+			continue // with dynamicOnly, an offline subscriber keeps an existing subscription but does not create one
 		}
 		if t.serves(info, destination(&dest)) {
 			t.assign(info, dest)
@@ -197,6 +199,16 @@ func isWildcardOrTaken(part message.Destination, info *wire.ConsumerInfo) bool {
 // stores reports whether the flow has a durable subscription that covers a topic.
 func (t *table) stores(dest wire.Destination) bool {
 	return slices.ContainsFunc(t.covering(dest), (*demand).durable)
+}
+
+// storesPartOf reports whether the flow has a durable subscription within a wildcard.
+func (t *table) storesPartOf(dest wire.Destination) bool {
+	for d := range t.each() {
+		if d.durable() && wildcard.Covers(dest.Name, d.info.Destination.Name) {
+			return true
+		}
+	}
+	return false
 }
 
 // assign adds a consumer to the demands that cover it, or creates a new demand, and returns those

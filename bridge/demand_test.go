@@ -109,6 +109,20 @@ func TestDemand(t *testing.T) {
 			s.addConsumer(1, "topic://a.>/=d")
 			s.addConsumer(2, "queue://*.eu.>")
 		}, want: "queue://q.eu.x, topic://a.b.>=NC-DS_near_a.b.>, topic://a.c=NC-DS_near_a.c"},
+		"included queue is revoked": {terms: func(t *Terms) { t.Included = []message.Destination{queue("a.q"), queue("b.q")} }, steps: func(s *scenario) {
+			for _, filter := range []string{"+,+a.q,+b.q", "+,+b.q"} {
+				info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c"}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "*.q"}}
+				info.SetQueueFilter(filter)
+				s.table.add(info)
+			}
+		}, want: "queue://b.q"},
+		"offline bridge has widened its subscription": {terms: func(t *Terms) { t.DynamicOnly, t.ConsumerTTL = true, 2 }, steps: func(s *scenario) {
+			stored := func(topic string) *wire.ConsumerInfo {
+				return &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topic}, SubscriptionName: durablePrefix + "near_" + topic}
+			}
+			s.table.restore(stored("a.b"))
+			s.table.list([]*wire.ConsumerInfo{stored("a.>"), stored("b.>")}, "near")
+		}, want: "topic://a.>=NC-DS_near_a.>"},
 		"narrower is not shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
 			want: "queue://a.*, queue://a.>"},
 		"composite": {steps: func(s *scenario) {

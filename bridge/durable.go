@@ -209,7 +209,7 @@ func (t *table) review(d *demand) {
 	}
 	d.stale = false
 	d.needed = (exact || d.exists && !d.replaced && t.masked(d)) && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
-	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected
+	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected && !t.masked(d)
 	if d.needed {
 		d.probing, d.replaced, d.drained, d.successors = false, false, false, nil
 	}

@@ -122,18 +122,35 @@ func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 	k := inFlightKey{d, *in.Destination}
 	f.mu.inFlightTo[k]++
 	retried := d.durable() || in.Destination.Kind == wire.TypeQueue // other refused messages have no order to keep
-	if isTopic(*in.Destination) {
+	if sent := cmp.Or(in.Message.OriginalDestination, in.Message.Destination, in.Destination); isTopic(*in.Destination) {
 		if all := f.mu.demands.covering(*in.Destination); len(all) > 1 {
 			for _, o := range all {
 				o.overlaps = true
 			}
 		}
-	} else if sent := cmp.Or(in.Message.OriginalDestination, in.Message.Destination); sent != nil && isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 {
+		if f.mu.demands.mayCrossInParts(*in.Destination, *sent) {
+			in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
+		}
+	} else if isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 {
 		f.warnOnce("A bridge forwards both a topic and a queue that the topic feeds, so exclude one of them",
 			"the queue gets each message twice if the other broker has the same virtual destination", "topic", sent.Name, "queue", in.Destination.Name)
 	}
 	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
 		hops: len(in.Message.BrokerPath), counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
+}
+
+// mayCrossInParts reports whether subscriptions can deliver overlapping parts of a message that a list or rule has
+// sent to several topics. The parts differ in their destination, so neither broker detects the duplicate.
+func (t *table) mayCrossInParts(delivered, sent wire.Destination) bool {
+	if len(t.patterns) == 0 || delivered == sent && !strings.Contains(sent.Name, ",") {
+		return false
+	}
+	for name := range strings.SplitSeq(delivered.Name, ",") {
+		if len(t.covering(wire.Destination{Kind: delivered.Kind, Name: name})) > 1 {
+			return true
+		}
+	}
+	return false
 }
 
 // namesSeveralTopics reports whether a message to d reaches the subscriptions of several topics.
@@ -188,7 +205,7 @@ type transfer struct {
 	counted    inFlightKey
 	follows    bool        // the target must not accept the message ahead of a refused one; see wire.FollowingProducer
 	wildcard   bool        // see sentToWildcard
-	registered []dedupKey  // tracked by the dedup
+	registered bool        // tracked by the dedup
 	skipped    bool        // this subscription did not forward the message
 	duplicates []*transfer // copies that other subscriptions delivered
 }

@@ -149,17 +149,20 @@ func TestWiderSubscriberDoesNotHideAnIncludedTopic(t *testing.T) {
 	c.receive(c.resume("bob", "shop.>"), "m")
 }
 
-func TestPartsOfATopicListCrossOnce(t *testing.T) {
+func TestOverlappingPartsOfATopicListAreFlagged(t *testing.T) {
 	t.Parallel()
 	a, b := start(t, "a"), start(t, "b")
 	a.connect(b)
-	b.subscribe("ann", "t.>", wire.ConsumerInfo{})
-	b.subscribe("bob", "*.x", wire.ConsumerInfo{})
-	b.subscribe("eve", "*.y", wire.ConsumerInfo{})
-	a.awaitBridgeTopics("*.x", "*.y", "t.>")
-	a.send(a.client(), "/topic/t.x,t.y", "1", "2", "3")
-	b.receive(b.resume("bob", "*.x"), "1", "2", "3")
-	b.receive(b.resume("eve", "*.y"), "1", "2", "3")
+	ann, bob, producer := b.resume("ann", "t.>"), b.resume("bob", "*.x"), a.client()
+	a.awaitBridgeTopics("*.x", "t.>")
+	a.send(producer, "/topic/t.y,t.z", "apart")
+	if b.receive(ann, "apart").Redelivered() {
+		t.Error("a message of one subscription has the redelivered flag")
+	}
+	a.send(producer, "/topic/t.x,t.y", "m")
+	if !b.receive(bob, "m").Redelivered() || !b.receive(bob, "m").Redelivered() {
+		t.Error("a duplicate lacks the redelivered flag")
+	}
 }
 
 // listen opens a connection that collects its deliveries.
