@@ -607,15 +607,11 @@ func (c *localConn) mayEnd(b *branch) error {
 		return nil
 	}
 	tx, prepared := c.r.branches.get(b)
-	if c.began(tx) || (tx == nil || prepared != nil) && c.mayPerform(c.r.cfg.Store.Touches(b.xid)) && c.mayUseDestinations(prepared) {
+	began := tx != nil && (tx.c.is(c) || tx.c.authEnabled() && c.principal.Load().user.Is(tx.c.principal.Load().user))
+	if began || (tx == nil || prepared != nil) && c.mayPerform(c.r.cfg.Store.Touches(b.xid)) && c.mayUseDestinations(prepared) {
 		return nil
 	}
 	return c.refuseBranch(b.xid)
-}
-
-// began reports whether the connection's user has begun tx, which may be nil.
-func (c *localConn) began(tx *Tx) bool {
-	return tx != nil && (tx.c.is(c) || tx.c.authEnabled() && c.principal.Load().user.Is(tx.c.principal.Load().user))
 }
 
 func (c *localConn) refuseBranch(x store.Xid) error {
@@ -626,13 +622,20 @@ func (c *localConn) refuseBranch(x store.Xid) error {
 // be permitted to remove them. Release 0.3 recorded no sender.
 func (c *localConn) mayRollBack(b *branch) error {
 	tx, _ := c.r.branches.get(b)
-	if !c.authEnabled() || c.began(tx) {
+	if !c.authEnabled() || tx != nil && tx.c.Sender() == c.Sender() {
 		return nil
 	}
 	own := []string{"", c.Sender()}
+	protected := func(to store.Target) bool { // the rules may have changed since the prepare
+		box := c.r.boxOf(to.Queue)
+		return box != nil && box.durable == nil && !c.mayDiscardAt(box.dest)
+	}
 	for _, t := range c.r.cfg.Store.Touches(b.xid) {
 		m, err := message.DecodeHeader(t.Header)
-		if err == nil && (tx != nil || !slices.Contains(own, wireOf(m).Sender)) && !c.mayDiscardAt(m.Destination) {
+		if err != nil || tx == nil && slices.Contains(own, wireOf(m).Sender) {
+			continue // a removal has no header
+		}
+		if d := m.Destination; !c.mayDiscardCopies(d) || d.Kind.IsTemp() && c.mayInspect(access.Read, d) != nil || slices.ContainsFunc(t.Targets, protected) {
 			return c.refuseBranch(b.xid)
 		}
 	}

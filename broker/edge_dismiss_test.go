@@ -689,3 +689,39 @@ func TestCrashReportsTheLossOfAPartialBacklog(t *testing.T) {
 		await(t, c.closed)
 	})
 }
+
+// A client keeps its backlog if a transfer overlaps its return, or if its connection cannot be resumed.
+func TestReturningClientKeepsItsBacklog(t *testing.T) {
+	for _, name := range []string{"transfer during the return", "failed resume"} {
+		simulate(t, name, func(t *testing.T) {
+			k, info := newCluster(t, broker.Config{}), broker.ConnInfo{ID: "ID:c", Resumes: true}
+			open := func(kind message.Kind, c *client, name string) message.Destination {
+				d, err := c.TempDestination(kind, name)
+				check(t, err)
+				return d
+			}
+			c, err := dial(t, k.a.Broker(), info)
+			check(t, err)
+			spec := broker.Spec{ID: "s", Destination: open(message.TempTopic, c, "ID:c:1"), Pull: true}
+			c.subscribe(spec)
+			k.connect(k.b, "").send(nil, stored(spec.Destination, "reply"))
+			if name == "failed resume" {
+				deleted := open(message.TempQueue, c, "ID:c:2")
+				c.subscribe(broker.Spec{Destination: deleted})
+				check(t, c.ForceDeleteTemp(deleted))
+				k.Transfer()
+				await(t, c.closed)
+			} else {
+				c.PrepareDisconnect(t.Context())
+			}
+			c.Conn.Close()
+			c, err = dial(t, k.b.Broker(), info)
+			check(t, err)
+			open(message.TempTopic, c, "ID:c:1")
+			k.Transfer()
+			spec.Pull = false
+			c.subscribe(spec)
+			c.expect("reply")
+		})
+	}
+}

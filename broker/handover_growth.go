@@ -11,6 +11,7 @@ type handoverGrowth struct {
 	exportLimit atomic.Int64 // replaces master.handoverLimit
 	left        atomic.Int64 // bytes until tooLarge reports true
 	relayed     atomic.Int64 // bytes of the relayed sends, counted before they arrive
+	committed   atomic.Int64 // likewise, of the prepared branches
 }
 
 // expectGrowth starts the count. The growth may take half of the space between the backlog and size.
@@ -60,11 +61,12 @@ func (c *localConn) holdRelayedSends(sends []outgoing) error {
 // checkGrowth refuses the commit of a prepared branch if the handover could not pass on its messages. The branch stays
 // prepared, and the next master commits it.
 func (r *master) checkGrowth(op string, sends []outgoing) error {
-	limit := r.handover.growth.exportLimit.Load()
-	if limit == 0 {
+	g := &r.handover.growth
+	if g.exportLimit.Load() == 0 {
 		return nil
 	}
-	if size := volatileSize(sends); size > 0 && size+r.volatileBytes() > limit {
+	if size := volatileSize(sends); size > 0 && g.committed.Add(size)+r.volatileBytes() > g.exportLimit.Load() {
+		g.committed.Add(-size)
 		return errorf(KindResourceLimit, op, "leadership is being transferred, and the messages would exceed handoverLimit: try again")
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/handover"
@@ -65,6 +64,9 @@ func (r *master) exportState(ctx context.Context, wills []*handover.Will) (Hando
 	}
 	x := &export{r: r, limit: max(r.handoverLimit(), r.handover.growth.exportLimit.Load(), r.handover.imported.Load()), targets: map[*mailbox]*handover.Backlog{}}
 	x.record.TermIndex, x.record.Wills = uint64(r.cfg.Store.ReignIndex()), wills
+	r.handover.postponed.Lock()
+	x.record.Clients, r.handover.postponed.clients = r.handover.postponed.clients, nil
+	r.handover.postponed.Unlock()
 	x.addClients()
 	r.eachEndangeredSend(func(s *outgoing, box *mailbox) {
 		if target := x.targets[box]; target != nil && s.msg.Persistent {
@@ -403,8 +405,10 @@ func (r *master) importState() error {
 	}
 	im := importer{r: r}
 	im.queues(record.Queues)
-	for _, c := range record.Clients {
-		im.client(c)
+	if r.cfg.Access != nil && r.cfg.Access().Pending() {
+		r.handover.postponed.clients = record.Clients
+	} else {
+		im.clients(record.Clients)
 	}
 	if err := r.syncShards(r.ctx); err != nil {
 		return err
@@ -471,28 +475,56 @@ func (im *importer) queues(all []*handover.Queue) {
 	}
 }
 
-// client restores the objects of one connection as detached objects. They get the current
-// permissions of their user.
-func (im *importer) client(c *handover.Client) {
+// importPostponed restores the clients of the previous master when the permissions are known. No client can use an
+// object before then.
+func (r *master) importPostponed() {
+	p := &r.handover.postponed
+	p.Lock()
+	defer p.Unlock()
+	if p.clients != nil && !r.cfg.Access().Pending() {
+		(&importer{r: r}).clients(p.clients)
+		p.clients = nil
+	}
+}
+
+// clients restores the objects of connections as detached objects. They get the current permissions of
+// their users. A subscription can need a temporary topic of a later record.
+func (im *importer) clients(all []*handover.Client) {
+	restored := make([]*detachedClient, len(all))
+	for i, c := range all {
+		restored[i] = im.client(c)
+	}
+	for i, c := range all {
+		for _, s := range c.Subs {
+			switch d := restored[i]; {
+			case d == nil:
+				im.discard(s.Messages)
+			case c.UserRecord == "" && hasWildcard(s.Destination.Name): // the client's return proves only the permission for the pattern
+				claimed := im.r.onBehalfOf(byClaim + c.User)
+				im.subscription(d, s, claimed)
+				claimed.Close()
+			default:
+				im.subscription(d, s, d.conn)
+			}
+		}
+	}
+}
+
+// client restores a client with its temporary destinations. It returns nil if two users had the same connection id.
+func (im *importer) client(c *handover.Client) *detachedClient {
 	r := im.r
 	p := r.principalFor(c.UserRecord)
 	if p != nil {
 		p.anyTopic = true
-		if p.guard.Pending() { // the checks at the client's return suffice
-			p.guard = &access.Guard{Login: p.guard.Login}
-		}
 	}
 	r.registry.mu.Lock()
 	d := r.detachedClientLocked(c.ID, c.User, p)
 	r.registry.mu.Unlock()
-	if d == nil { // two users had the same connection id
+	if d == nil {
 		for _, t := range c.Temps {
 			im.discard(t.Messages)
 		}
-		for _, s := range c.Subs {
-			im.discard(s.Messages)
-		}
-		return
+		return nil
 	}
 	for _, t := range c.Temps {
 		temp, err := d.restoreTemp(t.Dest)
@@ -508,15 +540,7 @@ func (im *importer) client(c *handover.Client) {
 			im.messages(box, t.Messages)
 		}
 	}
-	for _, s := range c.Subs {
-		if c.UserRecord == "" && hasWildcard(s.Destination.Name) { // the client's return proves only the permission for the pattern
-			claimed := r.onBehalfOf(byClaim + c.User)
-			im.subscription(d, s, claimed)
-			claimed.Close()
-		} else {
-			im.subscription(d, s, d.conn)
-		}
-	}
+	return d
 }
 
 // subscription restores a subscription with the messages that reader may receive.

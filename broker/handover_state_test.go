@@ -84,11 +84,12 @@ func TestHandoverBeforeThePermissionsAreLoaded(t *testing.T) {
 		owner.subscribe(spec)
 		owner.send(persistent(owner.temp(message.TempQueue, "ID:c:1"), "reply"), nil)
 		owner.send(persistent(spec.Destination, "event"), nil)
-		r.export()
-		now.Store(access.AskingDirectory(loaded.Login, &access.DirectoryMap{}))
-		r.failover()
+		for range 2 {
+			r.export()
+			now.Store(access.AskingDirectory(loaded.Login, &access.DirectoryMap{}))
+			r.failover()
+		}
 		now.Store(loaded)
-		r.b.AccessChanged()
 		back := r.connectAs(info)
 		back.subscribe(Spec{Destination: back.temp(message.TempQueue, "ID:c:1"), Prefetch: 1})
 		spec.Pull, spec.Prefetch = false, 1

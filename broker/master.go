@@ -175,6 +175,7 @@ func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*localConn, e
 	}
 	c := newConn(&connection{connBase: connBase{r: r, info: info, out: out}, since: r.cfg.Now(), id: r.ids.Add(1)})
 	c.principal.Store(p)
+	r.importPostponed()
 	if info.Via != "" {
 		c.bridgeUser = c.userRecord()
 	}

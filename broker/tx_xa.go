@@ -169,6 +169,9 @@ func (c *localConn) Branch(x store.Xid, again bool) (*Tx, error) {
 		return nil, rollbackOnlyError(op, x)
 	}
 	if s := c.r.cfg.Store.Branch(x).State; s != store.BranchUnknown && (again || s != store.BranchCommitted) {
+		if s == store.BranchCommitted { // if this is no replay, another connection must not complete the branch without this part
+			bs.markRollbackOnly(c.Sender(), x)
+		}
 		return nil, stateError(op, x, s)
 	}
 	c.mu.Lock()

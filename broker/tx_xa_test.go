@@ -553,6 +553,14 @@ func TestReusedIDDoesNotConfirmLostWork(t *testing.T) {
 	for name, lose := range map[string]func(*rig, *client){
 		"close":    func(_ *rig, a *client) { a.c.Close() },
 		"failover": func(r *rig, _ *client) { r.failover() },
+		"a reconnected part of a shared branch": func(r *rig, _ *client) {
+			r.failover()
+			for _, reconnected := range []bool{true, false} {
+				if _, err := r.connect("").c.Branch(branchName, reconnected); err == nil {
+					r.t.Error("the branch continues without a part")
+				}
+			}
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, nil)
@@ -578,15 +586,19 @@ func TestReusedIDDoesNotConfirmLostWork(t *testing.T) {
 func TestRollbackNeedsTheSenderOrAReader(t *testing.T) {
 	for _, failover := range []bool{false, true} {
 		for _, c := range []struct {
-			sender, user string
-			allowed      bool
-		}{{"root", "w", false}, {"w", "w", true}, {"w", "root", true}} {
+			sender, user, to string
+			allowed          bool
+		}{{"root", "w", "t.q", false}, {"w", "w", "t.q", true}, {"w", "root", "t.q", true}, {"root", "rw", "t.forward", false}} {
 			t.Run(fmt.Sprint(c, failover), func(t *testing.T) {
-				r, q := newRig(t, withPermissions), queueNamed("t.q")
+				q := queueNamed(strings.Replace(c.to, "t.forward", "hidden", 1))
+				r := newRig(t, func(cfg *Config) {
+					withPermissions(cfg)
+					cfg.Virtual.Composites = []Composite{{Destination: queueNamed("t.forward"), ForwardOnly: true, Forward: []Forward{{Destination: q}}}}
+				})
 				login := func(user string) *client { return r.connectAs(ConnInfo{User: user, Password: "pw"}) }
 				login("root").send(persistent(q, "first"), nil)
 				a := login(c.sender)
-				a.send(withWire(persistent(q, "1"), message.Wire{Sender: a.c.Sender()}), a.begin(branchName))
+				a.send(withWire(persistent(queueNamed(c.to), "1"), message.Wire{Sender: a.c.Sender()}), a.begin(branchName))
 				r.must(errorOf(a.prepare(branchName)))
 				if failover {
 					r.failover()

@@ -289,7 +289,7 @@ func (ws *wills) publish(w *will) {
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
 		if next == willDelayed {
-			w.Delay, w.due = 0, time.Now().Add(willTimeout) // 0.3 fails if it imports a will that is due
+			w.Delay, w.due = min(w.Delay, time.Millisecond), time.Now().Add(willTimeout) // 0.3 fails if it imports a will that is due
 		}
 		if ws.enter(w, next); ws.progress != nil {
 			close(ws.progress)
