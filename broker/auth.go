@@ -338,7 +338,6 @@ func (b *Broker) AccessChanged() {
 			c.replacePrincipal()
 		}
 	case r != nil:
-		r.importPostponed()
 		r.registry.mu.RLock()
 		r.registry.stored.addAll() // the change may have introduced permissions
 		r.registry.mu.RUnlock()

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/queue"
-	"github.com/quorate/quorate/internal/handover"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/store"
 )
@@ -53,11 +52,6 @@ type handoverProgress struct {
 	growth handoverGrowth
 
 	imported atomic.Int64 // bytes of the messages from the previous master, which no limit of this one may discard
-
-	postponed struct { // see importPostponed
-		sync.Mutex
-		clients []*handover.Client
-	}
 
 	removals atomic.Int64 // running purges, removals and moves; see beginRemoval
 	fenced   atomic.Bool  // no message enters or leaves a mailbox anymore; see master.fence

@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
-	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -72,30 +69,4 @@ func TestHandoverOfMixedBacklog(t *testing.T) {
 		}
 		b.nothing(r)
 	}
-}
-
-func TestHandoverBeforeThePermissionsAreLoaded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var now atomic.Pointer[access.Guard]
-		r := newRig(t, func(c *Config) { withPermissions(c); now.Store(c.Access()); c.Access = now.Load })
-		loaded, info := now.Load(), ConnInfo{ID: "ID:c", User: "root", Password: "pw", Resumes: true}
-		spec := Spec{ID: "s", Destination: topicNamed("t.t"), Pull: true}
-		owner := r.connectAs(info)
-		owner.subscribe(spec)
-		owner.send(persistent(owner.temp(message.TempQueue, "ID:c:1"), "reply"), nil)
-		owner.send(persistent(spec.Destination, "event"), nil)
-		for range 2 {
-			r.export()
-			now.Store(access.AskingDirectory(loaded.Login, &access.DirectoryMap{}))
-			r.failover()
-		}
-		now.Store(loaded)
-		back := r.connectAs(info)
-		back.subscribe(Spec{Destination: back.temp(message.TempQueue, "ID:c:1"), Prefetch: 1})
-		spec.Pull, spec.Prefetch = false, 1
-		back.subscribe(spec)
-		if synctest.Wait(); len(back.got) != 2 {
-			t.Errorf("%d of 2 messages have survived the transfer", len(back.got))
-		}
-	})
 }

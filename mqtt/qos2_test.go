@@ -404,6 +404,31 @@ func TestRemovedMessageReleasesItsIdentifier(t *testing.T) {
 	}
 }
 
+// A resend waits for the window while its subscription ends, and a new subscription gets the range of identifiers.
+func TestWaitingResendKeepsItsIdentifier(t *testing.T) {
+	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+		p, sender := c.login(nil, "device", mqtt5(60)), c.login(nil, "sender")
+		p.subscribe(2, "old", "other")
+		for i, topic := range []string{"old", "other"} {
+			sender.send(&wire.Publish{Topic: topic, QoS: 2, ID: uint16(i + 1), Payload: []byte("1")})
+		}
+		held := p.receive("old", "1").ID
+		p.ack(wire.TypePubrec, p.receive("other", "1").ID)
+		p.wantAck(wire.TypePubrel)
+		p = c.login(nil, "device", mqtt5(60), receiveMaximum(1))
+		filling := p.wantAck(wire.TypePubrel)
+		p.send(&wire.Unsubscribe{ID: 1, Filters: []string{"old"}})
+		want[wire.Packet](p)
+		p.subscribe(2, "new")
+		sender.send(&wire.Publish{Topic: "new", QoS: 2, ID: 3, Payload: []byte("1")})
+		synctest.Wait()
+		p.ack(wire.TypePubcomp, filling)
+		if p.receive("new", "1").ID == held {
+			c.t.Error("the client still holds the identifier, and drops the message")
+		}
+	})
+}
+
 func TestEachQoS2StepIsOneEntry(t *testing.T) {
 	inCluster(t, "master and edge", broker.Config{}, func(c *cluster) {
 		for _, c.via = range []*solo.Edge{nil, c.a} {

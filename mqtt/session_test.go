@@ -226,6 +226,9 @@ func TestUnacknowledgedRetained(t *testing.T) {
 			want[*wire.Publish](sub) // not acknowledged
 			n.Failover()
 			sub, _ = login(t, address, "sub", keepSession)
+			if qos == 2 {
+				sub.ack(wire.TypePubcomp, sub.wantAck(wire.TypePubrel))
+			}
 			m := want[*wire.Publish](sub)
 			if m.Topic != "state/door" || !m.Retain || m.QoS != qos {
 				t.Fatalf("%+v", m)
@@ -333,7 +336,7 @@ func TestRefusedSubscription(t *testing.T) {
 }
 
 // TestResentRetainedGetsNewIdentifier checks that a resent retained message gets a new packet
-// identifier. A client that still holds the old identifier would report an error or drop the
+// identifier, and that the old one is released. A client that still holds it would drop a later
 // message as a duplicate.
 func TestResentRetainedGetsNewIdentifier(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
@@ -343,13 +346,10 @@ func TestResentRetainedGetsNewIdentifier(t *testing.T) {
 		pub.wantAck(wire.TypePubrec)
 		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(2, "state")
-		seen := map[uint16]bool{}
-		for range 4 { // the identifier is random
-			seen[want[*wire.Publish](sub).ID] = true
-			sub, _ = login(t, address, "sub", keepSession)
-		}
-		if len(seen) == 1 {
-			t.Error("the message always has the same identifier")
+		first := want[*wire.Publish](sub).ID
+		sub, _ = login(t, address, "sub", keepSession)
+		if released, second := sub.wantAck(wire.TypePubrel), want[*wire.Publish](sub).ID; released != first || second == first {
+			t.Errorf("the message had the identifier %d: got PUBREL for %d, and the message with %d", first, released, second)
 		}
 	})
 }

@@ -44,7 +44,7 @@ type window struct {
 	waiting     []*outbound            // messages that wait for space in the window, in order
 	shared      []*outbound            // like waiting, for shared subscriptions; sent first
 	stalled     []*outbound            // like waiting; the first needs an identifier that is still in use
-	sent        map[uint16]position    // messages that earlier connections sent, and that this connection has not sent again
+	sent        map[uint16]position    // messages that earlier connections sent, until their PUBREC
 	unrecorded  []*outbound            // see recordSent
 	released    map[position]*outbound // messages that earlier connections released, which may still be in their queues
 	maybeQueued int                    // number of entries of released with maybeQueued set
@@ -102,6 +102,9 @@ func (c *connection) start(p *outbound) {
 		outcome := make(chan error, 1)
 		p.pinning = outcome
 		p.delivery.Pin(func(err error) { outcome <- err })
+	}
+	if p.qos == 2 && c.persistent && p.pos == (position{}) { // the client keeps a sequential identifier until PUBREL, too
+		p.pos.ID, p.unrecorded = p.id, true
 	}
 	if p.unrecorded {
 		c.mu.window.unrecorded = append(c.mu.window.unrecorded, p)
@@ -188,7 +191,6 @@ func (c *connection) dispatch(p *outbound) {
 		if p.unrecorded = at != p.pos; ok && p.unrecorded {
 			c.releaseRemoved(at)
 		}
-		delete(w.sent, p.pos.ID)
 	}
 	c.markOvertaken(p)
 	switch {
@@ -225,6 +227,9 @@ func publishedQoS(m *message.Message) byte {
 func (c *connection) handleAck(a *wire.Ack) {
 	c.mu.Lock()
 	p := c.mu.window.inFlight[a.ID]
+	if p != nil && a.Kind == wire.TypePubrec && c.mu.window.sent[a.ID] == p.pos {
+		delete(c.mu.window.sent, a.ID)
+	}
 	switch {
 	case a.Kind == wire.TypePubrec && (p == nil || p.released):
 		if !a.Code.Failed() && (p == nil || p.logged) { // otherwise the first PUBREL is still pending
@@ -237,9 +242,6 @@ func (c *connection) handleAck(a *wire.Ack) {
 		return
 	case a.Kind == wire.TypePubrec && !a.Code.Failed(): // a failure code ends the exchange [MQTT-4.3.3-4]
 		p.released = true
-		if c.persistent && p.pos == (position{}) {
-			p.pos.ID = p.id // store the identifier, because the client keeps it reserved until this or a later master sends the PUBREL
-		}
 		c.mu.Unlock()
 		c.sendRelease(p)
 		c.mu.Lock()
@@ -353,7 +355,7 @@ func (c *connection) recordSent() error {
 
 // forgetSent undoes recordSent for a message that the client does not hold.
 func (c *connection) forgetSent(p *outbound) {
-	if p.qos == 2 && p.pos.Queue != 0 {
+	if p.qos == 2 && p.pos != (position{}) {
 		c.bc.Forget(c.clientID, []string{p.pos.SentNote()}, nil)
 	}
 }
@@ -389,7 +391,9 @@ func (c *connection) resumeExchanges(s *session.Session) {
 	w := &c.mu.window
 	w.sent, w.released = map[uint16]position{}, map[position]*outbound{}
 	for _, at := range s.Sent {
-		w.sent[at.ID] = at
+		if w.sent[at.ID] = at; at.Queue == 0 { // such a message is sent again under a new identifier
+			c.releaseRemoved(at)
+		}
 	}
 	for _, at := range s.Released {
 		if p := c.releaseRemoved(at); at.Queue != 0 {
@@ -441,9 +445,6 @@ func (p *outbound) settleAs(outcome broker.Outcome, done func(error)) {
 func (c *connection) drop(p *outbound) {
 	c.mu.Lock()
 	if c.mu.window.inFlight[p.id] == p {
-		if p.qos == 2 && p.pos.Queue != 0 && !p.firstSend { // an earlier connection has sent it
-			c.mu.window.sent[p.id] = p.pos
-		}
 		delete(c.mu.window.inFlight, p.id)
 		c.advance()
 	}
