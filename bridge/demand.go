@@ -22,6 +22,7 @@ type demand struct {
 	info       wire.ConsumerInfo // from the first consumer, with the demand's Destination and Selector
 	static     bool              // from staticallyIncludedDestinations; needs no consumer
 	members    map[wire.ConsumerID]member
+	partial    bool                  // a member has had other destinations too
 	exactCount int                   // number of members whose exact field is set
 	durables   map[subscriber]member // durable subscribers, which are also served while offline
 	subscription
@@ -72,6 +73,7 @@ type table struct {
 	byName   map[wire.Destination][]*demand
 	patterns []*demand // demands with wildcards, which are also in byName
 	changed  []*demand
+	missing  []wire.Destination // queues to create at the source, because a virtual topic feeds only existing ones
 
 	subscribers map[subscriber]*wire.ConsumerInfo // the durable subscribers of the target broker, served or not
 	complete    bool                              // subscribers includes those that are offline
@@ -131,17 +133,15 @@ func (t *table) add(info *wire.ConsumerInfo) {
 	if info.Browser || info.ConsumerID == nil || info.Destination == nil || isDurable(info) && !t.record(info) || !t.reachable(info.BrokerPath) {
 		return
 	}
-	if hasWildcardChar(info.Destination.Name) { // the target announces such a consumer again if its filter changes
-		for d := range t.each() {
-			if old := d.members[*info.ConsumerID].info; old != nil && old.QueueFilter() != info.QueueFilter() && !isTopic(*d.info.Destination) {
+	for dest := range t.destinations(info) {
+		if t.terms.DynamicOnly && isListed(info) && !t.stores(dest) && !t.storesPartOf(dest) {
+			continue // with dynamicOnly, an offline subscriber keeps an existing subscription but does not create one
+		}
+		for _, d := range t.covering(dest) { // the target announces a consumer again if its filter changes
+			if old := d.members[*info.ConsumerID].info; old != nil && old.QueueFilter() != info.QueueFilter() && !isTopic(dest) {
 				d.removeConsumer(*info.ConsumerID)
 				t.invalidate(d)
 			}
-		}
-	}
-	for dest := range t.destinations(info) {
-		if t.terms.DynamicOnly && isListed(info) && !t.stores(dest) && !(isBridgeSubscription(info.SubscriptionName) && t.storesPartOf(dest)) {
-			continue // with dynamicOnly, an offline subscriber keeps an existing subscription but does not create one
 		}
 		if t.serves(info, destination(&dest)) {
 			t.assign(info, dest)
@@ -161,7 +161,7 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 				d.Name, _, _ = strings.Cut(d.Name, "?")
 			}
 			for _, part := range t.forwardedParts(d) {
-				if (part == d || isWildcardOrTaken(part, info)) && !yield(protocolDestination(part)) {
+				if !yield(protocolDestination(part)) {
 					return
 				}
 			}
@@ -169,13 +169,13 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 	}
 }
 
-// forwardedParts returns d if the connector forwards it, and otherwise the parts of its wildcard that the lists include.
-// The wildcard may stand for narrower consumers at a more distant broker.
+// forwardedParts returns d if the connector forwards it, and otherwise the parts of a topic's wildcard that the lists include.
+// The wildcard may stand for narrower subscribers at a more distant broker.
 func (t *table) forwardedParts(d message.Destination) (parts []message.Destination) {
 	if d.Name != "" && t.permits(d) {
 		return []message.Destination{d}
 	}
-	if !wildcard.IsPattern(d.Name) {
+	if d.Kind != message.Topic || !wildcard.IsPattern(d.Name) {
 		return nil
 	}
 	for _, entry := range slices.Concat(t.terms.Included, t.terms.Static) {
@@ -189,11 +189,6 @@ func (t *table) forwardedParts(d message.Destination) (parts []message.Destinati
 		}
 	}
 	return parts
-}
-
-// isWildcardOrTaken applies a consumer's queue filter to a part of its wildcard. The source applies it to a pattern.
-func isWildcardOrTaken(part message.Destination, info *wire.ConsumerInfo) bool {
-	return part.Kind != message.Queue || hasWildcardChar(part.Name) || wildcard.Permits(info.QueueFilter(), part.Name)
 }
 
 // stores reports whether the flow has a durable subscription that covers a topic.
@@ -226,6 +221,9 @@ func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand
 	for _, d := range all {
 		same := isTopic(dest) || filterOf(info, dest) == d.info.QueueFilter() && len(info.BrokerPath) <= len(d.info.BrokerPath)
 		d.join(member{info, dest == *d.info.Destination && same, durable})
+		if d.partial = d.partial || *info.Destination != dest; d.static && dest != *d.info.Destination {
+			t.missing = append(t.missing, dest)
+		}
 		t.invalidate(d)
 	}
 	return all
@@ -245,10 +243,10 @@ func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination
 		return true
 	case !t.terms.Conduit:
 		return false
+	case dest != *d.info.Destination && (!d.static || hasWildcardChar(dest.Name)):
+		return false // the wider subscription would create no queue, and may not read this one
 	case d.info.QueueFilter() != filterOf(info, dest) && !wildcard.Permits(d.info.QueueFilter(), dest.Name):
 		return false
-	case dest != *d.info.Destination && !d.static && !wildcard.Permits(t.terms.filter(message.Queue, true), d.info.Destination.Name):
-		return false // errUnlistedQueue may pause that demand
 	}
 	return t.terms.ConduitQueue || !d.proxy() && !info.NetworkSubscription
 }

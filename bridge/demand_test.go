@@ -86,7 +86,7 @@ func TestDemand(t *testing.T) {
 			s.removeConsumer(2)
 			s.removeConsumer(1)
 		}},
-		"wider demand is shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.>"); s.addConsumer(2, "queue://a.b") }, want: "queue://a.>"},
+		"wider queue demand is not shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.>"); s.addConsumer(2, "queue://a.b") }, want: "queue://a.>, queue://a.b"},
 		"wider demand is refused": {steps: func(s *scenario) {
 			s.addConsumer(1, "queue://a.>,queue://a.c")
 			s.addConsumer(2, "queue://a.b")
@@ -108,14 +108,7 @@ func TestDemand(t *testing.T) {
 		"wildcard beyond the lists": {terms: func(t *Terms) { t.Included = append(topics("a.b.>", "a.c", "b.>"), queue("q.*.x")) }, steps: func(s *scenario) {
 			s.addConsumer(1, "topic://a.>/=d")
 			s.addConsumer(2, "queue://*.eu.>")
-		}, want: "queue://q.eu.x, topic://a.b.>=NC-DS_near_a.b.>, topic://a.c=NC-DS_near_a.c"},
-		"included queue is revoked": {terms: func(t *Terms) { t.Included = []message.Destination{queue("a.q"), queue("b.q")} }, steps: func(s *scenario) {
-			for _, filter := range []string{"+,+a.q,+b.q", "+,+b.q"} {
-				info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c"}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "*.q"}}
-				info.SetQueueFilter(filter)
-				s.table.add(info)
-			}
-		}, want: "queue://b.q"},
+		}, want: "topic://a.b.>=NC-DS_near_a.b.>, topic://a.c=NC-DS_near_a.c"},
 		"offline bridge has widened its subscription": {terms: func(t *Terms) { t.DynamicOnly, t.ConsumerTTL = true, 2 }, steps: func(s *scenario) {
 			stored := func(topic string) *wire.ConsumerInfo {
 				return &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topic}, SubscriptionName: durablePrefix + "near_" + topic}
@@ -149,11 +142,11 @@ func TestDemand(t *testing.T) {
 			want: "queue://a, queue://a"},
 		"nearer subscriber": {terms: func(t *Terms) { t.ConsumerTTL = 3 }, steps: func(s *scenario) { s.addConsumer(1, "topic://a", "third"); s.addConsumer(2, "topic://a") },
 			want: "topic://a, topic://a"},
-		"narrower names share over several hops": {terms: func(t *Terms) { t.ConsumerTTL = 3 }, steps: func(s *scenario) {
+		"narrower topics share over several hops": {terms: func(t *Terms) { t.ConsumerTTL = 3 }, steps: func(s *scenario) {
 			for i, dest := range []string{"queue://a.>", "queue://a.b", "topic://a.>/=wide", "topic://a.b/=narrow", "topic://a.c"} {
 				s.addConsumer(int64(i), dest)
 			}
-		}, want: "queue://a.>, topic://a.>=NC-DS_near_a.>"},
+		}, want: "queue://a.>, queue://a.b, topic://a.>=NC-DS_near_a.>"},
 		"more distant subscriber": {terms: func(t *Terms) { t.ConsumerTTL = 3 }, steps: func(s *scenario) {
 			s.addConsumer(1, "topic://a", "third")
 			s.addConsumer(2, "topic://a", "fourth", "third")

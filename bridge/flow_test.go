@@ -80,7 +80,7 @@ func TestProbeBesideSkippedMessage(t *testing.T) {
 	d.phase, d.exists, d.probing = open, true, true
 	id := &wire.ConsumerID{Value: firstDemand}
 	f.mu.byNumber[id.Value], f.mu.ending = d, true
-	if p, _ := f.track(&wire.MessageDispatch{ConsumerID: id, Destination: &dest}); p != nil {
+	if p, _ := f.track(&wire.MessageDispatch{ConsumerID: id, Destination: &dest}, false); p != nil {
 		t.Fatal("the stopping flow forwards the message")
 	}
 	d.inFlight = 1 // keeps the flow from using its connections

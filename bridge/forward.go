@@ -52,7 +52,7 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	if first.to.WaitWritable() != nil && f.to.WaitWritable() != nil {
 		return // the bridge is closing, and the message will be redelivered
 	}
-	p, copied := f.track(in)
+	p, copied := f.track(in, shared)
 	if p == nil {
 		return // the message returns to the source
 	}
@@ -106,7 +106,7 @@ func (f *flow) sendLater(via *peer.Peer, p *transfer, in *wire.MessageDispatch) 
 // track records that a message is in flight. It returns nil if the message must not be forwarded
 // now. The result copied reports whether other subscriptions of this flow may deliver the same
 // message.
-func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
+func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d := f.demandOf(in.ConsumerID)
@@ -128,7 +128,8 @@ func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 				o.overlaps = true
 			}
 		}
-		if f.mu.demands.mayCrossInParts(*in.Destination, *sent) {
+		if (*in.Destination != *sent || strings.Contains(sent.Name, ",")) && (shared || d.partial || f.mu.demands.coversTwice(*in.Destination)) {
+			// Other subscriptions can deliver other parts of a message to several topics. Neither broker takes them for copies.
 			in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
 		}
 	} else if isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 {
@@ -139,14 +140,10 @@ func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 		hops: len(in.Message.BrokerPath), counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
 }
 
-// mayCrossInParts reports whether subscriptions can deliver overlapping parts of a message that a list or rule has
-// sent to several topics. The parts differ in their destination, so neither broker detects the duplicate.
-func (t *table) mayCrossInParts(delivered, sent wire.Destination) bool {
-	if len(t.patterns) == 0 || delivered == sent && !strings.Contains(sent.Name, ",") {
-		return false
-	}
-	for name := range strings.SplitSeq(delivered.Name, ",") {
-		if len(t.covering(wire.Destination{Kind: delivered.Kind, Name: name})) > 1 {
+// coversTwice reports whether two demands cover one of the names in a list.
+func (t *table) coversTwice(list wire.Destination) bool {
+	for name := range strings.SplitSeq(list.Name, ",") {
+		if len(t.covering(wire.Destination{Kind: list.Kind, Name: name})) > 1 {
 			return true
 		}
 	}

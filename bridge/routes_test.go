@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
@@ -162,6 +163,44 @@ func TestOverlappingPartsOfATopicListAreFlagged(t *testing.T) {
 	a.send(producer, "/topic/t.x,t.y", "m")
 	if !b.receive(bob, "m").Redelivered() || !b.receive(bob, "m").Redelivered() {
 		t.Error("a duplicate lacks the redelivered flag")
+	}
+}
+
+func TestSubscriberOfAListGetsFlaggedParts(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), start(t, "b")
+	a.connect(b)
+	ann := b.resume("ann", "t.x,t.y")
+	a.awaitBridgeTopics("t.x", "t.y")
+	a.send(a.client(), "/topic/t.x,t.y", "m")
+	if !b.receive(ann, "m").Redelivered() || !b.receive(ann, "m").Redelivered() {
+		t.Error("a duplicate lacks the redelivered flag")
+	}
+}
+
+// A virtual topic feeds only the consumer queues that exist, and a wildcard subscription creates none.
+func TestWildcardDoesNotHideAConsumerQueue(t *testing.T) {
+	t.Parallel()
+	for _, wide := range []string{"static", "Consumer.>", "Consumer.A.VirtualTopic.>"} {
+		t.Run(wide, func(t *testing.T) {
+			t.Parallel()
+			const name = "Consumer.A.VirtualTopic.T"
+			virtual := broker.Virtual{Topics: []broker.VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}}
+			a, b := startWith(t, broker.Config{Name: "a", Virtual: virtual}, 0), startWith(t, broker.Config{Name: "b", Virtual: virtual}, 0)
+			c := b.client()
+			if wide != "static" {
+				b.consume(c, client.Spec{Destination: "/queue/" + wide, Selector: "false"})
+			}
+			sub := b.consume(c, client.Spec{Destination: "/queue/" + name})
+			a.connect(b, func(t *Terms) {
+				if wide == "static" {
+					t.Static = []message.Destination{queue("Consumer.>")}
+				}
+			})
+			a.awaitConsumers("queue://"+name, 1)
+			a.send(a.client(), "/topic/VirtualTopic.T", "m")
+			b.receive(sub, "m")
+		})
 	}
 }
 
