@@ -813,6 +813,7 @@ func TestWillWaitsForLDAPPermissions(t *testing.T) {
 		r.must(device.c.SetWill(&Will{Message: persistent(queueNamed("t.q"), "will"), Delay: time.Second}, false))
 		device.c.Close()
 		now.Store(access.AskingDirectory(loaded.Login, &access.DirectoryMap{}))
+		wantKind(t, errorOf(r.b.Connect(ConnInfo{User: "rwa", Password: "pw"}, discardOutlet{})), KindNotMaster)
 		time.Sleep(time.Minute)
 		now.Store(loaded)
 		time.Sleep(time.Minute)

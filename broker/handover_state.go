@@ -64,9 +64,6 @@ func (r *master) exportState(ctx context.Context, wills []*handover.Will) (Hando
 	}
 	x := &export{r: r, limit: max(r.handoverLimit(), r.handover.growth.exportLimit.Load(), r.handover.imported.Load()), targets: map[*mailbox]*handover.Backlog{}}
 	x.record.TermIndex, x.record.Wills = uint64(r.cfg.Store.ReignIndex()), wills
-	r.handover.postponed.Lock()
-	x.record.Clients, r.handover.postponed.clients = r.handover.postponed.clients, nil
-	r.handover.postponed.Unlock()
 	x.addClients()
 	r.eachEndangeredSend(func(s *outgoing, box *mailbox) {
 		if target := x.targets[box]; target != nil && s.msg.Persistent {
@@ -405,11 +402,7 @@ func (r *master) importState() error {
 	}
 	im := importer{r: r}
 	im.queues(record.Queues)
-	if r.cfg.Access != nil && r.cfg.Access().Pending() {
-		r.handover.postponed.clients = record.Clients
-	} else {
-		im.clients(record.Clients)
-	}
+	im.clients(record.Clients)
 	if err := r.syncShards(r.ctx); err != nil {
 		return err
 	}
@@ -472,18 +465,6 @@ func (im *importer) queues(all []*handover.Queue) {
 		} else {
 			im.discard(q.Messages)
 		}
-	}
-}
-
-// importPostponed restores the clients of the previous master when the permissions are known. No client can use an
-// object before then.
-func (r *master) importPostponed() {
-	p := &r.handover.postponed
-	p.Lock()
-	defer p.Unlock()
-	if p.clients != nil && !r.cfg.Access().Pending() {
-		(&importer{r: r}).clients(p.clients)
-		p.clients = nil
 	}
 }
 

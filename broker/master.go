@@ -170,12 +170,14 @@ func (r *master) stop(err error) {
 }
 
 func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*localConn, error) {
+	if p != nil && p.guard.Pending() { // a denial would be final, and MQTT 3 confirms a denied message
+		return nil, &Error{Kind: KindNotMaster, Op: "connect", Err: errPermissionsPending}
+	}
 	if info.ID == "" {
 		info.ID = r.name("ID:")
 	}
 	c := newConn(&connection{connBase: connBase{r: r, info: info, out: out}, since: r.cfg.Now(), id: r.ids.Add(1)})
 	c.principal.Store(p)
-	r.importPostponed()
 	if info.Via != "" {
 		c.bridgeUser = c.userRecord()
 	}

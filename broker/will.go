@@ -46,6 +46,8 @@ const (
 	willTimeout = 5 * time.Second
 	// willGrace is how long the master waits for the clients of a lost edge to return.
 	willGrace = 10 * time.Second
+	// elapsedDelay is the Delay of a delayed will that was due before a transfer. No client can cancel it anymore.
+	elapsedDelay = time.Nanosecond
 	// maxWills limits the wills that wait for their delay. It separately limits the wills that are
 	// being published. limits.WillMemory applies in the same way.
 	maxWills = 10_000
@@ -168,7 +170,7 @@ func (ws *wills) set(c *localConn, value *Will, continues bool) error {
 		case old.state == willPublishing:
 			old.cancel(nil) // a blocked will must not follow the messages of this connection
 			ws.awaitProgress(c.ctx)
-		case old.Delay > 0 && continues, old.state == willInGrace && c.isUser(old.record):
+		case old.Delay > elapsedDelay && continues, old.state == willInGrace && c.isUser(old.record):
 			ws.enter(old, willEnded)
 		default:
 			ws.publish(old)
@@ -223,7 +225,7 @@ func (ws *wills) limitDelay(c *localConn, d time.Duration) {
 func (ws *wills) delayedDestination(client string) (d message.Destination) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if w := ws.byClient[client]; w != nil && w.Delay > 0 && w.state != willPublishing {
+	if w := ws.byClient[client]; w != nil && w.Delay > elapsedDelay && w.state != willPublishing {
 		return w.Message.Destination
 	}
 	return d
@@ -289,7 +291,7 @@ func (ws *wills) publish(w *will) {
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
 		if next == willDelayed {
-			w.Delay, w.due = min(w.Delay, time.Millisecond), time.Now().Add(willTimeout) // 0.3 fails if it imports a will that is due
+			w.Delay, w.due = min(w.Delay, elapsedDelay), time.Now().Add(willTimeout) // 0.3 fails if it imports a will that is due
 		}
 		if ws.enter(w, next); ws.progress != nil {
 			close(ws.progress)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -95,7 +96,7 @@ func (a *ldapPoller) logFailure(err error) {
 		a.lastErr = text
 		effect := "the previous permissions remain in effect"
 		if a.source == nil {
-			effect = "all operations are denied until a query succeeds"
+			effect = "this node serves no clients until a query succeeds"
 		}
 		a.n.log.Error("Cannot read permissions from the LDAP server: "+effect, "error", err)
 	}
@@ -119,11 +120,13 @@ func (a *ldapPoller) carryOver(g, old *access.Guard) (*access.Guard, error) {
 	return renewed, err
 }
 
-// awaitPermissions waits until the first LDAP query has finished, for at most ldapStartupTimeout.
-// Without the wait, the first clients would be denied operations for which they have permission.
-func (n *Node) awaitPermissions(ctx context.Context) {
-	if g := n.guard.Load(); g == nil || g.Directory == nil {
-		return
+var errNoPermissions = errors.New("the permissions have not been loaded from the LDAP server")
+
+// awaitPermissions waits until the first LDAP query has finished, for at most ldapStartupTimeout. It reports
+// whether the permissions are known.
+func (n *Node) awaitPermissions(ctx context.Context) bool {
+	if g := n.guard.Load(); g == nil || !g.Pending() {
+		return true
 	}
 	late := time.NewTimer(ldapStartupTimeout)
 	defer late.Stop()
@@ -133,4 +136,5 @@ func (n *Node) awaitPermissions(ctx context.Context) {
 	case <-n.stop:
 	case <-ctx.Done():
 	}
+	return !n.guard.Load().Pending()
 }

@@ -109,3 +109,15 @@ func pollLDAP(w *watchedNode, now time.Time) {
 		w.ldap.apply(now, w.ldap.query(g))
 	}
 }
+
+func TestNodeWithoutPermissionsPassesLeadershipOn(t *testing.T) {
+	t.Parallel()
+	all := runPeers(t, 3, World{}, nil)
+	master, successor := all[0], all[1]
+	master.expectElections(2)
+	successor.guard.Store(access.AskingDirectory(&access.Users{}, &access.DirectoryMap{}))
+	successor.ldapQueriedOnce.Do(func() { close(successor.ldapQueried) })
+	dialSTOMP(master).send("/queue/a", "kept")
+	expectTransfer(t, master.Transfer(t.Context(), successor.name))
+	expectQueue([]*testNode{master, all[2]}, "/queue/a", "kept")
+}

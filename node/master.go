@@ -38,6 +38,9 @@ const versionPrefix = "5.15.3-compatible Quorate "
 // already open store, lets the edges resume their connections, and then opens the client ports. No
 // client is served before the term record is applied [M8].
 func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, error) {
+	if !n.awaitPermissions(ctx) && len(st.Peers) > 0 { // before the term record, so that another node can import a handover
+		return nil, errNoPermissions
+	}
 	r := &master{n: n, term: st.Term, since: time.Now(), edges: n.planEdges(&st)}
 	if err := n.commitTermRecord(ctx, st, r.edges); err != nil {
 		return nil, err
@@ -49,7 +52,6 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	cfg := n.brokerConfig(st.Term)
 	cfg.MasterID, cfg.Gated = r.edges.masterID, r.edges.gated
 	cfg.TraceTerm = n.model.Traces.Term(uint64(n.store.TermIndex()), uint64(n.store.PreviousTermIndex()))
-	n.awaitPermissions(ctx) // before Start, whose import needs them
 	r.broker = broker.New(cfg)
 	if err := r.broker.Start(ctx); errors.Is(err, broker.ErrUnknown) || errors.Is(err, broker.ErrNotMaster) {
 		return nil, fmt.Errorf("%w: %w", errLeadershipLost, err) // the broker could not delete the record of a handover

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 )
 
@@ -29,7 +30,8 @@ type reader struct {
 	mu   sync.Mutex
 	conn *broker.Conn // nil until the login completes
 
-	grant string // identifies the credentials that opened the connection; see grantOf
+	grant   string // identifies the credentials that opened the connection; see grantOf
+	account string // the user, for maxReaders
 
 	busy chan struct{} // holds a token while a request uses the reader
 	subs map[subscriptionKey]*broker.Subscription
@@ -227,11 +229,12 @@ func (rs *readers) find(key readerKey, grant string) (r *reader, fresh bool, err
 		}
 	}
 	if r == nil {
-		if rs.countOf(key) >= maxReaders {
+		account := limits.UserKey(key.user)
+		if rs.countOf(account) >= maxReaders {
 			return nil, false, errors.New("too many client ids are in use: release one with action=unsubscribe")
 		}
 		r, fresh = newReader(), true
-		r.grant = grant
+		r.grant, r.account = grant, account
 		r.idle = time.AfterFunc(readerIdleTimeout, func() { rs.drop(key, r) })
 		rs.all[key] = r
 	}
@@ -247,10 +250,10 @@ func (rs *readers) find(key readerKey, grant string) (r *reader, fresh bool, err
 	return r, fresh, nil
 }
 
-// countOf returns the number of readers of a key's user. The broker limits the connections of all users. mu is held.
-func (rs *readers) countOf(key readerKey) (n int) {
-	for k := range rs.all {
-		if k.user == key.user && k.ofBroker == key.ofBroker {
+// countOf returns the number of readers of a user, under any spelling of the name. mu is held.
+func (rs *readers) countOf(account string) (n int) {
+	for _, r := range rs.all {
+		if r.account == account {
 			n++
 		}
 	}
