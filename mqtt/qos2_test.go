@@ -417,6 +417,7 @@ func TestWaitingResendKeepsItsIdentifier(t *testing.T) {
 		p.wantAck(wire.TypePubrel)
 		p = c.login(nil, "device", mqtt5(60), receiveMaximum(1))
 		filling := p.wantAck(wire.TypePubrel)
+		synctest.Wait()
 		p.send(&wire.Unsubscribe{ID: 1, Filters: []string{"old"}})
 		want[wire.Packet](p)
 		p.subscribe(2, "new")
