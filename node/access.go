@@ -162,7 +162,7 @@ func (n *Node) accessChanges(cfg *config.Config) (all []console.ConfigChange) {
 }
 
 func (n *Node) operatorMaySend(record string) bool {
-	return web.MaySend(record, n.guard.Load(), n.realm.Load())
+	return web.MaySend(record, n.guard.Load(), n.realm.Load(), n.cfg.Console.Policy)
 }
 
 func (n *Node) operatorRefresher(record string) func(context.Context) (string, error) {

@@ -96,9 +96,10 @@ func ldapLogins(t *testing.T, groups map[string]string) (string, *ldap.Conn) {
 // In ActiveMQ 6, the console and the broker use the same entry of login.config.
 func TestSharedLoginsKeepThePermissions(t *testing.T) {
 	n := startGatewayNode(t, map[string]string{"jetty.xml": sharedLoginsJetty, "login.config": fileLogins,
-		"users.properties": "ann=pw\nbob=pw\nboss=pw\n", "groups.properties": "users=ann,bob\npay=bob\nadmins=boss\n"})
+		"users.properties": "ann=pw\nbob=pw\nboss=pw\nop=pw\n", "groups.properties": "users=ann\npay=bob\nadmins=boss\noperators=op\n"})
 	const path = "/api/message/pay.out?type=queue"
 	n.want(http.StatusOK, "boss:pw", http.MethodPost, path, "secret")
+	n.want(http.StatusForbidden, "op:pw", http.MethodGet, path, "")
 	n.want(http.StatusForbidden, "ann:pw", http.MethodGet, path, "")
 	n.want(http.StatusForbidden, "ann:pw", http.MethodPost, path, "forged")
 	n.want(http.StatusOK, "bob:pw", http.MethodGet, path, "")

@@ -214,7 +214,11 @@ func (s *Session) post(ctx context.Context, required Role, m *message.Message) (
 				return err
 			}
 		}
-		id, err = b.Post(broker.WithOperator(s.withUser(ctx), s.User.Record), m)
+		record := s.User.Record
+		if record == "" && s.User.Client { // a built-in user of the console port, unlike the node's own user
+			record = s.User.Name
+		}
+		id, err = b.Post(broker.WithOperator(s.withUser(ctx), record), m)
 		return err
 	})
 	return id, err

@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/webaccess"
 )
 
 const (
@@ -186,7 +187,8 @@ func (k *cachedLogin) identify(id *access.Identity, inRealm bool) {
 	if inRealm {
 		k.user = roleOf(id, realmRoles)
 		k.user.Record = ofRealm + id.Record()
-		k.user.OfBroker = k.user.Client && k.user.Role < model.Operator && k.guard != nil && k.guard.SharesModuleOf(id)
+		k.user.OfBroker = k.guard != nil && k.guard.SharesModuleOf(id)
+		k.user.Client = k.user.Client || k.user.OfBroker
 		return
 	}
 	k.user = roleOf(id, groupRoles)
@@ -216,8 +218,16 @@ func (k *cachedLogin) resume(record string) bool {
 const ofRealm = "realm "
 
 // MaySend reports whether the user of a model.User.Record still has a role that allows sending to any
-// destination. guard has the broker's users and realm the console's. Both may be nil.
-func MaySend(record string, guard, realm *access.Guard) bool {
+// destination. guard has the broker's users and realm the console's. They and p may be nil.
+// The record of a built-in user is its name.
+func MaySend(record string, guard, realm *access.Guard, p *webaccess.Policy) bool {
+	open := func(path string) bool { return p != nil && p.Require(http.MethodPost, path+"/").Open }
+	switch record {
+	case defaultAdmin.user.Name:
+		return guard == nil && realm == nil
+	case anonymous.Name:
+		return open("/admin") || open(jolokiaPath) || guard == nil && open(messagesPath)
+	}
 	k := cachedLogin{guard: guard, realm: realm}
 	return k.resume(record) && (k.user.Role >= model.Operator || !k.user.OfBroker && k.user.Client)
 }

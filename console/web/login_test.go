@@ -45,10 +45,13 @@ func TestRecordedUserNeedsACurrentRole(t *testing.T) {
 		return &access.Guard{Login: users}
 	}
 	record := with("operators").Login.Find("ann").Record()
-	if !MaySend(record, with("operators"), nil) || !MaySend(ofRealm+record, nil, with("user")) {
+	if !MaySend(record, with("operators"), nil, nil) || !MaySend(ofRealm+record, nil, with("user"), nil) {
 		t.Error("a user with the role is refused")
 	}
-	if MaySend(record, with("users"), with("admins")) || MaySend(ofRealm+record, with("admins"), with("monitor")) {
+	if MaySend(record, with("users"), with("admins"), nil) || MaySend(ofRealm+record, with("admins"), with("monitor"), nil) {
 		t.Error("a user without the role may send")
+	}
+	if !MaySend("admin", nil, nil, nil) || MaySend("admin", with("admins"), nil, nil) || MaySend("anonymous", nil, nil, nil) {
+		t.Error("a built-in user must be able to send exactly as long as it can log in")
 	}
 }
