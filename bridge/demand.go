@@ -73,7 +73,6 @@ type table struct {
 	byName   map[wire.Destination][]*demand
 	patterns []*demand // demands with wildcards, which are also in byName
 	changed  []*demand
-	missing  []wire.Destination // queues to create at the source, because a virtual topic feeds only existing ones
 
 	subscribers map[subscriber]*wire.ConsumerInfo // the durable subscribers of the target broker, served or not
 	complete    bool                              // subscribers includes those that are offline
@@ -221,9 +220,7 @@ func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand
 	for _, d := range all {
 		same := isTopic(dest) || filterOf(info, dest) == d.info.QueueFilter() && len(info.BrokerPath) <= len(d.info.BrokerPath)
 		d.join(member{info, dest == *d.info.Destination && same, durable})
-		if d.partial = d.partial || *info.Destination != dest; d.static && dest != *d.info.Destination {
-			t.missing = append(t.missing, dest)
-		}
+		d.partial = d.partial || *info.Destination != dest
 		t.invalidate(d)
 	}
 	return all
@@ -243,8 +240,8 @@ func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination
 		return true
 	case !t.terms.Conduit:
 		return false
-	case dest != *d.info.Destination && (!d.static || hasWildcardChar(dest.Name)):
-		return false // the wider subscription would create no queue, and may not read this one
+	case dest != *d.info.Destination:
+		return false // a wider subscription would create no queue, here or upstream, and may not read this one
 	case d.info.QueueFilter() != filterOf(info, dest) && !wildcard.Permits(d.info.QueueFilter(), dest.Name):
 		return false
 	}

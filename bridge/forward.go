@@ -120,6 +120,9 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 	d.inFlight++
 	f.mu.inFlight++
 	k := inFlightKey{d, *in.Destination}
+	if !isTopic(k.dest) {
+		k.demand = nil // the subscriptions of a queue share its order
+	}
 	f.mu.inFlightTo[k]++
 	retried := d.durable() || in.Destination.Kind == wire.TypeQueue // other refused messages have no order to keep
 	if sent := cmp.Or(in.Message.OriginalDestination, in.Message.Destination, in.Destination); isTopic(*in.Destination) {
@@ -128,8 +131,7 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 				o.overlaps = true
 			}
 		}
-		if (*in.Destination != *sent || strings.Contains(sent.Name, ",")) && (shared || d.partial || f.mu.demands.coversTwice(*in.Destination)) {
-			// Other subscriptions can deliver other parts of a message to several topics. Neither broker takes them for copies.
+		if (*in.Destination != *sent || strings.Contains(sent.Name, ",")) && (shared || f.mayMeetOtherParts(d, *in.Destination)) {
 			in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
 		}
 	} else if isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 {
@@ -140,14 +142,12 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 		hops: len(in.Message.BrokerPath), counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
 }
 
-// coversTwice reports whether two demands cover one of the names in a list.
-func (t *table) coversTwice(list wire.Destination) bool {
-	for name := range strings.SplitSeq(list.Name, ",") {
-		if len(t.covering(wire.Destination{Kind: list.Kind, Name: name})) > 1 {
-			return true
-		}
-	}
-	return false
+// mayMeetOtherParts reports whether a subscriber of d may get a message to several topics from another subscription or
+// route too. That copy has other topics in its destination, so no broker detects the duplicate. mu is held.
+func (f *flow) mayMeetOtherParts(d *demand, delivered wire.Destination) bool {
+	return d.partial || f.terms.StaticOnly || f.terms.MessageTTL != 1 || slices.ContainsFunc(strings.Split(delivered.Name, ","), func(name string) bool {
+		return len(f.mu.demands.covering(wire.Destination{Kind: delivered.Kind, Name: name})) > 1
+	})
 }
 
 // namesSeveralTopics reports whether a message to d reaches the subscriptions of several topics.
@@ -252,6 +252,12 @@ func (f *flow) settled(p *transfer, err error) {
 			d.inDoubt = true
 		}
 		f.pause(d, err)
+		for _, o := range f.mu.demands.covering(*p.dest) {
+			if !isTopic(*p.dest) && o.phase != closed { // its messages must not overtake the refused one
+				f.pause(o, err)
+				f.mu.demands.touch(o)
+			}
+		}
 	}
 	f.mu.demands.touch(d)
 	f.applyChanges()

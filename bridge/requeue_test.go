@@ -241,3 +241,18 @@ func TestCopiesOfAResendCross(t *testing.T) {
 		s.receiveFlagged(s.consume(s.client(), client.Spec{Destination: "/queue/q"}), "m", true)
 	}
 }
+
+// Two subscriptions read one queue, and the target refuses a message of one.
+func TestRefusalPausesAllSubscriptionsOfAQueue(t *testing.T) {
+	t.Parallel()
+	cfg, p := broker.Config{Name: "b", Limits: broker.Limits{SendTimeout: 50 * time.Millisecond}}, broker.DefaultPolicy()
+	p.QueueMessages = 10
+	cfg.Policies.Entries = []broker.Entry{{Pattern: "q.a", Policy: p}}
+	a, b := start(t, "a"), startWith(t, cfg, 0)
+	sub := b.consume(b.client(), client.Spec{Destination: "/queue/q.a"})
+	a.connect(b, func(t *Terms) { t.Prefetch, t.Static = 4, []message.Destination{queue("q.>")} })
+	a.awaitConsumers("queue://q.a", 2)
+	a.send(a.client(), "/queue/q.a", numbers(1, 20)...)
+	a.awaitTrouble("is Full")
+	b.receive(sub, numbers(1, 20)...)
+}

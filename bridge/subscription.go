@@ -57,10 +57,6 @@ func (f *flow) applyChanges() {
 			f.step(d)
 		}
 	}
-	for _, dest := range f.mu.demands.missing {
-		_ = f.from.Send(&wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: &dest}, func(error) {}) // the bridge's user may lack the permission
-	}
-	f.mu.demands.missing = nil
 	f.deleteTemps()
 	if f.mu.empty != nil && len(f.mu.demands.byName) == 0 {
 		close(f.mu.empty)
