@@ -418,6 +418,8 @@ func TestWaitingResendKeepsItsIdentifier(t *testing.T) {
 		p = c.login(nil, "device", mqtt5(60), receiveMaximum(1))
 		filling := p.wantAck(wire.TypePubrel)
 		synctest.Wait()
+		p.ack(wire.TypePubrec, held) // a PUBREL would make the client take the resend for a new message
+		p.sync()
 		p.send(&wire.Unsubscribe{ID: 1, Filters: []string{"old"}})
 		want[wire.Packet](p)
 		p.subscribe(2, "new")

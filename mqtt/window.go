@@ -232,7 +232,8 @@ func (c *connection) handleAck(a *wire.Ack) {
 	}
 	switch {
 	case a.Kind == wire.TypePubrec && (p == nil || p.released):
-		if !a.Code.Failed() && (p == nil || p.logged) { // otherwise the first PUBREL is still pending
+		_, resends := c.mu.window.sent[a.ID]
+		if !a.Code.Failed() && (p == nil && !resends || p != nil && p.logged) { // otherwise a PUBREL or the resend is still pending
 			c.add(item{ack: wire.TypePubrel, id: a.ID})
 		}
 		c.mu.Unlock()
