@@ -53,6 +53,7 @@ func (b *mailbox) purge(x *exit) {
 	defer b.gate.open()
 	b.shard.releaseHeld(b)
 	b.shard.r.retained.state.clear(b.id, delayPrefix)
+	b.forgetPurgedPins()
 	if b.machine == nil {
 		return
 	}

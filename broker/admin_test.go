@@ -272,3 +272,18 @@ func TestRemovalFromAStalledQueueReportsWhatIsLeft(t *testing.T) {
 		}
 	})
 }
+
+func TestPurgeForgetsPins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, q := newRig(t, nil), queueNamed("q")
+		a := r.connect("")
+		a.send(persistent(q, "1"), nil)
+		a.subscribe(Spec{Destination: q})
+		r.must(wait(t, a.expect("1")[0].Pin))
+		a.c.Close()
+		r.must(r.b.Purge(t.Context(), "q"))
+		if synctest.Wait(); len(r.b.current().retained.state.list(pinPrefix)) > 0 {
+			t.Error("the pin remains")
+		}
+	})
+}

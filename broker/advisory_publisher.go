@@ -334,9 +334,18 @@ func (s *Subscription) matchingSubjects() (of subjects) {
 
 const advisoryPrefix = "ActiveMQ.Advisory."
 
-// isAdvisory reports whether d is an advisory topic, or a list that begins with one.
+// isAdvisory reports whether d is an advisory topic, or a list of only such topics.
 func isAdvisory(d message.Destination) bool {
-	return d.Kind == message.Topic && strings.HasPrefix(d.Name, advisoryPrefix)
+	if d.Kind != message.Topic || !strings.HasPrefix(d.Name, advisoryPrefix) {
+		return false
+	}
+	if !d.Composite() {
+		return true
+	}
+	all, _ := d.Split() // an invalid list is refused elsewhere
+	return !slices.ContainsFunc(all, func(one message.Destination) bool {
+		return one.Kind != message.Topic || !strings.HasPrefix(one.Name, advisoryPrefix)
+	})
 }
 
 // advisorySubjects are the name elements that follow advisoryPrefix in advisory topics.

@@ -344,6 +344,7 @@ func (b *Broker) AccessChanged() {
 		for _, c := range r.connections() {
 			c.refreshPrincipal()
 		}
+		r.refreshDetached()
 	}
 }
 

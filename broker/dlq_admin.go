@@ -330,7 +330,7 @@ func originalTopic(m *message.Message) message.Destination {
 func (r *master) subscriptionNamed(m *message.Message) *mailbox {
 	v, _ := m.Property(propSubscription)
 	name, ok := v.(string)
-	if !ok {
+	if !ok || m.Original.Kind != message.Topic { // the sender's permission was checked for m.Original
 		return nil
 	}
 	reg := &r.registry

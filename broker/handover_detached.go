@@ -203,8 +203,7 @@ func (s *Subscription) takeOverDetached() {
 		return
 	}
 	old := d.subs[s.spec.ID]
-	if old == nil || old.spec.Destination != s.spec.Destination || old.spec.Selector != s.spec.Selector || old.spec.NoLocal != s.spec.NoLocal ||
-		slices.ContainsFunc(old.topics, func(t *topic) bool { return c.mayRead(t.dest, false) != nil }) {
+	if old == nil || old.spec.Destination != s.spec.Destination || old.spec.Selector != s.spec.Selector || old.spec.NoLocal != s.spec.NoLocal || !c.mayReadTopicsOf(old) {
 		return
 	}
 	delete(d.subs, s.spec.ID)
@@ -281,6 +280,27 @@ func (r *master) detachedMailboxes() (all []*mailbox) {
 		}
 	}
 	return all
+}
+
+// refreshDetached applies a change of the access configuration to the detached clients. Like a connection, a client
+// loses its objects if it may no longer read a topic that it receives.
+func (r *master) refreshDetached() {
+	r.registry.mu.Lock()
+	for _, d := range r.detached.clients {
+		d.conn.principal.Store(r.principalFor(d.conn.userRecord()))
+		for _, s := range d.subs {
+			if !d.conn.mayReadTopicsOf(s) {
+				d.until = time.Time{}
+			}
+		}
+	}
+	r.registry.mu.Unlock()
+	r.expireDetached(time.Now())
+}
+
+// mayReadTopicsOf reports whether the user may read all topics that s has joined. The registry's lock is held.
+func (c *localConn) mayReadTopicsOf(s *Subscription) bool {
+	return !slices.ContainsFunc(s.topics, func(t *topic) bool { return c.mayRead(t.dest, false) != nil })
 }
 
 // detachedLoop deletes the detached objects that exceed their limits. It is idle while there are

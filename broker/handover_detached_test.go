@@ -1,8 +1,12 @@
 package broker
 
 import (
+	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/message"
 )
 
@@ -62,4 +66,55 @@ func TestDetachedSubscriptionKeepsNoLocal(t *testing.T) {
 	a.subscribe(spec)
 	a.expect("foreign")
 	a.nothing(r)
+}
+
+func TestDetachedSubscriptionFollowsThePermissions(t *testing.T) {
+	for _, revoked := range []string{"t.new", "t.old"} {
+		simulate(t, revoked, func(t *testing.T) {
+			var now atomic.Pointer[access.Guard]
+			r := newRig(t, func(c *Config) { withPermissions(c); now.Store(c.Access()); c.Access = now.Load })
+			first := now.Load()
+			grant := func(topics ...string) {
+				root := []string{"root"}
+				p := &access.Permissions{Entries: []access.Entry{{Kind: access.Topic, Pattern: ">", Write: root, Admin: root}}}
+				for _, name := range topics {
+					p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "x." + name, Read: []string{"r"}})
+				}
+				now.Store(&access.Guard{Login: first.Login, Permissions: p})
+				r.b.AccessChanged()
+			}
+			all := []string{"t.kept", "t.new", "t.old"}
+			grant(all...)
+			root, info, spec := r.login("root"), ConnInfo{ID: "ID:c", User: "r", Password: "pw", Resumes: true}, Spec{ID: "s", Destination: topicNamed("x.t.*")}
+			root.sendVolatile(topicNamed("x.t.old"), "before the subscription")
+			r.connectAs(info).subscribe(spec)
+			r.transfer()
+			root = r.login("root")
+			root.sendVolatile(topicNamed("x.t.old"), "t.old")
+			grant(slices.DeleteFunc(all, func(name string) bool { return name == revoked })...)
+			root.sendVolatile(topicNamed("x.t.new"), "t.new")
+			root.sendVolatile(topicNamed("x.t.kept"), "t.kept")
+			back := r.connectAs(info)
+			if back.subscribe(spec); revoked == "t.new" {
+				back.expect("t.old", "t.kept")
+			}
+			if synctest.Wait(); len(back.got) > 0 {
+				t.Errorf("the client receives %s", bodyOf(<-back.got))
+			}
+		})
+	}
+}
+
+func TestListThatBeginsWithAnAdvisoryTopicIsHandedOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		spec := Spec{ID: "s", Destination: topicNamed(advisoryPrefix + "FULL.Queue.x,t"), Pull: true}
+		r.connectAs(resuming).subscribe(spec)
+		r.connect("").sendVolatile(topicNamed("t"), "1")
+		r.transfer()
+		back := r.connectAs(resuming)
+		spec.Pull = false
+		back.subscribe(spec)
+		back.expect("1")
+	})
 }

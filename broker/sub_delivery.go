@@ -226,6 +226,15 @@ func (b *mailbox) forgetPin(e *queue.Entry) {
 	}
 }
 
+// forgetPurgedPins is forgetPin for the messages of a purge, which need not be in memory.
+func (b *mailbox) forgetPurgedPins() {
+	b.shard.r.retained.state.clearIf(b.id, func(key string) bool {
+		place, isPin := strings.CutPrefix(key, pinPrefix)
+		_, seq, ok := parsePair(place, 8)
+		return isPin && ok && seq <= b.intake.purged.Load()
+	})
+}
+
 // maxSuspended is the number of suspended bytes at which dispatch to a subscription pauses.
 const maxSuspended = 64 << 10
 
