@@ -185,7 +185,7 @@ func (e *edge) openPorts(ctx context.Context) (retryAt time.Time) {
 	if time.Now().Before(e.retryAt) {
 		return e.retryAt
 	}
-	untilStop, release := untilClosed(ctx, n.stopAsked)
+	untilStop, release := untilClosed(ctx, n.stopAsked, 0)
 	n.awaitPermissions(untilStop)
 	release()
 	if n.stopRequested() {

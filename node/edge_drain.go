@@ -146,7 +146,7 @@ func (d *drainer) transferLeadership(ctx context.Context) {
 			ctx = acceptingLoss(ctx)
 		} else { // a stop replaces this drain with a shorter one
 			var release func()
-			ctx, release = untilClosed(ctx, n.stopAsked)
+			ctx, release = untilClosed(ctx, n.stopAsked, 0)
 			defer release()
 			if loss := n.lastingLoss(ctx); loss != "" { // it may have arisen during the delay
 				n.log.Warn("The drained node remains the master", "reason", loss)

@@ -94,7 +94,7 @@ func (m *management) serve(member string, conn net.Conn) {
 		greeting = greetMaster
 	}
 	if _, err := stream.Write([]byte{greeting}); err == nil {
-		ctx, cancel := untilClosed(context.Background(), n.halted)
+		ctx, cancel := untilClosed(context.Background(), n.halted, 0)
 		defer cancel()
 		forward.Serve(ctx, member, stream, m.handler())
 	}

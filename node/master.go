@@ -63,7 +63,7 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 		return nil, fmt.Errorf("%w: %w", errLeadershipLost, err)
 	}
 	if err := r.serveClients(ctx); err != nil {
-		r.passOnImport(ctx)
+		r.passOn(ctx)
 		r.stop(err)
 		return nil, err
 	}
@@ -128,7 +128,7 @@ func (n *Node) raiseLimits(b *store.Batch) {
 }
 
 // commitTermRecord proposes the term record, the leader's first log entry, and waits until it is
-// applied. Without a quorum the record is never applied, so a stop request also ends the wait.
+// applied. Without a quorum the record is never applied, so a stop request also limits the wait.
 func (n *Node) commitTermRecord(ctx context.Context, st replica.Status, edges edgePlan) error {
 	var b store.Batch
 	b.BeginTerm(st.Term, uint64(st.ID), n.env.Now().UnixMilli())
@@ -138,18 +138,24 @@ func (n *Node) commitTermRecord(ctx context.Context, st replica.Status, edges ed
 	n.raiseLimits(&b)
 	applied := make(chan error, 1)
 	n.storeForTerm(st.Term).Propose(&b, func(_ store.Result, err error) { applied <- err })
+	stopped, cancel := untilClosed(context.Background(), n.stop, promotionGrace)
+	defer cancel()
 	select {
 	case err := <-applied:
 		if err != nil {
 			return fmt.Errorf("%w: %w", errLeadershipLost, err)
 		}
 		return nil
-	case <-n.stop:
+	case <-stopped.Done():
 		return fmt.Errorf("%w: the node is stopping", errLeadershipLost)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
+
+// promotionGrace is how long a step of a promotion continues after a stop request. An aborted promotion
+// loses the handover of the previous master, whereas a complete one passes it on.
+const promotionGrace = 3 * time.Second
 
 // stop demotes this node. It closes the ports and the connections without answering requests in
 // flight, and the broker discards its volatile state. The store stays open with its caches.

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/replica"
 )
 
@@ -83,7 +84,7 @@ func (r *master) admitEdges(ctx context.Context) error {
 	if !r.edges.gated {
 		return nil
 	}
-	ctx, cancel := untilClosed(ctx, n.stop)
+	ctx, cancel := untilClosed(ctx, n.stop, promotionGrace)
 	defer cancel()
 	return r.broker.AwaitEdges(ctx, func() []string {
 		st := n.replica.Status()
@@ -91,14 +92,15 @@ func (r *master) admitEdges(ctx context.Context) error {
 	})
 }
 
-// untilClosed returns a context that is also canceled when c is closed.
-func untilClosed(ctx context.Context, c <-chan struct{}) (context.Context, func()) {
+// untilClosed returns a context that is also canceled when c has been closed for the grace period.
+func untilClosed(ctx context.Context, c <-chan struct{}, grace time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		select {
 		case <-c:
+			_ = sleep.For(ctx, grace) // an error means that ctx has ended
 			cancel()
 		case <-ctx.Done():
 		}

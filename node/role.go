@@ -125,6 +125,8 @@ func (f *roleLoop) stepDown(ctx context.Context, err error) {
 	duration := ineligibleFor
 	if n.failure() != nil {
 		duration = forever
+	} else if f.master != nil && n.replica.CanTransfer(0) == nil {
+		f.master.passOn(ctx)
 	}
 	n.replica.SetUnfit(err.Error(), duration)
 	if f.master == nil && n.replica.Status().Role != replica.Leader {

@@ -300,9 +300,9 @@ func (r *master) beginHandover(ctx context.Context, lossless bool) {
 	}
 }
 
-// passOnImport hands over the state of a master whose promotion has failed. The broker has already
-// deleted the previous master's state from the log, so Stop would discard the only copy.
-func (r *master) passOnImport(ctx context.Context) {
+// passOn hands over the volatile state of a master that cannot serve, although its log works. Even a master whose
+// promotion has failed has the only copy of that state.
+func (r *master) passOn(ctx context.Context) {
 	if report, _, _ := r.handOver(ctx, time.Time{}, false); report != (console.Handover{}) {
 		r.n.recordTransfer(report)
 	}

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"net"
 	"runtime"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,4 +57,33 @@ func TestStopWithoutMaster(t *testing.T) {
 	case <-time.After(pollTimeout):
 		t.Fatal("the node has not stopped")
 	}
+}
+
+func TestMasterThatStepsDownPassesItsMessagesOn(t *testing.T) {
+	t.Parallel()
+	all := runPeers(t, 3, World{}, nil)
+	all[0].expectElections(1)
+	dialSTOMP(all[0]).send("/queue/a", "kept")
+	all[0].failed <- errDiskShortage
+	all[0].await("the demotion", func(s console.Status) bool { return s.Role != console.Master })
+	expectQueue(all[1:], "/queue/a", "kept")
+}
+
+// The clock marks the moment at which the successor proposes its term record.
+func TestSuccessorThatStopsPassesTheMessagesOn(t *testing.T) {
+	t.Parallel()
+	var successor atomic.Pointer[Node]
+	all := runPeers(t, 3, World{Now: func() time.Time {
+		pc, _, _, _ := runtime.Caller(1)
+		if n := successor.Load(); n != nil && strings.HasSuffix(runtime.FuncForPC(pc).Name(), "commitTermRecord") {
+			n.Stop()
+		}
+		return time.Now()
+	}}, nil)
+	all[0].expectElections(2)
+	dialSTOMP(all[0]).send("/queue/a", "kept")
+	successor.Store(all[1].Node)
+	expectTransfer(t, all[0].Transfer(t.Context(), all[1].name))
+	<-all[1].Done()
+	expectQueue([]*testNode{all[0], all[2]}, "/queue/a", "kept")
 }
