@@ -154,6 +154,7 @@ func (k *consumer) resolveReceived(first, last uint64, count int) ackSet {
 // resolveRange resolves a range whose messages may have reached the application out of delivery
 // order.
 func (k *consumer) resolveRange(first, last uint64, count int, result broker.Result, tx *broker.Tx) ackSet {
+	k.forgetSettled()
 	b, held := &k.acks, k.unacked(0, math.MaxUint64, tx)
 	settles := result == broker.Consumed && tx == nil
 	r := ackRange{count: count}
@@ -209,6 +210,25 @@ func (k *consumer) markAmbiguous(list []broker.Unacked, n int) {
 		b.ambiguous[u.ID] = struct{}{}
 	}
 	k.settleList(list, broker.Outcome{Result: broker.Received}, nil)
+}
+
+// forgetSettled drops the ambiguous deliveries that another acknowledgement has settled. Each may have been
+// a missing one, whose place in the count must not go to a message that the application has not seen.
+func (k *consumer) forgetSettled() {
+	b := &k.acks
+	if b.missing == 0 {
+		return
+	}
+	held := k.unacked(0, math.MaxUint64, nil)
+	for id := range b.ambiguous {
+		if _, ok := find(held, id); !ok {
+			delete(b.ambiguous, id)
+			b.missing--
+		}
+	}
+	if b.missing <= 0 {
+		b.ambiguous, b.missing = nil, 0
+	}
 }
 
 // settleList settles each delivery in list.

@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"fmt"
 	"strconv"
 	"testing"
 	"time"
@@ -262,4 +263,29 @@ func TestCommitOfMessageThatAnotherConsumerTook(t *testing.T) {
 			p.closeAndExpect(id, "2", "3")
 		})
 	}
+}
+
+// The first range is ambiguous between the messages 1 and 3. Its count must not consume the unread message 7 later.
+func TestPoisonAfterAnAmbiguousRange(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		id := p.consume("q", 1, 1000)
+		var got []*wire.MessageDispatch
+		for i, priority := range []uint8{4, 0, 4, 9, 4, 0, 0, 9} {
+			m := p.message("q", fmt.Sprint(i))
+			m.Priority = priority
+			p.mustSucceed(m)
+			got = append(got, p.next())
+			time.Sleep(5 * burstGap * time.Millisecond)
+		}
+		p.mustSucceed(ack(wire.AckStandard, got[:3]...))
+		p.mustSucceed(ack(wire.AckPoison, got[3:6]...))
+		p.mustSucceed(ack(wire.AckStandard, got[6]))
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: got[6].Message.MessageID.BrokerSequenceID})
+		p.consume("q", 2, 1000)
+		p.receive("7")
+		p.consume("ActiveMQ.DLQ", 3, 1000)
+		p.receive("1", "3", "4", "5") // a poison acknowledgement covers all candidates
+	})
 }

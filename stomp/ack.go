@@ -48,17 +48,41 @@ func (s *session) acknowledge(f *frame.Frame, expedited bool) error {
 		return err
 	}
 	cumulative := sub.mode == ackClient && f.Command == frame.Ack
+	first, earlier := d.ID, []uint64(nil)
+	if cumulative {
+		first, earlier = sub.cumulativeRange(d)
+	}
 	sub.settle(d, cumulative, t)
 	s.mu.Unlock()
 	done := s.ackDoneFunc(s.receiptFor(f, expedited))
 	sub.calls.Lock()
 	defer sub.calls.Unlock()
-	if f.Command == frame.Nack {
+	for _, id := range earlier {
+		d.Sub.Settle(id, id, broker.Outcome{}, t.brokerTx(), nil)
+	}
+	switch {
+	case f.Command == frame.Nack:
 		d.Sub.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Rejected}, t.brokerTx(), done)
-	} else {
-		d.Sub.Ack(d, cumulative, t.brokerTx(), done)
+	case cumulative:
+		d.Sub.Settle(first, d.ID, broker.Outcome{}, t.brokerTx(), done)
+	default:
+		d.Sub.Ack(d, false, t.brokerTx(), done)
 	}
 	return nil
+}
+
+// cumulativeRange returns the deliveries of a cumulative ACK: those from first to d, and the earlier ones. It leaves
+// out those of a commit, which are outstanding again if that commit has failed. session.mu is held.
+func (sub *subscription) cumulativeRange(d *broker.Delivery) (first uint64, earlier []uint64) {
+	first = min(sub.committed+1, d.ID)
+	for _, u := range sub.unacked {
+		if u.d.ID >= first {
+			break
+		} else if u.tx == nil {
+			earlier = append(earlier, u.d.ID)
+		}
+	}
+	return first, earlier
 }
 
 // find returns the delivery that a frame acknowledges. STOMP 1.2 uses the ack ID, and earlier
@@ -217,6 +241,11 @@ func (sub *subscription) stage(i int, cumulative bool, t *transaction) {
 func (sub *subscription) release(t *transaction, committed bool) {
 	sub.staged = 0
 	if committed {
+		for _, u := range sub.unacked {
+			if u.tx == t {
+				sub.committed = max(sub.committed, u.d.ID)
+			}
+		}
 		sub.unacked = slices.DeleteFunc(sub.unacked, func(u unacked) bool { return u.tx == t })
 		if len(sub.unacked) == 0 {
 			sub.unacked = nil

@@ -3,6 +3,7 @@ package stomp
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -181,4 +182,31 @@ func TestAutoAckAfterUnrelatedUnsubscribe(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The second commit fails, and its ERROR waits behind the first commit while the third runs.
+func TestCumulativeAckSkipsAFailedCommit(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{}, nil)
+		c := h.login()
+		c.send("SUBSCRIBE\nid:s\ndestination:/queue/in\nack:client\n\n^@")
+		for range 3 {
+			c.send("SEND\ndestination:/queue/in\npersistent:true\n\nm^@")
+			c.want(frame.Message)
+		}
+		c.send("SEND\ndestination:/queue/out\npersistent:true\nreceipt:r\n\ncreates the queue^@")
+		c.want(frame.Receipt)
+		h.log.Hold(true, false)
+		for i, header := range []string{"", "expires:soon\n", ""} {
+			c.send("BEGIN\ntransaction:t\n\n^@SEND\ntransaction:t\ndestination:/queue/out\npersistent:true\n" + header +
+				"\nresult^@ACK\ntransaction:t\nid:" + c.acks[i] + "\n\n^@COMMIT\ntransaction:t\n\n^@")
+		}
+		synctest.Wait()
+		h.log.Hold(false, false)
+		for _, err := c.read(); err == nil; _, err = c.read() {
+		}
+		if synctest.Wait(); pendingIn(h, "in")+pendingIn(h, "out") != 4 {
+			t.Errorf("3 messages have become %d inputs and %d results", pendingIn(h, "in"), pendingIn(h, "out")-1)
+		}
+	})
 }

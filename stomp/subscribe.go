@@ -36,6 +36,7 @@ type subscription struct {
 	source         *broker.Subscription
 	calls          sync.Mutex   // serializes Ack, Settle and Close, which the broker does not allow concurrently
 	unacked        []unacked    // in the order of delivery; guarded by session.mu
+	committed      uint64       // the newest delivery that a COMMIT has included; guarded by session.mu
 	staged         int          // number of leading entries of unacked that are known to be acknowledged in open transactions; guarded by session.mu
 	queuedAcks     atomic.Int32 // its ACK and NACK frames that wait behind a blocked frame; see overtakes
 	closed         atomic.Bool  // no more messages are written
