@@ -88,7 +88,8 @@ func (c *localConn) stripForgedAdvisory(m *message.Message) *message.Message {
 		return m
 	}
 	all, _ := m.Destination.Split() // maySend has accepted the list
-	for _, d := range all {
+	retried, _ := m.Original.Split()
+	for _, d := range append(all, retried...) {
 		if d.Kind == message.Topic && slices.ContainsFunc(bridgeAdvisories, func(name string) bool { return wildcard.Overlap(name, d.Name) }) {
 			o := *m
 			o.Type = ""

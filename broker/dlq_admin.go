@@ -325,12 +325,21 @@ func originalTopic(m *message.Message) message.Destination {
 	return message.Destination{}
 }
 
+// onlyTopics reports whether d is a topic, or a list of topics without prefixes or empty parts.
+func onlyTopics(d message.Destination) bool {
+	all, err := d.Split()
+	names := strings.Split(d.Name, ",")
+	return err == nil && slices.EqualFunc(all, names, func(one message.Destination, name string) bool {
+		return one == message.Destination{Kind: message.Topic, Name: name}
+	})
+}
+
 // subscriptionNamed returns the durable subscription from which a message was dead-lettered. It
 // returns nil if the message names none, or if the subscription no longer exists or is not confirmed yet.
 func (r *master) subscriptionNamed(m *message.Message) *mailbox {
 	v, _ := m.Property(propSubscription)
 	name, ok := v.(string)
-	if !ok || m.Original.Kind != message.Topic { // the sender's permission was checked for m.Original
+	if !ok || !onlyTopics(m.Original) { // the sender's permission was checked for the parts of m.Original
 		return nil
 	}
 	reg := &r.registry

@@ -405,13 +405,16 @@ func TestRetryKeepsApplicationProperties(t *testing.T) {
 	})
 }
 
-// The sender's permission is checked for the queue "news", so the retry must not reach the topic of that name.
+// The sender's permission is checked for the queue "t.news", so the retry must not reach the topic of that name.
 func TestForgedDeadLetterReachesNoSubscription(t *testing.T) {
 	r := newRig(t, nil)
-	r.connect("app").subscribe(Spec{Destination: topicNamed("news"), DurableName: "sub", Pull: true})
+	r.connect("app").subscribe(Spec{Destination: topicNamed("*.news"), DurableName: "sub", Pull: true})
 	m := persistent(queueNamed("ActiveMQ.DLQ"), "forged").With(propCause, "x").With(propSubscription, "app:sub")
-	m.Original = queueNamed("news")
-	r.connect("").send(m, nil)
+	for _, original := range []message.Destination{queueNamed("t.news"), topicNamed(",queue://t.news")} {
+		forged := *m
+		forged.Original = original
+		r.connect("").send(&forged, nil)
+	}
 	r.must(errorOf(r.b.Retry(t.Context(), "ActiveMQ.DLQ")))
-	r.wantBodies("ActiveMQ.DLQ", "forged")
+	r.wantBodies("ActiveMQ.DLQ", "forged", "forged")
 }

@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -141,6 +142,7 @@ func ignoreWriteError(error) error { return nil }
 // user's permissions apply.
 func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (string, error) {
 	if !s.User.OfBroker {
+		s.User.Record = cmp.Or(s.User.Record, s.User.Name+" "+r.URL.Path) // see MaySend
 		return s.SendAsClient(r.Context(), m)
 	}
 	if b, err := s.Serving(); err == nil && b.ResetsStatistics(m) {

@@ -219,14 +219,14 @@ const ofRealm = "realm "
 
 // MaySend reports whether the user of a model.User.Record still has a role that allows sending to any
 // destination. guard has the broker's users and realm the console's. They and p may be nil.
-// The record of a built-in user is its name.
+// The record of a built-in user is its name, and the path if it has used /api/message.
 func MaySend(record string, guard, realm *access.Guard, p *webaccess.Policy) bool {
-	open := func(path string) bool { return p != nil && p.Require(http.MethodPost, path+"/").Open }
-	switch record {
-	case defaultAdmin.user.Name:
+	open := func(path string) bool { return p != nil && p.Require(http.MethodPost, path).Open }
+	switch name, path, _ := strings.Cut(record, " "); {
+	case name == defaultAdmin.user.Name:
 		return guard == nil && realm == nil
-	case anonymous.Name:
-		return open("/admin") || open(jolokiaPath) || guard == nil && open(messagesPath)
+	case name == anonymous.Name:
+		return open(jolokiaPath+"/") || path != "" && guard == nil && open(path)
 	}
 	k := cachedLogin{guard: guard, realm: realm}
 	return k.resume(record) && (k.user.Role >= model.Operator || !k.user.OfBroker && k.user.Client)
