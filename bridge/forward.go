@@ -114,7 +114,10 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 		return nil, false
 	}
 	if f.mu.ending || d.phase > open || d.mustClose {
-		d.mustClose = true
+		if d.mustClose = true; !f.mu.ending {
+			f.holdBack(*in.Destination)
+			f.applyChanges()
+		}
 		return nil, false
 	}
 	d.inFlight++
@@ -131,7 +134,7 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 				o.overlaps = true
 			}
 		}
-		if (*in.Destination != *sent || strings.Contains(sent.Name, ",")) && (shared || f.mayMeetOtherParts(d, *in.Destination)) {
+		if strings.Contains(sent.Name+in.Destination.Name, ",") || *in.Destination != *sent && (shared || f.mayMeetOtherParts(d, *in.Destination)) {
 			in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
 		}
 	} else if isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 {
@@ -142,12 +145,10 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 		hops: len(in.Message.BrokerPath), counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
 }
 
-// mayMeetOtherParts reports whether a subscriber of d may get a message to several topics from another subscription or
-// route too. That copy has other topics in its destination, so no broker detects the duplicate. mu is held.
+// mayMeetOtherParts reports whether a subscriber of d may get a message that a rule has routed from another subscription or
+// route too. Like a part of a list, that copy has another destination, so no broker detects the duplicate. mu is held.
 func (f *flow) mayMeetOtherParts(d *demand, delivered wire.Destination) bool {
-	return d.partial || f.terms.StaticOnly || f.terms.MessageTTL != 1 || slices.ContainsFunc(strings.Split(delivered.Name, ","), func(name string) bool {
-		return len(f.mu.demands.covering(wire.Destination{Kind: delivered.Kind, Name: name})) > 1
-	})
+	return d.partial || f.terms.StaticOnly || f.terms.MessageTTL != 1 || len(f.mu.demands.covering(delivered)) > 1
 }
 
 // namesSeveralTopics reports whether a message to d reaches the subscriptions of several topics.
@@ -252,12 +253,7 @@ func (f *flow) settled(p *transfer, err error) {
 			d.inDoubt = true
 		}
 		f.pause(d, err)
-		for _, o := range f.mu.demands.covering(*p.dest) {
-			if !isTopic(*p.dest) && o.phase != closed { // its messages must not overtake the refused one
-				f.pause(o, err)
-				f.mu.demands.touch(o)
-			}
-		}
+		f.holdBack(*p.dest)
 	}
 	f.mu.demands.touch(d)
 	f.applyChanges()

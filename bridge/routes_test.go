@@ -154,12 +154,9 @@ func TestOverlappingPartsOfATopicListAreFlagged(t *testing.T) {
 	t.Parallel()
 	a, b := start(t, "a"), start(t, "b")
 	a.connect(b)
-	ann, bob, producer := b.resume("ann", "t.>"), b.resume("bob", "*.x"), a.client()
+	b.subscribe("ann", "t.>", wire.ConsumerInfo{})
+	bob, producer := b.resume("bob", "*.x"), a.client()
 	a.awaitBridgeTopics("*.x", "t.>")
-	a.send(producer, "/topic/t.y,t.z", "apart")
-	if b.receive(ann, "apart").Redelivered() {
-		t.Error("a message of one subscription has the redelivered flag")
-	}
 	a.send(producer, "/topic/t.x,t.y", "m")
 	if !b.receive(bob, "m").Redelivered() || !b.receive(bob, "m").Redelivered() {
 		t.Error("a duplicate lacks the redelivered flag")
