@@ -63,13 +63,6 @@ func (d *demand) blocks(dest wire.Destination, durable bool) bool {
 // proxy reports whether the demand comes from network subscriptions of more distant brokers.
 func (d *demand) proxy() bool { return d.info.NetworkSubscription && !d.static }
 
-// A joinedQueue is the queue of a consumer that a static wildcard serves.
-type joinedQueue struct {
-	demand   *demand
-	consumer *wire.ConsumerInfo
-	dest     wire.Destination
-}
-
 // A table holds the demands of a flow. It does no I/O. Its methods record events at the target
 // broker and append the affected demands to changed.
 type table struct {
@@ -80,7 +73,6 @@ type table struct {
 	byName   map[wire.Destination][]*demand
 	patterns []*demand // demands with wildcards, which are also in byName
 	changed  []*demand
-	missing  []joinedQueue // see createQueue
 
 	subscribers map[subscriber]*wire.ConsumerInfo // the durable subscribers of the target broker, served or not
 	complete    bool                              // subscribers includes those that are offline
@@ -107,17 +99,12 @@ func within(path []*wire.BrokerID, ttl int) bool { return ttl < 0 || len(path) <
 // hides reports whether a broker upstream might accept the path of a consumer, but not that of a demand. A durable
 // subscription can change its path without a gap.
 func (t *table) hides(d *demand, info *wire.ConsumerInfo) bool {
-	if d.durable() || !t.propagates(info) {
+	if ttl := t.terms.ConsumerTTL; d.durable() || ttl >= 0 && len(info.BrokerPath)+1 >= ttl {
 		return false
 	}
 	return len(d.info.BrokerPath) > len(info.BrokerPath) || slices.ContainsFunc(d.info.BrokerPath, func(id *wire.BrokerID) bool {
 		return id != nil && id.Value != unknownBroker.Value && !contains(info.BrokerPath, id.Value)
 	})
-}
-
-// propagates reports whether the source may announce the demand of a consumer to further brokers.
-func (t *table) propagates(info *wire.ConsumerInfo) bool {
-	return t.terms.ConsumerTTL < 0 || len(info.BrokerPath)+1 < t.terms.ConsumerTTL
 }
 
 func contains(path []*wire.BrokerID, id string) bool {
@@ -234,9 +221,6 @@ func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand
 		same := isTopic(dest) || filterOf(info, dest) == d.info.QueueFilter() && len(info.BrokerPath) <= len(d.info.BrokerPath)
 		d.join(member{info, dest == *d.info.Destination && same, durable})
 		d.partial = d.partial || *info.Destination != dest
-		if d.static && dest != *d.info.Destination {
-			t.missing = append(t.missing, joinedQueue{d, info, dest})
-		}
 		t.invalidate(d)
 	}
 	return all
@@ -256,8 +240,8 @@ func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination
 		return true
 	case !t.terms.Conduit:
 		return false
-	case dest != *d.info.Destination && (!d.static || hasWildcardChar(dest.Name) || t.propagates(info)):
-		return false // a wider subscription would create no queue upstream, and may not read this one
+	case dest != *d.info.Destination:
+		return false // a wider subscription would create no queue, here or upstream, and may not read this one
 	case d.info.QueueFilter() != filterOf(info, dest) && !wildcard.Permits(d.info.QueueFilter(), dest.Name):
 		return false
 	}

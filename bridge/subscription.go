@@ -57,29 +57,11 @@ func (f *flow) applyChanges() {
 			f.step(d)
 		}
 	}
-	for _, q := range f.mu.demands.missing {
-		f.createQueue(q, 0)
-	}
-	f.mu.demands.missing = nil
 	f.deleteTemps()
 	if f.mu.empty != nil && len(f.mu.demands.byName) == 0 {
 		close(f.mu.empty)
 		f.mu.empty = nil
 	}
-}
-
-// createQueue creates a queue at the source, as a subscription of its own would. A virtual topic feeds only
-// the queues that exist. mu is held.
-func (f *flow) createQueue(q joinedQueue, lastDelay time.Duration) {
-	if !q.demand.has(q.consumer) {
-		return
-	}
-	_ = f.from.Send(&wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: &q.dest}, func(err error) { // Bridge.watch notices a closed connection
-		if delay := nextDelay(lastDelay); err != nil && f.from.Err() == nil {
-			f.reportProblem(destination(&q.dest).String() + ": " + err.Error())
-			f.later(delay, q.demand, func() { f.createQueue(q, delay) })
-		}
-	})
 }
 
 // holdBack closes the subscriptions of a queue, one of whose messages returns to the source. Their later
