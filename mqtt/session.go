@@ -209,7 +209,7 @@ func (c *connection) replaceSession(old *storedSession, next session.Session) er
 			if broker.KindOf(err) == broker.KindSecurity {
 				c.opt.Logger.Warn("Keeping a subscription of an ended MQTT session: the user lacks the permission to delete it", "client", c.clientID, "from", targets[i].From.String(), "error", err)
 			} else if !next.Expires {
-				next.Left = new(session.Departure) // expired, so the sweeper tries again
+				next.Owner, next.Left = cmp.Or(c.bc.OwnerNote(), next.Owner), new(session.Departure) // expired, so the sweeper tries again as this user
 			}
 		}
 	}
