@@ -90,7 +90,7 @@ func (b *Broker) authenticate(r *master, info *ConnInfo) (*Login, error) {
 	info.User, info.Password, info.TLS = access.WithoutToken(info.User), "", nil
 	if l := info.Login; l != nil {
 		info.Login, info.User = nil, l.user
-		return l, nil
+		return l, l.principal.checkToken(time.Now())
 	}
 	if b.cfg.Access == nil || info.Trusted {
 		return &Login{user: info.User}, nil
@@ -374,7 +374,7 @@ func (c *connBase) replacePrincipal() bool {
 	if !c.principal.CompareAndSwap(old, &principal{guard: guard, user: id, record: old.record}) {
 		return c.replacePrincipal()
 	}
-	return true
+	return !c.closeIfExpired(time.Now())
 }
 
 // refreshPrincipal applies a change of the access configuration to the connection and its subscriptions.
@@ -488,13 +488,28 @@ func (c *connBase) endWithToken() {
 	if at.IsZero() {
 		return
 	}
-	timer := time.AfterFunc(time.Until(at), func() {
-		user := c.principal.Load().user // a reload may have changed closeOnExpiry
-		if _, closes := user.Expiry(); !closes || c.ended.Load() {
-			return
-		}
-		c.r.cfg.Logger.Info("Connection closed: its token has expired", "user", user.User, "remote", c.info.Remote)
-		c.fail(&Error{Kind: KindSecurity, Detail: "User " + user.User + " has to log in again", Err: ErrTokenExpired})
-	})
+	timer := time.AfterFunc(time.Until(at), func() { c.closeIfExpired(at) })
 	context.AfterFunc(c.ctx, func() { timer.Stop() })
+}
+
+// closeIfExpired closes the connection if its token no longer admits it. A reload can change closeOnExpiry.
+func (c *connBase) closeIfExpired(now time.Time) bool {
+	p := c.principal.Load()
+	err := p.checkToken(now)
+	if err != nil && !c.ended.Load() {
+		c.r.cfg.Logger.Info("Connection closed: its token has expired", "user", p.user.User, "remote", c.info.Remote)
+		c.fail(err)
+	}
+	return err != nil
+}
+
+// checkToken returns an error if the user has logged in with a token that must end the connection by now. p may be nil.
+func (p *principal) checkToken(now time.Time) error {
+	if p == nil {
+		return nil
+	}
+	if at, closes := p.user.Expiry(); closes && !now.Before(at) {
+		return &Error{Kind: KindSecurity, Detail: "User " + p.user.User + " has to log in again", Err: ErrTokenExpired}
+	}
+	return nil
 }

@@ -194,9 +194,14 @@ func TestTokenExpiresAfterAResume(t *testing.T) {
 		check(t, err)
 		expiring, err := dial(t, k.a.Broker(), broker.ConnInfo{Password: i.Token("bob", issuer.Claims{"exp": time.Now().Unix() + 5})})
 		check(t, err)
+		early, err := k.a.Broker().LogIn(broker.ConnInfo{Password: i.Token("bob", issuer.Claims{"exp": time.Now().Unix() + 5})})
+		check(t, err)
 		k.Crash()
 		if err := await(t, expiring.closed); !errors.Is(err, broker.ErrTokenExpired) {
 			t.Fatalf("the connection was closed with %v", err)
+		}
+		if _, err := dial(t, k.a.Broker(), broker.ConnInfo{Login: early}); !errors.Is(err, broker.ErrTokenExpired) {
+			t.Errorf("a connection after the expiry of its login: %v", err)
 		}
 		lasting.send(nil, stored(q, "m"))
 	})

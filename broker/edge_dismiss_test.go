@@ -725,3 +725,22 @@ func TestReturningClientKeepsItsBacklog(t *testing.T) {
 		})
 	}
 }
+
+func TestDrainedConsumerKeepsItsSelectorAfterAChangeOfMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const name = "Consumer.A.VirtualTopic.T"
+		v := broker.DefaultVirtualTopic()
+		v.SelectorAware = true
+		k := newCluster(t, broker.Config{Virtual: broker.Virtual{Topics: []broker.VirtualTopic{v}}})
+		c := k.connect(k.a, "")
+		c.subscribe(broker.Spec{Destination: queue(name), Selector: "JMSPriority = 0"})
+		k.Transfer()
+		c.PrepareDisconnect(t.Context())
+		c.Conn.Close()
+		synctest.Wait()
+		k.connect(k.b, "").send(nil, stored(topic("VirtualTopic.T"), "m"))
+		if synctest.Wait(); k.pending(name) != 1 {
+			t.Error("the queue misses a message while its consumer reconnects")
+		}
+	})
+}

@@ -399,3 +399,21 @@ func TestSendDuringASlowHandover(t *testing.T) {
 		}
 	})
 }
+
+func TestReloadThatForcesPersistenceReachesTheEdges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "first"))
+		forcing := &broker.Entry{Policy: broker.DefaultPolicy(), Interceptor: broker.Interceptor{ForcePersistent: true}}
+		check(t, k.Broker.Reload(broker.Rules{Policies: broker.Policies{Default: forcing}}))
+		k.Hold(true, false)
+		sent := c.post(volatile(q, "forced"), nil)
+		synctest.Wait()
+		k.Crash()
+		check(t, await(t, sent))
+		if synctest.Wait(); k.pending("q") != 2 {
+			t.Errorf("%d messages, want 2", k.pending("q"))
+		}
+	})
+}

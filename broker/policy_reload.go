@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/feature"
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -55,7 +56,7 @@ func (b *Broker) Reload(rules Rules) error {
 	}
 	r.reloading.Lock()
 	defer r.reloading.Unlock()
-	old := r.rules()
+	old, stored := r.rules(), r.storesNonPersistent()
 	next, err := r.nextRules(rules)
 	if err != nil {
 		return err
@@ -81,6 +82,9 @@ func (b *Broker) Reload(rules Rules) error {
 	select {
 	case r.reloaded <- struct{}{}:
 	default:
+	}
+	if !stored && r.storesNonPersistent() && r.cfg.MasterID != 0 { // an edge confirms nothing more until a pong has told it
+		_ = sleep.For(r.ctx, edgeLease) // the next master starts with the new rules
 	}
 	return nil
 }

@@ -353,7 +353,8 @@ func (c *selectorCache) consumerAdded(l *source) {
 }
 
 // consumerRemoved updates the cache after a consumer has closed. If the broker is stopping, the
-// selector is kept, because the consumer is expected to reconnect to the next master.
+// selector is kept, because the consumer is expected to reconnect to the next master. So is a
+// consumer that an edge has resumed and then disconnects.
 func (c *selectorCache) consumerRemoved(l *source) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -365,7 +366,7 @@ func (c *selectorCache) consumerRemoved(l *source) {
 	delete(q.bySource, l)
 	k.consumers--
 	switch {
-	case c.r.stopping.Load():
+	case c.r.stopping.Load(), l.sub.conn.expected.Load() && time.Since(c.r.began) < selectorGrace:
 		k.inherited = true
 	case c.r.cfg.SelectorCache.SingleSelector && l.sub.selector == nil:
 		for _, other := range q.byText { // as in ActiveMQ, drop the match-all selector if a real selector is cached
