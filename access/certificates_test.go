@@ -209,3 +209,24 @@ func TestJavaOnlyExpressions(t *testing.T) {
 		t.Errorf("it matches %q", in)
 	}
 }
+
+func TestCertificateWithANameInEachModule(t *testing.T) {
+	module := func(flag Flag, subjects, groups string) Module {
+		c, _, err := NewCertificates("u", []byte(subjects), "g", []byte(groups), plain)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return Module{Flag: flag, Check: c}
+	}
+	guard := func(employees string) *Guard {
+		return &Guard{Login: Certified{Modules{module(Required, "ann=CN=ann", ""), module(Optional, "ann=CN=boss\nemployee="+employees, "admins=ann\nstaff=employee")}}}
+	}
+	g := guard("/CN=a.*/")
+	id := g.Login.Login(&Attempt{TLS: connWithSubject(t, pkix.Name{CommonName: "ann"})})
+	if resumed := g.Resume(id.Record()); resumed == nil || !slices.Equal(resumed.Groups, []string{"staff"}) {
+		t.Errorf("the resumed user is %+v, want one in the group staff", resumed)
+	}
+	if g.Login.Again(id) == nil || guard("/CN=b.*/").Login.Again(id) != nil {
+		t.Error("the login must end exactly if a module no longer has its subject")
+	}
+}

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,6 +24,8 @@ type record struct {
 	Modules string   `json:"modules,omitempty"`
 	Groups  []string `json:"groups,omitempty"` // the groups that LDAP and token modules reported at login
 	LDAP    bool     `json:"ldap,omitempty"`   // an LDAP module accepted the login; earlier releases omit it
+
+	Names map[int]string `json:"names,omitempty"` // by module, if a certificate has another name there than User
 }
 
 // The classes of login modules.
@@ -50,13 +53,16 @@ func isDirectory(c Checker) bool {
 // Record encodes the identity as text, which can be stored with work that runs after the user has
 // disconnected. [Guard.Resume] converts the text back to an Identity.
 func (id *Identity) Record() string {
-	r := record{User: id.User, Guest: !id.Proven(), Certified: id.method.certified}
+	r := record{User: id.User, Guest: !id.Proven(), Certified: id.method.certified, Names: map[int]string{}}
 	for i, m := range id.method.chain {
 		class := classOf(m.Check)
 		if i < len(id.method.answers) && id.method.answers[i].verdict == passed {
 			if class == externalModule {
 				r.Groups = append(r.Groups, id.method.answers[i].groups...)
 				r.LDAP = r.LDAP || isDirectory(m.Check)
+			}
+			if _, is := m.Check.(*Certificates); is && id.method.answers[i].user != id.User {
+				r.Names[i] = id.method.answers[i].user
 			}
 			class = strings.ToUpper(class)
 		}
@@ -237,7 +243,7 @@ func (m Modules) resume(r record) *Identity {
 		case class == externalModule:
 			answers[i] = answer{verdict: passed, user: r.User, groups: r.Groups}
 		case class == listModule:
-			answers[i] = c.find(r.User)
+			answers[i] = c.find(cmp.Or(r.Names[i], r.User))
 		default:
 			answers[i] = c.recheck(r.User, answer{})
 		}
