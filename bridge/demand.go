@@ -3,7 +3,6 @@ package bridge
 import (
 	"crypto/rand"
 	"iter"
-	"maps"
 	"slices"
 	"strings"
 
@@ -32,7 +31,8 @@ type demand struct {
 // A member is one consumer that a demand serves.
 type member struct {
 	info    *wire.ConsumerInfo
-	exact   bool // the consumer has the demand's destination, and for a queue also its filter and its distance
+	named   bool // the consumer has the demand's destination
+	exact   bool // it also has the filter and the distance of a queue's demand
 	durable bool // the consumer needs a durable subscription
 }
 
@@ -70,6 +70,7 @@ type table struct {
 	name     string                                             // name of this broker, used in the names of durable subscriptions
 	from     string                                             // ID of the source broker
 	serves   func(*wire.ConsumerInfo, message.Destination) bool // false if another flow serves the consumer
+	ordinary func(queue string) bool                            // see Near.Ordinary
 	byName   map[wire.Destination][]*demand
 	patterns []*demand // demands with wildcards, which are also in byName
 	changed  []*demand
@@ -99,12 +100,17 @@ func within(path []*wire.BrokerID, ttl int) bool { return ttl < 0 || len(path) <
 // hides reports whether a broker upstream might accept the path of a consumer, but not that of a demand. A durable
 // subscription can change its path without a gap.
 func (t *table) hides(d *demand, info *wire.ConsumerInfo) bool {
-	if ttl := t.terms.ConsumerTTL; d.durable() || ttl >= 0 && len(info.BrokerPath)+1 >= ttl {
+	if d.durable() || !t.propagates(info) {
 		return false
 	}
 	return len(d.info.BrokerPath) > len(info.BrokerPath) || slices.ContainsFunc(d.info.BrokerPath, func(id *wire.BrokerID) bool {
 		return id != nil && id.Value != unknownBroker.Value && !contains(info.BrokerPath, id.Value)
 	})
+}
+
+// propagates reports whether the source may announce the demand of a consumer to further brokers.
+func (t *table) propagates(info *wire.ConsumerInfo) bool {
+	return t.terms.ConsumerTTL < 0 || len(info.BrokerPath)+1 < t.terms.ConsumerTTL
 }
 
 func contains(path []*wire.BrokerID, id string) bool {
@@ -219,7 +225,8 @@ func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand
 	}
 	for _, d := range all {
 		same := isTopic(dest) || filterOf(info, dest) == d.info.QueueFilter() && len(info.BrokerPath) <= len(d.info.BrokerPath)
-		d.join(member{info, dest == *d.info.Destination && same, durable})
+		named := dest == *d.info.Destination
+		d.join(member{info, named, named && same, durable})
 		d.partial = d.partial || *info.Destination != dest
 		t.invalidate(d)
 	}
@@ -240,9 +247,11 @@ func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination
 		return true
 	case !t.terms.Conduit:
 		return false
-	case dest != *d.info.Destination:
-		return false // a wider subscription would create no queue, here or upstream, and may not read this one
-	case d.info.QueueFilter() != filterOf(info, dest) && !wildcard.Permits(d.info.QueueFilter(), dest.Name):
+	case dest != *d.info.Destination: // a single subscription keeps the order, but hides the name from the brokers upstream
+		if !d.static || hasWildcardChar(dest.Name) || t.propagates(info) || t.ordinary == nil || !t.ordinary(dest.Name) {
+			return false
+		}
+	case d.info.QueueFilter() != filterOf(info, dest) && (d.static || !wildcard.Permits(d.info.QueueFilter(), dest.Name)):
 		return false
 	}
 	return t.terms.ConduitQueue || !d.proxy() && !info.NetworkSubscription
@@ -258,9 +267,10 @@ func filterOf(info *wire.ConsumerInfo, dest wire.Destination) string {
 
 func (d *demand) join(p member) {
 	if s := subscriberOf(p.info); isDurable(p.info) {
-		p.exact = p.exact || d.durables[s].exact
+		p.named, p.exact = p.named || d.durables[s].named, p.exact || d.durables[s].exact
 		d.durables[s] = p
-	} else if !d.members[*p.info.ConsumerID].exact {
+	} else if old := d.members[*p.info.ConsumerID]; !old.exact {
+		p.named = p.named || old.named
 		if d.members[*p.info.ConsumerID] = p; p.exact {
 			d.exactCount++
 		}
@@ -406,7 +416,7 @@ func (t *table) narrow(d *demand) {
 func (t *table) split(d *demand) {
 	for _, p := range slices.Collect(d.allMembers()) {
 		switch {
-		case p.exact && p.durable == d.durable():
+		case p.named && p.durable == d.durable():
 		case isDurable(p.info):
 			delete(d.durables, subscriberOf(p.info))
 		default:
@@ -461,11 +471,12 @@ func protocolDestination(d message.Destination) wire.Destination {
 	return wire.Destination{Name: d.Name}
 }
 
-// consumers returns the IDs of the demand's consumers, without those for static destinations.
+// consumers returns the IDs of the demand's consumers, without those for static destinations. It omits the consumers of
+// single queues under a static wildcard, because they would enable the replay of all its queues.
 func (d *demand) consumers() []*wire.ConsumerID {
 	var all []*wire.ConsumerID
-	for id := range maps.Keys(d.members) {
-		if id.ConnectionID != staticID {
+	for id, p := range d.members {
+		if id.ConnectionID != staticID && (p.named || !d.static) {
 			all = append(all, &id)
 		}
 	}

@@ -116,6 +116,19 @@ func TestDemand(t *testing.T) {
 			s.table.restore(stored("a.b"))
 			s.table.list([]*wire.ConsumerInfo{stored("a.>"), stored("b.>")}, "near")
 		}, want: "topic://a.>=NC-DS_near_a.>"},
+		"refusal keeps a distant consumer": {terms: func(t *Terms) { t.ConsumerTTL, t.ConduitQueue = 2, true }, steps: func(s *scenario) {
+			s.addConsumer(1, "queue://a.>")
+			s.addConsumer(2, "queue://a.>", "third")
+			s.refusePattern()
+			s.removeConsumer(1)
+		}, want: "queue://a.>"},
+		"static wildcard serves ordinary queues": {terms: func(t *Terms) { t.Static = []message.Destination{queue("a.>")} }, steps: func(s *scenario) {
+			s.table.ordinary = func(name string) bool { return name == "a.ordinary" }
+			s.table.static(0, queue("a.>"))
+			for i, name := range []string{"a.ordinary", "a.replayed", "a.*"} {
+				s.addConsumer(int64(i), "queue://"+name)
+			}
+		}, want: "queue://a.*, queue://a.>, queue://a.replayed"},
 		"narrower is not shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
 			want: "queue://a.*, queue://a.>"},
 		"composite": {steps: func(s *scenario) {

@@ -89,7 +89,7 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string) {
 	// Each broker has sent its ID. The ID of this broker is its name.
 	f.fromID, f.toID = f.from.Broker().BrokerID, f.to.Broker().BrokerID
 	f.mu.demands = newTable(f.terms, f.near.Name, f.fromID.Value, f.serves)
-	f.mu.demands.foreign = !isQuorate(f.to)
+	f.mu.demands.foreign, f.mu.demands.ordinary = !isQuorate(f.to), f.near.Ordinary
 	f.dedup = f.near.dedups.join(f)
 	close(f.joined)
 }

@@ -77,3 +77,22 @@ func TestNoReplay(t *testing.T) {
 	near.receive(moved, "6")
 	far.receive(far.consume(there, client.Spec{Destination: "/queue/q"}), numbers(2, 5)...)
 }
+
+// The message goes to b and returns, which uses up its hops. It must still reach a consumer at c.
+func TestReturnedMessageFollowsItsConsumer(t *testing.T) {
+	t.Parallel()
+	a, b, c := startWithReplay(t, "a", 0), startWithReplay(t, "b", 0), startWithReplay(t, "c", 0)
+	a.connect(b, duplex, twoHops)
+	b.connect(c, duplex, twoHops)
+	a.send(a.client(), "/queue/q", "m")
+	for _, s := range []*testBroker{b, a} {
+		sub := s.consume(s.client(), client.Spec{Destination: "/queue/q"})
+		if _, err := sub.Receive(s.ctx()); err != nil {
+			t.Fatal(err)
+		}
+		if err := sub.Unsubscribe(s.ctx()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.receive(c.consume(c.client(), client.Spec{Destination: "/queue/q"}), "m")
+}

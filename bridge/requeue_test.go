@@ -250,7 +250,7 @@ func TestRefusalPausesAllSubscriptionsOfAQueue(t *testing.T) {
 	cfg.Policies.Entries = []broker.Entry{{Pattern: "q.a", Policy: p}}
 	a, b := start(t, "a"), startWith(t, cfg, 0)
 	sub := b.consume(b.client(), client.Spec{Destination: "/queue/q.a"})
-	a.connect(b, func(t *Terms) { t.Prefetch, t.Static = 4, []message.Destination{queue("q.>")} })
+	a.connect(b, twoHops, func(t *Terms) { t.Prefetch, t.Static = 4, []message.Destination{queue("q.>")} })
 	a.awaitConsumers("queue://q.a", 2)
 	a.send(a.client(), "/queue/q.a", numbers(1, 20)...)
 	a.awaitTrouble("is Full")

@@ -154,7 +154,16 @@ func (f *flow) outdated(d *demand) bool {
 	if d.durable() {
 		return comparePaths(d.path, d.info.BrokerPath) != 0
 	}
-	return d.static && d.consumed != (len(d.members) > 0) && !isTopic(*d.info.Destination) && isQuorate(f.from)
+	return d.static && d.consumed != d.hasNamedMember() && !isTopic(*d.info.Destination) && isQuorate(f.from)
+}
+
+func (d *demand) hasNamedMember() bool {
+	for _, p := range d.members {
+		if p.named {
+			return true
+		}
+	}
+	return false
 }
 
 // subscribe opens the subscription of a demand. Unless it is durable, the subscription filters out
@@ -162,7 +171,7 @@ func (f *flow) outdated(d *demand) bool {
 func (f *flow) subscribe(d *demand) {
 	t := f.terms
 	f.mu.last++
-	d.phase, d.number, d.consumed, d.mustClose = opening, f.mu.last, len(d.members) > 0, false
+	d.phase, d.number, d.consumed, d.mustClose = opening, f.mu.last, d.hasNamedMember(), false
 	f.mu.byNumber[d.number] = d
 	info := d.info
 	info.ConsumerID, info.PrefetchSize, info.DispatchAsync, info.NetworkSubscription = f.consumer(d), int32(t.Prefetch), true, true

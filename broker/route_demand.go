@@ -275,6 +275,17 @@ func (c *localConn) VirtualTopicDemand() (consumers []Spec) {
 // replay of messages while there is no local consumer, as ActiveMQ's
 // conditionalNetworkBridgeFilterFactory does.
 
+// IsOrdinaryQueue reports whether a bridge's wildcard subscription serves a queue as well as one with its name would. It
+// does not create the consumer queue of a virtual topic, and it cannot ask for the replay of a single queue.
+func (b *Broker) IsOrdinaryQueue(name string) bool {
+	r, d := b.current(), message.Destination{Kind: message.Queue, Name: name}
+	if r == nil {
+		return false
+	}
+	rules := r.rules()
+	return !rules.virtualTopics().feed(d) && !rules.Policies.For(d).Replay
+}
+
 // replay switches the consumers of other brokers between their normal selector and their replay
 // selector, as the policy requires.
 func (b *mailbox) replay(now int64) {

@@ -61,7 +61,8 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	if filter, ok := info.AdditionalPredicate.(*wire.NetworkBridgeFilter); ok && spec.DurableName == "" {
 		spec.Selector = andSelectors(info.Selector, bridgeSelector(filter))
 		if len(info.NetworkConsumerPath) > 0 && filter.NetworkBrokerID != nil { // the remote broker has a consumer
-			spec.Replay = andSelectors(info.Selector, bridgeSelector(filter)+" OR "+visitedSelector(filter.NetworkBrokerID))
+			returned := visitedSelector(&wire.BrokerID{Value: c.opt.BrokerID}) // a return has used up the message's hops
+			spec.Replay = andSelectors(info.Selector, bridgeSelector(filter)+" OR "+visitedSelector(filter.NetworkBrokerID)+" OR "+returned)
 		}
 	}
 	k.calls.Lock() // the client may acknowledge before Subscribe returns
