@@ -679,6 +679,7 @@ func TestCrashReportsTheLossOfAPartialBacklog(t *testing.T) {
 		c.send(nil, stored(topic("t"), "confirmed"), tooLarge)
 		c.ExpectReconnect()
 		c.Conn.Close()
+		synctest.Wait() // a message that the shard counts later is passed on as growth
 		k.Transfer()
 		c, err = dial(t, k.b.Broker(), info)
 		check(t, err)
@@ -742,5 +743,20 @@ func TestDrainedConsumerKeepsItsSelectorAfterAChangeOfMaster(t *testing.T) {
 		if synctest.Wait(); k.pending(name) != 1 {
 			t.Error("the queue misses a message while its consumer reconnects")
 		}
+	})
+}
+
+func TestDrainedConsumerKeepsItsSharedSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, spec := newCluster(t, broker.Config{}), broker.Spec{Destination: topic("t"), DurableName: "s", Durable: true, Group: broker.SharedBy("", false), Pull: true}
+		c := k.connect(k.a, "a")
+		c.subscribe(spec)
+		c.send(nil, stored(spec.Destination, "m"))
+		c.PrepareDisconnect(t.Context())
+		c.Conn.Close()
+		synctest.Wait()
+		c, spec.Pull = k.connect(k.b, "b"), false
+		c.subscribe(spec)
+		c.expect("m")
 	})
 }

@@ -121,8 +121,12 @@ func (l *source) detach(why queue.Reason) {
 	}})
 	// The shard handles the event above before the next consumer's attach event, so the
 	// subscription can be released to that consumer at once.
-	if box.release() && !l.sub.conn.r.stopping.Load() {
-		l.sub.conn.r.deleteShared(box)
+	switch c := l.sub.conn; {
+	case !box.release() || c.r.stopping.Load():
+	case c.expected.Load(): // the broker has disconnected the consumer, so sharedCleanupLoop decides
+		box.endDelete(false)
+	default:
+		c.r.deleteShared(box)
 	}
 }
 

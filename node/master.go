@@ -53,6 +53,7 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	cfg.MasterID, cfg.Gated = r.edges.masterID, r.edges.gated
 	cfg.TraceTerm = n.model.Traces.Term(uint64(n.store.TermIndex()), uint64(n.store.PreviousTermIndex()))
 	r.broker = broker.New(cfg)
+	guard := n.guard.Load()
 	if err := r.broker.Start(ctx); errors.Is(err, broker.ErrUnknown) || errors.Is(err, broker.ErrNotMaster) {
 		return nil, fmt.Errorf("%w: %w", errLeadershipLost, err) // the broker could not delete the record of a handover
 	} else if err != nil {
@@ -66,6 +67,9 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 		r.passOn(ctx)
 		r.stop(err)
 		return nil, err
+	}
+	if n.guard.Load() != guard { // applyGuard reaches only a serving broker, but the edges have resumed their connections
+		r.broker.AccessChanged()
 	}
 	r.stopExpiry = n.expireSessions(ctx, r.broker)
 	r.networks = n.startBridges(r.broker)
