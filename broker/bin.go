@@ -565,10 +565,10 @@ type binRestore struct {
 
 // A restoredMessage is a message in a proposed restore batch.
 type restoredMessage struct {
-	msg    *message.Message
-	bare   bool
-	failed uint32
-	room   reservation
+	msg     *message.Message
+	missing int // the length of the body
+	failed  uint32
+	room    reservation
 }
 
 func (b *binRestore) step(ctx context.Context, op string) (more bool, err error) {
@@ -617,7 +617,7 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 			continue
 		}
 		batch.Shift(b.from.ID, st.Pos, b.to.id, store.Lane(b.to.lane(m)), failed, header)
-		on = append(on, restoredMessage{m, st.BodySize > 0, failed, room})
+		on = append(on, restoredMessage{m, int(st.BodySize), failed, room})
 		if st.BodySize <= store.PartSize {
 			bodies += st.BodySize
 		}
@@ -660,8 +660,8 @@ func (b *binRestore) log(ctx context.Context, op string, batch *store.Batch, on 
 			case store.Done:
 				r.done++
 				m := on[i]
-				b.to.enqueued(m.msg, m.bare, out.Seqs[0], nil, 0)
-				b.to.shard.inbox.post(event{kind: evArrive, box: b.to, msg: m.msg, bare: m.bare, lane: b.to.lane(m.msg), seq: uint64(out.Seqs[0]), failed: m.failed})
+				b.to.enqueued(m.msg, m.missing > 0, out.Seqs[0], nil, 0)
+				b.to.shard.inbox.post(event{kind: evArrive, box: b.to, msg: m.msg, missing: m.missing, lane: b.to.lane(m.msg), seq: uint64(out.Seqs[0]), failed: m.failed})
 			case store.Locked:
 				r.left++
 			}

@@ -230,7 +230,11 @@ func (b *dlqMove) stored() []*mailbox {
 
 // send returns the stored copies of the move, for the stages of a send.
 func (b *dlqMove) send() outgoing {
-	return outgoing{msg: b.letter, bare: b.entry.Bare, boxes: b.stored(), stored: len(b.stored())}
+	s := outgoing{msg: b.letter, boxes: b.stored(), stored: len(b.stored())}
+	if b.entry.Bare {
+		s.missing = max(b.entry.Missing, 1) // the length of an unreadable body is unknown
+	}
+	return s
 }
 
 // checkCopies returns an error if the log cannot take the copies of the move. A shard must not wait

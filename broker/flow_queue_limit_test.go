@@ -570,3 +570,67 @@ func TestReplacingCommitDelaysNobody(t *testing.T) {
 		})
 	}
 }
+
+// A message that arrives without its body counts with that body when it is dropped.
+func TestDropOldestDropsOnlyTheExcess(t *testing.T) {
+	const size, fitting = 100_000, 49
+	q := queueNamed("q")
+	send := func(a *client, n int, tx *Tx) {
+		for range n {
+			m := persistent(q, "m")
+			m.Body = make([]byte, size)
+			a.send(m, tx)
+		}
+	}
+	for name, fill := range map[string]func(*rig, *client){
+		"large commits": func(r *rig, a *client) {
+			for range 3 {
+				tx, err := a.c.Begin()
+				r.must(err)
+				send(a, 20, tx)
+				r.must(wait(r.t, tx.Commit))
+			}
+		},
+		"recovered branch": func(r *rig, a *client) {
+			send(a, 10, a.begin(branchName))
+			r.must(errorOf(a.prepare(branchName)))
+			r.failover()
+			a = r.connect("")
+			a.mustCommit()
+			send(a, 45, nil)
+		},
+		"restore": func(r *rig, a *client) {
+			send(a, 40, nil)
+			r.must(r.b.Purge(r.t.Context(), "q"))
+			r.must(errorOf(r.b.RestoreFromBin(r.t.Context(), r.b.InBin()[0].ID)))
+			send(a, 15, nil)
+		},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withBin(c)
+				c.Policies.Entries = []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) {
+					p.QueueBytes, p.Overflow, p.DeadLetter.Kind = (fitting+1)*size, OverflowDropOldest, DeadLetterDiscard
+				})}}
+			})
+			fill(r, r.connect(""))
+			if advance(time.Second); r.depth(q) != fitting {
+				t.Errorf("%d messages remain, want %d", r.depth(q), fitting)
+			}
+		})
+	}
+}
+
+func TestDropOldestKeepsANewUrgentMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies.Entries = []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow, p.Prioritized = 3, OverflowDropOldest, true })}}
+		})
+		a, urgent := r.connect(""), persistent(queueNamed("q"), "urgent")
+		a.sends(queueNamed("q"), 1, 3)
+		urgent.Priority = 9
+		a.send(urgent, nil)
+		advance(time.Second)
+		r.wantBodies("q", "urgent", "2", "3")
+	})
+}

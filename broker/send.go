@@ -27,7 +27,7 @@ type outgoing struct {
 	lanes      []uint8        // the lanes of boxes[:stored], if an earlier master has chosen them
 	size       int64          // bytes that count as in flight
 	scheduled  *scheduledSend // set for a scheduled message; boxes and topics are then empty
-	bare       bool           // msg has no body; the body is in the log
+	missing    int            // the length of a body that is only in the log, and not in msg
 	bodyLost   bool           // the log has the prepared message, but no node can read its body
 	forceStore bool           // store the message where possible, even if it is not persistent
 	prepared   bool           // an XA branch prepares the message
@@ -542,13 +542,7 @@ func (c *localConn) countMissing(s *outgoing, out *store.Outcome) {
 	}
 }
 
-// bodySize returns the length of the body, or 1 if the body is only in the log.
-func (s *outgoing) bodySize() int {
-	if s.bare {
-		return 1
-	}
-	return len(s.msg.Body)
-}
+func (s *outgoing) bodySize() int { return max(s.missing, len(s.msg.Body)) }
 
 // missed reports whether a target queue was deleted as inactive just before the message was
 // applied.
@@ -582,16 +576,16 @@ func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 				}
 				continue
 			}
-			box.enqueued(s.msg, s.bare, out.Seqs[i], from, now)
+			box.enqueued(s.msg, s.missing > 0, out.Seqs[i], from, now)
 			if many && s.failed == 0 && box.stats.consumers.Load() == 0 {
 				put(&offline, box.shard, append(offline[box.shard], storedCopy{box, s.lane(i), uint64(out.Seqs[i])}))
 				continue
 			}
-			box.shard.arrive(event{kind: evArrive, box: box, from: from, msg: s.msg, bare: s.bare, lane: s.lane(i), seq: uint64(out.Seqs[i]), failed: s.failed})
+			box.shard.arrive(event{kind: evArrive, box: box, from: from, msg: s.msg, missing: s.missing, lane: s.lane(i), seq: uint64(out.Seqs[i]), failed: s.failed})
 		}
 	}
 	for shard, copies := range offline {
-		shard.arriveOffline(s.msg, s.bare, copies)
+		shard.arriveOffline(s.msg, s.missing, copies)
 	}
 	return n
 }
@@ -605,7 +599,7 @@ type storedCopy struct {
 
 // arriveOffline posts the copies for many mailboxes without consumers as one event. A mailbox gets a
 // machine only if it has work for one, because the machines would take more memory than the copies.
-func (s *shard) arriveOffline(m *message.Message, bare bool, copies []storedCopy) {
+func (s *shard) arriveOffline(m *message.Message, missing int, copies []storedCopy) {
 	s.inbox.post(event{kind: evFunc, call: func() {
 		now := s.now()
 		for i, c := range copies {
@@ -614,7 +608,7 @@ func (s *shard) arriveOffline(m *message.Message, bare bool, copies []storedCopy
 				box.tail = max(box.tail, c.seq)
 				s.expireLater(box, m.Expiration, now)
 			} else {
-				s.handle(&event{kind: evArrive, box: box, msg: m, bare: bare, lane: c.lane, seq: c.seq})
+				s.handle(&event{kind: evArrive, box: box, msg: m, missing: missing, lane: c.lane, seq: c.seq})
 			}
 			if i%roundEvents == roundEvents-1 {
 				s.dispatch()

@@ -45,7 +45,7 @@ type event struct {
 	sources     []*source  // the subscriptions that receive a published message
 	from        *localConn // the connection that caused the event
 	msg         *message.Message
-	bare        bool // msg has no body; the body is in the store
+	missing     int // the length of a body that is only in the store, and not in msg
 	lane        uint8
 	seq         uint64
 	arrival     uint64 // see arrivals; may be 0
@@ -160,7 +160,9 @@ func (s *shard) handle(ev *event) {
 			m := ev.box.open()
 			ev.box.tail = max(ev.box.tail, ev.seq)
 			e := ev.box.entryAt(queue.Place{Lane: ev.lane, Seq: ev.seq}, ev.msg)
-			e.Bare = ev.bare
+			if e.Bare = ev.missing > 0; e.Bare { // a trim subtracts the size from the stored bytes
+				e.Missing, e.Size = ev.missing, e.Size+ev.missing
+			}
 			if ev.failed > 0 {
 				e.Count, e.Redelivered, e.Inherited = ev.failed, true, false
 				s.batch.SetCount(ev.box.id, ev.box.pos(e), e.Count)

@@ -322,7 +322,7 @@ func (s *outgoing) publishesBody() bool {
 func (s *outgoing) dropBody() {
 	m := *s.msg
 	m.Body = nil
-	s.msg, s.bare = &m, true
+	s.msg, s.missing = &m, s.bodySize()
 }
 
 // admit routes the transaction's messages and waits until flow control admits all of them. The

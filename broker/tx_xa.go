@@ -323,7 +323,7 @@ func (g *txWork) reloadPrepared(r *master, touches []store.Touch) ([]outgoing, e
 				return nil, &Error{Kind: KindInternal, Op: "commit", Detail: "cannot read message " + s.msg.ID, Err: err}
 			}
 			m := *s.msg
-			m.Body, s.msg, s.bare = body, &m, false
+			m.Body, s.msg, s.missing = body, &m, 0
 		}
 	}
 	return sends, nil

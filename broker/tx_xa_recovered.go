@@ -47,7 +47,7 @@ func (r *master) recoverSends(op string, touches []store.Touch) []outgoing {
 		}
 		m, err := message.DecodeHeader(t.Header)
 		if err == nil {
-			sends[i] = outgoing{msg: m, bare: t.BodySize > 0}
+			sends[i] = outgoing{msg: m, missing: t.BodySize}
 			if t.Due != 0 {
 				sends[i].scheduled = &scheduledSend{due: t.Due}
 			} else if slices.Contains(t.Targets, volatileTarget) {
@@ -75,7 +75,7 @@ func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) (err err
 	if s.msg.Body, err = bodies.PreparedBody(t); err != nil {
 		return err
 	}
-	s.bare, s.epoch = false, r.registry.epoch.Load()
+	s.missing, s.epoch = 0, r.registry.epoch.Load()
 	rt, _, err := r.planRoute(op, s.msg.Destination)
 	if err != nil {
 		return err

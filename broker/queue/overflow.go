@@ -1,9 +1,13 @@
 package queue
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+	"sort"
+)
 
 // Trim reports to the machine that the queue exceeds its limit by n messages or by the given number
-// of bytes. The machine drops messages in delivery order, from any lane. Messages that were dropped
+// of bytes. The machine drops the oldest messages of the window, from any lane. Messages that were dropped
 // earlier and are not settled yet count toward the excess.
 func (m *Machine) Trim(n, bytes int) {
 	m.excess, m.excessBytes = n-m.trimmedCount, bytes-m.trimmedBytes
@@ -17,8 +21,8 @@ func (m *Machine) trim() {
 		return
 	}
 	var drop []*Entry
-	for _, e := range m.window.live() {
-		if !m.trimming() || !m.source[Stored].covers(e.Place) || !m.source[Spilled].covers(e.Place) {
+	for _, e := range m.oldestFirst() {
+		if !m.trimming() {
 			break
 		}
 		if e.state.waiting() {
@@ -36,6 +40,18 @@ func (m *Machine) trim() {
 	if m.source[Stored].complete && m.source[Spilled].complete {
 		m.excess, m.excessBytes = 0, 0 // consumers hold the remaining messages
 	}
+}
+
+// oldestFirst returns the entries that both frontiers cover, in the order of their arrival.
+func (m *Machine) oldestFirst() []*Entry {
+	all := m.window.live()
+	all = all[:sort.Search(len(all), func(i int) bool {
+		return !m.source[Stored].covers(all[i].Place) || !m.source[Spilled].covers(all[i].Place)
+	})]
+	if len(all) == 0 || all[0].Lane == all[len(all)-1].Lane {
+		return all
+	}
+	return slices.SortedStableFunc(slices.Values(all), func(a, b *Entry) int { return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(a.Sub, b.Sub)) })
 }
 
 // settleTrimmed updates the totals when a trimmed entry is settled.
