@@ -63,6 +63,13 @@ func (d *demand) blocks(dest wire.Destination, durable bool) bool {
 // proxy reports whether the demand comes from network subscriptions of more distant brokers.
 func (d *demand) proxy() bool { return d.info.NetworkSubscription && !d.static }
 
+// A joinedQueue is the queue of a consumer that a static wildcard serves.
+type joinedQueue struct {
+	demand   *demand
+	consumer *wire.ConsumerInfo
+	dest     wire.Destination
+}
+
 // A table holds the demands of a flow. It does no I/O. Its methods record events at the target
 // broker and append the affected demands to changed.
 type table struct {
@@ -74,6 +81,7 @@ type table struct {
 	byName   map[wire.Destination][]*demand
 	patterns []*demand // demands with wildcards, which are also in byName
 	changed  []*demand
+	joined   []joinedQueue // see createQueue
 
 	subscribers map[subscriber]*wire.ConsumerInfo // the durable subscribers of the target broker, served or not
 	complete    bool                              // subscribers includes those that are offline
@@ -228,6 +236,9 @@ func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand
 		named := dest == *d.info.Destination
 		d.join(member{info, named, named && same, durable})
 		d.partial = d.partial || *info.Destination != dest
+		if d.static && !named {
+			t.joined = append(t.joined, joinedQueue{d, info, dest})
+		}
 		t.invalidate(d)
 	}
 	return all
@@ -412,6 +423,17 @@ func (t *table) narrow(d *demand) {
 	}
 }
 
+// rejoin assigns the consumers under static wildcards again, because a reload can change which queues are ordinary.
+func (t *table) rejoin() {
+	for _, d := range slices.Clone(t.patterns) {
+		for _, p := range slices.Collect(d.allMembers()) {
+			if d.static && !p.named {
+				t.add(p.info)
+			}
+		}
+	}
+}
+
 // split gives the consumers that d blocks their own demands.
 func (t *table) split(d *demand) {
 	for _, p := range slices.Collect(d.allMembers()) {
@@ -471,12 +493,17 @@ func protocolDestination(d message.Destination) wire.Destination {
 	return wire.Destination{Name: d.Name}
 }
 
-// consumers returns the IDs of the demand's consumers, without those for static destinations. It omits the consumers of
-// single queues under a static wildcard, because they would enable the replay of all its queues.
+// replays reports whether the source may return messages for a member of a queue's demand. A consumer of one queue must
+// not enable that for a whole static wildcard, and the static subscription of another bridge has no consumer.
+func (d *demand) replays(p member) bool {
+	return (p.named || !d.static) && (!p.info.NetworkSubscription || len(p.info.NetworkConsumerPath) > 0)
+}
+
+// consumers returns the IDs of the demand's consumers, without those for static destinations.
 func (d *demand) consumers() []*wire.ConsumerID {
 	var all []*wire.ConsumerID
 	for id, p := range d.members {
-		if id.ConnectionID != staticID && (p.named || !d.static) {
+		if id.ConnectionID != staticID && (isTopic(*d.info.Destination) || d.replays(p)) {
 			all = append(all, &id)
 		}
 	}

@@ -129,6 +129,13 @@ func TestDemand(t *testing.T) {
 				s.addConsumer(int64(i), "queue://"+name)
 			}
 		}, want: "queue://a.*, queue://a.>, queue://a.replayed"},
+		"reload ends an ordinary queue": {terms: func(t *Terms) { t.Static = []message.Destination{queue("a.>")} }, steps: func(s *scenario) {
+			s.table.ordinary = func(string) bool { return true }
+			s.table.static(0, queue("a.>"))
+			s.addConsumer(1, "queue://a.b")
+			s.table.ordinary = nil
+			s.table.rejoin()
+		}, want: "queue://a.>, queue://a.b"},
 		"narrower is not shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
 			want: "queue://a.*, queue://a.>"},
 		"composite": {steps: func(s *scenario) {

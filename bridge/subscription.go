@@ -57,11 +57,30 @@ func (f *flow) applyChanges() {
 			f.step(d)
 		}
 	}
+	for _, q := range f.mu.demands.joined {
+		if f.inward { // the queue may belong to a virtual topic that only the remote broker has
+			f.createQueue(q, 0)
+		}
+	}
+	f.mu.demands.joined = nil
 	f.deleteTemps()
 	if f.mu.empty != nil && len(f.mu.demands.byName) == 0 {
 		close(f.mu.empty)
 		f.mu.empty = nil
 	}
+}
+
+// createQueue creates a queue at the source, as a subscription of its own would. mu is held.
+func (f *flow) createQueue(q joinedQueue, lastDelay time.Duration) {
+	if !q.demand.has(q.consumer) {
+		return
+	}
+	_ = f.from.Send(&wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: &q.dest}, func(err error) { // Bridge.watch notices a closed connection
+		if delay := nextDelay(lastDelay); err != nil && f.from.Err() == nil {
+			f.reportProblem(destination(&q.dest).String() + ": " + err.Error())
+			f.later(delay, q.demand, func() { f.createQueue(q, delay) })
+		}
+	})
 }
 
 // holdBack closes the subscriptions of a queue, one of whose messages returns to the source. Their later
@@ -145,7 +164,7 @@ func (f *flow) stepOpen(d *demand, wanted bool) {
 	}
 }
 
-// outdated reports whether a subscription must be reopened. A static queue subscription at a
+// outdated reports whether a subscription must be reopened. A queue subscription at a
 // Quorate broker is reopened when the target gains its first consumer or loses its last, because
 // replayWhenNoConsumers returns messages only if the target has a consumer. A durable subscription
 // is reopened, keeping its backlog, when its broker path changes, because upstream brokers route by
@@ -154,12 +173,12 @@ func (f *flow) outdated(d *demand) bool {
 	if d.durable() {
 		return comparePaths(d.path, d.info.BrokerPath) != 0
 	}
-	return d.static && d.consumed != d.hasNamedMember() && !isTopic(*d.info.Destination) && isQuorate(f.from)
+	return d.consumed != d.hasConsumer() && !isTopic(*d.info.Destination) && isQuorate(f.from)
 }
 
-func (d *demand) hasNamedMember() bool {
+func (d *demand) hasConsumer() bool {
 	for _, p := range d.members {
-		if p.named {
+		if d.replays(p) {
 			return true
 		}
 	}
@@ -171,7 +190,7 @@ func (d *demand) hasNamedMember() bool {
 func (f *flow) subscribe(d *demand) {
 	t := f.terms
 	f.mu.last++
-	d.phase, d.number, d.consumed, d.mustClose = opening, f.mu.last, d.hasNamedMember(), false
+	d.phase, d.number, d.consumed, d.mustClose = opening, f.mu.last, d.hasConsumer(), false
 	f.mu.byNumber[d.number] = d
 	info := d.info
 	info.ConsumerID, info.PrefetchSize, info.DispatchAsync, info.NetworkSubscription = f.consumer(d), int32(t.Prefetch), true, true

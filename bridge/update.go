@@ -33,6 +33,7 @@ func (n *Network) Update(connectors []Connector) {
 			i := slices.IndexFunc(obsolete, func(b *Bridge) bool { return reflect.DeepEqual(b.terms, c.Terms) && reflect.DeepEqual(b.far, far) })
 			if i >= 0 {
 				next = append(next, obsolete[i])
+				obsolete[i].rejoin()
 				obsolete = slices.Delete(obsolete, i, i+1)
 				continue
 			}
@@ -53,6 +54,19 @@ func (n *Network) Update(connectors []Connector) {
 	n.near.warnOrphans()
 	for _, b := range added {
 		n.start(b)
+	}
+}
+
+// rejoin applies the reloaded rules of this broker to the flows.
+func (b *Bridge) rejoin() {
+	b.mu.Lock()
+	flows := b.mu.flows
+	b.mu.Unlock()
+	for _, f := range flows {
+		f.mu.Lock()
+		f.mu.demands.rejoin()
+		f.applyChanges()
+		f.mu.Unlock()
 	}
 }
 

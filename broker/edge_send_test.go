@@ -417,3 +417,31 @@ func TestReloadThatForcesPersistenceReachesTheEdges(t *testing.T) {
 		}
 	})
 }
+
+func TestAdoptedMessagesCountWithTheirBodiesInATrim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size, fitting = 10_000, 9
+		k := newCluster(t, withPolicy(func(p *broker.Policy) {
+			p.QueueBytes, p.Overflow, p.DeadLetter.Kind = (fitting+1)*size, broker.OverflowDropOldest, broker.DeadLetterDiscard
+		}))
+		producer, consumer := k.connect(k.a, ""), k.connect(k.a, "")
+		send := func(id string) {
+			m := stored(q, id)
+			m.Body = make([]byte, size)
+			producer.send(nil, m)
+		}
+		consumer.consume("q")
+		for i := range fitting {
+			send(numbered(i))
+			consumer.expect(numbered(i))
+		}
+		k.Crash()
+		consumer.alive()
+		consumer.Conn.Close()
+		time.Sleep(time.Second)
+		send("last")
+		if time.Sleep(time.Second); k.pending("q") != fitting {
+			t.Errorf("%d messages remain, want %d", k.pending("q"), fitting)
+		}
+	})
+}

@@ -530,7 +530,7 @@ func (s *shard) readClaimed(box *mailbox, list []*adoption) (covered queue.Place
 				contiguous = false
 				continue
 			}
-			if list[0].stored, err = s.loader.entry(box, st); err != nil {
+			if list[0].stored, err = s.loader.claimedEntry(box, st); err != nil {
 				return covered, err
 			}
 			if contiguous {
@@ -561,7 +561,7 @@ func (s *shard) readPurged(box *mailbox, list []*adoption, bin func() []store.Qu
 			page, err := s.r.cfg.Store.Load(q.ID, posBefore(a.Place), 1, 1)
 			if err == nil && len(page) > 0 && page[0].Pos == storePos(a.Place) && !page[0].Locked {
 				a.purged = true
-				a.stored, err = s.loader.entry(box, &page[0])
+				a.stored, err = s.loader.claimedEntry(box, &page[0])
 			}
 			if err != nil {
 				return err
@@ -643,4 +643,14 @@ func (s *resumingSub) finishClaims() {
 	if len(lost) > 0 {
 		rc.rl.notify(relaywire.Notice{Kind: relaywire.NoticeClaimsLost, Conn: rc.number, Sub: s.Number, IDs: lost})
 	}
+}
+
+// claimedEntry is entry with the size of the body too. No page corrects the size of an adopted message, and a
+// trim subtracts it from the stored bytes.
+func (l *loader) claimedEntry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
+	e, err := l.entry(box, st)
+	if err == nil {
+		e.Size += int(st.BodySize)
+	}
+	return e, err
 }

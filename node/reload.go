@@ -166,11 +166,8 @@ func (n *Node) reloadIf(force bool, unchanged func() bool) (console.ConfigDiff, 
 	if !unchanged() {
 		err = errFilesChanging
 	}
-	if err == nil && len(c.diff.Drops) > 0 && !c.diff.Restart && !force {
-		err = errDrops
-	}
 	if err == nil {
-		err = n.apply(c)
+		err = n.apply(c, force)
 	}
 	if err != nil {
 		return console.ConfigDiff{}, err
@@ -185,9 +182,13 @@ func (n *Node) reloadIf(force bool, unchanged func() bool) (console.ConfigDiff, 
 
 // apply puts a candidate into effect. Only the first step can fail, so an error means that nothing
 // has changed.
-func (n *Node) apply(c *candidate) error {
+func (n *Node) apply(c *candidate, force bool) error {
 	n.reload.promotion.Lock()
 	defer n.reload.promotion.Unlock()
+	c.diff.Drops = n.drops(n.running.Load().messaging.Policies, c.running.messaging.Policies) // a promotion may have imported messages
+	if len(c.diff.Drops) > 0 && !c.diff.Restart && !force {
+		return errDrops
+	}
 	if !c.diff.Restart && len(c.diff.Changes) > 0 {
 		if err := c.passTo(n, (*broker.Broker).Reload); err != nil {
 			return err
