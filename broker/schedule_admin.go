@@ -503,7 +503,15 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 
 // sendReply sends the broker's reply to a request of the connection.
 func (c *localConn) sendReply(m *message.Message) error {
-	m = c.stripForgedAdvisory(m) // the client chooses the destination, and the properties of its own jobs
+	m = c.stripForgedAdvisory(m)                       // the client chooses the destination, and the properties of its own jobs
+	if c.authEnabled() && !c.ownsTemp(m.Destination) { // others may take the reply for a message of the job's sender
+		if isDeadLetter(m) {
+			m = c.stripForgedOrigin(m)
+		}
+		if c.r.cfg.UserIDs {
+			m = c.withUserID(m)
+		}
+	}
 	// The client's connection creates the reply destination, so that its permissions and limits apply.
 	if err := c.mayRoute(m.Destination, m); err != nil {
 		return err

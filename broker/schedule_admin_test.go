@@ -121,3 +121,16 @@ func TestOperatorsRemoveAllIsCheckedAsAWhole(t *testing.T) {
 		}
 	})
 }
+
+func TestBrowseReplyToAQueueNamesTheBrowsingUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { withPermissions(c); c.UserIDs = true })
+		root, q := r.login("root"), queueNamed("t.payments")
+		root.subscribe(Spec{Destination: q})
+		root.send(scheduledTo(queueNamed("t.drafts"), "pay"), nil)
+		r.login("rw").send((&message.Message{Destination: topicNamed(jobDestination), ReplyTo: q}).With(propAction, actionBrowse), nil)
+		if user := root.expect("pay")[0].Message.UserID; user != "rw" {
+			t.Errorf("the reply names %q as its sender", user)
+		}
+	})
+}

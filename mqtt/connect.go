@@ -55,6 +55,9 @@ func (c *connection) connect(p *wire.Connect) error {
 		prefix, _, _ := strings.Cut(c.clientID, "/")
 		return c.refuse(protocolErrorf(badClientID, "a client identifier must not begin with %s/, which is reserved for shared subscriptions", prefix))
 	}
+	if strings.Contains(c.clientID, dotLeader) {
+		return c.refuse(protocolErrorf(badClientID, "a client identifier must not contain U+2024, which stands for / in the names of its queues"))
+	}
 	if p.Will != nil {
 		if err := checkPublish(p.Will); err != nil && c.version >= wire.V5 {
 			return c.refuse(err)

@@ -459,3 +459,15 @@ func TestSharedSubscriptionInMQTT3(t *testing.T) {
 		}
 	})
 }
+
+// Such a client would share the names of its queues with the client site/till.
+func TestClientIDWithADotLeaderIsRefused(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := dial(t, address, wire.V311)
+		p.send(&wire.Connect{Version: wire.V311, ClientID: "site" + dotLeader + "till"})
+		if code := want[*wire.Connack](p).Code; code != wire.RefusedIdentifier {
+			t.Errorf("got the code %v", code)
+		}
+	})
+}

@@ -73,8 +73,10 @@ func (s strategy) target(client, filter string, qos byte, persistent bool) targe
 // topics. The client identifier must stay one element of the name, so the one dot leader U+2024
 // replaces each dot.
 func queuePrefix(client string) string {
-	return consumerPrefix + strings.ReplaceAll(brokerName(client), ".", "\u2024") + ":"
+	return consumerPrefix + strings.ReplaceAll(brokerName(client), ".", dotLeader) + ":"
 }
+
+const dotLeader = "\u2024"
 
 // splitSuffix is appended to the filter of a durable subscription that an earlier version or
 // ActiveMQ created for a filter with a comma. Those brokers split the filter at the comma, so the
