@@ -158,8 +158,8 @@ func TestOverlappingPartsOfATopicListAreFlagged(t *testing.T) {
 	bob, producer := b.resume("bob", "*.x"), a.client()
 	a.awaitBridgeTopics("*.x", "t.>")
 	a.send(producer, "/topic/t.x,t.y", "m")
-	if !b.receive(bob, "m").Redelivered() || !b.receive(bob, "m").Redelivered() {
-		t.Error("a duplicate lacks the redelivered flag")
+	if !b.receive(bob, "m", "m").Redelivered() {
+		t.Error("the duplicate lacks the redelivered flag")
 	}
 }
 
@@ -170,8 +170,8 @@ func TestSubscriberOfAListGetsFlaggedParts(t *testing.T) {
 	ann := b.resume("ann", "t.x,t.y")
 	a.awaitBridgeTopics("t.x", "t.y")
 	a.send(a.client(), "/topic/t.x,t.y", "m")
-	if !b.receive(ann, "m").Redelivered() || !b.receive(ann, "m").Redelivered() {
-		t.Error("a duplicate lacks the redelivered flag")
+	if !b.receive(ann, "m", "m").Redelivered() {
+		t.Error("the duplicate lacks the redelivered flag")
 	}
 }
 

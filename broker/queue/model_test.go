@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -438,8 +439,10 @@ func (w *model) deadLetter(e *Entry, cause Cause) {
 		if w.trims--; w.trims < 0 {
 			w.t.Fatalf("%v was dropped without a Trim", e.Place)
 		}
-		if len(w.visible) > 0 && w.visible[0] != n {
-			w.t.Fatalf("%v was dropped, but the first message is %v", e.Place, w.visible[0].at)
+		for _, o := range w.visible { // the window may lack the later ones
+			if o.at.Compare(n.at) < 0 && cmp.Or(cmp.Compare(o.at.Seq, n.at.Seq), cmp.Compare(o.at.Sub, n.at.Sub)) < 0 {
+				w.t.Fatalf("%v was dropped, but %v is older", e.Place, o.at)
+			}
 		}
 	}
 	w.consume(delivery{n: n, e: e}, cause.String())
