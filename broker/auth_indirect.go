@@ -560,13 +560,14 @@ func (c *localConn) mayInspect(right access.Right, d message.Destination) error 
 	return err
 }
 
-// ownsTemp reports whether a temporary destination belongs to a connection of the user.
+// ownsTemp reports whether a temporary destination belongs to a connection of the user. A name with a comma
+// is routed as a list, which can lead anywhere.
 func (c *localConn) ownsTemp(d message.Destination) bool {
 	reg := &c.r.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	temp := reg.temps[d]
-	return temp != nil && tempOwner(temp).authEnabled() && c.mayReplace(tempOwner(temp))
+	return temp != nil && !d.Composite() && tempOwner(temp).authEnabled() && c.mayReplace(tempOwner(temp))
 }
 
 // mayRemove is mayManage for a stored job. Only operators can remove a job whose header cannot be

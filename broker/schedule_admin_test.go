@@ -128,9 +128,12 @@ func TestBrowseReplyToAQueueNamesTheBrowsingUser(t *testing.T) {
 		root, q := r.login("root"), queueNamed("t.payments")
 		root.subscribe(Spec{Destination: q})
 		root.send(scheduledTo(queueNamed("t.drafts"), "pay"), nil)
-		r.login("rw").send((&message.Message{Destination: topicNamed(jobDestination), ReplyTo: q}).With(propAction, actionBrowse), nil)
-		if user := root.expect("pay")[0].Message.UserID; user != "rw" {
-			t.Errorf("the reply names %q as its sender", user)
+		other := r.login("rwa")
+		for _, to := range []message.Destination{q, other.temp(message.TempQueue, "queue://t.payments,")} {
+			other.send((&message.Message{Destination: topicNamed(jobDestination), ReplyTo: to}).With(propAction, actionBrowse), nil)
+			if user := root.expect("pay")[0].Message.UserID; user != "rwa" {
+				t.Errorf("the reply to %s names %q as its sender", to, user)
+			}
 		}
 	})
 }
