@@ -514,3 +514,25 @@ func TestAdvisoryOfWildcardSubscriptionHidesContent(t *testing.T) {
 		}
 	}
 }
+
+func TestBackfillDoesNotFollowAChangedRule(t *testing.T) {
+	rule := func(to string) Virtual {
+		return Virtual{Composites: []Composite{{Destination: queueNamed("t.orders"), ForwardOnly: true, Forward: []Forward{{Destination: topicNamed(to)}}}}}
+	}
+	for name, after := range map[string]Virtual{"removed": {}, "retargeted": rule("t.audit")} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withPermissions(c)
+				p, root := c.Access().Permissions, []string{"root"}
+				p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: ">", Read: root, Admin: root})
+				c.Virtual = rule("hidden.audit")
+			})
+			root, reader := r.login("root"), r.login("ra")
+			root.subscribe(Spec{Destination: topicNamed("*.*"), DurableName: "audit"}).Close(nil)
+			root.send(persistent(queueNamed("t.orders"), "secret"), nil)
+			r.reload(Rules{Virtual: after})
+			reader.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: "d", Retroactive: true, Backfill: true})
+			reader.wantSettled("")
+		})
+	}
+}

@@ -754,9 +754,31 @@ func TestDrainedConsumerKeepsItsSharedSubscription(t *testing.T) {
 		c.send(nil, stored(spec.Destination, "m"))
 		c.PrepareDisconnect(t.Context())
 		c.Conn.Close()
-		synctest.Wait()
+		time.Sleep(time.Minute)
 		c, spec.Pull = k.connect(k.b, "b"), false
 		c.subscribe(spec)
 		c.expect("m")
 	})
+}
+
+func TestAdoptedMessageKeepsItsBodyWithConsumedAdvisories(t *testing.T) {
+	for _, next := range []string{"q", "ActiveMQ.DLQ"} {
+		simulate(t, next, func(t *testing.T) {
+			k := newCluster(t, withPolicy(func(p *broker.Policy) { p.Advise.Consumed = true }))
+			c, other, m := k.connect(k.a, ""), k.connect(k.b, ""), stored(q, "m")
+			m.Body = []byte("body")
+			c.consume("q")
+			c.send(nil, m)
+			d := c.expect("m")[0]
+			k.Crash()
+			if c.alive(); next != "q" {
+				check(t, finish(t, func(done func(error)) { d.Sub.Reject(d, done) }))
+			}
+			c.Conn.Close()
+			other.consume(next)
+			if got := await(t, other.got).Message.Body; string(got) != "body" {
+				t.Errorf("the body is %q", got)
+			}
+		})
+	}
 }

@@ -604,8 +604,8 @@ func (s *shard) adoptOne(box *mailbox, a *adoption, now int64) {
 		d.topic = box.topicCounters(d.Destination)
 		s.r.trace.delivered(d, m)
 	}
-	if !e.Volatile && !box.policy().Advise.Consumed {
-		e.Value = nil
+	if !e.Volatile && (e.Missing > 0 || !box.policy().Advise.Consumed) { // a redelivery would take a header for the whole message
+		e.Value, e.Missing = nil, 0
 	}
 	box.stats.dispatched.Add(1)
 	a.delivery = d
@@ -645,12 +645,18 @@ func (s *resumingSub) finishClaims() {
 	}
 }
 
-// claimedEntry is entry with the size of the body too. No page corrects the size of an adopted message, and a
-// trim subtracts it from the stored bytes.
+// claimedEntry returns the entry of an adopted message. Only the advisory of its consumption needs the body. The size always
+// includes the body, because no page corrects it, and a trim subtracts it from the stored bytes.
 func (l *loader) claimedEntry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
 	e, err := l.entry(box, st)
-	if err == nil {
-		e.Size += int(st.BodySize)
+	if err != nil {
+		return nil, err
 	}
-	return e, err
+	if box.policy().Advise.Consumed {
+		if loaded, _ := l.body(box, e, st); loaded { // an unreadable body costs only the advisory
+			return e, nil
+		}
+	}
+	e.Missing, e.Size = int(st.BodySize), e.Size+int(st.BodySize)
+	return e, nil
 }

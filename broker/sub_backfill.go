@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -243,7 +244,7 @@ func noBackfillSpace(box *mailbox) error {
 // replayAhead stores the retained and buffered messages that no backlog has. As in ActiveMQ, they precede
 // the backlogs, which are usually newer.
 func (f *backfill) replayAhead() error {
-	plan := &backfill{r: f.r, box: f.box, from: f.from, dryRun: true}
+	plan := &backfill{r: f.r, sub: f.sub, box: f.box, from: f.from, dryRun: true}
 	p := f.retainedReplay(func(m *message.Message, _ int64) {
 		if _, later := plan.keys[keyDigest(m)]; !later {
 			f.replay(m, 0)
@@ -434,7 +435,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if key == "" {
 		key = string(st.Header)
 	}
-	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !box.subscribesTo(from.destination(m).Name) || !selects(box.selector, m) {
+	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !f.takes(from, m) || !selects(box.selector, m) {
 		return nil
 	}
 	if replayed, _ := m.Property(propRetained); replayed == true || !m.Persistent {
@@ -460,6 +461,17 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	f.rememberCopy(m)
 	f.add(m, st.Header)
 	return f.flushIfFull()
+}
+
+// takes reports whether the subscription has the topic of a message in another one. If a rule has routed the message, that topic
+// is a guess from the current rules, so the user must be permitted to read all topics of the source.
+func (f *backfill) takes(from *mailbox, m *message.Message) bool {
+	to := from.destination(m)
+	if to.Kind != message.Topic || !f.box.subscribesTo(to.Name) {
+		return false
+	}
+	sent, _ := m.Destination.Split() // the send has checked the list
+	return slices.Contains(sent, to) || f.sub.conn.mayAll(access.Read, from.dest) == nil
 }
 
 // add adds a message to the batch, or sets f.err if there is no space for it.

@@ -442,7 +442,7 @@ func (r *master) sharedCleanupLoop() {
 			return
 		}
 		for _, b := range r.registry.boxes() {
-			if isNonDurableShared(b.durable) && !b.inBackfill() && b.beginDelete() {
+			if isNonDurableShared(b.durable) && !b.inBackfill() && !b.spared.Swap(false) && b.beginDelete() {
 				r.deleteShared(b)
 			}
 		}

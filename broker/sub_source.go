@@ -124,6 +124,7 @@ func (l *source) detach(why queue.Reason) {
 	switch c := l.sub.conn; {
 	case !box.release() || c.r.stopping.Load():
 	case c.expected.Load(): // the broker has disconnected the consumer, so sharedCleanupLoop decides
+		box.spared.Store(true)
 		box.endDelete(false)
 	default:
 		c.r.deleteShared(box)
