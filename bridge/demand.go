@@ -265,7 +265,8 @@ func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination
 	case d.info.QueueFilter() != filterOf(info, dest) && (d.static || !wildcard.Permits(d.info.QueueFilter(), dest.Name)):
 		return false
 	}
-	return t.terms.ConduitQueue || !d.proxy() && !info.NetworkSubscription
+	// In a ring, static subscriptions that served each other would keep their replay on after the last consumer.
+	return t.terms.ConduitQueue && !d.static || !d.proxy() && !info.NetworkSubscription
 }
 
 // filterOf returns the queue filter that applies to one destination of a consumer.

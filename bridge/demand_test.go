@@ -136,6 +136,12 @@ func TestDemand(t *testing.T) {
 			s.table.ordinary = nil
 			s.table.rejoin()
 		}, want: "queue://a.>, queue://a.b"},
+		"static demand serves no bridge": {terms: func(t *Terms) {
+			t.ConsumerTTL, t.ConduitQueue, t.Static = 2, true, []message.Destination{queue("a")}
+		}, steps: func(s *scenario) {
+			s.table.static(0, queue("a"))
+			s.addConsumer(1, "queue://a", "third")
+		}, want: "queue://a, queue://a"},
 		"narrower is not shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
 			want: "queue://a.*, queue://a.>"},
 		"composite": {steps: func(s *scenario) {
