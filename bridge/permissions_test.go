@@ -197,6 +197,9 @@ func (s *testBroker) loginAsHR(login wire.ConnectionInfo, claim *wire.BrokerInfo
 		return nil, err
 	}
 	login.UserName, login.Password = "hr", "hr"
+	if claim != nil {
+		claim = new(*claim) // Open numbers the command, and parallel tests share it
+	}
 	return peer.Open(s.ctx(), conn, peer.Options{Inactivity: -1, Login: login, Broker: claim})
 }
 
