@@ -134,7 +134,8 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 				o.overlaps = true
 			}
 		}
-		if strings.Contains(sent.Name+in.Destination.Name, ",") || *in.Destination != *sent && (shared || f.mayMeetOtherParts(d, *in.Destination)) {
+		toList := strings.Contains(sent.Name, ",") || strings.Contains(in.Destination.Name, ",")
+		if toList || *in.Destination != *sent && (shared || f.mayMeetOtherParts(d, *in.Destination)) {
 			in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
 		}
 	} else if isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 {

@@ -173,7 +173,7 @@ func (f *flow) outdated(d *demand) bool {
 	if d.durable() {
 		return comparePaths(d.path, d.info.BrokerPath) != 0
 	}
-	return d.consumed != d.hasConsumer() && !isTopic(*d.info.Destination) && isQuorate(f.from)
+	return !isTopic(*d.info.Destination) && d.consumed != d.hasConsumer() && isQuorate(f.from)
 }
 
 func (d *demand) hasConsumer() bool {
