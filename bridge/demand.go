@@ -183,7 +183,7 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 }
 
 // forwardedParts returns d if the connector forwards it, and otherwise the parts of a topic's wildcard that the lists include.
-// The wildcard may stand for narrower subscribers at a more distant broker.
+// A bridge announces only its widest subscription, so a distant broker may have subscribers of those parts.
 func (t *table) forwardedParts(d message.Destination) (parts []message.Destination) {
 	if d.Name != "" && t.permits(d) {
 		return []message.Destination{d}

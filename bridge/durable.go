@@ -21,7 +21,7 @@ type durableState struct {
 	stale   bool             // review must run before the fields below are used
 	needed  bool             // if false, the subscription is drained and deleted
 	covers  bool             // the subscription makes those of narrower topics unnecessary
-	masks   bool             // the source lacks the subscription, and a bridge's subscription at the target may stand for narrower ones
+	masks   bool             // the source lacks the subscription, and its subscriber is a bridge that may also serve narrower topics
 	dormant bool             // dynamicOnly: the subscription is not read until a subscriber connects
 	path    []*wire.BrokerID // the brokers beyond the target that lead to the consumers
 

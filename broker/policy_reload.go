@@ -83,7 +83,7 @@ func (b *Broker) Reload(rules Rules) error {
 	case r.reloaded <- struct{}{}:
 	default:
 	}
-	if !stored && r.storesNonPersistent() && r.cfg.MasterID != 0 { // an edge confirms nothing more until a pong has told it
+	if !stored && r.storesNonPersistent() && r.cfg.MasterID != 0 { // an edge gets the setting with the pong that renews its lease
 		_ = sleep.For(r.ctx, edgeLease) // the next master starts with the new rules
 	}
 	return nil

@@ -167,7 +167,7 @@ var policyKeys = []Key{
 	policySize("maxQueueBytes", "0", 0, func(p *Policy) *int64 { return &p.QueueBytes },
 		"Maximum total size of the pending messages. It applies like `maxQueueMessages`. With 0, only the store limit applies. Quorate only."),
 	onPolicy(Key{Name: "overflow", Type: "reject or dropOldest", Default: "reject", set: setOverflow,
-		Doc: "What happens when a queue is full. `reject` returns an error to the producer. `dropOldest` removes the oldest message, and dead-letters it if the queue has a dead letter queue. With `prioritizedMessages` and a long backlog, it chooses among the messages that are next in line. Quorate only."}),
+		Doc: "The action when a queue is full. `reject` returns an error to the producer. `dropOldest` removes the oldest message, and dead-letters it if the queue has a dead letter queue. With `prioritizedMessages` and a long backlog, it chooses among the messages that are next in line. Quorate only."}),
 	onPolicy(Key{Name: "producerFlowControl", Type: "true or false", Default: "true",
 		set: withNote("flow control applies to maxQueueMessages and maxQueueBytes; memory limits never block a persistent send", boolean(func(t *target) *bool { return &t.policy.ProducerFlowControl })),
 		Doc: "Whether a full queue blocks producers for `usage.sendFailIfNoSpaceAfterTimeout` before it returns the error."}),

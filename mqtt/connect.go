@@ -56,7 +56,7 @@ func (c *connection) connect(p *wire.Connect) error {
 		return c.refuse(protocolErrorf(badClientID, "a client identifier must not begin with %s/, which is reserved for shared subscriptions", prefix))
 	}
 	if strings.Contains(c.clientID, dotLeader) {
-		return c.refuse(protocolErrorf(badClientID, "a client identifier must not contain U+2024, which stands for / in the names of its queues"))
+		return c.refuse(protocolErrorf(badClientID, "a client identifier must not contain U+2024, because queue names use that character in place of /"))
 	}
 	if p.Will != nil {
 		if err := checkPublish(p.Will); err != nil && c.version >= wire.V5 {
