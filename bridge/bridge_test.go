@@ -1,13 +1,16 @@
 package bridge
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 // Consumers at each broker receive the messages of the other broker. Messages without a remote
@@ -350,6 +353,27 @@ func TestTooLong(t *testing.T) {
 	if d, err := dead.Receive(near.ctx()); err != nil || len(d.Body) != 20_000 {
 		t.Errorf("the dead letter: %v, %v", d, err)
 	}
+}
+
+// The header fits at the source, but not with the broker path that the bridge adds.
+func TestHeaderTooLong(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, strings.Repeat("near", 50)), start(t, "far")
+	near.connect(far)
+	here := near.client()
+	near.send(here, "/queue/q", "1")
+	long := &message.Message{ID: "ID:long:1:1:1:1", Destination: queue("q"), Persistent: true}
+	for i := range 8 {
+		long = long.With(fmt.Sprint(i), make([]byte, store.MaxHeader/8-32))
+	}
+	if _, err := near.Broker.Post(near.ctx(), long); err != nil {
+		t.Fatal(err)
+	}
+	near.send(here, "/queue/q", "2")
+	far.receive(far.consume(far.client(), client.Spec{Destination: "/queue/q"}), "1", "2")
+	near.await("the dead letter", func() bool {
+		return slices.ContainsFunc(near.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Destination == queue("ActiveMQ.DLQ") && d.Pending == 1 })
+	})
 }
 
 // If the target broker confirms no messages, the bridge sends it no more than the prefetch limit.

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/store"
 )
 
 // handleDispatch handles the deliveries and control commands of the source broker.
@@ -283,8 +284,13 @@ func (p *transfer) isPermanent(err error) bool {
 	if errors.Is(err, wire.ErrTooBig) || errors.Is(err, wire.ErrVersion) || errors.Is(err, errRequest) || errors.Is(err, errTooWide) {
 		return true
 	}
-	if p.wildcard && errors.As(err, &refused) {
+	switch {
+	case !errors.As(err, &refused):
+		return false
+	case strings.Contains(refused.Message, store.ErrTooLarge.Error()+": message header is "):
+		return true
+	case p.wildcard:
 		return strings.HasSuffix(refused.Class, "SecurityException") || strings.HasSuffix(refused.Class, "InvalidDestinationException")
 	}
-	return destination(p.dest).Kind.IsTemp() && errors.As(err, &refused)
+	return destination(p.dest).Kind.IsTemp()
 }

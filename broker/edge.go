@@ -36,7 +36,7 @@ type Edge struct {
 	lastMaster uint64          // MasterID of the last master that received this session's state
 	stream     net.Conn        // the current relay stream, or nil
 	out        *framing.Writer // nil while requests are held
-	storesAll  bool            // the master may store non-persistent messages
+	storesAll  bool            // the master may store non-persistent messages, or has not answered a ping yet
 	sessions   bool            // see relaywire.Hello.Sessions
 	exposes    bool            // see relaywire.Hello.Exposes; it describes lastMaster
 	conns      map[uint64]*edgeConn
@@ -121,7 +121,7 @@ func (e *Edge) detach(stream net.Conn) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.stream == stream {
-		e.stream, e.out = nil, nil
+		e.stream, e.out, e.storesAll = nil, nil, true
 	}
 }
 

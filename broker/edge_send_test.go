@@ -418,6 +418,25 @@ func TestReloadThatForcesPersistenceReachesTheEdges(t *testing.T) {
 	})
 }
 
+func TestNextMasterMayForcePersistence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		entry := &broker.Entry{Policy: broker.DefaultPolicy()}
+		k := newCluster(t, broker.Config{Policies: broker.Policies{Default: entry}})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "first"))
+		k.EndTerm()
+		entry.Interceptor.ForcePersistent = true
+		sent := c.post(volatile(q, "forced"), nil)
+		k.BeginTerm()
+		synctest.Wait()
+		k.Crash()
+		check(t, await(t, sent))
+		if synctest.Wait(); k.pending("q") != 2 {
+			t.Errorf("%d messages, want 2", k.pending("q"))
+		}
+	})
+}
+
 func TestAdoptedMessagesCountWithTheirBodiesInATrim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const size, fitting = 10_000, 9

@@ -44,6 +44,7 @@ type relay struct {
 	saved   []savedConn // the state that the edge resumes; nil once it is restored
 
 	frozen   atomic.Bool   // no further request is executed; see freezeEdges
+	silent   atomic.Bool   // the edge has not answered the freeze, so it may have failed
 	active   atomic.Int64  // requests that were started and are not yet answered
 	informed chan struct{} // signals that the edge has read relaywire.FrameHandedOver
 
@@ -343,10 +344,10 @@ func (rl *relay) release(cause error) {
 // relayed reports whether an edge holds the client's socket.
 func (c *localConn) relayed() bool { return c.info.Node != "" }
 
-// edgeLost reports whether the relay stream of a relayed connection has ended.
+// edgeLost reports whether the relay stream of a relayed connection has ended, or was silent in a transfer.
 func (c *localConn) edgeLost() bool {
 	rc, ok := c.out.(*relayConn)
-	return ok && rc.rl.ctx.Err() != nil
+	return ok && (rc.rl.ctx.Err() != nil || rc.rl.silent.Load())
 }
 
 // Tags let an edge find in its own log the actions of a master that has failed. The owner of a
@@ -544,6 +545,8 @@ func (r *master) awaitLogged(ctx context.Context) {
 }
 
 func (rl *relay) freeze(ctx context.Context) {
+	silent := true
+	defer func() { rl.silent.Store(silent) }()
 	conns := rl.connections()
 	for _, rc := range conns {
 		rc.stop()
@@ -575,6 +578,7 @@ func (rl *relay) freeze(ctx context.Context) {
 	rl.mu.Unlock()
 	select { // an edge that learns of the next master first would abandon the unread rest of the stream
 	case <-rl.informed:
+		silent = false
 	case <-time.After(liveness.Timeout(freezeReply)):
 		rl.r.cfg.Logger.Warn("A node does not answer during the transfer: the latest non-persistent messages of its clients may be lost", "node", rl.node)
 	case <-ctx.Done():

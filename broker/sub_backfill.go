@@ -441,6 +441,12 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if replayed, _ := m.Property(propRetained); replayed == true || !m.Persistent {
 		return nil // a copy from another replay, which could follow the newer retained message
 	}
+	if _, has := f.keys[backfillDigest([]byte(m.ID))]; has && strings.HasPrefix(m.Identity, message.CopyPrefix) {
+		return nil // a retry for the other subscription
+	}
+	if f.sub.spec.NoLocal && f.sub.conn.sameClient(r.senderOf(m)) {
+		return nil
+	}
 	if f.dryRun {
 		f.rememberCopy(m)
 		return nil
@@ -466,12 +472,15 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 // takes reports whether the subscription has the topic of a message in another one. If a rule has routed the message, that topic
 // is a guess from the current rules, so the user must be permitted to read all topics of the source.
 func (f *backfill) takes(from *mailbox, m *message.Message) bool {
-	to := from.destination(m)
-	if to.Kind != message.Topic || !f.box.subscribesTo(to.Name) {
-		return false
-	}
 	sent, _ := m.Destination.Split() // the send has checked the list
-	return slices.Contains(sent, to) || f.sub.conn.mayAll(access.Read, from.dest) == nil
+	wanted := func(to message.Destination) bool {
+		return to.Kind == message.Topic && f.box.subscribesTo(to.Name) && (slices.Contains(sent, to) || f.sub.conn.mayAll(access.Read, from.dest) == nil)
+	}
+	if wanted(from.destination(m)) {
+		return true
+	}
+	rt, err := f.r.plannedRoute(m.Destination) // one copy may stand for several topics
+	return err == nil && slices.ContainsFunc(rt.toTopics, func(l leg) bool { return from.subscribesTo(l.to.Name) && l.takes(m) && wanted(l.to) })
 }
 
 // add adds a message to the batch, or sets f.err if there is no space for it.

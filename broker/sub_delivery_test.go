@@ -263,6 +263,25 @@ func TestPendingLimit(t *testing.T) {
 	}
 }
 
+// The Java client restores a consumer with a prefetch of 0, and raises it afterwards.
+func TestPendingLimitWaitsForTheCreditOfAReturningConsumer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := policyRig(t, func(p *Policy) { p.PendingLimit = 1 })
+		spec := Spec{ID: "s", Destination: topicNamed("t"), Prefetch: 10}
+		r.connectAs(resuming).subscribe(spec)
+		r.transfer()
+		r.connect("").sends(spec.Destination, 1, 5)
+		spec.Prefetch, spec.Pull = 0, true
+		c := r.connectAs(resuming)
+		s := c.subscribe(spec)
+		synctest.Wait()
+		s.SetPrefetch(3)
+		c.wantSettled("1 2 3")
+		s.SetPrefetch(10)
+		c.wantSettled("5")
+	})
+}
+
 // Messages beyond the window expire even if the queue has no consumer.
 func TestExpiryBeyondTheWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

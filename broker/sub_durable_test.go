@@ -431,3 +431,45 @@ func TestBackfillLeavesSpaceForProducers(t *testing.T) {
 	b.send(persistent(other, "live"), nil)
 	b.expect("live")
 }
+
+func TestBackfillTakesWhatTheSubscriptionWouldHaveReceived(t *testing.T) {
+	late := func(name string) Spec {
+		return Spec{Destination: topicNamed(name), DurableName: "d", Retroactive: true, Backfill: true}
+	}
+	simulate(t, "a retried dead letter once", func(t *testing.T) {
+		r := newRig(t, nil)
+		spec := Spec{Destination: topicNamed("t"), DurableName: "s"}
+		for _, id := range []string{"a", "b"} {
+			o := r.connect(id)
+			o.subscribe(spec)
+			o.c.Close()
+		}
+		c := r.connect("c")
+		c.sends(topicNamed("t"), 1, 1)
+		r.makeDeadLetters(spec, "a", 1)
+		r.retry(dlq, 1)
+		c.subscribe(late("t"))
+		c.wantSettled("1")
+	})
+	simulate(t, "any topic of a list", func(t *testing.T) {
+		r := newRig(t, nil)
+		a, c := r.connect("a"), r.connect("c")
+		a.subscribe(late("t.*")).Close(nil)
+		a.sends(topicNamed("t.1,t.2"), 1, 1)
+		c.subscribe(late("t.2"))
+		c.wantSettled("1")
+	})
+	simulate(t, "no local message", func(t *testing.T) {
+		r := newRig(t, nil)
+		r.connect("a").subscribe(late("t")).Close(nil)
+		c := r.connectAs(ConnInfo{ID: "ID:c", ClientID: "c"})
+		own := persistent(topicNamed("t"), "own")
+		own.ID = "ID:c:1:1:1"
+		c.send(own, nil)
+		r.connect("p").sends(topicNamed("t"), 1, 1)
+		spec := late("t")
+		spec.NoLocal = true
+		c.subscribe(spec)
+		c.wantSettled("1")
+	})
+}

@@ -209,7 +209,7 @@ func (ws *wills) revoke(c *localConn) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	c.will.revoked = true
-	if w := ws.heldBy(c); w != nil {
+	if w := ws.byClient[c.info.ClientID]; ws.heldBy(c) != nil || w != nil && w.state == willInGrace && c.isUser(w.record) { // see handOver
 		ws.enter(w, willEnded)
 	}
 }
@@ -389,6 +389,9 @@ func (ws *wills) handOver(ctx context.Context) (all []*handover.Will) {
 		left := w.state == willHeld && w.from.left.Load() // its edge still repeats the sends that precede the will
 		if left {
 			w.record, w.due = w.from.recordOrClaim(), time.Now().Add(max(w.Delay, willTimeout))
+		} else if w.state == willHeld && w.from.edgeLost() { // if the edge resumes the connection after all, it replaces or revokes the will
+			w.record, w.due, w.graceEnd = w.from.recordOrClaim(), time.Now().Add(w.Delay), time.Now().Add(willGrace)
+			ws.enter(w, willInGrace)
 		}
 		if left || w.state == willInGrace || w.state == willDelayed {
 			c := &handover.Will{Client: w.client, UserRecord: w.record, Delay: w.Delay, Due: wallTime(w.due), Message: w.Message}

@@ -151,6 +151,33 @@ func TestWillsOfLostEdge(t *testing.T) {
 	})
 }
 
+func TestWillsOfASilentSlaveInATransfer(t *testing.T) {
+	for _, fate := range []string{"fails", "returns", "returns after DISCONNECT"} {
+		inCluster(t, fate, broker.Config{}, func(c *cluster) {
+			watcher, device := c.watcher(), c.login(c.a, "device", offlineAfter(0))
+			c.a.LoseAnswers()
+			c.a.LoseRequests()
+			if fate == "returns after DISCONNECT" {
+				device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
+			}
+			if fate != "fails" {
+				c.Transfer()
+				watcher.quietFor(time.Minute)
+				return
+			}
+			c.Broker.BeginHandover(c.t.Context())
+			if _, err := c.Broker.HandOver(c.t.Context()); err != nil {
+				c.t.Fatal(err)
+			}
+			c.EndTerm()
+			c.a.Detach()
+			c.BeginTerm()
+			c.OpenGate()
+			watcher.wantWillAfter(10 * time.Second)
+		})
+	}
+}
+
 func TestPendingWillInTransfer(t *testing.T) {
 	inCluster(t, "delay", broker.Config{}, func(c *cluster) {
 		watcher := c.watcher()

@@ -65,8 +65,8 @@ func (m *Machine) settleTrimmed(e *Entry) {
 
 // shed discards the pending messages of a topic subscription that exceed MaxWaiting.
 func (m *Machine) shed() {
-	max := m.limits.MaxWaiting
-	if max < 0 || m.ready+m.spilled <= max {
+	max := m.limits.MaxWaiting + m.spared
+	if m.limits.MaxWaiting < 0 || m.ready+m.spilled <= max {
 		return
 	}
 	var waiting []*Entry
