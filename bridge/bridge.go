@@ -106,7 +106,7 @@ type Network struct {
 // New returns a Network without bridges.
 func New(near Near) *Network {
 	near.claims, near.dedups = newClaims(), &dedupRegistry{byDirection: map[direction]*dedup{}}
-	near.registry = &registry{configured: near.Connectors, draining: map[leftover]bool{}}
+	near.registry = &registry{configured: near.Connectors, draining: map[leftover]bool{}, replaced: make(chan struct{})}
 	n := &Network{near: near}
 	n.ctx, n.stop = context.WithCancelCause(context.Background())
 	return n

@@ -132,7 +132,7 @@ func (t *table) static(index int, d message.Destination) {
 	dest := protocolDestination(d)
 	info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: staticID, Value: int64(index)}, Destination: &dest, NetworkSubscription: true}
 	switch {
-	case !t.permits(d):
+	case !t.terms.permits(d):
 	case isTopic(dest):
 		t.assign(info, dest)
 	case !slices.ContainsFunc(t.byName[dest], func(d *demand) bool { return d.static }):
@@ -185,7 +185,7 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 // forwardedParts returns d if the connector forwards it, and otherwise the parts of a topic's wildcard that the lists include.
 // A bridge announces only its widest subscription, so a distant broker may have subscribers of those parts.
 func (t *table) forwardedParts(d message.Destination) (parts []message.Destination) {
-	if d.Name != "" && t.permits(d) {
+	if d.Name != "" && t.terms.permits(d) {
 		return []message.Destination{d}
 	}
 	if d.Kind != message.Topic || !wildcard.IsPattern(d.Name) {
@@ -196,7 +196,7 @@ func (t *table) forwardedParts(d message.Destination) (parts []message.Destinati
 			if entry.Kind != d.Kind || !wildcard.Overlap(name, d.Name) {
 				continue
 			}
-			if part := (message.Destination{Kind: d.Kind, Name: wildcard.Intersect(d.Name, name)}); t.permits(part) && !slices.Contains(parts, part) {
+			if part := (message.Destination{Kind: d.Kind, Name: wildcard.Intersect(d.Name, name)}); t.terms.permits(part) && !slices.Contains(parts, part) {
 				parts = append(parts, part)
 			}
 		}
@@ -451,21 +451,6 @@ func (t *table) split(d *demand) {
 			}
 		}
 	}
-}
-
-// permits reports whether the connector forwards a destination.
-func (t *table) permits(d message.Destination) bool {
-	among := func(list []message.Destination) bool { return firstMatch(list, d) >= 0 }
-	c := t.terms
-	switch {
-	case d.Kind.IsTemp():
-		return c.Temporary
-	case c.excludes(d), broker.IsMigrationQueue(d), broker.IsRequest(d):
-		return false
-	case among(c.Static):
-		return true
-	}
-	return len(c.Included) == 0 || among(c.Included)
 }
 
 // firstMatch returns the index of the first pattern that matches a destination, or -1.

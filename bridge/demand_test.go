@@ -224,7 +224,7 @@ func TestPermits(t *testing.T) {
 	})
 	got := ""
 	for _, name := range []string{"a.x", "a.secret", "b", "c", "d"} {
-		got += fmt.Sprintf("%s %v ", name, s.table.permits(queue(name)))
+		got += fmt.Sprintf("%s %v ", name, s.table.terms.permits(queue(name)))
 	}
 	if want := "a.x true a.secret false b false c true d false "; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
@@ -234,7 +234,7 @@ func TestPermits(t *testing.T) {
 func TestMigrationQueuesAreNotForwarded(t *testing.T) {
 	s := newScenario(func(t *Terms) { t.Static = []message.Destination{queue(">")} })
 	for name, want := range map[string]bool{"Quorate.Migration": false, "Quorate.Migration.Imported": false, "Quorate.Migrations": true, "ActiveMQ.Statistics.Broker": false, "activemq.scheduler.management": false} {
-		if got := s.table.permits(queue(name)); got != want {
+		if got := s.table.terms.permits(queue(name)); got != want {
 			t.Errorf("permits(%s) = %v, want %v", name, got, want)
 		}
 	}

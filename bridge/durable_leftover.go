@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
-	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // A leftover is a client ID under which a connector of this broker once created durable
@@ -26,6 +28,7 @@ type registry struct {
 	bridges    []*Bridge
 	configured []string // names of all connectors, including those that have no bridge yet
 	draining   map[leftover]bool
+	replaced   chan struct{} // closed by replace
 }
 
 func (r *registry) add(bridges []*Bridge) {
@@ -37,7 +40,15 @@ func (r *registry) add(bridges []*Bridge) {
 func (r *registry) replace(bridges []*Bridge, configured []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.bridges, r.configured = bridges, configured
+	close(r.replaced)
+	r.bridges, r.configured, r.replaced = bridges, configured, make(chan struct{})
+}
+
+// changed returns a channel that is closed when the bridges are next replaced.
+func (r *registry) changed() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.replaced
 }
 
 func (r *registry) all() []*Bridge {
@@ -136,10 +147,12 @@ func (f *flow) leftovers() []leftover {
 	return slices.Collect(maps.Keys(found))
 }
 
-// drainLeftovers forwards the backlog of each leftover that no bridge uses, and deletes its subscriptions. It returns when ctx ends.
+// drainLeftovers forwards the backlog of each leftover that no bridge uses, and deletes its subscriptions. It looks for
+// leftovers again after each reload, and returns when ctx ends.
 func (b *Bridge) drainLeftovers(ctx context.Context, out *flow) {
 	r := b.near.registry
-	for all := out.leftovers(); len(all) > 0; {
+	changed, all := r.changed(), out.leftovers()
+	for {
 		all = slices.DeleteFunc(all, func(l leftover) bool {
 			owned, known := r.owner(l, r.connectors())
 			if owned || !known || ctx.Err() != nil || !r.reserve(l) {
@@ -152,18 +165,54 @@ func (b *Bridge) drainLeftovers(ctx context.Context, out *flow) {
 			}
 			return err == nil
 		})
-		if len(all) > 0 && sleep.For(ctx, minRetryDelay) != nil {
+		var retry <-chan time.Time
+		if len(all) > 0 {
+			retry = time.After(minRetryDelay)
+		}
+		select {
+		case <-retry:
+		case <-changed:
+			changed, all = r.changed(), out.leftovers()
+		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// drainLeftover runs a flow that owns the subscriptions of a leftover and has no consumers. It returns nil when all of them are deleted.
-func (b *Bridge) drainLeftover(ctx context.Context, address string, l leftover) error {
+// drainingFlow returns a flow that owns the subscriptions of a leftover and has no consumers. Any connector to the same
+// broker may be the successor of the leftover's, so the flow forwards what one of them would.
+func (b *Bridge) drainingFlow(l leftover) *flow {
 	terms := *b.terms
 	terms.StaticOnly, terms.Static, terms.ForceDurable = true, nil, nil
 	f := newFlow(b.near, &terms, l.inward)
-	f.fromClient = l.client
+	f.fromClient, f.connectors = l.client, []*Terms{b.terms}
+	sameAddress := func(a string) bool { return slices.Contains(b.far.Target.Addresses, a) }
+	for _, o := range b.near.registry.all() {
+		if o == b || o.State().Broker != l.far && !slices.ContainsFunc(o.far.Target.Addresses, sameAddress) {
+			continue
+		}
+		f.connectors = append(f.connectors, o.terms)
+		terms.Excluded = slices.DeleteFunc(slices.Concat(terms.Excluded, o.terms.Excluded), func(d message.Destination) bool { return !terms.excludes(d) || !o.terms.excludes(d) })
+		if terms.MessageTTL >= 0 && (o.terms.MessageTTL < 0 || o.terms.MessageTTL > terms.MessageTTL) {
+			terms.MessageTTL = o.terms.MessageTTL
+		}
+	}
+	return f
+}
+
+// connectorsFor returns the connectors that could have created a subscription, or else all of the flow.
+func (f *flow) connectorsFor(subscribed wire.Destination) []*Terms {
+	if len(f.connectors) > 1 {
+		if some := slices.DeleteFunc(slices.Clone(f.connectors), func(t *Terms) bool { return !t.permits(destination(&subscribed)) }); len(some) > 0 {
+			return some
+		}
+	}
+	return f.connectors
+}
+
+// drainLeftover returns nil when all subscriptions of a leftover are deleted.
+func (b *Bridge) drainLeftover(ctx context.Context, address string, l leftover) error {
+	f := b.drainingFlow(l)
 	empty := make(chan struct{})
 	f.mu.empty = empty
 	dial, cancel := context.WithTimeout(ctx, dialTimeout)
@@ -171,7 +220,7 @@ func (b *Bridge) drainLeftover(ctx context.Context, address string, l leftover) 
 	if err := b.login(dial, address, f); err != nil {
 		return err
 	}
-	b.near.Logger.Info("Draining the durable subscriptions of a network connector that was renamed or changed", "connector", terms.Name, "broker", f.from.Broker().BrokerName, "client", l.client)
+	b.near.Logger.Info("Draining the durable subscriptions of a network connector that was renamed or changed", "connector", b.terms.Name, "broker", f.from.Broker().BrokerName, "client", l.client)
 	defer f.close()
 	f.start()
 	select {

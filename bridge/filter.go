@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
@@ -44,6 +45,22 @@ func (t *Terms) omissions(d message.Destination) string {
 	}), ",")
 }
 
+// permits reports whether the connector forwards a destination.
+func (t *Terms) permits(d message.Destination) bool {
+	switch {
+	case d.Kind.IsTemp():
+		return t.Temporary
+	case t.excludes(d), broker.IsMigrationQueue(d), broker.IsRequest(d):
+		return false
+	}
+	return len(t.Included) == 0 || t.lists(d)
+}
+
+// lists reports whether the connector includes a destination explicitly.
+func (t *Terms) lists(d message.Destination) bool {
+	return firstMatch(t.Included, d) >= 0 || firstMatch(t.Static, d) >= 0
+}
+
 // excludes reports whether one exclusion covers all matches of a name.
 func (t *Terms) excludes(d message.Destination) bool {
 	return slices.ContainsFunc(t.Excluded, func(p message.Destination) bool { return p.Kind == d.Kind && wildcard.Covers(p.Name, d.Name) })
@@ -69,21 +86,26 @@ var (
 	errUnlistedQueue = errors.New("a wildcard also matches a queue that the network connector does not forward: use narrower names, or change the connector's lists")
 )
 
-// restrict applies the connector's lists to a delivery, which wildcards can make wider than its
-// subscription's name. It removes the unlisted topics from the delivery's destination.
-func (t *Terms) restrict(in *wire.MessageDispatch, subscribed wire.Destination) error {
-	d := destination(in.Destination)
-	if d.Kind.IsTemp() || *in.Destination == subscribed && !hasWildcardChar(d.Name) || len(t.Excluded)+len(t.Included)+len(t.Static) == 0 {
+// restrict applies the lists of the connectors to a delivery, which wildcards can make wider than its
+// subscription's name. It removes the topics that none of them forwards from the delivery's destination.
+func restrict(in *wire.MessageDispatch, subscribed wire.Destination, connectors ...*Terms) error {
+	d, tooWide := destination(in.Destination), false
+	if d.Kind.IsTemp() || *in.Destination == subscribed && !hasWildcardChar(d.Name) {
 		return nil
 	}
-	// The backlog of a subscription that is no longer included is still forwarded.
-	listed := firstMatch(t.Included, destination(&subscribed)) >= 0 || firstMatch(t.Static, destination(&subscribed)) >= 0
-	filter, tooWide := t.filter(d.Kind, listed || hasWildcardChar(d.Name)), false
+	filters := make([]string, 0, 1)
+	for _, t := range connectors {
+		if len(t.Excluded)+len(t.Included)+len(t.Static) == 0 {
+			return nil
+		}
+		// The backlog of a subscription that is no longer included is still forwarded.
+		filters = append(filters, t.filter(d.Kind, t.lists(destination(&subscribed)) || hasWildcardChar(d.Name)))
+	}
 	names := slices.DeleteFunc(strings.Split(d.Name, ","), func(name string) bool {
 		if isTopic(subscribed) && strings.HasPrefix(name, advisories) {
 			name = wildcard.Literal(name) // these wildcards reach no other names at the target
 		}
-		refused := !wildcard.Permits(filter, name)
+		refused := !slices.ContainsFunc(filters, func(filter string) bool { return wildcard.Permits(filter, name) })
 		tooWide = tooWide || refused && wildcard.IsPattern(name)
 		return refused
 	})

@@ -25,6 +25,8 @@ type flow struct {
 	terms  *Terms
 	inward bool // the target is this broker
 
+	connectors []*Terms // whose lists apply: only terms, unless the flow drains a leftover
+
 	address       string // address of the remote broker
 	from, to      *peer.Peer
 	remote, local *peer.Peer // aliases of from and to, by location
@@ -63,7 +65,7 @@ type flow struct {
 }
 
 func newFlow(near *Near, t *Terms, inward bool) *flow {
-	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), relist: make(chan struct{}, 1)}
+	f := &flow{near: near, terms: t, connectors: []*Terms{t}, inward: inward, joined: make(chan struct{}), relist: make(chan struct{}, 1)}
 	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
 	f.mu.risks = risks{map[string]bool{}, map[wire.ProducerID]int64{}}
 	f.mu.last = firstDemand - 1

@@ -63,7 +63,7 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	if broker.IsRequest(destination(in.Destination)) { // a wildcard has matched it
 		err = errRequest
 	} else if f.mayForward(p.demand, in) {
-		if err = f.terms.restrict(in, p.subscribed); err == nil {
+		if err = restrict(in, p.subscribed, f.connectorsFor(p.subscribed)...); err == nil {
 			p.dest = in.Destination // another connector may forward the other topics of a list
 			via, err = f.prepare(in.Message, p.demand)
 		}

@@ -88,12 +88,17 @@ func (s *testBroker) durables() (all []Durable) {
 
 // connect opens a networkConnector to another broker.
 func (s *testBroker) connect(to *testBroker, change ...func(*Terms)) {
+	c := connector(to, change...)
+	s.network.Connect(c.Terms, c.Brokers)
+}
+
+func connector(to *testBroker, change ...func(*Terms)) Connector {
 	terms := &Terms{Name: "NC", MessageTTL: 1, ConsumerTTL: 1, Prefetch: 100, Conduit: true, Temporary: true, OnceTopics: true,
 		InitialDelay: time.Millisecond, MaxDelay: 50 * time.Millisecond, BackOff: 2}
 	for _, f := range change {
 		f(terms)
 	}
-	s.network.Connect(terms, []Far{{URL: "tcp://" + to.address, Target: client.Target{Addresses: []string{to.address}, OpenWire: true}}})
+	return Connector{terms, []Far{{URL: "tcp://" + to.address, Target: client.Target{Addresses: []string{to.address}, OpenWire: true}}}}
 }
 
 func duplex(t *Terms) { t.Duplex = true }

@@ -3,6 +3,7 @@ package bridge
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -255,4 +256,13 @@ func TestRefusalPausesAllSubscriptionsOfAQueue(t *testing.T) {
 	a.send(a.client(), "/queue/q.a", numbers(1, 20)...)
 	a.awaitTrouble("is Full")
 	b.receive(sub, numbers(1, 20)...)
+}
+
+func TestMovedMessageInAQueueWithALongName(t *testing.T) {
+	t.Parallel()
+	a, b, name := start(t, "a"), start(t, "b"), strings.Repeat("q", 1000)
+	a.send(a.client(), "/queue/parked", "1")
+	a.move("parked", name)
+	a.connect(b)
+	b.receive(b.consume(b.client(), client.Spec{Destination: "/queue/" + name}), "1")
 }

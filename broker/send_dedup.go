@@ -53,6 +53,9 @@ func (p *Producer) id(to message.Destination) (string, error) {
 		return "", nil
 	}
 	id := p.ID + "\x00" + to.String()
+	if p.Forwarded && len(id) > store.MaxSentID { // a bridge cannot choose a shorter one
+		id = keyIn("", id)
+	}
 	if len(p.ID) > MaxDuplicateID || len(id) > store.MaxSentID {
 		return "", errorf(KindInvalidArgument, "send", "the duplicate id has %d bytes in a message to %.100s; the limit is %d, or %d including the destination",
 			len(p.ID), to, MaxDuplicateID, store.MaxSentID)
