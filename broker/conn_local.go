@@ -289,8 +289,16 @@ func (c *localConn) stopDeliveries() error {
 }
 
 func (s *Subscription) stopIfDeparting() {
-	if s.conn.departing.Load() && s.outlivesDisconnect() {
-		s.room.Close()
+	if !s.conn.departing.Load() || !s.outlivesDisconnect() {
+		return
+	}
+	s.room.Close()
+	if box := s.topicMailbox(); box != nil { // the subscriber is not slow, so its pending message limit must not apply
+		box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+			if slices.ContainsFunc(box.allSources(), func(l *source) bool { return l.sub == s }) {
+				box.open().Pause(true)
+			}
+		}})
 	}
 }
 

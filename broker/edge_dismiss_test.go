@@ -782,3 +782,21 @@ func TestAdoptedMessageKeepsItsBodyWithConsumedAdvisories(t *testing.T) {
 		})
 	}
 }
+
+func TestDrainSuspendsThePendingLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, withPolicy(func(p *broker.Policy) { p.PendingLimit = 1 }))
+		info, spec := broker.ConnInfo{ID: "ID:c", Resumes: true}, broker.Spec{ID: "s", Destination: topic("t"), Prefetch: 10}
+		c, err := dial(t, k.a.Broker(), info)
+		check(t, err)
+		c.subscribe(spec)
+		c.PrepareDisconnect(t.Context())
+		k.connect(k.b, "").send(nil, stored(topic("t"), "1"), stored(topic("t"), "2"), stored(topic("t"), "3"))
+		c.Conn.Close()
+		synctest.Wait()
+		c, err = dial(t, k.b.Broker(), info)
+		check(t, err)
+		c.subscribe(spec)
+		c.expect("1", "2", "3")
+	})
+}

@@ -194,6 +194,9 @@ func (es *edgeSub) outstanding() []*Delivery {
 // repeat sends an unanswered request to a new master.
 func (q *edgeRequest) repeat(out *framing.Writer) {
 	if q.repeated, q.sent, q.hidden = q.sent, true, false; q.outcome == nil {
+		if q.Kind == relaywire.RequestSend || q.Kind == relaywire.RequestCommit && q.inTx.sendsAgain() {
+			q.Flags |= relaywire.FlagTracked // the new master may force persistence
+		}
 		q.writeNote()
 		q.AddTo(out)
 		return

@@ -419,22 +419,38 @@ func TestReloadThatForcesPersistenceReachesTheEdges(t *testing.T) {
 }
 
 func TestNextMasterMayForcePersistence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		entry := &broker.Entry{Policy: broker.DefaultPolicy()}
-		k := newCluster(t, broker.Config{Policies: broker.Policies{Default: entry}})
-		c := k.connect(k.a, "")
-		c.send(nil, stored(q, "first"))
-		k.EndTerm()
-		entry.Interceptor.ForcePersistent = true
-		sent := c.post(volatile(q, "forced"), nil)
-		k.BeginTerm()
-		synctest.Wait()
-		k.Crash()
-		check(t, await(t, sent))
-		if synctest.Wait(); k.pending("q") != 2 {
-			t.Errorf("%d messages, want 2", k.pending("q"))
-		}
-	})
+	for _, when := range []string{"in a transaction", "during the transfer", "without a master"} {
+		simulate(t, when, func(t *testing.T) {
+			entry := &broker.Entry{Policy: broker.DefaultPolicy()}
+			k := newCluster(t, broker.Config{Policies: broker.Policies{Default: entry}})
+			c := k.connect(k.a, "")
+			c.send(nil, stored(q, "first"))
+			var sent outcome
+			tx := c.begin()
+			c.send(tx, volatile(q, "forced"))
+			k.Broker.BeginHandover(t.Context())
+			_, err := k.Broker.HandOver(t.Context())
+			if check(t, err); when == "during the transfer" {
+				sent = c.post(volatile(q, "forced"), nil)
+			}
+			k.EndTerm()
+			if entry.Interceptor.ForcePersistent = true; when == "without a master" {
+				sent = c.post(volatile(q, "forced"), nil)
+			}
+			k.BeginTerm()
+			if synctest.Wait(); sent == nil {
+				k.OpenGate()
+				k.Hold(true, false)
+				sent = start(tx.Commit)
+				synctest.Wait()
+			}
+			k.Crash()
+			check(t, await(t, sent))
+			if synctest.Wait(); k.pending("q") != 2 {
+				t.Errorf("%d messages, want 2", k.pending("q"))
+			}
+		})
+	}
 }
 
 func TestAdoptedMessagesCountWithTheirBodiesInATrim(t *testing.T) {

@@ -148,6 +148,9 @@ func (t *edgeTx) releaseAcks(committed bool) {
 	t.acks, t.journal, t.void = nil, nil, true
 }
 
+// sendsAgain reports whether a new master receives sends of the transaction.
+func (t *edgeTx) sendsAgain() bool { return t.hasSends && !t.acksOnly }
+
 func (t *edgeTx) commit(done func(error))   { t.end(relaywire.RequestCommit, "commit", done) }
 func (t *edgeTx) rollback(done func(error)) { t.end(relaywire.RequestRollback, "rollback", done) }
 
@@ -162,7 +165,7 @@ func (t *edgeTx) end(kind relaywire.RequestKind, op string, done func(error)) {
 	t.ended = true
 	q := t.newRequest(kind, 0)
 	if kind == relaywire.RequestCommit {
-		q.Flags = flagIf(t.hasSends, relaywire.FlagOrdered) | flagIf(t.tracked, relaywire.FlagTracked)
+		q.Flags = flagIf(t.hasSends, relaywire.FlagOrdered) | flagIf(t.tracked || ec.e.storesAll && t.sendsAgain(), relaywire.FlagTracked)
 	} else {
 		t.releaseAcks(false)
 	}

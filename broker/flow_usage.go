@@ -220,19 +220,22 @@ func (u *usage) full(stored bool, size int64) *limit {
 	return nil
 }
 
-// fullFor is full for a routed message. A stored message can also have copies that may spill, for
-// non-durable subscribers. It is blocked later than a non-persistent one, but before those copies use up
-// the allowance of admission.fits.
+// fullFor is full for a routed message. A logged message can also have copies that may spill, for
+// non-durable subscribers. It is blocked later than a non-persistent one: when those copies exceed the
+// spill's limit by a quarter, and before they use up the allowance of admission.fits.
 func (u *usage) fullFor(s *outgoing, size int64) *limit {
 	l := u.full(s.logged(), size)
 	if l == nil {
 		l = u.subscriptionLimit(s)
 	}
 	subscribed := func(t topicTarget) bool { return t.topic.subscribers.Load() != nil }
-	if l == nil && s.stored > 0 && (s.stored < len(s.boxes) || slices.ContainsFunc(s.topics, subscribed)) {
-		return u.spillLimit(u.r.admission.limit / 2)
+	switch {
+	case l != nil, !s.logged(), s.stored == len(s.boxes) && !slices.ContainsFunc(s.topics, subscribed):
+		return l
+	case u.temp.left.Load() < -u.r.cfg.Limits.Temp/4:
+		return u.tempLimit()
 	}
-	return l
+	return u.spillLimit(u.r.admission.limit / 2)
 }
 
 // spillLimit returns a limit if the spill has refused more than the given number of bytes, or nil.

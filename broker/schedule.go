@@ -520,11 +520,13 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 			return awaitNodes(err)
 		}
 	}
-	if l := r.usage.fullFor(send, send.size); l != nil && o.fire.Next != 0 { // only the last firing frees space
+	if l := r.usage.fullFor(send, send.size); l != nil && (o.fire.Next != 0 || l.name != "store") { // the last firing frees its space in the store
 		if r.usage.shouldLog("jobs " + l.key()) {
-			r.cfg.Logger.Warn("Repeating scheduled messages wait: " + l.String())
+			r.cfg.Logger.Warn("Scheduled messages wait: " + l.String())
 		}
-		o.retry, o.waits = r.usage.wait(), forDisk
+		if o.retry = r.usage.wait(); o.fire.Next != 0 {
+			o.waits = forDisk
+		}
 		return errJobWaits
 	}
 	room, full, err := o.s.c.admitNow(op, send)

@@ -637,3 +637,55 @@ func TestSpilledAdvisoriesLeaveNoBytes(t *testing.T) {
 		}
 	})
 }
+
+func TestLoggedMessagesObeyTempUsage(t *testing.T) {
+	const limit = 50_000
+	topic := topicNamed("t")
+	for name, send := range map[string]func(a *client, i int) error{
+		"prepared": func(a *client, i int) error {
+			x := store.Xid{Format: 1, Global: fmt.Sprint(i)}
+			a.send(numbered(topic, i), a.begin(x))
+			if _, err := a.prepare(x); err != nil {
+				return err
+			}
+			return a.commit(x, false)
+		},
+		"scheduled": func(a *client, i int) error {
+			return a.trySend(numbered(queueNamed("q"), i).With(propDelay, int64(1)), nil)
+		},
+		"also stored": func(a *client, i int) error {
+			m := numbered(queueNamed("q,topic://t"), i)
+			m.Persistent = true
+			return a.trySend(m, nil)
+		},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r, spill := spillRig(t, 4000, func(c *Config) {
+				c.Limits.Temp, c.Limits.SendTimeout, c.Policies.Default.Policy.PendingLimit = limit, time.Second, -1
+			})
+			a := r.connect("a")
+			r.connect("slow").subscribe(Spec{Destination: topic, Prefetch: 1})
+			for i := 0; i < 400 && send(a, i) == nil; i++ {
+				time.Sleep(100 * time.Millisecond)
+			}
+			if n := spill.Usage(); n < limit/2 || n > limit*3/2 {
+				t.Errorf("the spill has %d bytes, and its limit is %d", n, limit)
+			}
+		})
+	}
+}
+
+func TestPendingLimitWhileDeliveriesFillTheMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := spillRig(t, 4000, func(c *Config) { c.Policies.Default.Policy.PendingLimit = 10 })
+		a, d := r.connect("a"), topicNamed("t")
+		r.connect("b").subscribe(Spec{Destination: d, Prefetch: 5})
+		for i := range 50 {
+			a.send(numbered(d, i), nil)
+			synctest.Wait()
+		}
+		if got := r.b.Consumers()[0].Discarded; got != 35 {
+			t.Errorf("%d messages were discarded, want 35", got)
+		}
+	})
+}

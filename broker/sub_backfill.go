@@ -441,7 +441,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if replayed, _ := m.Property(propRetained); replayed == true || !m.Persistent {
 		return nil // a copy from another replay, which could follow the newer retained message
 	}
-	if _, has := f.keys[backfillDigest([]byte(m.ID))]; has && strings.HasPrefix(m.Identity, message.CopyPrefix) {
+	if first := m.OriginIn(from.destination(m)).Key; first != m.Key() && !f.remember(&message.Message{ID: first}) {
 		return nil // a retry for the other subscription
 	}
 	if f.sub.spec.NoLocal && f.sub.conn.sameClient(r.senderOf(m)) {

@@ -436,20 +436,38 @@ func TestBackfillTakesWhatTheSubscriptionWouldHaveReceived(t *testing.T) {
 	late := func(name string) Spec {
 		return Spec{Destination: topicNamed(name), DurableName: "d", Retroactive: true, Backfill: true}
 	}
-	simulate(t, "a retried dead letter once", func(t *testing.T) {
+	for retried := range 2 {
+		simulate(t, fmt.Sprint(retried+1, " retried dead letters once"), func(t *testing.T) {
+			r := newRig(t, nil)
+			spec, ids := Spec{Destination: topicNamed("t"), DurableName: "s"}, []string{"a", "b"}
+			for _, id := range ids {
+				o := r.connect(id)
+				o.subscribe(spec)
+				o.c.Close()
+			}
+			c := r.connect("c")
+			c.sends(topicNamed("t"), 1, 1)
+			for _, id := range ids[:retried+1] {
+				r.makeDeadLetters(spec, id, 1)
+			}
+			r.retry(dlq, retried+1)
+			c.subscribe(late("t"))
+			c.wantSettled("1")
+		})
+	}
+	simulate(t, "both messages with one id", func(t *testing.T) {
 		r := newRig(t, nil)
-		spec := Spec{Destination: topicNamed("t"), DurableName: "s"}
-		for _, id := range []string{"a", "b"} {
-			o := r.connect(id)
-			o.subscribe(spec)
-			o.c.Close()
-		}
 		c := r.connect("c")
-		c.sends(topicNamed("t"), 1, 1)
-		r.makeDeadLetters(spec, "a", 1)
-		r.retry(dlq, 1)
+		r.connect("a").subscribe(late("t")).Close(nil)
+		for _, body := range []string{"1", "2"} {
+			m := persistent(topicNamed("t"), body)
+			m.ID = "ID:p:1:1:1"
+			r.must(wait(t, func(done func(error)) {
+				r.must(r.connect("").c.SendFrom(Producer{Name: "ID:p:1:1", Sequence: 1, New: true}, m, nil, done))
+			}))
+		}
 		c.subscribe(late("t"))
-		c.wantSettled("1")
+		c.wantSettled("1 2")
 	})
 	simulate(t, "any topic of a list", func(t *testing.T) {
 		r := newRig(t, nil)

@@ -109,7 +109,8 @@ func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) (err err
 func (r *master) senderOf(m *message.Message) *localConn {
 	r.conns.Lock()
 	defer r.conns.Unlock()
-	for id := m.ID; id != ""; id = id[:max(strings.LastIndexByte(id, ':'), 0)] {
+	const maxNumbers = 8 // that follow the connection's id
+	for id, n := m.ID, 0; id != "" && n <= maxNumbers; id, n = id[:max(strings.LastIndexByte(id, ':'), 0)], n+1 {
 		if c := r.conns.ids[id]; c != nil {
 			return c
 		}

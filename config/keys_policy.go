@@ -179,7 +179,7 @@ var policyKeys = []Key{
 		Doc: "The pending message limit as a multiple of the subscriber's prefetch. The element without `multiplier` means 0.5. With 0, `pendingMessageLimit` applies."}),
 	onPolicy(Key{Name: "messageEvictionStrategy", XML: []string{pathEviction + "/" + evictOldest, pathEviction + "/oldestMessageWithLowestPriorityEvictionStrategy", pathEviction + "/" + evictUnique},
 		Type: "element", Default: evictOldest, set: text(func(t *target) *string { return &t.policy.Eviction }),
-		Doc: "Which messages are evicted when a subscriber exceeds its pending message limit."}),
+		Doc: "Which messages are evicted when a subscriber exceeds its pending message limit. The strategy chooses only among the messages in memory."}),
 	onPolicy(Key{Name: "evictionProperty", XML: []string{pathEviction + "/" + evictUnique + "@propertyName"},
 		Type: "text", Without: "none", set: text(func(t *target) *string { return &t.policy.EvictionProperty }),
 		Doc: "Message property for `uniquePropertyMessageEvictionStrategy`. Only the latest message for each value of this property is kept."}),

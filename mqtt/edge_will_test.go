@@ -152,7 +152,7 @@ func TestWillsOfLostEdge(t *testing.T) {
 }
 
 func TestWillsOfASilentSlaveInATransfer(t *testing.T) {
-	for _, fate := range []string{"fails", "returns", "returns after DISCONNECT"} {
+	for _, fate := range []string{"fails", "returns", "returns late", "returns after DISCONNECT"} {
 		inCluster(t, fate, broker.Config{}, func(c *cluster) {
 			watcher, device := c.watcher(), c.login(c.a, "device", offlineAfter(0))
 			c.a.LoseAnswers()
@@ -160,20 +160,21 @@ func TestWillsOfASilentSlaveInATransfer(t *testing.T) {
 			if fate == "returns after DISCONNECT" {
 				device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 			}
-			if fate != "fails" {
-				c.Transfer()
-				watcher.quietFor(time.Minute)
-				return
-			}
 			c.Broker.BeginHandover(c.t.Context())
 			if _, err := c.Broker.HandOver(c.t.Context()); err != nil {
 				c.t.Fatal(err)
 			}
 			c.EndTerm()
-			c.a.Detach()
+			if fate == "fails" {
+				c.a.Detach()
+			} else if fate == "returns late" {
+				pass(11 * time.Second)
+			}
 			c.BeginTerm()
-			c.OpenGate()
-			watcher.wantWillAfter(10 * time.Second)
+			if c.OpenGate(); fate == "fails" {
+				watcher.wantWillAfter(10 * time.Second)
+			}
+			watcher.quietFor(time.Minute)
 		})
 	}
 }

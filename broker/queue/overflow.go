@@ -63,10 +63,17 @@ func (m *Machine) settleTrimmed(e *Entry) {
 	}
 }
 
-// shed discards the pending messages of a topic subscription that exceed MaxWaiting.
+// aboveMaxWaiting returns the number of pending messages that a topic subscription must discard.
+func (m *Machine) aboveMaxWaiting() int {
+	if m.limits.MaxWaiting < 0 {
+		return 0
+	}
+	return max(m.ready+m.spilled-m.spared-m.limits.MaxWaiting, 0)
+}
+
+// shed discards the pending messages of a topic subscription that exceed MaxWaiting, as far as they are in the window.
 func (m *Machine) shed() {
-	max := m.limits.MaxWaiting + m.spared
-	if m.limits.MaxWaiting < 0 || m.ready+m.spilled <= max {
+	if m.aboveMaxWaiting() == 0 {
 		return
 	}
 	var waiting []*Entry
@@ -75,7 +82,7 @@ func (m *Machine) shed() {
 			waiting = append(waiting, e)
 		}
 	}
-	n := min(m.ready+m.spilled-max, len(waiting))
+	n := min(m.aboveMaxWaiting(), len(waiting))
 	switch {
 	case m.limits.Evict == EvictLowest && m.limits.Rank != nil:
 		slices.SortStableFunc(waiting, func(a, b *Entry) int { return m.limits.Rank(a.Value) - m.limits.Rank(b.Value) })

@@ -83,7 +83,7 @@ func (m *Machine) load() {
 	if v == nil && !m.trimming() {
 		return
 	}
-	waits := m.trimming() || v.wantsMore && !v.noCredit
+	waits := m.trimming() || m.aboveMaxWaiting() > 0 || v.wantsMore && !v.noCredit
 	for _, s := range [...]Source{Stored, Spilled} {
 		if b := &m.source[s]; !b.complete && !b.loading && (waits && !m.farAhead(s) || m.low(s)) {
 			m.requestPage(s, waits)

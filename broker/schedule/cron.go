@@ -143,6 +143,9 @@ func (c *Cron) Next(t time.Time) (time.Time, bool) {
 			t = time.Date(t.Year(), t.Month(), t.Day()+1, 0, 0, 0, 0, loc)
 		case !has(c.hour, t.Hour()):
 			t = t.Add(time.Hour - time.Duration(t.Minute())*time.Minute)
+			if _, change := before.ZoneBounds(); change.After(before) && change.Before(t) { // clocks may change within an hour
+				t = change
+			}
 		case !has(c.minute, t.Minute()):
 			t = t.Add(time.Duration(c.toMinute(t.Minute())) * time.Minute)
 		case c.hour != everyHour && isRepeatedTime(t):

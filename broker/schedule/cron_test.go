@@ -1,6 +1,9 @@
 package schedule
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 // ActiveMQ accepts these spellings.
 func TestOtherSpellingsOfCron(t *testing.T) {
@@ -12,5 +15,19 @@ func TestOtherSpellingsOfCron(t *testing.T) {
 		if want, _ := ParseCron(same); err != nil || *got != *want {
 			t.Errorf("%q: %+v, %v; want %q", entry, got, err, same)
 		}
+	}
+}
+
+func TestClocksChangeWithinAnHour(t *testing.T) {
+	chatham, err := time.LoadLocation("Pacific/Chatham") // 02:45 becomes 03:45
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := ParseCron("50 3 * * *")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := c.Next(time.Date(2026, 9, 27, 0, 0, 0, 0, chatham)); got.Day() != 27 {
+		t.Errorf("the next time is %s", got)
 	}
 }
