@@ -622,6 +622,19 @@ func TestBrowseReplyIsNoAdvisory(t *testing.T) {
 	}
 }
 
+func TestRetryForgesNoAdvisory(t *testing.T) {
+	r := newRig(t, withAdvisoryTopics)
+	o := r.login("rwa")
+	o.subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.Consumer.Topic.hidden")})
+	m := persistent(queueNamed("t.dead"), "x").With(propCause, "forged")
+	m.Type, m.Original = advisoryType, queueNamed("t.q,topic://ActiveMQ.Advisory.Consumer.Topic.hidden")
+	o.send(m, nil)
+	r.retry("t.dead", 1)
+	if m := o.expect("x")[0].Message; m.Type == advisoryType {
+		t.Errorf("got %+v", m)
+	}
+}
+
 // loginModules builds the first entry of a login.config whose properties files are u and g.
 func loginModules(t *testing.T, entry, users string) access.Modules {
 	realms, err := access.ParseRealms([]byte(entry))
