@@ -2,14 +2,17 @@ package broker
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/testkit/issuer"
 	"github.com/quorate/quorate/message"
 )
 
@@ -535,4 +538,25 @@ func TestBackfillDoesNotFollowAChangedRule(t *testing.T) {
 			reader.wantSettled("")
 		})
 	}
+}
+
+func TestEnablingCloseOnExpiryClosesAnExpiredConnection(t *testing.T) {
+	i := issuer.New(t) // its listener would stop the simulated clock
+	synctest.Test(t, func(t *testing.T) {
+		var now atomic.Pointer[access.Guard]
+		use := func(closeOnExpiry string) {
+			now.Store(&access.Guard{Login: loginModules(t, `a { org.apache.activemq.oauth2.OAuth2LoginModule required issuer="`+i.URL+`"
+				audience="*" jwksFile="u" closeOnExpiry=`+closeOnExpiry+`; };`, i.KeySet())})
+		}
+		use("false")
+		r := newRig(t, func(c *Config) { c.Access = now.Load })
+		ann := r.connectAs(ConnInfo{Password: i.Token("ann", issuer.Claims{"exp": time.Now().Unix() + 5})})
+		time.Sleep(time.Minute)
+		ann.send(persistent(queueNamed("q"), "x"), nil)
+		use("true")
+		r.b.AccessChanged()
+		if err := await(t, ann.closed); !errors.Is(err, ErrTokenExpired) {
+			t.Errorf("the connection was closed with %v", err)
+		}
+	})
 }
