@@ -42,6 +42,8 @@ type fixture struct {
 	t       *testing.T
 	guard   atomic.Pointer[access.Guard]
 	bridged *broker.Broker // the broker whose bridge fetches messages, or nil
+
+	virtualTopics bool // MQTT subscriptions use the queues of virtual topics
 }
 
 func queue(name string) message.Destination {
@@ -165,7 +167,7 @@ func (f *fixture) listen(protocol string) string {
 		case "amqp":
 			_ = amqp.Serve(ctx, conn, f.Broker, amqp.Options{UserIDs: true})
 		case "mqtt":
-			_ = mqtt.Serve(ctx, conn, f.Broker, mqtt.Options{UserIDs: true})
+			_ = mqtt.Serve(ctx, conn, f.Broker, mqtt.Options{UserIDs: true, VirtualTopics: f.virtualTopics})
 		}
 	})
 }

@@ -2,6 +2,7 @@ package permissions
 
 import (
 	"context"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -9,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -110,14 +113,49 @@ func byExpiry(f *fixture, _ operation) func() {
 	return func() {
 		f.Failover()
 		f.connectMQTT("root", wire.Connect{ClientID: "other"}, 0) // the login waits until the stored sessions are loaded
-		ctx, stop := context.WithCancel(f.context())
-		var sweeper sync.WaitGroup
-		defer sweeper.Wait()
-		defer stop()
-		sweeper.Go(func() {
-			mqtt.ExpireSessions(ctx, f.Broker, mqtt.Options{SweepPeriod: time.Millisecond, Now: func() time.Time { return time.Now().Add(time.Hour) }})
-		})
-		f.await("the end of the session", func() bool { return len(f.Broker.Noted("for ")[clientID]) == 0 })
+		f.sweepUntil("the end of the session", func() bool { return len(f.Broker.Noted("for ")[clientID]) == 0 })
+	}
+}
+
+// sweepUntil expires sessions, with a clock that is one hour ahead, until a condition holds.
+func (f *fixture) sweepUntil(label string, holds func() bool) {
+	ctx, stop := context.WithCancel(f.context())
+	var sweeper sync.WaitGroup
+	defer sweeper.Wait()
+	defer stop()
+	sweeper.Go(func() {
+		mqtt.ExpireSessions(ctx, f.Broker, mqtt.Options{SweepPeriod: time.Millisecond, Now: func() time.Time { return time.Now().Add(time.Hour) }})
+	})
+	f.await(label, holds)
+}
+
+// ann may read the queue of root's session, but not delete it. A queue with a consumer makes the sweeper repeat her clean start.
+func TestCleanStartIsRetriedAsItsOwnUser(t *testing.T) {
+	const prefix = "Consumer.till:AT_LEAST_ONCE.VirtualTopic."
+	f, public := newFixture(t, "public"), []string{"public"}
+	f.virtualTopics = true
+	g := guardWith("public")
+	g.Permissions.Entries = append(g.Permissions.Entries,
+		access.Entry{Kind: access.Queue, Pattern: prefix + "public.>", Read: public, Admin: public},
+		access.Entry{Kind: access.Queue, Pattern: prefix + "shop.>", Read: public, Admin: []string{"shop"}})
+	f.guard.Store(g)
+	leave := func(d *device) {
+		d.ask(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		f.await("the end of the connection", func() bool { return !f.Broker.HasClient("till") })
+	}
+	d := f.connectMQTT("root", wire.Connect{ClientID: "till"}, math.MaxUint32)
+	d.ask(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "shop/news", QoS: 1}}})
+	leave(d)
+	c, err := f.Broker.Connect(broker.ConnInfo{User: "ann", Password: password}, discardOutlet{})
+	f.must(err)
+	_, err = c.Subscribe(broker.Spec{Destination: queue(prefix + "public.busy")})
+	f.must(err)
+	leave(f.connectMQTT("ann", wire.Connect{ClientID: "till", Clean: true}, 0))
+	c.Close()
+	f.sweepUntil("the deletion of ann's queue", func() bool { _, exists := f.Broker.Destination(queue(prefix + "public.busy")); return !exists })
+	f.post(message.Message{Destination: topic("VirtualTopic.shop.news")})
+	if len(f.messages(prefix+"shop.news")) != 1 {
+		t.Error("the sweeper has deleted root's queue")
 	}
 }
 
