@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"testing"
 	"testing/synctest"
 
@@ -66,4 +67,23 @@ func TestResetOfStatisticsNeedsAnOperator(t *testing.T) {
 			t.Errorf("%v: status %d, want %d", role, w.Code, want)
 		}
 	}
+}
+
+func TestEachUserHasItsOwnLimitOfClientIDs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rs := &readers{all: map[readerKey]*reader{}}
+		for i := range maxReaders {
+			if _, _, err := rs.find(readerKey{user: "ann", client: strconv.Itoa(i)}, ""); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for user, want := range map[string]bool{"ann": false, "Ann ": false, "bob": true} {
+			if _, _, err := rs.find(readerKey{user: user, client: "new"}, ""); (err == nil) != want {
+				t.Errorf("%q: got %v, want a new client id: %v", user, err, want)
+			}
+		}
+		if _, fresh, err := rs.find(readerKey{user: "bob", client: "0"}, ""); !fresh {
+			t.Errorf("bob cannot use a client id that ann uses: %v", err)
+		}
+	})
 }
