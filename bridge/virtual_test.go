@@ -1,6 +1,8 @@
 package bridge
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
@@ -91,4 +93,23 @@ func TestVirtualTopicWithForceDurableKeepsMessages(t *testing.T) {
 	near.resetNetwork()
 	near.connect(far, virtualDemand, forced)
 	far.receive(sub, "1", "2")
+}
+
+func TestForwardingATopicAndItsQueueLogsAWarning(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, "near"), start(t, "far")
+	var log strings.Builder
+	near.network.near.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	there := far.client()
+	far.consume(there, client.Spec{Destination: "/topic/VirtualTopic.T"})
+	sub := far.consume(there, client.Spec{Destination: "/queue/Consumer.A.VirtualTopic.T"})
+	near.connect(far)
+	near.awaitConsumers("topic://VirtualTopic.T", 1)
+	near.awaitConsumers("queue://Consumer.A.VirtualTopic.T", 1)
+	near.send(near.client(), "/topic/VirtualTopic.T", "1")
+	far.receive(sub, "1", "1")
+	near.network.Stop()
+	if !strings.Contains(log.String(), "A bridge forwards both a topic and a queue that the topic feeds") {
+		t.Errorf("the log has no warning:\n%s", &log)
+	}
 }
