@@ -204,3 +204,17 @@ func TestOpenGatewayKeepsTheLoginsOfTheBroker(t *testing.T) {
 	n.want(http.StatusForbidden, "ann:pw", http.MethodGet, pay, "")
 	n.want(http.StatusOK, "boss:pw", http.MethodGet, pay, "")
 }
+
+func TestAnonymousScheduleOnAnOpenPathIsDelivered(t *testing.T) {
+	dir := t.TempDir()
+	mapping := func(path string, login bool) string {
+		return fmt.Sprintf(`<bean class="org.eclipse.jetty.security.ConstraintMapping"><property name="pathSpec" value=%q/><property name="constraint">
+			<bean class="org.eclipse.jetty.util.security.Constraint"><property name="roles" value="admin"/><property name="authenticate" value="%v"/></bean></property></bean>`, path, login)
+	}
+	ca.File(t, dir, "jetty.xml", []byte("<beans>"+mapping("/", true)+mapping("/api/message/orders", false)+"</beans>"))
+	n := gatewayNode{runStandalone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, `<beans><broker dataDirectory="%s" schedulerSupport="true">
+		<transportConnectors><transportConnector name="tcp" uri="tcp://127.0.0.1:0"/></transportConnectors></broker><import resource="jetty.xml"/></beans>`, dir)), "QUORATE_CONSOLE=127.0.0.1:0"), t}
+	eventually(t, "the console is open", func() bool { return n.Status().Console != "" })
+	n.want(http.StatusOK, "", http.MethodPost, "/api/message/orders?type=queue&AMQ_SCHEDULED_DELAY=1", "x")
+	n.want(http.StatusOK, "", http.MethodGet, "/api/message/orders?type=queue&readTimeout=20000", "")
+}
