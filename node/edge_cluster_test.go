@@ -34,6 +34,12 @@ type edgeMember struct {
 // accept clients do so. The flags apply to all nodes. It returns the master, followed by the slaves.
 func startEdges(t *testing.T, flags map[string]string, clients ...string) []*edgeMember {
 	t.Helper()
+	return startEdgesIn(t, World{}, flags, clients...)
+}
+
+// startEdgesIn is startEdges with the given World.
+func startEdgesIn(t *testing.T, world World, flags map[string]string, clients ...string) []*edgeMember {
+	t.Helper()
 	addresses := freeAddresses(t, len(clients))
 	var all []*edgeMember
 	for i, port := range freeAddresses(t, len(clients)) {
@@ -46,7 +52,7 @@ func startEdges(t *testing.T, flags map[string]string, clients ...string) []*edg
 			},
 		}
 		maps.Copy(sources.Flags, flags)
-		all = append(all, &edgeMember{runNode(t, World{}, sources), port})
+		all = append(all, &edgeMember{runNode(t, world, sources), port})
 	}
 	all = byRole(all)
 	for _, m := range all {

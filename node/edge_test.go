@@ -8,12 +8,15 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/Azure/go-amqp"
 	paho "github.com/eclipse/paho.mqtt.golang"
 
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/api"
@@ -198,4 +201,32 @@ func TestMasterOfEarlierVersion(t *testing.T) {
 	if to, err := new(Node).masterForEdge(st); err != nil || to != (leadership{2, 7}) {
 		t.Errorf("got %v, %v", to, err)
 	}
+}
+
+// The user is removed after the edge has resumed the connection, and before the new master serves.
+func TestRevocationDuringPromotion(t *testing.T) {
+	t.Parallel()
+	var disk hangingDisk
+	all := startEdgesIn(t, disk.world(), nil, "all", "all", "all")
+	next, ann := all[1], all[2].dial("stomp")
+	ann.subscribe("/queue/a")
+	term := next.store.TermIndex()
+	next.reload.promotion.Lock()
+	proceed := sync.OnceFunc(next.reload.promotion.Unlock)
+	defer proceed()
+	transferred := make(chan error, 1)
+	go func() { transferred <- all[0].Transfer(t.Context(), next.name) }()
+	eventually(t, "the term record is applied", func() bool { return next.store.TermIndex() > term })
+	release := disk.hang(t)
+	proceed()
+	eventually(t, "the consumer is resumed", func() bool {
+		r, _ := next.relayMaster()
+		return r != nil && slices.ContainsFunc(r.broker.Destinations(), func(d broker.DestinationStats) bool { return d.Consumers > 0 })
+	})
+	next.applyGuard(&access.Guard{Login: access.NewUsers()})
+	release()
+	if err := <-transferred; err != nil {
+		t.Fatal(err)
+	}
+	ann.awaitLoss()
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -227,5 +228,28 @@ func TestReloadBridges(t *testing.T) {
 	}
 	if now := n.Status().Bridges[0]; !now.Connected || !now.Since.Equal(since) {
 		t.Errorf("the unchanged bridge was restarted: %+v", now)
+	}
+}
+
+// The slave reads the configuration before it has the non-persistent messages, and applies it as the master.
+func TestReloadAcrossAPromotionDropsNothing(t *testing.T) {
+	t.Parallel()
+	all := runReloaded(t, "a", 3, startupQueue)
+	c, next := dialReloaded(t, "stomp", all[:1], ""), all[1]
+	for _, persistent := range []bool{false, false, true} {
+		if err := c.Send(t.Context(), &client.Message{Destination: "/queue/q", Persistent: persistent}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	next.write("", startupQueue+policyXML(`maxQueueMessages="2" overflow="dropOldest"`))
+	_, err := next.reloadIf(false, func() bool {
+		if err := all[0].Transfer(t.Context(), next.name); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the next master serves", func() bool { return next.queueLimit() >= 0 })
+		return true
+	})
+	if !errors.Is(err, errDrops) {
+		t.Errorf("the reload returned %v, want errDrops", err)
 	}
 }
