@@ -2,12 +2,14 @@ package bridge
 
 import (
 	"context"
+	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -40,8 +42,11 @@ func (r *registry) add(bridges []*Bridge) {
 func (r *registry) replace(bridges []*Bridge, configured []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	close(r.replaced)
-	r.bridges, r.configured, r.replaced = bridges, configured, make(chan struct{})
+	if !slices.Equal(r.bridges, bridges) {
+		close(r.replaced)
+		r.replaced = make(chan struct{})
+	}
+	r.bridges, r.configured = bridges, configured
 }
 
 // changed returns a channel that is closed when the bridges are next replaced.
@@ -122,97 +127,119 @@ func (r *registry) release(l leftover) {
 	delete(r.draining, l)
 }
 
-// leftovers returns the client IDs under which connectors of this broker have durable subscriptions
-// for the remote broker, whether the subscriptions are stored here or there. The IDs may still be
-// in use; see registry.owner. f must be an outward flow.
-func (f *flow) leftovers() []leftover {
-	far, found := f.remote.Broker().BrokerName, map[leftover]bool{}
-	for _, d := range f.near.Durable() {
+// leftovers returns the client IDs under which connectors of this broker have durable subscriptions for the broker far,
+// with their topics. remote lists that broker's subscriptions. The IDs may still be in use; see registry.owner.
+func (n *Near) leftovers(far string, remote []*wire.ConsumerInfo) map[leftover][]message.Destination {
+	found := map[leftover][]message.Destination{}
+	add := func(l leftover, topic string) {
+		found[l] = append(found[l], message.Destination{Kind: message.Topic, Name: topic})
+	}
+	for _, d := range n.Durable() {
 		connector, broker, ok := strings.Cut(d.Client, "_"+far+inbound+"_")
 		if ok && strings.HasPrefix(d.Name, durablePrefix+broker+"_") {
-			if broker != f.near.Name {
+			if broker != n.Name {
 				connector = ""
 			}
-			found[leftover{d.Client, far, connector, false}] = true
+			add(leftover{d.Client, far, connector, false}, d.Topic)
 		}
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, s := range f.mu.remoteDurables {
-		connector, ok := strings.CutSuffix(s.ClientID, "_"+f.near.Name+inbound)
-		if ok && strings.HasPrefix(s.SubscriptionName, durablePrefix+f.near.Name+"_") {
-			found[leftover{s.ClientID, far, connector, true}] = true
+	for _, s := range remote {
+		if s == nil || s.Destination == nil {
+			continue
+		}
+		connector, ok := strings.CutSuffix(s.ClientID, "_"+n.Name+inbound)
+		if ok && strings.HasPrefix(s.SubscriptionName, durablePrefix+n.Name+"_") {
+			add(leftover{s.ClientID, far, connector, true}, s.Destination.Name)
 		}
 	}
-	return slices.Collect(maps.Keys(found))
+	return found
 }
 
-// drainLeftovers forwards the backlog of each leftover that no bridge uses, and deletes its subscriptions. It looks for
-// leftovers again after each reload, and returns when ctx ends.
+// heirs returns the bridges that may have replaced the connector of a leftover: those that may lead to its broker and
+// forward one of its topics. Without such a bridge, all that may lead there qualify.
+func (r *registry) heirs(l leftover, topics []message.Destination) []*Bridge {
+	all := slices.DeleteFunc(r.all(), func(b *Bridge) bool { far := b.State().Broker; return far != "" && far != l.far })
+	forwarding := slices.DeleteFunc(slices.Clone(all), func(b *Bridge) bool {
+		t := b.terms
+		return l.inward && !t.Duplex || !slices.ContainsFunc(topics, func(d message.Destination) bool {
+			return t.permits(d) && (!t.StaticOnly || firstMatch(t.Static, d) >= 0)
+		})
+	})
+	if len(forwarding) > 0 {
+		return forwarding
+	}
+	return all
+}
+
+// drainsLike reports whether two connectors would do the same with each message of a leftover.
+func (t *Terms) drainsLike(o *Terms) bool {
+	relevant := func(t *Terms) []any {
+		return []any{t.User, t.RemoteUser, t.MessageTTL, t.StaticOnly, t.Excluded, t.Included, t.Static, t.ForceDurable}
+	}
+	return reflect.DeepEqual(relevant(t), relevant(o))
+}
+
+// drainLeftovers forwards the backlog of each leftover that no bridge uses, and deletes its subscriptions. It begins
+// again whenever a reload changes the bridges, and returns when ctx ends.
 func (b *Bridge) drainLeftovers(ctx context.Context, out *flow) {
-	r := b.near.registry
-	changed, all := r.changed(), out.leftovers()
+	changed := b.near.registry.changed()
+	out.mu.Lock()
+	remote, listed := out.mu.remoteDurables, out.mu.haveList
+	out.mu.Unlock()
 	for {
-		all = slices.DeleteFunc(all, func(l leftover) bool {
+		untilReload, cancel := context.WithCancel(ctx)
+		var draining sync.WaitGroup
+		all := b.near.leftovers(out.remote.Broker().BrokerName, remote)
+		draining.Go(func() { b.drainAll(untilReload, out, all) })
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		cancel()
+		if draining.Wait(); ctx.Err() != nil {
+			return
+		}
+		if changed = b.near.registry.changed(); listed {
+			if list, err := b.readList(ctx, out.address); err == nil { // otherwise the next connection finds the rest
+				remote = list.SubscriptionInfos
+			}
+		}
+	}
+}
+
+// drainAll returns when all leftovers are drained or in use, or ctx ends.
+func (b *Bridge) drainAll(ctx context.Context, out *flow, all map[leftover][]message.Destination) {
+	r, problem := b.near.registry, ""
+	defer func() { out.clearProblem(problem) }()
+	for first := true; len(all) > 0 && (first || sleep.For(ctx, minRetryDelay) == nil); first = false {
+		maps.DeleteFunc(all, func(l leftover, topics []message.Destination) bool {
 			owned, known := r.owner(l, r.connectors())
-			if owned || !known || ctx.Err() != nil || !r.reserve(l) {
+			heirs := r.heirs(l, topics)
+			if owned || !known || ctx.Err() != nil || !slices.Contains(heirs, b) {
 				return owned
 			}
-			defer r.release(l)
-			err := b.drainLeftover(ctx, out.address, l)
-			if err != nil && ctx.Err() == nil {
-				out.reportProblem("the subscriptions of client id " + l.client + " cannot be drained: " + digits.ReplaceAllString(err.Error(), "#"))
+			var err error
+			if i := slices.IndexFunc(heirs, func(o *Bridge) bool { return !o.terms.drainsLike(b.terms) }); i >= 0 {
+				err = fmt.Errorf("they may belong to the connector %s, which has other lists or logins: restore the old name, or delete them", heirs[i].terms.Name)
+			} else if !r.reserve(l) {
+				return false
+			} else {
+				err = b.drainLeftover(ctx, out.address, l)
+				r.release(l)
+			}
+			if err != nil && ctx.Err() == nil && !first { // at first, the broker of another connector may be unknown
+				problem = "the subscriptions of client id " + l.client + " cannot be drained: " + digits.ReplaceAllString(err.Error(), "#")
+				out.reportProblem(problem)
 			}
 			return err == nil
 		})
-		var retry <-chan time.Time
-		if len(all) > 0 {
-			retry = time.After(minRetryDelay)
-		}
-		select {
-		case <-retry:
-		case <-changed:
-			changed, all = r.changed(), out.leftovers()
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 
-// drainingFlow returns a flow that owns the subscriptions of a leftover and has no consumers. Any connector to the same
-// broker may be the successor of the leftover's, so the flow forwards what one of them would.
-func (b *Bridge) drainingFlow(l leftover) *flow {
-	terms := *b.terms
-	terms.StaticOnly, terms.Static, terms.ForceDurable = true, nil, nil
-	f := newFlow(b.near, &terms, l.inward)
-	f.fromClient, f.connectors = l.client, []*Terms{b.terms}
-	sameAddress := func(a string) bool { return slices.Contains(b.far.Target.Addresses, a) }
-	for _, o := range b.near.registry.all() {
-		if o == b || o.State().Broker != l.far && !slices.ContainsFunc(o.far.Target.Addresses, sameAddress) {
-			continue
-		}
-		f.connectors = append(f.connectors, o.terms)
-		terms.Excluded = slices.DeleteFunc(slices.Concat(terms.Excluded, o.terms.Excluded), func(d message.Destination) bool { return !terms.excludes(d) || !o.terms.excludes(d) })
-		if terms.MessageTTL >= 0 && (o.terms.MessageTTL < 0 || o.terms.MessageTTL > terms.MessageTTL) {
-			terms.MessageTTL = o.terms.MessageTTL
-		}
-	}
-	return f
-}
-
-// connectorsFor returns the connectors that could have created a subscription, or else all of the flow.
-func (f *flow) connectorsFor(subscribed wire.Destination) []*Terms {
-	if len(f.connectors) > 1 {
-		if some := slices.DeleteFunc(slices.Clone(f.connectors), func(t *Terms) bool { return !t.permits(destination(&subscribed)) }); len(some) > 0 {
-			return some
-		}
-	}
-	return f.connectors
-}
-
-// drainLeftover returns nil when all subscriptions of a leftover are deleted.
+// drainLeftover runs a flow that owns the subscriptions of a leftover and has no consumers. It returns nil when all of them are deleted.
 func (b *Bridge) drainLeftover(ctx context.Context, address string, l leftover) error {
-	f := b.drainingFlow(l)
+	f := newFlow(b.near, b.terms, l.inward)
+	f.fromClient, f.passive = l.client, true
 	empty := make(chan struct{})
 	f.mu.empty = empty
 	dial, cancel := context.WithTimeout(ctx, dialTimeout)

@@ -18,32 +18,30 @@ func TestBrokerNameEndsWithAnother(t *testing.T) {
 	}
 }
 
-// The connector "other" is connected first, and so drains the backlog of the renamed one.
-func TestLeftoverKeepsTheListsOfItsSuccessor(t *testing.T) {
+func TestOnlyTheSuccessorDrainsALeftover(t *testing.T) {
 	t.Parallel()
-	for name, other := range map[string]func(*Terms){
+	for name, lists := range map[string]func(*Terms){
 		"excludes a part": func(t *Terms) { t.Excluded = topics("t.b.c") },
 		"excludes all":    func(t *Terms) { t.Excluded = topics(">") },
 		"includes others": func(t *Terms) { t.Included = topics("u") },
+		"static":          func(t *Terms) { t.StaticOnly, t.Static = true, topics("u") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			a, b := start(t, "a"), start(t, "b")
-			old := connector(b, func(t *Terms) { t.Included, t.Static, t.Excluded = topics("t.*"), topics("t.>"), topics("t.secret") })
-			if name == "excludes a part" {
-				old.Terms.Excluded = nil
-			}
+			own := func(t *Terms) { t.Included, t.Static, t.Excluded = topics("t.*"), topics("t.>"), topics("t.secret") }
 			sub := b.resume("s", "t.>")
-			a.network.Update([]Connector{old})
+			a.network.Update([]Connector{connector(b, own)})
 			a.awaitBridgeTopics("t.>")
 			a.network.Update(nil)
-			if here := a.client(); old.Terms.Excluded != nil {
-				a.send(here, "/topic/t.secret", "secret")
-			}
+			a.send(a.client(), "/topic/t.secret", "secret")
 			a.send(a.client(), "/topic/t.b.c", "1", "2")
-			old.Terms.Name = "new"
-			a.network.near.registry.add([]*Bridge{{near: &a.network.near, terms: old.Terms, far: old.Brokers[0]}})
-			a.connect(b, func(t *Terms) { t.Name = "other" }, other)
+			other := connector(b, func(t *Terms) { t.Name = "other" }, lists)
+			a.network.Update([]Connector{other, connector(b, own, func(t *Terms) { t.Name = "renamed" })})
+			if name == "excludes a part" { // either may be the successor
+				a.awaitTrouble("restore the old name")
+				a.network.Update([]Connector{other, connector(b, own)})
+			}
 			b.receive(sub, "1", "2")
 		})
 	}

@@ -23,10 +23,12 @@ func (f *flow) reconcile() {
 	}
 	f.forgetDeleted(source)
 	for i, d := range f.terms.Static {
-		t.static(i, d)
+		if f.mu.empty == nil { // a leftover gets no new subscription
+			t.static(i, d)
+		}
 	}
 	switch {
-	case f.terms.StaticOnly:
+	case f.passive:
 		t.markComplete()
 	case targetKnown:
 		t.list(target, f.from.Broker().BrokerName)

@@ -193,7 +193,7 @@ func TestRestrict(t *testing.T) {
 		{wire.TypeTopic, "w.>", "w.>", errTooWide},
 	} {
 		in := &wire.MessageDispatch{Destination: &wire.Destination{Kind: c.kind, Name: c.name}}
-		if err := restrict(in, wire.Destination{Kind: c.kind, Name: "w.>"}, &terms); err != c.err || in.Destination.Name != c.want {
+		if err := terms.restrict(in, wire.Destination{Kind: c.kind, Name: "w.>"}); err != c.err || in.Destination.Name != c.want {
 			t.Errorf("%+v: got %s, %v", c, in.Destination.Name, err)
 		}
 	}

@@ -86,26 +86,20 @@ var (
 	errUnlistedQueue = errors.New("a wildcard also matches a queue that the network connector does not forward: use narrower names, or change the connector's lists")
 )
 
-// restrict applies the lists of the connectors to a delivery, which wildcards can make wider than its
-// subscription's name. It removes the topics that none of them forwards from the delivery's destination.
-func restrict(in *wire.MessageDispatch, subscribed wire.Destination, connectors ...*Terms) error {
-	d, tooWide := destination(in.Destination), false
-	if d.Kind.IsTemp() || *in.Destination == subscribed && !hasWildcardChar(d.Name) {
+// restrict applies the connector's lists to a delivery, which wildcards can make wider than its
+// subscription's name. It removes the unlisted topics from the delivery's destination.
+func (t *Terms) restrict(in *wire.MessageDispatch, subscribed wire.Destination) error {
+	d := destination(in.Destination)
+	if d.Kind.IsTemp() || *in.Destination == subscribed && !hasWildcardChar(d.Name) || len(t.Excluded)+len(t.Included)+len(t.Static) == 0 {
 		return nil
 	}
-	filters := make([]string, 0, 1)
-	for _, t := range connectors {
-		if len(t.Excluded)+len(t.Included)+len(t.Static) == 0 {
-			return nil
-		}
-		// The backlog of a subscription that is no longer included is still forwarded.
-		filters = append(filters, t.filter(d.Kind, t.lists(destination(&subscribed)) || hasWildcardChar(d.Name)))
-	}
+	// The backlog of a subscription that is no longer included is still forwarded.
+	filter, tooWide := t.filter(d.Kind, t.lists(destination(&subscribed)) || hasWildcardChar(d.Name)), false
 	names := slices.DeleteFunc(strings.Split(d.Name, ","), func(name string) bool {
 		if isTopic(subscribed) && strings.HasPrefix(name, advisories) {
 			name = wildcard.Literal(name) // these wildcards reach no other names at the target
 		}
-		refused := !slices.ContainsFunc(filters, func(filter string) bool { return wildcard.Permits(filter, name) })
+		refused := !wildcard.Permits(filter, name)
 		tooWide = tooWide || refused && wildcard.IsPattern(name)
 		return refused
 	})

@@ -21,11 +21,10 @@ const (
 // A flow forwards messages from a source broker to a target broker. Its handlers run on the reader
 // goroutines of the two connections and never wait for a response.
 type flow struct {
-	near   *Near
-	terms  *Terms
-	inward bool // the target is this broker
-
-	connectors []*Terms // whose lists apply: only terms, unless the flow drains a leftover
+	near    *Near
+	terms   *Terms
+	inward  bool // the target is this broker
+	passive bool // the flow ignores the target's consumers: it is static, or drains a leftover
 
 	address       string // address of the remote broker
 	from, to      *peer.Peer
@@ -65,7 +64,7 @@ type flow struct {
 }
 
 func newFlow(near *Near, t *Terms, inward bool) *flow {
-	f := &flow{near: near, terms: t, connectors: []*Terms{t}, inward: inward, joined: make(chan struct{}), relist: make(chan struct{}, 1)}
+	f := &flow{near: near, terms: t, inward: inward, passive: t.StaticOnly, joined: make(chan struct{}), relist: make(chan struct{}, 1)}
 	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
 	f.mu.risks = risks{map[string]bool{}, map[wire.ProducerID]int64{}}
 	f.mu.last = firstDemand - 1
@@ -101,10 +100,10 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string) {
 func (f *flow) start() {
 	_ = f.to.Send(&wire.ProducerInfo{ProducerID: f.to.Producer(producerNumber)}, nil) // Bridge.watch notices a closed connection
 	f.mu.Lock()
-	f.mu.started, f.mu.informed = true, f.terms.StaticOnly
+	f.mu.started, f.mu.informed = true, f.passive
 	f.reconcile()
 	f.mu.Unlock()
-	if !f.terms.StaticOnly {
+	if !f.passive {
 		f.watchConsumers(0)
 	}
 }
@@ -302,6 +301,15 @@ func (f *flow) reportProblem(text string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.reportProblemLocked(text)
+}
+
+// clearProblem removes a problem from the status, unless a later one has replaced it.
+func (f *flow) clearProblem(text string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.mu.problem == text {
+		f.mu.problem = ""
+	}
 }
 
 func (f *flow) reportProblemLocked(text string) {
