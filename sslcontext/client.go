@@ -1,8 +1,10 @@
 package sslcontext
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"slices"
 	"strings"
 )
 
@@ -12,6 +14,7 @@ type Client struct {
 	KeyStore    File   // the client's key and certificate
 	KeyPassword string // password of the key; empty means the store's password
 	AnyHost     bool   // do not verify the host name in the broker's certificate
+	Revoked     string // path of the certificate revocation lists; may be empty
 }
 
 // Apply loads the files and configures cfg with them. An error is a *FileError.
@@ -33,22 +36,32 @@ func (c *Client) Apply(cfg *tls.Config) error {
 			cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil }
 		}
 	}
-	if c.AnyHost {
-		cfg.InsecureSkipVerify = true // VerifyConnection verifies the chain instead
-		roots := cfg.RootCAs
-		cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyIssuer(s.PeerCertificates, roots) }
+	m, err := load(&Settings{Revoked: c.Revoked})
+	if err != nil || !c.AnyHost && m.revoked == nil {
+		return err
+	}
+	anyHost, roots := c.AnyHost, cfg.RootCAs
+	cfg.InsecureSkipVerify = cfg.InsecureSkipVerify || anyHost // VerifyConnection verifies the chain instead
+	cfg.VerifyConnection = func(s tls.ConnectionState) (err error) {
+		chains := s.VerifiedChains
+		if anyHost {
+			chains, err = verifyIssuer(s.PeerCertificates, roots)
+		}
+		for _, cert := range slices.Concat(chains...) { // the broker's CA may have no list here
+			err = cmp.Or(err, m.revoked.listed(cert))
+		}
+		return err
 	}
 	return nil
 }
 
 // verifyIssuer verifies a broker's certificate chain without checking the host name.
-func verifyIssuer(chain []*x509.Certificate, roots *x509.CertPool) error {
+func verifyIssuer(chain []*x509.Certificate, roots *x509.CertPool) ([][]*x509.Certificate, error) {
 	others := x509.NewCertPool()
 	for _, c := range chain[1:] {
 		others.AddCert(c)
 	}
-	_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: others})
-	return err
+	return chain[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: others})
 }
 
 // JavaPrefix is the prefix of the Java system properties that configure the key store and the trust

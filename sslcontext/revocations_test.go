@@ -2,7 +2,9 @@ package sslcontext
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -62,6 +64,24 @@ func TestEveryRevocationListCounts(t *testing.T) {
 		}
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
+		}
+	}
+}
+
+func TestClientRefusesARevokedBroker(t *testing.T) {
+	root, dir := ca.New(t, "root"), t.TempDir()
+	good, revoked := root.Issue(t, "good"), root.Issue(t, "revoked")
+	c := Client{TrustStore: File{Path: ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))}, Revoked: ca.File(t, dir, "crl.pem", root.Revoke(t, time.Now().Add(time.Hour), revoked))}
+	for _, c.AnyHost = range []bool{false, true} {
+		for _, broker := range []*ca.Pair{good, revoked} {
+			server, err := Open(Settings{KeyStore: File{Path: ca.File(t, t.TempDir(), "broker.pem", broker.PEM(t))}})
+			cfg := &tls.Config{ServerName: "localhost"}
+			if err = cmp.Or(err, c.Apply(cfg)); err != nil {
+				t.Fatal(err)
+			}
+			if _, err, _ = handshake(t, cfg, server.Config(Terms{})); (err != nil && strings.Contains(err.Error(), "was revoked")) != (broker == revoked) || broker == good && err != nil {
+				t.Errorf("%s, any host %v: %v", broker.Cert.Subject, c.AnyHost, err)
+			}
 		}
 	}
 }
