@@ -220,19 +220,27 @@ func (u *usage) full(stored bool, size int64) *limit {
 	return nil
 }
 
-// fullFor is full for a routed message. A logged message can also have copies that may spill, for
-// non-durable subscribers. It is blocked later than a non-persistent one: when those copies exceed the
-// spill's limit by a quarter, and before they use up the allowance of admission.fits.
+// fullFor is full for a routed message.
 func (u *usage) fullFor(s *outgoing, size int64) *limit {
-	l := u.full(s.logged(), size)
-	if l == nil {
-		l = u.subscriptionLimit(s)
-	}
-	subscribed := func(t topicTarget) bool { return t.topic.subscribers.Load() != nil }
-	switch {
-	case l != nil, !s.logged(), s.stored == len(s.boxes) && !slices.ContainsFunc(s.topics, subscribed):
+	if l := u.full(s.logged(), size); l != nil {
 		return l
-	case u.temp.left.Load() < -u.r.cfg.Limits.Temp/4:
+	}
+	return cmp.Or(u.subscriptionLimit(s), u.volatileCopyLimit(s))
+}
+
+// volatileCopyLimit returns the limit for the copies of a logged message that may spill, or nil.
+func (u *usage) volatileCopyLimit(s *outgoing) *limit {
+	subscribed := func(t topicTarget) bool { return t.topic.subscribers.Load() != nil }
+	if !s.logged() || s.stored == len(s.boxes) && !slices.ContainsFunc(s.topics, subscribed) {
+		return nil
+	}
+	return u.spillOverrun()
+}
+
+// spillOverrun is the last limit of the spill, which non-persistent sends alone do not reach. It applies a quarter
+// above tempUsage, and before refused messages use up the allowance of admission.fits.
+func (u *usage) spillOverrun() *limit {
+	if u.temp.left.Load() < -u.r.cfg.Limits.Temp/4 {
 		return u.tempLimit()
 	}
 	return u.spillLimit(u.r.admission.limit / 2)

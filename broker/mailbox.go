@@ -84,6 +84,8 @@ type mailbox struct {
 	pendingMoves    int           // messages whose move out of the mailbox has not completed
 	deferred        []request     // page reads that wait until pendingMoves has dropped
 
+	aborted bool // see abortAtOverrun
+
 	lastTopic      *topic // caches the lookup of topicCounters
 	lastGeneration uint64 // of the registry at that lookup
 

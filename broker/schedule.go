@@ -520,11 +520,16 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 			return awaitNodes(err)
 		}
 	}
-	if l := r.usage.fullFor(send, send.size); l != nil && (o.fire.Next != 0 || l.name != "store") { // the last firing frees its space in the store
+	replacesJob := o.fire.Next == 0 && send.logged()
+	l := r.usage.volatileCopyLimit(send)
+	if !replacesJob {
+		l = r.usage.fullFor(send, send.size)
+	}
+	if l != nil {
 		if r.usage.shouldLog("jobs " + l.key()) {
 			r.cfg.Logger.Warn("Scheduled messages wait: " + l.String())
 		}
-		if o.retry = r.usage.wait(); o.fire.Next != 0 {
+		if o.retry = r.usage.wait(); !replacesJob {
 			o.waits = forDisk
 		}
 		return errJobWaits

@@ -184,6 +184,9 @@ func (s *shard) handle(ev *event) {
 				if !ev.audit.repeats(l) {
 					s.volatile(l.box, ev.msg, ev.from)
 				}
+				if ev.from == nil {
+					l.abortAtOverrun()
+				}
 				selected = true
 			}
 		}

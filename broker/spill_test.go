@@ -689,3 +689,34 @@ func TestPendingLimitWhileDeliveriesFillTheMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestAdvisoryBacklogBeyondTempUsageDisconnects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 50_000
+		r, spill := spillRig(t, 4000, func(c *Config) { c.Limits.Temp, c.Policies.Default.Policy.PendingLimit = limit, -1 })
+		stalled, a := r.connect("stalled"), r.connect("a")
+		stalled.subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.>"), Prefetch: 1})
+		for len(stalled.closed) == 0 {
+			a.subscribe(Spec{Destination: queueNamed("q")}).Close(nil)
+			if time.Sleep(10 * time.Millisecond); spill.Usage() > 2*limit {
+				t.Fatalf("the spill has %d bytes, and its limit is %d", spill.Usage(), limit)
+			}
+		}
+		wantKind(t, <-stalled.closed, KindResourceLimit)
+	})
+}
+
+func TestJobsWaitForTheLimitsOfTheirOwnCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := spillRig(t, 4000, func(c *Config) { c.Limits.Temp, c.Limits.SendTimeout = 50_000, time.Second })
+		a, q := r.connect("a"), queueNamed("q")
+		a.subscribe(Spec{Destination: q})
+		for i := 0; a.trySend(numbered(queueNamed("other"), i), nil) == nil; i++ {
+			time.Sleep(100 * time.Millisecond)
+		}
+		a.send(volatileMessage(q, "waits").With(propDelay, int64(1000)), nil)
+		a.send(persistent(q, "stored").With(propDelay, int64(2000)), nil)
+		time.Sleep(time.Minute)
+		a.wantSettled("stored")
+	})
+}

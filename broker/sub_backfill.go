@@ -48,8 +48,9 @@ type backfill struct {
 	// copied holds a digest of the header of each copied message. The log index alone cannot detect
 	// duplicates, because an earlier backfill may have stored the same message under another index.
 	// copied is nil if there is only one source.
-	copied map[[16]byte]struct{}
-	keys   map[[16]byte]struct{} // digests of the keys of the messages that the subscription has
+	copied  map[[16]byte]struct{}
+	keys    map[[16]byte]struct{} // digests of the keys of the messages that the subscription has
+	retried map[[16]byte]bool     // digests of the first keys of the retried messages among them
 
 	batch  store.Batch
 	copies []*message.Message // the messages in batch
@@ -441,8 +442,8 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if replayed, _ := m.Property(propRetained); replayed == true || !m.Persistent {
 		return nil // a copy from another replay, which could follow the newer retained message
 	}
-	if first := m.OriginIn(from.destination(m)).Key; first != m.Key() && !f.remember(&message.Message{ID: first}) {
-		return nil // a retry for the other subscription
+	if f.repeatsRetry(from, m) {
+		return nil
 	}
 	if f.sub.spec.NoLocal && f.sub.conn.sameClient(r.senderOf(m)) {
 		return nil
@@ -467,6 +468,23 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	f.rememberCopy(m)
 	f.add(m, st.Header)
 	return f.flushIfFull()
+}
+
+// repeatsRetry reports whether m and an earlier copy are one message, which an operator has retried for another subscription.
+func (f *backfill) repeatsRetry(from *mailbox, m *message.Message) bool {
+	first := m.OriginIn(from.destination(m)).Key
+	if first == m.Key() && f.retried == nil {
+		return false
+	}
+	digest := backfillDigest([]byte(first))
+	if f.retried[digest] || first == m.Key() {
+		return f.retried[digest]
+	}
+	if len(f.retried) < backfillDigests {
+		put(&f.retried, digest, true)
+	}
+	_, has := f.keys[digest]
+	return has
 }
 
 // takes reports whether the subscription has the topic of a message in another one. If a rule has routed the message, that topic

@@ -263,6 +263,25 @@ func TestPendingLimit(t *testing.T) {
 	}
 }
 
+func TestPendingLimitSparesMessagesThatWaitForTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := policyRig(t, func(p *Policy) { p.PendingLimit = 1 })
+		c, d := r.connect(""), topicNamed("t")
+		c.subscribe(Spec{Destination: d, Prefetch: 10})
+		tx, err := c.c.Begin()
+		r.must(err)
+		for i := range 10 {
+			m := volatileMessage(d, fmt.Sprint(i))
+			m.Body = make([]byte, maxUnwritten/2)
+			c.send(m, tx)
+		}
+		r.must(wait(t, tx.Commit))
+		if synctest.Wait(); r.b.Consumers()[0].Discarded != 0 {
+			t.Errorf("%d messages within the prefetch were discarded", r.b.Consumers()[0].Discarded)
+		}
+	})
+}
+
 // The Java client restores a consumer with a prefetch of 0, and raises it afterwards.
 func TestPendingLimitWaitsForTheCreditOfAReturningConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -455,6 +455,21 @@ func TestBackfillTakesWhatTheSubscriptionWouldHaveReceived(t *testing.T) {
 			c.wantSettled("1")
 		})
 	}
+	simulate(t, "a retry before a later copy of its original", func(t *testing.T) {
+		r := newRig(t, nil)
+		spec := Spec{Destination: topicNamed("t"), DurableName: "s"}
+		a, b, c := r.connect("a"), r.connect("b"), r.connect("c")
+		a.subscribe(spec)
+		a.c.Close()
+		b.subscribe(spec)
+		c.sends(spec.Destination, 1, 1)
+		r.makeDeadLetters(spec, "a", 1)
+		r.retry(dlq, 1)
+		r.connect("earlier").subscribe(late("t"))
+		ack(t, b.expect("1")[0], false)
+		c.subscribe(late("t"))
+		c.wantSettled("1")
+	})
 	simulate(t, "both messages with one id", func(t *testing.T) {
 		r := newRig(t, nil)
 		c := r.connect("c")

@@ -223,3 +223,19 @@ func (l *slowConsumer) reason(now time.Time) error {
 	return errorf(KindResourceLimit, "consume", "the consumer of %s is slow: %s, in %d consecutive checks (maxSlowDuration is %v, maxSlowCount is %d)",
 		l.sub.spec.Destination, detail, l.state.count, p.MaxDuration, p.MaxCount)
 }
+
+// abortAtOverrun disconnects a non-durable subscriber whose backlog overruns the spill. It is the only bound for the broker's
+// own messages, such as advisories and dead letters, which have no producer to block. The shard calls it.
+func (l *source) abortAtOverrun() {
+	c, m := l.sub.conn, l.box.machine
+	if m == nil || l.box.aborted || c.info.Protocol == internalProtocol {
+		return
+	}
+	if limit := c.r.usage.spillOverrun(); limit != nil && !m.Status().Complete {
+		l.box.aborted = true
+		c.r.cfg.Logger.Warn("Disconnecting a subscriber with a backlog: "+limit.String(), "client", clip(c.name()), "remote", c.info.Remote, "destination", clip(l.sub.spec.Destination.String()))
+		c.r.wg.Go(func() {
+			c.fail(errorf(KindResourceLimit, "consume", "the consumer of %s is slow: %s", l.sub.spec.Destination, limit))
+		})
+	}
+}

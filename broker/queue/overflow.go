@@ -63,12 +63,24 @@ func (m *Machine) settleTrimmed(e *Entry) {
 	}
 }
 
-// aboveMaxWaiting returns the number of pending messages that a topic subscription must discard.
+// maxSparedCredit bounds the backlog of a consumer that grants ample credit and stops reading. It is ActiveMQ's default prefetch.
+const maxSparedCredit = 32766
+
+// aboveMaxWaiting returns the number of pending messages that a topic subscription must discard. Those for which
+// the consumer has credit wait only for its connection.
 func (m *Machine) aboveMaxWaiting() int {
-	if m.limits.MaxWaiting < 0 {
+	excess := m.ready + m.spilled - m.spared - m.limits.MaxWaiting
+	if m.limits.MaxWaiting < 0 || excess <= 0 {
 		return 0
 	}
-	return max(m.ready+m.spilled-m.spared-m.limits.MaxWaiting, 0)
+	for _, c := range m.cs.all {
+		credit := c.Credit
+		if c.Pool != nil {
+			credit = c.Pool.Free() + int(c.lent.Load())
+		}
+		excess -= min(max(credit, 0), maxSparedCredit)
+	}
+	return max(excess, 0)
 }
 
 // shed discards the pending messages of a topic subscription that exceed MaxWaiting, as far as they are in the window.
