@@ -1,15 +1,11 @@
 package bridge
 
 import (
-	"context"
-	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
 	"sync"
 
-	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -156,7 +152,8 @@ func (n *Near) leftovers(far string, remote []*wire.ConsumerInfo) map[leftover][
 }
 
 // heirs returns the bridges that may have replaced the connector of a leftover: those that may lead to its broker and
-// forward one of its topics. Without such a bridge, all that may lead there qualify.
+// forward one of its topics. Without such a bridge, all that may lead there qualify, unless a wildcard hides what the
+// old connector has excluded.
 func (r *registry) heirs(l leftover, topics []message.Destination) []*Bridge {
 	all := slices.DeleteFunc(r.all(), func(b *Bridge) bool { far := b.State().Broker; return far != "" && far != l.far })
 	forwarding := slices.DeleteFunc(slices.Clone(all), func(b *Bridge) bool {
@@ -165,7 +162,7 @@ func (r *registry) heirs(l leftover, topics []message.Destination) []*Bridge {
 			return t.permits(d) && (!t.StaticOnly || firstMatch(t.Static, d) >= 0)
 		})
 	})
-	if len(forwarding) > 0 {
+	if len(forwarding) > 0 || slices.ContainsFunc(topics, func(d message.Destination) bool { return hasWildcardChar(d.Name) }) {
 		return forwarding
 	}
 	return all
@@ -179,90 +176,21 @@ func (t *Terms) drainsLike(o *Terms) bool {
 	return reflect.DeepEqual(relevant(t), relevant(o))
 }
 
-// drainLeftovers forwards the backlog of each leftover that no bridge uses, and deletes its subscriptions. It begins
-// again whenever a reload changes the bridges, and returns when ctx ends.
-func (b *Bridge) drainLeftovers(ctx context.Context, out *flow) {
-	changed := b.near.registry.changed()
-	out.mu.Lock()
-	remote, listed := out.mu.remoteDurables, out.mu.haveList
-	out.mu.Unlock()
-	for {
-		untilReload, cancel := context.WithCancel(ctx)
-		var draining sync.WaitGroup
-		all := b.near.leftovers(out.remote.Broker().BrokerName, remote)
-		draining.Go(func() { b.drainAll(untilReload, out, all) })
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
-		cancel()
-		if draining.Wait(); ctx.Err() != nil {
-			return
-		}
-		if changed = b.near.registry.changed(); listed {
-			if list, err := b.readList(ctx, out.address); err == nil { // otherwise the next connection finds the rest
-				remote = list.SubscriptionInfos
-			}
-		}
+// inherits reports whether b may drain a leftover that no bridge is known to use. obstacle is "" if another bridge may.
+func (b *Bridge) inherits(l leftover, topics []message.Destination, known bool) (yes bool, obstacle string) {
+	heirs := b.near.registry.heirs(l, topics)
+	mine := slices.Contains(heirs, b)
+	differs := func(o *Bridge) bool { return !mine || !o.terms.drainsLike(b.terms) }
+	unconnected := func(o *Bridge) bool { return o.State().Broker == "" && differs(o) }
+	switch i := slices.IndexFunc(heirs, differs); {
+	case !known, slices.ContainsFunc(heirs, unconnected) && (mine || len(heirs) == 1):
+		return false, "they wait until the other connectors have connected, because one of those may lead to the same broker"
+	case len(heirs) == 0:
+		return false, "no connector forwards their topics: restore the old connector, or delete them"
+	case mine && i >= 0:
+		return false, "they may belong to the connector " + heirs[i].terms.Name + ", which has other lists or logins: restore the old name, or delete them"
 	}
-}
-
-// drainAll returns when all leftovers are drained or in use, or ctx ends.
-func (b *Bridge) drainAll(ctx context.Context, out *flow, all map[leftover][]message.Destination) {
-	r, problem := b.near.registry, ""
-	defer func() { out.clearProblem(problem) }()
-	for first := true; len(all) > 0 && (first || sleep.For(ctx, minRetryDelay) == nil); first = false {
-		maps.DeleteFunc(all, func(l leftover, topics []message.Destination) bool {
-			owned, known := r.owner(l, r.connectors())
-			heirs := r.heirs(l, topics)
-			if owned || !known || ctx.Err() != nil || !slices.Contains(heirs, b) {
-				return owned
-			}
-			var err error
-			if i := slices.IndexFunc(heirs, func(o *Bridge) bool { return !o.terms.drainsLike(b.terms) }); i >= 0 {
-				err = fmt.Errorf("they may belong to the connector %s, which has other lists or logins: restore the old name, or delete them", heirs[i].terms.Name)
-			} else if !r.reserve(l) {
-				return false
-			} else {
-				err = b.drainLeftover(ctx, out.address, l)
-				r.release(l)
-			}
-			if err != nil && ctx.Err() == nil && !first { // at first, the broker of another connector may be unknown
-				problem = "the subscriptions of client id " + l.client + " cannot be drained: " + digits.ReplaceAllString(err.Error(), "#")
-				out.reportProblem(problem)
-			}
-			return err == nil
-		})
-	}
-}
-
-// drainLeftover runs a flow that owns the subscriptions of a leftover and has no consumers. It returns nil when all of them are deleted.
-func (b *Bridge) drainLeftover(ctx context.Context, address string, l leftover) error {
-	f := newFlow(b.near, b.terms, l.inward)
-	f.fromClient, f.passive = l.client, true
-	empty := make(chan struct{})
-	f.mu.empty = empty
-	dial, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	if err := b.login(dial, address, f); err != nil {
-		return err
-	}
-	b.near.Logger.Info("Draining the durable subscriptions of a network connector that was renamed or changed", "connector", b.terms.Name, "broker", f.from.Broker().BrokerName, "client", l.client)
-	defer f.close()
-	f.start()
-	select {
-	case <-empty:
-		return nil
-	case <-f.from.Over():
-		return f.from.Err()
-	case <-f.to.Over():
-		return f.to.Err()
-	case <-ctx.Done():
-		if context.Cause(ctx) == errNotMaster {
-			f.local.Break(errNotMaster)
-		}
-		return ctx.Err()
-	}
+	return mine, ""
 }
 
 // warnOrphans logs this broker's subscriptions for a remote broker to which no bridge leads. It logs

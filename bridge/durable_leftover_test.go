@@ -1,6 +1,12 @@
 package bridge
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/limits"
+)
 
 // The client id of a bridge to the broker dc_east has the same suffix as that of a bridge to the
 // broker east. The bridge to east must not drain the durable subscriptions that belong to dc_east.
@@ -57,4 +63,31 @@ func TestRemovedConnectorIsDrainedByAnUnchangedOne(t *testing.T) {
 	a.await("the bridge", func() bool { return a.network.Bridges()[0].Connected })
 	a.network.Update([]Connector{stays})
 	a.awaitBridgeTopics()
+}
+
+// The source refuses the subscription of the renamed connector, so the old one must survive several probes.
+func TestLeftoverStaysUntilItIsReplaced(t *testing.T) {
+	t.Parallel()
+	a, b := startWith(t, broker.Config{Name: "a", Limits: broker.Limits{Quotas: &limits.Quotas{Durables: 1}}}, 0), start(t, "b")
+	sub, here := b.resume("s", "t"), a.client()
+	a.network.Update([]Connector{connector(b)})
+	a.awaitBridgeTopics("t")
+	a.network.Update([]Connector{connector(b, func(t *Terms) { t.Name = "renamed" })})
+	renamed := time.Now()
+	a.await("the probes", func() bool {
+		a.send(here, "/topic/t", "m")
+		b.receive(sub, "m")
+		return time.Since(renamed) > 2*minRetryDelay
+	})
+}
+
+func TestWildcardOfARemovedConnectorStays(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), start(t, "b")
+	stays := connector(b, func(t *Terms) { t.Name, t.Included = "stays", topics("other") })
+	b.resume("s", "t.>")
+	a.network.Update([]Connector{stays, connector(b, func(t *Terms) { t.Excluded = topics("t.secret") })})
+	a.awaitBridgeTopics("t.>")
+	a.network.Update([]Connector{stays})
+	a.awaitTrouble("no connector forwards their topics")
 }

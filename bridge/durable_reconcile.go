@@ -23,12 +23,12 @@ func (f *flow) reconcile() {
 	}
 	f.forgetDeleted(source)
 	for i, d := range f.terms.Static {
-		if f.mu.empty == nil { // a leftover gets no new subscription
+		if !f.drains {
 			t.static(i, d)
 		}
 	}
 	switch {
-	case f.passive:
+	case f.passive():
 		t.markComplete()
 	case targetKnown:
 		t.list(target, f.from.Broker().BrokerName)
@@ -85,6 +85,7 @@ func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.haveList, f.mu.informed = true, f.mu.informed || f.mu.watching
+	f.mu.lists++
 	f.mu.restored = f.mu.restored && !f.inward // the permissions may have hidden a subscription from an earlier list
 	f.mu.remoteDurables = slices.DeleteFunc(info.SubscriptionInfos, func(s *wire.ConsumerInfo) bool {
 		return s == nil || s.Destination == nil || s.Destination.Kind != wire.TypeTopic

@@ -21,10 +21,10 @@ const (
 // A flow forwards messages from a source broker to a target broker. Its handlers run on the reader
 // goroutines of the two connections and never wait for a response.
 type flow struct {
-	near    *Near
-	terms   *Terms
-	inward  bool // the target is this broker
-	passive bool // the flow ignores the target's consumers: it is static, or drains a leftover
+	near   *Near
+	terms  *Terms
+	inward bool // the target is this broker
+	drains bool // the flow owns the subscriptions of a leftover, and creates none
 
 	address       string // address of the remote broker
 	from, to      *peer.Peer
@@ -48,6 +48,7 @@ type flow struct {
 		risks          risks
 		remoteDurables []*wire.ConsumerInfo        // durable subscriptions at the remote broker
 		haveList       bool                        // the remote broker has sent remoteDurables
+		lists          int                         // how often it has
 		restored       bool                        // the flow's subscriptions at the source broker are in the table
 		unverified     map[*wire.ConsumerInfo]bool // subscribers that may have been deleted; see markUnverified
 		started        bool
@@ -64,13 +65,16 @@ type flow struct {
 }
 
 func newFlow(near *Near, t *Terms, inward bool) *flow {
-	f := &flow{near: near, terms: t, inward: inward, passive: t.StaticOnly, joined: make(chan struct{}), relist: make(chan struct{}, 1)}
+	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), relist: make(chan struct{}, 1)}
 	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
 	f.mu.risks = risks{map[string]bool{}, map[wire.ProducerID]int64{}}
 	f.mu.last = firstDemand - 1
 	f.mu.byNumber, f.mu.temps, f.mu.deletedTemps = map[int64]*demand{}, map[wire.Destination][]*wire.BrokerID{}, map[wire.Destination]struct{}{}
 	return f
 }
+
+// passive reports whether the flow ignores the consumers of the target.
+func (f *flow) passive() bool { return f.terms.StaticOnly || f.drains }
 
 // handler returns the command handler for the target broker if ofSink is set, and otherwise for the
 // source broker.
@@ -100,10 +104,13 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string) {
 func (f *flow) start() {
 	_ = f.to.Send(&wire.ProducerInfo{ProducerID: f.to.Producer(producerNumber)}, nil) // Bridge.watch notices a closed connection
 	f.mu.Lock()
-	f.mu.started, f.mu.informed = true, f.passive
+	f.mu.started = true
+	if !f.drains { // otherwise the drainer decides
+		f.mu.informed = f.terms.StaticOnly
+	}
 	f.reconcile()
 	f.mu.Unlock()
-	if !f.passive {
+	if !f.passive() {
 		f.watchConsumers(0)
 	}
 }
@@ -303,11 +310,13 @@ func (f *flow) reportProblem(text string) {
 	f.reportProblemLocked(text)
 }
 
-// clearProblem removes a problem from the status, unless a later one has replaced it.
-func (f *flow) clearProblem(text string) {
+// replaceProblem reports the problem next. If next is empty, it removes old from the status.
+func (f *flow) replaceProblem(old, next string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.mu.problem == text {
+	if next != "" {
+		f.reportProblemLocked(next)
+	} else if f.mu.problem == old {
 		f.mu.problem = ""
 	}
 }

@@ -150,7 +150,7 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 // mayMeetOtherParts reports whether a subscriber of d may get a message that a rule has routed from another subscription or
 // route too. Like a part of a list, that copy has another destination, so no broker detects the duplicate. mu is held.
 func (f *flow) mayMeetOtherParts(d *demand, delivered wire.Destination) bool {
-	return d.partial || f.passive || f.terms.MessageTTL != 1 || len(f.mu.demands.covering(delivered)) > 1
+	return d.partial || f.passive() || f.terms.MessageTTL != 1 || len(f.mu.demands.covering(delivered)) > 1
 }
 
 // namesSeveralTopics reports whether a message to d reaches the subscriptions of several topics.

@@ -1,0 +1,191 @@
+package bridge
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// relistRounds is the number of rounds after which a drainer reads the remote list again, while a leftover remains there.
+const relistRounds = 30
+
+// A drainer forwards the backlog of each leftover that its bridge inherits, and deletes the subscriptions. It lives as long
+// as the bridge's connections. Each round decides again from the stored subscriptions and the configured bridges.
+type drainer struct {
+	b     *Bridge
+	flows []*flow // of the bridge; the first is outward
+
+	remote  []*wire.ConsumerInfo // the durable subscriptions at the remote broker
+	lists   [2]int               // flow.mu.lists when remote was last taken
+	drains  map[leftover]*drain
+	running sync.WaitGroup
+	problem string
+}
+
+// A drain runs a flow that owns the subscriptions of one leftover and has no consumers.
+type drain struct {
+	flow *flow
+	stop context.CancelFunc
+	done chan error // receives nil when all subscriptions are deleted
+}
+
+// drainLeftovers returns when ctx ends.
+func (b *Bridge) drainLeftovers(ctx context.Context, flows []*flow) {
+	d := &drainer{b: b, flows: flows, drains: map[leftover]*drain{}}
+	defer d.running.Wait()
+	tick := time.NewTicker(minRetryDelay)
+	defer tick.Stop()
+	changed, waiting := b.near.registry.changed(), []leftover(nil)
+	for n, due := 0, true; ; n++ {
+		if d.takeLists() || due || len(waiting) > 0 {
+			waiting = d.round(ctx, n > 0) // at first, the broker of another connector is usually unknown
+		}
+		select {
+		case <-tick.C:
+			due = n%relistRounds == relistRounds-1 && slices.ContainsFunc(waiting, func(l leftover) bool { return l.inward })
+		case <-changed:
+			changed, due, n = b.near.registry.changed(), true, -1
+		case <-ctx.Done():
+			return
+		}
+		if due && d.lists != [2]int{} { // an ActiveMQ may send no list
+			if list, err := b.readList(ctx, flows[0].address); err == nil { // otherwise the next connection finds the rest
+				d.remote = list.SubscriptionInfos
+			}
+		}
+	}
+}
+
+// takeLists reports whether a flow has received a new list, which may show subscriptions that permissions had hidden.
+func (d *drainer) takeLists() (changed bool) {
+	for i, f := range d.flows {
+		f.mu.Lock()
+		if f.mu.lists != d.lists[i] {
+			d.lists[i], d.remote, changed = f.mu.lists, f.mu.remoteDurables, true
+		}
+		f.mu.Unlock()
+	}
+	return changed
+}
+
+// round starts and stops drains, and returns the leftovers that remain.
+func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) {
+	r, out := d.b.near.registry, d.flows[0]
+	all := d.b.near.leftovers(out.remote.Broker().BrokerName, d.remote)
+	for l := range d.drains { // a drain may have just deleted its last subscription
+		if _, stored := all[l]; !stored {
+			all[l] = nil
+		}
+	}
+	var problems []string
+	for _, l := range slices.SortedFunc(maps.Keys(all), func(a, b leftover) int { return strings.Compare(a.client, b.client) }) {
+		owned, known := r.owner(l, r.connectors())
+		mine, obstacle := false, ""
+		if !owned && len(all[l]) > 0 {
+			mine, obstacle = d.b.inherits(l, all[l], known)
+		}
+		if problem := d.advance(ctx, l, all[l], mine); problem != "" {
+			obstacle = problem
+		}
+		if obstacle != "" && reports {
+			problems = append(problems, "the subscriptions of client id "+l.client+" cannot be drained: "+obstacle)
+		}
+		if !owned || d.drains[l] != nil {
+			waiting = append(waiting, l)
+		}
+	}
+	if text := strings.Join(problems, "; "); text != d.problem {
+		out.replaceProblem(d.problem, text)
+		d.problem = text
+	}
+	return waiting
+}
+
+// advance makes the drain of a leftover run only while the leftover is the bridge's. It returns the drain's problem.
+func (d *drainer) advance(ctx context.Context, l leftover, topics []message.Destination, mine bool) (problem string) {
+	if dr := d.drains[l]; dr != nil {
+		if !mine {
+			dr.stop()
+		}
+		select {
+		case err := <-dr.done:
+			dr.stop()
+			if delete(d.drains, l); err == nil {
+				d.remote = slices.DeleteFunc(slices.Clone(d.remote), func(s *wire.ConsumerInfo) bool { return s != nil && s.ClientID == l.client })
+			} else if mine {
+				problem = digits.ReplaceAllString(err.Error(), "#")
+			}
+			return problem
+		default:
+		}
+	} else if mine && d.b.near.registry.reserve(l) {
+		dr = &drain{flow: newFlow(d.b.near, d.b.terms, l.inward), done: make(chan error, 1)}
+		dr.flow.fromClient, dr.flow.drains, dr.flow.mu.empty = l.client, true, make(chan struct{})
+		ctx, dr.stop = context.WithCancel(ctx)
+		d.drains[l] = dr
+		d.running.Go(func() {
+			defer d.b.near.registry.release(l)
+			dr.done <- d.b.runDrain(ctx, d.flows[0].address, dr.flow)
+		})
+	} else {
+		return ""
+	}
+	replaced, f := d.replaces(l, topics), d.drains[l].flow
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.informed = replaced // no subscription is probed until then
+	return f.mu.problem
+}
+
+// replaces reports whether the bridge has every subscription that it needs for the topics of a leftover.
+func (d *drainer) replaces(l leftover, topics []message.Destination) bool {
+	i := slices.IndexFunc(d.flows, func(f *flow) bool { return f.inward == l.inward })
+	if i < 0 {
+		return true
+	}
+	f := d.flows[i]
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for s := range f.mu.demands.each() {
+		overlaps := func(t message.Destination) bool { return wildcard.Overlap(t.Name, s.info.Destination.Name) }
+		if s.durable() && (s.wanted() || s.refused) && !s.exists && s.phase != open && slices.ContainsFunc(topics, overlaps) {
+			return false
+		}
+	}
+	return f.mu.informed
+}
+
+// runDrain runs the flow of a drain. It returns nil when all its subscriptions are deleted.
+func (b *Bridge) runDrain(ctx context.Context, address string, f *flow) error {
+	f.mu.Lock()
+	empty := f.mu.empty
+	f.mu.Unlock()
+	dial, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	if err := b.login(dial, address, f); err != nil {
+		return err
+	}
+	b.near.Logger.Info("Draining the durable subscriptions of a network connector that was renamed or changed", "connector", b.terms.Name, "broker", f.from.Broker().BrokerName, "client", f.fromClient)
+	defer f.close()
+	f.start()
+	select {
+	case <-empty:
+		return nil
+	case <-f.from.Over():
+		return f.from.Err()
+	case <-f.to.Over():
+		return f.to.Err()
+	case <-ctx.Done():
+		if context.Cause(ctx) == errNotMaster {
+			f.local.Break(errNotMaster)
+		}
+		return ctx.Err()
+	}
+}
