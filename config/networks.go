@@ -208,6 +208,7 @@ func (n *Network) add(c *composite, nested bool) error {
 	if c.scheme == "failover" {
 		parts, b.Randomize = c.parts, n.randomizes(c.query)
 	}
+	mixed := false
 	for i, part := range parts {
 		address, query, _ := strings.Cut(part, "?")
 		scheme, rest, _ := strings.Cut(address, "://")
@@ -230,12 +231,17 @@ func (n *Network) add(c *composite, nested bool) error {
 			return fmt.Errorf("%q names no host and port of a broker", clip(part))
 		}
 		b.Addresses = append(b.Addresses, where)
+		anyHost := b.AnyHost
+		b.AnyHost = false
 		if err := b.options(query); err != nil {
 			return err
 		}
-		if nested || c.scheme == "failover" {
+		if mixed = mixed || i > 0 && secure && b.AnyHost != anyHost; nested || c.scheme == "failover" {
 			n.ignoreOptions(scheme, query)
 		}
+	}
+	if mixed && !strings.Contains(c.queryOf("failover"), "verifyHostName") {
+		return fmt.Errorf("%q: either all nodes of a broker must have verifyHostName=false, or none", clip(b.URL))
 	}
 	if err := b.options(strings.ReplaceAll(c.queryOf("failover"), "nested.", "")); err != nil {
 		return err

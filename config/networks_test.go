@@ -93,6 +93,16 @@ func TestNetworkOptions(t *testing.T) {
 	}
 }
 
+func TestAddressesOfOneBrokerAgreeOnHostNames(t *testing.T) {
+	const broker = `<broker><networkConnectors><networkConnector uri="masterslave:(ssl://a:1,ssl://b:1?verifyHostName=false)%s"/></networkConnectors></broker>`
+	if _, report := reportOf(t, fmt.Sprintf(broker, "")); !strings.Contains(report, "verifyHostName=false, or none") {
+		t.Errorf("one address turns off the check of the other:\n%s", report)
+	}
+	if cfg, report := reportOf(t, fmt.Sprintf(broker, "?nested.verifyHostName=false")); cfg == nil || !cfg.Networks[0].Brokers[0].AnyHost {
+		t.Errorf("the option for all addresses is refused:\n%s", report)
+	}
+}
+
 // The settings for replaying messages to another broker are part of the destination policy.
 func TestReplay(t *testing.T) {
 	cfg, report := reportOf(t, `<broker><destinationPolicy><policyMap><policyEntries><policyEntry queue=">"><networkBridgeFilterFactory>

@@ -64,7 +64,9 @@ func (l *loader) property(name string) (string, bool) {
 func (l *loader) resolveTLS() {
 	cfg, s := l.target.cfg, &l.target.ssl
 	zk := l.zkSecure()
-	follows := s.TrustStore.Path != "" && slices.ContainsFunc(cfg.Store.Follow, func(url string) bool { return strings.HasPrefix(url, "https:") })
+	_, jvmTrust := l.property(sslcontext.JavaPrefix + "trustStore")
+	follows := (s.TrustStore.Path != "" || s.Revoked != "" || jvmTrust) &&
+		slices.ContainsFunc(cfg.Store.Follow, func(url string) bool { return strings.HasPrefix(url, "https:") })
 	if !slices.ContainsFunc(cfg.Transports, encrypted) && !cfg.Store.TLS && !zk && !follows {
 		if s.line != 0 && !slices.ContainsFunc(cfg.Networks, func(n Network) bool { return n.secure() }) {
 			l.report.add(Finding{Line: s.line, What: "<sslContext>", Warning: true, Reason: "no connector uses it, and replication does not either: use ssl:// or stomp+ssl:// in a connector, or bind=\"ssl://…\""})

@@ -84,6 +84,10 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 	})
 	wg.Go(func() { _ = n.serveConsole(ctx, all) })
 	wg.Go(func() { _ = n.runScrubber(ctx, f) })
+	wg.Go(func() { _ = n.watchAccess(ctx) })
+	for _, c := range n.certificates() {
+		wg.Go(func() { c.Watch(ctx, n.log) })
+	}
 	err = f.run(ctx)
 	cancel()
 	wg.Wait()

@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/backup/site"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/internal/testkit/faultfs"
 )
@@ -124,4 +125,28 @@ func TestFollowOverTLS(t *testing.T) {
 			t.Errorf("%v, want %q", err, c.want)
 		}
 	}
+}
+
+func TestStandbyReloadsLoginsAndRevocations(t *testing.T) {
+	t.Parallel()
+	root, dir := ca.New(t, "root"), t.TempDir()
+	pair := root.Issue(t, "node1")
+	first := httptest.NewUnstartedServer(http.NotFoundHandler())
+	first.Config.ErrorLog = log.New(io.Discard, "", 0)
+	first.Config.SetKeepAlivesEnabled(false)
+	first.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{pair.Cert.Raw}, PrivateKey: pair.Key}}}
+	first.StartTLS()
+	defer first.Close()
+	write := func(user string, revoked ...*ca.Pair) string {
+		ca.File(t, dir, "crl.pem", root.Revoke(t, time.Now().Add(time.Hour), revoked...))
+		return ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, `<broker dataDirectory="%s"><sslContext><sslContext trustStore="trust.pem" crlPath="crl.pem"/></sslContext>
+			<plugins><simpleAuthenticationPlugin><users><authenticationUser username="%s" password="pw" groups="admins"/></users></simpleAuthenticationPlugin></plugins>
+			<persistenceAdapter><replicatedLevelDB replicas="1" follow="%s"/></persistenceAdapter></broker>`, dir, user, first.URL))
+	}
+	ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))
+	n := runNode(t, World{}, config.Sources{File: write("removed"), Environ: []string{"QUORATE_CONSOLE=off"}})
+	n.await("it has asked the primary site", func(st console.Status) bool { return strings.Contains(st.Reason, "404") })
+	write("other", pair)
+	n.await("it refuses the primary site", func(st console.Status) bool { return strings.Contains(st.Reason, "was revoked") })
+	eventually(t, "the logins are reloaded", func() bool { return strings.Contains(n.logged(), "Reloaded logins and permissions") })
 }

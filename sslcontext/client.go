@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"slices"
 	"strings"
+	"time"
 )
 
 // Client holds the TLS settings of a client.
@@ -47,8 +47,8 @@ func (c *Client) Apply(cfg *tls.Config) error {
 		if anyHost {
 			chains, err = verifyIssuer(s.PeerCertificates, roots)
 		}
-		for _, cert := range slices.Concat(chains...) { // the broker's CA may have no list here
-			err = cmp.Or(err, m.revoked.listed(cert))
+		for _, chain := range chains {
+			err = cmp.Or(err, m.revoked.checkKnown(chain, time.Now()))
 		}
 		return err
 	}

@@ -2,6 +2,7 @@ package sslcontext
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
@@ -95,6 +96,16 @@ func (r revocations) check(chain []*x509.Certificate, now time.Time) error {
 		}
 	}
 	return nil
+}
+
+// checkKnown is check for the certificates whose issuers have a list. Another broker may use a CA that has none here.
+func (r revocations) checkKnown(chain []*x509.Certificate, now time.Time) (err error) {
+	for i, c := range chain {
+		if slices.ContainsFunc(r, func(l *revocationList) bool { return bytes.Equal(l.RawIssuer, c.RawIssuer) }) {
+			err = cmp.Or(err, r.check(chain[i:min(i+2, len(chain))], now))
+		}
+	}
+	return err
 }
 
 // listed returns an error if any list of a certificate's issuer names the certificate.
