@@ -230,7 +230,7 @@ func (u *usage) fullFor(s *outgoing, size int64) *limit {
 
 // volatileCopyLimit returns the limit for the copies of a logged message that may spill, or nil.
 func (u *usage) volatileCopyLimit(s *outgoing) *limit {
-	subscribed := func(t topicTarget) bool { return t.topic.subscribers.Load() != nil }
+	subscribed := func(t topicTarget) bool { return t.topic.subscribers.Load() != nil || hasWildcard(t.topic.dest.Name) }
 	if !s.logged() || s.stored == len(s.boxes) && !slices.ContainsFunc(s.topics, subscribed) {
 		return nil
 	}
@@ -244,6 +244,15 @@ func (u *usage) spillOverrun() *limit {
 		return u.tempLimit()
 	}
 	return u.spillLimit(u.r.admission.limit / 2)
+}
+
+// maxSpared bounds the backlog of a subscriber that has ample credit and stops reading. The bound is ActiveMQ's default
+// prefetch, and 0 once the spill is half full, so that a pending message limit still protects the producers.
+func (u *usage) maxSpared() int {
+	if min(u.temp.left.Load(), u.temp.disk.Load()) < u.temp.used.Load() || u.r.admission.unspilled.Load() > 0 {
+		return 0
+	}
+	return 32766
 }
 
 // spillLimit returns a limit if the spill has refused more than the given number of bytes, or nil.

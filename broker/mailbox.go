@@ -84,8 +84,6 @@ type mailbox struct {
 	pendingMoves    int           // messages whose move out of the mailbox has not completed
 	deferred        []request     // page reads that wait until pendingMoves has dropped
 
-	aborted bool // see abortAtOverrun
-
 	lastTopic      *topic // caches the lookup of topicCounters
 	lastGeneration uint64 // of the registry at that lookup
 
@@ -151,7 +149,7 @@ func (b *mailbox) maxWaiting(p *Policy) (limit int) {
 // subscription.
 func (b *mailbox) topicLimits(l *queue.Limits) {
 	p := b.policy()
-	l.MaxWaiting = b.maxWaiting(p)
+	l.MaxWaiting, l.MaxSpared = b.maxWaiting(p), b.shard.r.usage.maxSpared
 	switch p.Eviction {
 	case EvictOldestLowest:
 		l.Evict = queue.EvictLowest

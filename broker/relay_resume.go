@@ -163,7 +163,8 @@ func (s *resumingSub) restore() error {
 	if s.NoLocal != nil {
 		s.sub.SetNoLocal(*s.NoLocal)
 	}
-	if s.sub.liveSource() != nil && !s.sub.carriedOver {
+	if l := s.sub.liveSource(); l != nil && !s.sub.carriedOver {
+		l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() { l.box.open().ExpectCredit() }})
 		rc.rl.notify(relaywire.Notice{Kind: relaywire.NoticeBacklogLost, Conn: rc.number, Sub: s.Number})
 	}
 	s.claims = make([]adoption, len(claims))

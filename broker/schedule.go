@@ -523,6 +523,10 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 	replacesJob := o.fire.Next == 0 && send.logged()
 	l := r.usage.volatileCopyLimit(send)
 	if !replacesJob {
+		if !send.logged() && o.s.waitsBehind(waitKey{send.msg.Destination, forDisk}, o.job) {
+			o.waits = forDisk
+			return errJobWaits
+		}
 		l = r.usage.fullFor(send, send.size)
 	}
 	if l != nil {

@@ -653,6 +653,11 @@ func TestLoggedMessagesObeyTempUsage(t *testing.T) {
 		"scheduled": func(a *client, i int) error {
 			return a.trySend(numbered(queueNamed("q"), i).With(propDelay, int64(1)), nil)
 		},
+		"wildcard": func(a *client, i int) error {
+			m := numbered(queueNamed("q,topic://*"), i)
+			m.Persistent = true
+			return a.trySend(m, nil)
+		},
 		"also stored": func(a *client, i int) error {
 			m := numbered(queueNamed("q,topic://t"), i)
 			m.Persistent = true
@@ -703,6 +708,26 @@ func TestAdvisoryBacklogBeyondTempUsageDisconnects(t *testing.T) {
 			}
 		}
 		wantKind(t, <-stalled.closed, KindResourceLimit)
+	})
+}
+
+func TestWaitingJobsKeepTheirOrderAtTempUsage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := spillRig(t, 4000, func(c *Config) { c.Limits.Temp = 50_000 })
+		a, q := r.connect("a"), queueNamed("q")
+		a.subscribe(Spec{Destination: q, Prefetch: 1})
+		const n = 600
+		for i := range n {
+			a.send(numbered(q, i).With(propDelay, int64(1000)), nil)
+			time.Sleep(5 * time.Millisecond)
+		}
+		for i := range n {
+			d := await(t, a.got)
+			if got := strings.TrimSpace(bodyOf(d)); got != fmt.Sprint(i) {
+				t.Fatalf("received %s, want %d", got, i)
+			}
+			ack(t, d, false)
+		}
 	})
 }
 

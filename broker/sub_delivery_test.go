@@ -289,10 +289,11 @@ func TestPendingLimitWaitsForTheCreditOfAReturningConsumer(t *testing.T) {
 		spec := Spec{ID: "s", Destination: topicNamed("t"), Prefetch: 10}
 		r.connectAs(resuming).subscribe(spec)
 		r.transfer()
-		r.connect("").sends(spec.Destination, 1, 5)
+		r.connect("").sends(spec.Destination, 1, 2)
 		spec.Prefetch, spec.Pull = 0, true
 		c := r.connectAs(resuming)
 		s := c.subscribe(spec)
+		r.connect("").sends(spec.Destination, 3, 5)
 		synctest.Wait()
 		s.SetPrefetch(3)
 		c.wantSettled("1 2 3")

@@ -228,11 +228,12 @@ func (l *slowConsumer) reason(now time.Time) error {
 // own messages, such as advisories and dead letters, which have no producer to block. The shard calls it.
 func (l *source) abortAtOverrun() {
 	c, m := l.sub.conn, l.box.machine
-	if m == nil || l.box.aborted || c.info.Protocol == internalProtocol {
+	if m == nil || l.aborted || c.info.Protocol == internalProtocol {
 		return
 	}
-	if limit := c.r.usage.spillOverrun(); limit != nil && !m.Status().Complete {
-		l.box.aborted = true
+	// A subscriber with a small share is spared, until such subscribers have doubled the usage.
+	if limit := c.r.usage.spillOverrun(); limit != nil && !m.Status().Complete && (l.box.stats.volatileBytes.Load() > limit.max/4 || limit.used > 2*limit.max || c.r.admission.unspilled.Load() > 0) {
+		l.aborted = true
 		c.r.cfg.Logger.Warn("Disconnecting a subscriber with a backlog: "+limit.String(), "client", clip(c.name()), "remote", c.info.Remote, "destination", clip(l.sub.spec.Destination.String()))
 		c.r.wg.Go(func() {
 			c.fail(errorf(KindResourceLimit, "consume", "the consumer of %s is slow: %s", l.sub.spec.Destination, limit))

@@ -23,6 +23,7 @@ type source struct {
 	closed   atomic.Bool // the source has ended, but may still be in lists
 	added    bool        // the consumer was added to the machine; only the shard uses it
 	replays  bool        // the replay selector applies instead of the normal one; only the shard uses it
+	aborted  bool        // see abortAtOverrun; only the shard uses it
 	declined *declined   // nil until the consumer declines a message; only the shard uses it
 }
 

@@ -23,6 +23,7 @@ type Limits struct {
 	// The following fields apply to a topic subscription, which is a queue of volatile messages
 	// with one consumer.
 	MaxWaiting int                 // maximum messages waiting for credit; negative means no limit
+	MaxSpared  func() int          // bounds the further messages for which the consumer has credit; nil means none
 	Evict      Eviction            // selects the messages to discard above MaxWaiting
 	Rank       func(value any) int // for EvictLowest: the lowest rank is discarded first
 	Key        func(value any) any // for EvictUnique: returns a comparable key, or nil for none

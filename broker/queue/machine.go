@@ -24,7 +24,7 @@ type Machine struct {
 	out       []Effect
 	arrived   bool // Arrive or Restore was called; see SkipAdopted
 	paused    bool
-	spared    int  // the backlog of a pause, which MaxWaiting does not count until the consumer has credit
+	returning bool // see ExpectCredit
 	halted    bool // all deliveries were blocked at the last Dispatch
 	stalled   bool // an entry could not be parked
 	overLimit bool // the window may hold more than its limits allow

@@ -63,24 +63,30 @@ func (m *Machine) settleTrimmed(e *Entry) {
 	}
 }
 
-// maxSparedCredit bounds the backlog of a consumer that grants ample credit and stops reading. It is ActiveMQ's default prefetch.
-const maxSparedCredit = 32766
+// ExpectCredit makes MaxWaiting assume ample credit until the next delivery, because a consumer that
+// has returned restores its credit in a later request.
+func (m *Machine) ExpectCredit() { m.returning = true }
 
 // aboveMaxWaiting returns the number of pending messages that a topic subscription must discard. Those for which
 // the consumer has credit wait only for its connection.
 func (m *Machine) aboveMaxWaiting() int {
-	excess := m.ready + m.spilled - m.spared - m.limits.MaxWaiting
+	excess := m.ready + m.spilled - m.limits.MaxWaiting
 	if m.limits.MaxWaiting < 0 || excess <= 0 {
 		return 0
 	}
+	if m.limits.MaxSpared == nil {
+		return excess
+	}
+	credit := 0
 	for _, c := range m.cs.all {
-		credit := c.Credit
-		if c.Pool != nil {
+		if credit = c.Credit; c.Pool != nil {
 			credit = c.Pool.Free() + int(c.lent.Load())
 		}
-		excess -= min(max(credit, 0), maxSparedCredit)
 	}
-	return max(excess, 0)
+	if m.returning {
+		credit = excess
+	}
+	return excess - max(min(excess, credit, m.limits.MaxSpared()), 0)
 }
 
 // shed discards the pending messages of a topic subscription that exceed MaxWaiting, as far as they are in the window.
