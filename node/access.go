@@ -113,7 +113,9 @@ func (w *accessWatch) apply(cfg *config.Config) (changes []console.ConfigChange,
 		}
 	}
 	w.n.useTokenIssuers(cfg)
-	w.n.realm.Store(cfg.Console.Users)
+	if w.n.realm.Load() != nil { // new users need the restrictions of their jetty.xml, which take effect at a restart
+		w.n.realm.Store(cfg.Console.Users)
+	}
 	if guard != nil {
 		if texts := w.n.applyGuard(guard); len(texts) > 0 {
 			w.n.log.Info("Reloaded logins and permissions: " + strings.Join(texts, "; "))

@@ -150,3 +150,17 @@ func TestReloadAppliesLoginsAtOnce(t *testing.T) {
 		t.Errorf("the reload reports %v, %v; ann can log in: %v", diff.Changes, err, w.canLogIn("ann", "a"))
 	}
 }
+
+func TestUsersOfANewJettyFileWaitForItsRestrictions(t *testing.T) {
+	w := watch(t, loginFiles)
+	w.write("realm", "viewer: pw, user\n")
+	w.write("jetty.xml", `<beans><bean class="org.eclipse.jetty.security.HashLoginService"><property name="config" value="${activemq.conf}/realm"/></bean></beans>`)
+	w.write("activemq.xml", `<beans>`+loginFiles["activemq.xml"]+`<import resource="jetty.xml"/></beans>`)
+	cfg, err := w.n.readConfig()
+	if err != nil || cfg.Console.Users == nil {
+		t.Fatalf("the file has no users: %v", err)
+	}
+	if _, err := w.apply(cfg); err != nil || w.n.realm.Load() != nil {
+		t.Errorf("the users are in effect before a restart: %v", err)
+	}
+}

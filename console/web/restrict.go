@@ -54,6 +54,9 @@ func (s *Server) restrict(r *http.Request) (re restriction) {
 		if e.Do == "send" {
 			alsoRestricted = []target{{http.MethodPost, messagesPath + "/"}}
 		}
+		if e.Page == "browse.jsp" { // unlike ActiveMQ's list, the API's has the beginning of each body
+			alsoRestricted = []target{{http.MethodGet, "/admin/message.jsp"}}
+		}
 		if usesJolokia = e.Operation != ""; !e.Allowed(p.Jolokia) {
 			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids the operation %s", model.ErrForbidden, e.Operation)
 		}

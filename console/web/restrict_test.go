@@ -157,6 +157,8 @@ func TestRoleConstraints(t *testing.T) {
 		by("viewer", "POST /api/message/a", 200), by("root", "GET /api/v1/queues", 200))
 	restrictedBy(t, mapping("/admin/*", "admin", "true", ""), "").expect(
 		by("viewer", "GET /admin/", 403), by("viewer", "GET /api/v1/queues/orders/messages", 403), by("viewer", "GET /metrics", 200))
+	restrictedBy(t, mapping("/admin/message.jsp", "admin", "true", ""), "").expect(
+		by("viewer", "GET /api/v1/queues", 200), by("viewer", "GET /api/v1/queues/orders/messages", 403), by("viewer", "GET /api/v1/messages?queues=orders", 403))
 	restrictedBy(t, mapping("/api/message/*", "admin", "true", `<property name="method" value="POST"/>`)+mapping("/admin/xml/*", "", "true", ""), "").expect(
 		by("viewer", "POST /api/message/a", 403), by("viewer", "PUT /api/message/a", 403), by("op", "POST /api/v1/queues/a/messages", 403),
 		by("viewer", "GET /api/message/a?readTimeout=0", 204), by("root", "GET /admin/xml/queues.jsp", 403))
