@@ -246,15 +246,6 @@ func (u *usage) spillOverrun() *limit {
 	return u.spillLimit(u.r.admission.limit / 2)
 }
 
-// maxSpared bounds the backlog of a subscriber that has ample credit and stops reading. The bound is ActiveMQ's default
-// prefetch, and 0 once the spill is half full, so that a pending message limit still protects the producers.
-func (u *usage) maxSpared() int {
-	if min(u.temp.left.Load(), u.temp.disk.Load()) < u.temp.used.Load() || u.r.admission.unspilled.Load() > 0 {
-		return 0
-	}
-	return 32766
-}
-
 // spillLimit returns a limit if the spill has refused more than the given number of bytes, or nil.
 func (u *usage) spillLimit(allowed int64) *limit {
 	if u.r.admission.unspilled.Load() <= allowed {

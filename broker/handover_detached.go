@@ -235,7 +235,7 @@ func (s *Subscription) inheritLocked(old *Subscription, paused bool) bool {
 		m := box.open()
 		m.Leave(from.consumer, queue.Seen)
 		m.Pause(paused)
-		m.ExpectCredit()
+		box.expectCredit()
 		m.SetLimits(box.limits())
 	}})
 	for _, t := range old.topics {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/limits"
@@ -145,11 +146,33 @@ func (b *mailbox) maxWaiting(p *Policy) (limit int) {
 	return limit
 }
 
+// maxSpared bounds the backlog of a subscriber that has ample credit and stops reading. The bound is ActiveMQ's default prefetch.
+// It is 0 once the backlog is half as large as the spill's free space, so that a pending message limit still protects the producers.
+func (b *mailbox) maxSpared() int {
+	r := b.shard.r
+	free := min(r.usage.temp.left.Load(), r.usage.temp.disk.Load())
+	if r.cfg.Spill != nil && b.stats.volatileBytes.Load() > max(free/2, int64(b.policy().pendingBytes())) || r.admission.unspilled.Load() > 0 {
+		return 0
+	}
+	return 32766
+}
+
+// creditWait is the time in which a subscriber that has returned or resumed restores its credit.
+const creditWait = 5 * time.Second
+
+// expectCredit suspends the pending message limit for creditWait. The shard calls it.
+func (b *mailbox) expectCredit() {
+	if b.maxWaiting(b.policy()) >= 0 {
+		end := b.open().ExpectCredit()
+		time.AfterFunc(creditWait, func() { b.shard.inbox.post(event{kind: evFunc, box: b, call: end}) })
+	}
+}
+
 // topicLimits sets the pending message limit and the eviction strategy of a non-durable topic
 // subscription.
 func (b *mailbox) topicLimits(l *queue.Limits) {
 	p := b.policy()
-	l.MaxWaiting, l.MaxSpared = b.maxWaiting(p), b.shard.r.usage.maxSpared
+	l.MaxWaiting, l.MaxSpared = b.maxWaiting(p), b.maxSpared
 	switch p.Eviction {
 	case EvictOldestLowest:
 		l.Evict = queue.EvictLowest

@@ -164,7 +164,7 @@ func (s *resumingSub) restore() error {
 		s.sub.SetNoLocal(*s.NoLocal)
 	}
 	if l := s.sub.liveSource(); l != nil && !s.sub.carriedOver {
-		l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() { l.box.open().ExpectCredit() }})
+		l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: l.box.expectCredit})
 		rc.rl.notify(relaywire.Notice{Kind: relaywire.NoticeBacklogLost, Conn: rc.number, Sub: s.Number})
 	}
 	s.claims = make([]adoption, len(claims))

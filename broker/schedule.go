@@ -520,23 +520,8 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 			return awaitNodes(err)
 		}
 	}
-	replacesJob := o.fire.Next == 0 && send.logged()
-	l := r.usage.volatileCopyLimit(send)
-	if !replacesJob {
-		if !send.logged() && o.s.waitsBehind(waitKey{send.msg.Destination, forDisk}, o.job) {
-			o.waits = forDisk
-			return errJobWaits
-		}
-		l = r.usage.fullFor(send, send.size)
-	}
-	if l != nil {
-		if r.usage.shouldLog("jobs " + l.key()) {
-			r.cfg.Logger.Warn("Scheduled messages wait: " + l.String())
-		}
-		if o.retry = r.usage.wait(); !replacesJob {
-			o.waits = forDisk
-		}
-		return errJobWaits
+	if err := o.checkDisks(send); err != nil {
+		return err
 	}
 	room, full, err := o.s.c.admitNow(op, send)
 	switch {
@@ -563,6 +548,28 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 	}
 	o.room = room
 	return nil
+}
+
+// checkDisks returns errJobWaits while a limit of the store or the spill refuses the message.
+func (o *occurrence) checkDisks(send *outgoing) error {
+	u := &o.s.r.usage
+	l, reason := u.fullFor(send, send.size), forStore
+	if !send.logged() {
+		if reason = forSpill; o.s.waitsBehind(waitKey{send.msg.Destination, forSpill}, o.job) {
+			o.waits = reason
+			return errJobWaits
+		}
+	} else if o.fire.Next == 0 { // the message replaces its job in the store
+		l, reason = u.volatileCopyLimit(send), forDestination
+	}
+	if l == nil {
+		return nil
+	}
+	if u.shouldLog("jobs " + l.key()) {
+		o.s.r.cfg.Logger.Warn("Scheduled messages wait: " + l.String())
+	}
+	o.retry, o.waits = u.wait(), reason
+	return errJobWaits
 }
 
 // propose logs the firing. Its effects are applied in log order.
@@ -646,7 +653,8 @@ type waitReason uint8
 const (
 	forDestination waitReason = iota
 	forDLQ
-	forDisk
+	forStore
+	forSpill
 )
 
 // waitsBehind reports whether the job at p joins the waiting jobs of its destination.

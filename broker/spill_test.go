@@ -731,6 +731,21 @@ func TestWaitingJobsKeepTheirOrderAtTempUsage(t *testing.T) {
 	})
 }
 
+func TestNonPersistentJobsFreeAFullStoreBehindARepeatingJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := spillRig(t, 1<<20, func(c *Config) { c.Limits.Store, c.Limits.SendTimeout = 1<<20, -1 })
+		a, q := r.connect("a"), queueNamed("q")
+		a.send(persistent(q, "beat").With(propDelay, int64(30_000)).With(propPeriod, int64(30_000)).With(propRepeat, int64(-1)), nil)
+		for n := 0; a.trySend(volatileMessage(q, fmt.Sprintf("%-32000d", n)).With(propDelay, int64(60_000)), nil) == nil; n++ {
+			time.Sleep(200 * time.Millisecond)
+		}
+		time.Sleep(2 * time.Minute)
+		if jobs := r.b.Usage().Jobs; jobs != 1 {
+			t.Errorf("%d jobs are left, want only the repeating one", jobs)
+		}
+	})
+}
+
 func TestJobsWaitForTheLimitsOfTheirOwnCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := spillRig(t, 4000, func(c *Config) { c.Limits.Temp, c.Limits.SendTimeout = 50_000, time.Second })

@@ -238,7 +238,7 @@ func (m *Machine) deliver(e *Entry, c *Consumer) bool {
 	m.set(e, Delivered)
 	e.consumer = c
 	m.cs.clock++
-	c.served, m.returning = m.cs.clock, false
+	c.served = m.cs.clock
 	c.view.next(c)
 	if e.Group != "" {
 		m.groupDelivered(e, c)

@@ -24,7 +24,7 @@ type Machine struct {
 	out       []Effect
 	arrived   bool // Arrive or Restore was called; see SkipAdopted
 	paused    bool
-	returning bool // see ExpectCredit
+	returning int  // calls of ExpectCredit that have not ended
 	halted    bool // all deliveries were blocked at the last Dispatch
 	stalled   bool // an entry could not be parked
 	overLimit bool // the window may hold more than its limits allow

@@ -63,9 +63,11 @@ func (m *Machine) settleTrimmed(e *Entry) {
 	}
 }
 
-// ExpectCredit makes MaxWaiting assume ample credit until the next delivery, because a consumer that
-// has returned restores its credit in a later request.
-func (m *Machine) ExpectCredit() { m.returning = true }
+// ExpectCredit makes MaxWaiting assume ample credit until end is called.
+func (m *Machine) ExpectCredit() (end func()) {
+	m.returning++
+	return func() { m.returning-- }
+}
 
 // aboveMaxWaiting returns the number of pending messages that a topic subscription must discard. Those for which
 // the consumer has credit wait only for its connection.
@@ -83,7 +85,7 @@ func (m *Machine) aboveMaxWaiting() int {
 			credit = c.Pool.Free() + int(c.lent.Load())
 		}
 	}
-	if m.returning {
+	if m.returning > 0 {
 		credit = excess
 	}
 	return excess - max(min(excess, credit, m.limits.MaxSpared()), 0)

@@ -326,7 +326,7 @@ func (f *flow) purged() {
 	late := f.chance(2)
 	q := f.queue("", model.Mailbox{Moved: true, Repeats: !late}) // a purge includes the messages that consumers hold
 	p := f.producer(q)
-	p.fragile, p.refusals = true, []string{"deleted", "Invalid destination"} // a send can lose the race with a slow deletion
+	p.fragile, p.refusals = true, []string{"deleted", "Invalid destination", "In use"} // a send or commit can lose the race with a slow deletion
 	c := f.consumer(q)
 	c.late, c.fragile, c.refusals = late, true, []string{""} // a transaction fails if its message was purged
 	restore := func() {
