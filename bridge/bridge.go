@@ -25,6 +25,7 @@
 package bridge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -191,8 +192,9 @@ type Bridge struct {
 
 	mu struct {
 		sync.Mutex
-		state State
-		flows []*flow
+		state     State
+		flows     []*flow
+		leftovers string // see reportLeftovers
 	}
 }
 
@@ -202,6 +204,7 @@ func (b *Bridge) State() State {
 	defer b.mu.Unlock()
 	s := b.mu.state
 	s.Connector, s.URL, s.Duplex = b.terms.Name, b.far.URL, b.terms.Duplex
+	s.Trouble = cmp.Or(s.Trouble, b.mu.leftovers)
 	for i, f := range b.mu.flows {
 		n, waiting, problem := f.progress()
 		s.UnderWay += waiting

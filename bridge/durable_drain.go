@@ -26,7 +26,6 @@ type drainer struct {
 	lists   [2]int               // flow.mu.lists when remote was last taken
 	drains  map[leftover]*drain
 	running sync.WaitGroup
-	problem string
 }
 
 // A drain runs a flow that owns the subscriptions of one leftover and has no consumers.
@@ -40,6 +39,7 @@ type drain struct {
 func (b *Bridge) drainLeftovers(ctx context.Context, flows []*flow) {
 	d := &drainer{b: b, flows: flows, drains: map[leftover]*drain{}}
 	defer d.running.Wait()
+	defer b.reportLeftovers("")
 	tick := time.NewTicker(minRetryDelay)
 	defer tick.Stop()
 	changed, waiting := b.near.registry.changed(), []leftover(nil)
@@ -101,11 +101,18 @@ func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) 
 			waiting = append(waiting, l)
 		}
 	}
-	if text := strings.Join(problems, "; "); text != d.problem {
-		out.replaceProblem(d.problem, text)
-		d.problem = text
-	}
+	d.b.reportLeftovers(strings.Join(problems, "; "))
 	return waiting
+}
+
+// reportLeftovers records the problem of the drainer for the status, and logs a new one.
+func (b *Bridge) reportLeftovers(problem string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if problem != "" && problem != b.mu.leftovers {
+		b.near.Logger.Warn("A network connector cannot forward some messages", "connector", b.terms.Name, "url", b.far.URL, "error", problem)
+	}
+	b.mu.leftovers = problem
 }
 
 // advance makes the drain of a leftover run only while the leftover is the bridge's. It returns the drain's problem.
@@ -159,7 +166,7 @@ func (d *drainer) replaces(l leftover, topics []message.Destination) bool {
 			return false
 		}
 	}
-	return f.mu.informed
+	return f.mu.informed && f.mu.demands.complete
 }
 
 // runDrain runs the flow of a drain. It returns nil when all its subscriptions are deleted.

@@ -152,17 +152,21 @@ func (n *Near) leftovers(far string, remote []*wire.ConsumerInfo) map[leftover][
 }
 
 // heirs returns the bridges that may have replaced the connector of a leftover: those that may lead to its broker and
-// forward one of its topics. Without such a bridge, all that may lead there qualify, unless a wildcard hides what the
-// old connector has excluded.
+// forward one of its topics, or else all that may lead there. An heir must forward each wildcard of the leftover, because
+// a wildcard hides what the old connector has excluded.
 func (r *registry) heirs(l leftover, topics []message.Destination) []*Bridge {
-	all := slices.DeleteFunc(r.all(), func(b *Bridge) bool { far := b.State().Broker; return far != "" && far != l.far })
-	forwarding := slices.DeleteFunc(slices.Clone(all), func(b *Bridge) bool {
+	forwards := func(b *Bridge, d message.Destination) bool {
 		t := b.terms
-		return l.inward && !t.Duplex || !slices.ContainsFunc(topics, func(d message.Destination) bool {
-			return t.permits(d) && (!t.StaticOnly || firstMatch(t.Static, d) >= 0)
-		})
+		return (t.Duplex || !l.inward) && t.permits(d) && (!t.StaticOnly || firstMatch(t.Static, d) >= 0)
+	}
+	all := slices.DeleteFunc(r.all(), func(b *Bridge) bool {
+		far := b.State().Broker
+		return far != "" && far != l.far || slices.ContainsFunc(topics, func(d message.Destination) bool { return hasWildcardChar(d.Name) && !forwards(b, d) })
 	})
-	if len(forwarding) > 0 || slices.ContainsFunc(topics, func(d message.Destination) bool { return hasWildcardChar(d.Name) }) {
+	forwarding := slices.DeleteFunc(slices.Clone(all), func(b *Bridge) bool {
+		return !slices.ContainsFunc(topics, func(d message.Destination) bool { return forwards(b, d) })
+	})
+	if len(forwarding) > 0 {
 		return forwarding
 	}
 	return all
@@ -171,7 +175,7 @@ func (r *registry) heirs(l leftover, topics []message.Destination) []*Bridge {
 // drainsLike reports whether two connectors would do the same with each message of a leftover.
 func (t *Terms) drainsLike(o *Terms) bool {
 	relevant := func(t *Terms) []any {
-		return []any{t.User, t.RemoteUser, t.MessageTTL, t.StaticOnly, t.Excluded, t.Included, t.Static, t.ForceDurable}
+		return []any{t.User, t.RemoteUser, t.MessageTTL, t.ConsumerTTL, t.StaticOnly, t.DynamicOnly, t.VirtualDemand, t.Excluded, t.Included, t.Static, t.ForceDurable}
 	}
 	return reflect.DeepEqual(relevant(t), relevant(o))
 }

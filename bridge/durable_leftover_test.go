@@ -86,8 +86,9 @@ func TestWildcardOfARemovedConnectorStays(t *testing.T) {
 	a, b := start(t, "a"), start(t, "b")
 	stays := connector(b, func(t *Terms) { t.Name, t.Included = "stays", topics("other") })
 	b.resume("s", "t.>")
-	a.network.Update([]Connector{stays, connector(b, func(t *Terms) { t.Excluded = topics("t.secret") })})
-	a.awaitBridgeTopics("t.>")
+	b.resume("o", "other")
+	a.network.Update([]Connector{connector(b, func(t *Terms) { t.Excluded = topics("t.secret") })})
+	a.awaitBridgeTopics("other", "t.>")
 	a.network.Update([]Connector{stays})
 	a.awaitTrouble("no connector forwards their topics")
 }

@@ -310,17 +310,6 @@ func (f *flow) reportProblem(text string) {
 	f.reportProblemLocked(text)
 }
 
-// replaceProblem reports the problem next. If next is empty, it removes old from the status.
-func (f *flow) replaceProblem(old, next string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if next != "" {
-		f.reportProblemLocked(next)
-	} else if f.mu.problem == old {
-		f.mu.problem = ""
-	}
-}
-
 func (f *flow) reportProblemLocked(text string) {
 	if f.mu.problem != text {
 		f.mu.problem = text

@@ -235,7 +235,7 @@ func (o *Options) listDurables(ctx context.Context, seen *brokerState) ([]Subscr
 	defer conn.disconnect()
 	list := conn.subscriptions.Load() // the list arrives before the last response of connect, or not at all
 	if list == nil {
-		return nil, fmt.Errorf("%s does not list its durable subscriptions: this requires OpenWire version 12 (ActiveMQ 5.15 or later)", conn)
+		return nil, fmt.Errorf("%s does not list its durable subscriptions: this requires OpenWire version 12 (ActiveMQ 5.15 or later), and at most about 8,700 subscriptions", conn)
 	}
 	var all []Subscription
 	for _, c := range list.SubscriptionInfos {

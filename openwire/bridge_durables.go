@@ -137,10 +137,13 @@ func (c *connection) sendDurableList(topics durablesRequest, durables []store.Su
 				BrokerPath: parsePath(s.Via), NetworkSubscription: s.Via != ""})
 		}
 	}
-	if len(list) > math.MaxInt16 { // without a list, the other broker keeps all its subscriptions
+	info := &wire.BrokerSubscriptionInfo{BrokerName: c.opt.BrokerName, SubscriptionInfos: list}
+	trial := wire.NewEncoder()
+	trial.Use(c.agreed)
+	if _, err := trial.Append(nil, info); err != nil { // without a list, the other broker keeps all its subscriptions
 		c.opt.Logger.Warn("Too many durable subscriptions to send the list to a remote broker: it will discover each subscription when its subscriber connects",
-			"broker", c.bridge, "subscriptions", len(list), "limit", math.MaxInt16)
+			"broker", c.bridge, "subscriptions", len(list), "error", err)
 		return
 	}
-	c.send(&wire.BrokerSubscriptionInfo{BrokerName: c.opt.BrokerName, SubscriptionInfos: list})
+	c.send(info)
 }

@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -58,6 +59,25 @@ func TestListOfSubscriptionsIsComplete(t *testing.T) {
 		if want := []string{"forced/", "forced/durable", "news/two"}; !slices.Equal(got, want) || len(ids) != len(want) {
 			t.Errorf("got %q with %d consumer ids, want %q", got, len(ids), want)
 		}
+	})
+}
+
+// Each topic of a subscription is an entry of the list, and the tight encoding cannot hold 9,000 entries.
+func TestBridgeLogsInWithoutAListThatIsTooLong(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p, topics := login(t, address, "c"), "t"
+		for i := range 99 {
+			topics += fmt.Sprint(",", i)
+		}
+		for i := range int64(90) {
+			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: i}, SubscriptionName: fmt.Sprint(i),
+				Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topics}})
+		}
+		b := dial(t, address, wire.Options{Tight: true})
+		b.write(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true, NetworkProperties: "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://*]\n"})
+		b.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
+		b.mustSucceed(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: "b", Value: 1}})
 	})
 }
 
