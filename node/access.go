@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/web"
 	"github.com/quorate/quorate/filewatch"
+	"github.com/quorate/quorate/internal/webaccess"
 )
 
 // watchAccess reloads logins and permissions when one of their files or the LDAP permissions
@@ -113,6 +115,7 @@ func (w *accessWatch) apply(cfg *config.Config) (changes []console.ConfigChange,
 		}
 	}
 	w.n.useTokenIssuers(cfg)
+	w.n.latestPolicy.Store(cfg.Console.Policy)
 	if w.n.realm.Load() != nil { // new users need the restrictions of their jetty.xml, which take effect at a restart
 		w.n.realm.Store(cfg.Console.Users)
 	}
@@ -145,6 +148,22 @@ func (n *Node) reloadAccess(diff console.ConfigDiff) (console.ConfigDiff, error)
 	return diff, nil
 }
 
+// checkAccess returns an error if the logins and permissions of cfg cannot take effect. Its routes must not either, because they may rely on them.
+func (n *Node) checkAccess(cfg *config.Config) error {
+	w := n.reload.access.Load()
+	if w == nil {
+		return nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	err := w.checkComplete(cfg)
+	if old := n.guard.Load(); err == nil && old != nil {
+		trial := w.ldap
+		_, err = trial.carryOver(cfg.Access, old)
+	}
+	return err
+}
+
 // accessChanges compares the logins and permissions in the files of cfg with those in effect.
 func (n *Node) accessChanges(cfg *config.Config) (all []console.ConfigChange) {
 	compare := func(element string, old, next *access.Guard) {
@@ -164,7 +183,8 @@ func (n *Node) accessChanges(cfg *config.Config) (all []console.ConfigChange) {
 }
 
 func (n *Node) operatorMaySend(record string) bool {
-	return web.MaySend(record, n.guard.Load(), n.realm.Load(), n.cfg.Console.Policy)
+	may := func(p *webaccess.Policy) bool { return web.MaySend(record, n.guard.Load(), n.realm.Load(), p) }
+	return may(n.cfg.Console.Policy) && may(cmp.Or(n.latestPolicy.Load(), n.cfg.Console.Policy))
 }
 
 func (n *Node) operatorRefresher(record string) func(context.Context) (string, error) {

@@ -110,7 +110,7 @@ func (a *ldapPoller) carryOver(g, old *access.Guard) (*access.Guard, error) {
 		a.source = nil // the permissions now come from the files
 		return g, nil
 	}
-	if a.source != nil && g.Directory.Same(a.source) {
+	if a.source != nil && g.Directory.Same(a.source) || old.Pending() && g.Directory.Same(old.Directory) {
 		return &access.Guard{Login: g.Login, Permissions: old.Permissions, Directory: g.Directory}, nil
 	}
 	renewed, _, err := g.Renewed(a.ctx)

@@ -134,6 +134,10 @@ func TestPropertyFileMissing(t *testing.T) {
 	if w.poll(); w.canLogIn("ann", "changeme") || !w.canLogIn("ann", "s3cret") {
 		t.Error("the default value is accepted as the password")
 	}
+	w.n.reload.access.Store(&w.accessWatch)
+	if cfg, err := w.n.readConfig(); err != nil || w.n.checkAccess(cfg) == nil {
+		t.Errorf("a reload would apply the routes without the permissions: %v", err)
+	}
 	w.write("secrets.properties", "ann=new\n")
 	w.poll()
 	if w.poll(); !w.canLogIn("ann", "new") {

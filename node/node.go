@@ -28,6 +28,7 @@ import (
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/oauth"
 	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/internal/webaccess"
 	"github.com/quorate/quorate/logline"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/link"
@@ -45,21 +46,22 @@ type Node struct {
 	started time.Time
 	files   fileBudget
 
-	audit       *audit.Log
-	guard       atomic.Pointer[access.Guard] // nil if authentication is disabled
-	realm       atomic.Pointer[access.Guard] // console users; nil if the console has none of its own
-	ldapQueried chan struct{}                // closed after the first LDAP query for permissions
-	space       diskSpace
-	versions    atomic.Pointer[versions] // nil until the first reading
-	retention   retention
-	repair      repairState
-	metrics     metrics
-	model       *model.Model // shared by all management interfaces
-	store       *store.Store
-	spill       *store.Spill
-	replica     *replica.Node
-	driver      driver
-	backups     *backup.Keeper
+	audit        *audit.Log
+	guard        atomic.Pointer[access.Guard]     // nil if authentication is disabled
+	realm        atomic.Pointer[access.Guard]     // console users; nil if the console has none of its own
+	latestPolicy atomic.Pointer[webaccess.Policy] // see web.Config.LatestPolicy
+	ldapQueried  chan struct{}                    // closed after the first LDAP query for permissions
+	space        diskSpace
+	versions     atomic.Pointer[versions] // nil until the first reading
+	retention    retention
+	repair       repairState
+	metrics      metrics
+	model        *model.Model // shared by all management interfaces
+	store        *store.Store
+	spill        *store.Spill
+	replica      *replica.Node
+	driver       driver
+	backups      *backup.Keeper
 
 	ldapQueriedOnce sync.Once // closes ldapQueried
 

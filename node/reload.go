@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -123,7 +124,7 @@ func (n *Node) DiffConfig() (console.ConfigDiff, error) {
 	defer n.reload.serial.Unlock()
 	c, err := n.readCandidate()
 	if err == nil && !c.diff.Restart {
-		err = c.passTo(n, (*broker.Broker).CheckReload)
+		err = cmp.Or(n.checkAccess(c.cfg), c.passTo(n, (*broker.Broker).CheckReload))
 	}
 	if err != nil {
 		return console.ConfigDiff{}, fmt.Errorf("cannot load the configuration: %w", err)
@@ -165,6 +166,9 @@ func (n *Node) reloadIf(force bool, unchanged func() bool) (console.ConfigDiff, 
 	c, err := n.readCandidate()
 	if !unchanged() {
 		err = errFilesChanging
+	}
+	if err == nil && !c.diff.Restart {
+		err = n.checkAccess(c.cfg)
 	}
 	if err == nil {
 		err = n.apply(c, force)

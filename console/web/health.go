@@ -23,7 +23,7 @@ func (s *Server) health(mux *http.ServeMux) {
 			if !healthy(&st) {
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
-			if s.allowsAddress(r, path) { // clients whose address is not allowed get only the status code
+			if allowsAddress(s.cfg.Policy, r, path) { // clients whose address is not allowed get only the status code
 				fmt.Fprintln(w, strings.ToLower(string(st.Role)))
 			}
 		})

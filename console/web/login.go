@@ -229,7 +229,12 @@ func MaySend(record string, guard, realm *access.Guard, p *webaccess.Policy) boo
 		return open(jolokiaPath+"/") || path != "" && guard == nil && open(path)
 	}
 	k := cachedLogin{guard: guard, realm: realm}
-	return k.resume(record) && (k.user.Role >= model.Operator || !k.user.OfBroker && k.user.Client)
+	if !k.resume(record) {
+		return false
+	}
+	admitted := func(path string) bool { return p == nil || p.AdmitsBelow(http.MethodPost, path, k.groups) }
+	operator := k.user.Role >= model.Operator
+	return operator && admitted(jolokiaPath) || (operator || !k.user.OfBroker && k.user.Client) && admitted(messagesPath)
 }
 
 // Refresher is access.Guard.Refresher for a model.User.Record. The other arguments are those of MaySend.

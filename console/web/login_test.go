@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/internal/testkit/issuer"
 	"github.com/quorate/quorate/internal/testkit/station"
+	"github.com/quorate/quorate/internal/webaccess"
 )
 
 // TestRefusedTokenIsExplainedInTheLog checks that the reason for a refused token is logged and is
@@ -50,6 +51,14 @@ func TestRecordedUserNeedsACurrentRole(t *testing.T) {
 	}
 	if MaySend(record, with("users"), with("admins"), nil) || MaySend(ofRealm+record, with("admins"), with("monitor"), nil) {
 		t.Error("a user without the role may send")
+	}
+	only := func(path, role string) webaccess.Constraint {
+		return webaccess.Constraint{Paths: []webaccess.PathSpec{webaccess.PathSpec(path)}, Authenticate: true, Roles: []string{role}}
+	}
+	closed := &webaccess.Policy{Constraints: []webaccess.Constraints{{only("/api/*", "admin")}}}
+	oneQueue := &webaccess.Policy{Constraints: []webaccess.Constraints{{only("/api/*", "admin"), only("/api/message/q", "user")}}}
+	if MaySend(ofRealm+record, nil, with("user"), closed) || !MaySend(ofRealm+record, nil, with("user"), oneQueue) {
+		t.Error("a user must be able to send exactly as long as jetty.xml admits the user to a path for sending")
 	}
 	if !MaySend("admin", nil, nil, nil) || MaySend("admin", with("admins"), nil, nil) || MaySend("anonymous", nil, nil, nil) {
 		t.Error("a built-in user must be able to send exactly as long as it can log in")

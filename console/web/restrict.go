@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -33,11 +34,23 @@ type restriction struct {
 	do, on string // for the audit log; do is empty if the request cannot change anything
 }
 
-// restrict computes the restrictions for a request. A route that only Quorate has is subject to the
+// restrict computes the restrictions for a request. Users are reloaded without a restart, so the request must also
+// satisfy the restrictions of the files that they came with.
+func (s *Server) restrict(r *http.Request) restriction {
+	re := s.restrictBy(s.cfg.Policy, r)
+	if p := s.cfg.LatestPolicy(); p != nil && p != s.cfg.Policy {
+		latest := s.restrictBy(p, r)
+		re.refusal, re.policyError = cmp.Or(re.refusal, latest.refusal), cmp.Or(re.policyError, latest.policyError)
+		re.open, re.requirements = re.open && latest.open, append(re.requirements, latest.requirements...)
+	}
+	return re
+}
+
+// restrictBy applies one policy. A route that only Quorate has is subject to the
 // restrictions on its own path and to those on the equivalent ActiveMQ paths. Otherwise the route
 // could be used to bypass a restriction.
-func (s *Server) restrict(r *http.Request) (re restriction) {
-	p, own := s.cfg.Policy, target{r.Method, r.URL.Path}
+func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restriction) {
+	own := target{r.Method, r.URL.Path}
 	if own.method == http.MethodHead {
 		own.method = http.MethodGet // HEAD has the same handler as GET
 	}
@@ -57,6 +70,9 @@ func (s *Server) restrict(r *http.Request) (re restriction) {
 		if e.Page == "browse.jsp" { // unlike ActiveMQ's list, the API's has the beginning of each body
 			alsoRestricted = []target{{http.MethodGet, "/admin/message.jsp"}}
 		}
+		if path == "/api/v1/destinations" {
+			alsoRestricted = []target{{http.MethodGet, "/admin/topics.jsp"}, {http.MethodGet, "/admin/subscribers.jsp"}}
+		}
 		if usesJolokia = e.Operation != ""; !e.Allowed(p.Jolokia) {
 			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids the operation %s", model.ErrForbidden, e.Operation)
 		}
@@ -72,7 +88,7 @@ func (s *Server) restrict(r *http.Request) (re restriction) {
 			equivalents = []target{{http.MethodPost, path}}
 		}
 	case strings.HasPrefix(path, jolokiaPath):
-		usesJolokia, re.jolokia = true, p.Jolokia.Digest()
+		usesJolokia, re.jolokia = true, s.cfg.Policy.Jolokia.Digest()
 		// The node that forwards a request cannot apply its own rules, because it has no MBeans to match.
 		if c := forward.CallerOf(r.Context()); c.Jolokia != "" && c.Jolokia != re.jolokia {
 			re.policyError = fmt.Errorf("%w: %s and the master have different rules in jolokia-access.xml: give all nodes the same file, or use the master's port", model.ErrForbidden, c.Via)
@@ -82,7 +98,7 @@ func (s *Server) restrict(r *http.Request) (re restriction) {
 		}
 	}
 
-	if usesJolokia && !s.allowsClient(r, p.Jolokia.AllowsHost) {
+	if usesJolokia && !allowsClient(p, r, p.Jolokia.AllowsHost) {
 		re.refusal = fmt.Errorf("jolokia-access.xml does not allow the address %s", webaccess.ParseClient(r.RemoteAddr))
 	}
 	if p.IsDisabled(deployed) {
@@ -100,7 +116,7 @@ func (s *Server) restrict(r *http.Request) (re restriction) {
 		decides := equivalents == nil || i > 0 && i <= len(equivalents)
 		re.open = re.open && (need.Open || !decides && !need.NeedsRole())
 		switch {
-		case !s.allowsAddress(r, t.path):
+		case !allowsAddress(p, r, t.path):
 			re.refusal = fmt.Errorf("the address list in jetty.xml does not allow %s", webaccess.ParseClient(r.RemoteAddr))
 		case (need.RequireTLS || p.RequireTLS) && s.cfg.Scheme != "https":
 			re.refusal = fmt.Errorf("jetty.xml requires HTTPS for %s", t.path)
@@ -118,16 +134,16 @@ func messageAction(r *http.Request) string {
 	return "receive"
 }
 
-func (s *Server) allowsAddress(r *http.Request, path string) bool {
-	return s.allowsClient(r, func(a netip.Addr) bool { return s.cfg.Policy.AllowsAddress(a, path) })
+func allowsAddress(p *webaccess.Policy, r *http.Request, path string) bool {
+	return allowsClient(p, r, func(a netip.Addr) bool { return p.AllowsAddress(a, path) })
 }
 
 // allowsClient reports whether allows accepts the peer's address. If jetty.xml has a
 // ForwardedRequestCustomizer, allows must also accept the addresses that proxies report in request
 // headers. These headers can cause a refusal but never grant access, so forging them gains nothing.
-func (s *Server) allowsClient(r *http.Request, allows func(netip.Addr) bool) bool {
+func allowsClient(p *webaccess.Policy, r *http.Request, allows func(netip.Addr) bool) bool {
 	allowed := allows(webaccess.ParseClient(r.RemoteAddr))
-	if !s.cfg.Policy.Forwarded {
+	if !p.Forwarded {
 		return allowed
 	}
 	for text := range strings.FieldsFuncSeq(strings.Join(r.Header.Values("X-Forwarded-For"), ","), isListSeparator) {

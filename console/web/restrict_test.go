@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/quorate/quorate/access"
@@ -22,6 +23,7 @@ import (
 	"github.com/quorate/quorate/console/web"
 	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/internal/testkit/station"
+	"github.com/quorate/quorate/internal/webaccess"
 )
 
 const queueMBean = "org.apache.activemq:type=Broker,brokerName=localhost,destinationType=Queue,destinationName=orders"
@@ -33,6 +35,7 @@ type restricted struct {
 	servers [2]*web.Server // of the master and of a slave
 
 	slaveConfig web.Config
+	latest      atomic.Pointer[webaccess.Policy]
 }
 
 // mapping returns a constraint for some paths. settings are further properties of the mapping.
@@ -58,7 +61,7 @@ func restrictedBy(t *testing.T, beans, jolokia string) *restricted {
 	guard := &access.Guard{Login: users}
 	s := &restricted{Station: station.New(t, broker.Config{Name: "localhost"}), t: t}
 	s.Send(t, "orders", "text")
-	master := web.Config{Model: s.Model, Scheme: "http", Logger: slog.New(slog.DiscardHandler), Policy: cfg.Console.Policy,
+	master := web.Config{Model: s.Model, Scheme: "http", Logger: slog.New(slog.DiscardHandler), Policy: cfg.Console.Policy, LatestPolicy: s.latest.Load,
 		Realm: func() *access.Guard { return cfg.Console.Users }, Guard: func() *access.Guard { return guard }}
 	s.slaveConfig = slaveOf(t, master, console.EdgeAccepting)
 	s.servers = [2]*web.Server{web.New(master), web.New(s.slaveConfig)}
@@ -159,9 +162,16 @@ func TestRoleConstraints(t *testing.T) {
 		by("viewer", "GET /admin/", 403), by("viewer", "GET /api/v1/queues/orders/messages", 403), by("viewer", "GET /metrics", 200))
 	restrictedBy(t, mapping("/admin/message.jsp", "admin", "true", ""), "").expect(
 		by("viewer", "GET /api/v1/queues", 200), by("viewer", "GET /api/v1/queues/orders/messages", 403), by("viewer", "GET /api/v1/messages?queues=orders", 403))
+	restrictedBy(t, mapping("/admin/topics.jsp", "admin", "true", ""), "").expect(by("viewer", "GET /api/v1/queues", 200), by("viewer", "GET /api/v1/destinations", 403))
 	restrictedBy(t, mapping("/api/message/*", "admin", "true", `<property name="method" value="POST"/>`)+mapping("/admin/xml/*", "", "true", ""), "").expect(
 		by("viewer", "POST /api/message/a", 403), by("viewer", "PUT /api/message/a", 403), by("op", "POST /api/v1/queues/a/messages", 403),
 		by("viewer", "GET /api/message/a?readTimeout=0", 204), by("root", "GET /admin/xml/queues.jsp", 403))
+}
+
+func TestRestrictionsOfReloadedFilesApplyToo(t *testing.T) {
+	s := restrictedBy(t, mapping("/api/*", "user,admin", "true", ""), "")
+	s.latest.Store(restrictedBy(t, mapping("/api/*", "monitor,admin", "true", ""), "").slaveConfig.Policy)
+	s.expect(by("viewer", "GET /api/v1/queues", 403), by("mon", "GET /api/v1/queues", 403), by("root", "GET /api/v1/queues", 200))
 }
 
 func TestLoginTurnedOff(t *testing.T) {

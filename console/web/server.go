@@ -44,6 +44,9 @@ type Config struct {
 	Logger *slog.Logger
 
 	Policy *webaccess.Policy // the restrictions of jetty.xml and jolokia-access.xml; nil means none
+	// LatestPolicy returns the restrictions that the files had when the users were last reloaded. They apply in
+	// addition to Policy. The function and its result may be nil.
+	LatestPolicy func() *webaccess.Policy
 	// MaxConnections limits the number of authenticated connections; 0 means unlimited. The port
 	// must accept [HealthReserve] additional connections, so that health checks can always connect.
 	MaxConnections int
@@ -76,6 +79,9 @@ type Server struct {
 // New returns a server; Run starts it.
 func New(cfg Config) *Server {
 	cfg.Policy = cmp.Or(cfg.Policy, &webaccess.Policy{})
+	if cfg.LatestPolicy == nil {
+		cfg.LatestPolicy = func() *webaccess.Policy { return nil }
+	}
 	s := &Server{cfg: cfg, queue: &connQueue{conns: make(chan net.Conn), closed: make(chan struct{})}}
 	s.logins.entries = map[digest]*cachedLogin{}
 	s.http = &http.Server{

@@ -53,6 +53,24 @@ func (p *Policy) Require(method, path string) Requirement {
 	return all
 }
 
+// AdmitsBelow reports whether a user with the given roles may request some path below a directory.
+func (p *Policy) AdmitsBelow(method, directory string, roles []string) bool {
+	paths := []string{directory + "/"}
+	for _, c := range slices.Concat(p.Constraints...) {
+		for _, spec := range c.Paths {
+			if text := string(spec); strings.HasPrefix(text, directory) {
+				paths = append(paths, text)
+			} else if strings.HasPrefix(text, "*.") {
+				paths = append(paths, directory+"/"+text)
+			}
+		}
+	}
+	return slices.ContainsFunc(paths, func(path string) bool {
+		need := p.Require(method, path)
+		return !need.Forbidden && need.MissingRoles(roles) == nil
+	})
+}
+
 // NeedsRole reports whether the request requires a role, and therefore a user of Jetty's login
 // service.
 func (r *Requirement) NeedsRole() bool { return len(r.roles) > 0 }
