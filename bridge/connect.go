@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/handshake"
 	"github.com/quorate/quorate/logline"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -213,7 +214,7 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 // subscriptions. The name "?" and consumerTTL=2 keep the list complete: ActiveMQ 5.19 and later
 // omits the subscriptions of a bridge that has the name given here, and those of all bridges if
 // consumerTTL is 1.
-const durableListRequest = "name=?\nconsumerTTL=2\nsyncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://>]\n"
+const durableListRequest = "name=?\nconsumerTTL=2\nsyncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://>]\n" + handshake.ListInParts + "=true\n"
 
 // open connects a flow to the remote broker.
 func (b *Bridge) open(ctx context.Context, address string, f *flow, o peer.Options) error {

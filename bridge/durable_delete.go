@@ -76,7 +76,7 @@ func (f *flow) scheduleProbe(d *demand) {
 	f.later(probeInterval, d, func() {
 		d.scheduled = false
 		unready := func(s *demand) bool { return s.wanted() && !s.exists && s.phase != open }
-		if d.phase == open && !d.needed && f.mu.informed && !f.mu.ending && !slices.ContainsFunc(d.successors, unready) {
+		if d.phase == open && !d.needed && (f.mu.informed || f.drains && d.excluded) && !f.mu.ending && !slices.ContainsFunc(d.successors, unready) {
 			f.probe(d)
 		}
 	})

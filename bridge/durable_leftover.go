@@ -152,24 +152,21 @@ func (n *Near) leftovers(far string, remote []*wire.ConsumerInfo) map[leftover][
 }
 
 // heirs returns the bridges that may have replaced the connector of a leftover: those that may lead to its broker and
-// forward one of its topics, or else all that may lead there. An heir must forward each wildcard of the leftover, because
-// a wildcard hides what the old connector has excluded.
+// forward one of its topics, or else all that may lead there.
 func (r *registry) heirs(l leftover, topics []message.Destination) []*Bridge {
-	forwards := func(b *Bridge, d message.Destination) bool {
-		t := b.terms
-		return (t.Duplex || !l.inward) && t.permits(d) && (!t.StaticOnly || firstMatch(t.Static, d) >= 0)
-	}
-	all := slices.DeleteFunc(r.all(), func(b *Bridge) bool {
-		far := b.State().Broker
-		return far != "" && far != l.far || slices.ContainsFunc(topics, func(d message.Destination) bool { return hasWildcardChar(d.Name) && !forwards(b, d) })
-	})
+	all := slices.DeleteFunc(r.all(), func(b *Bridge) bool { far := b.State().Broker; return far != "" && far != l.far })
 	forwarding := slices.DeleteFunc(slices.Clone(all), func(b *Bridge) bool {
-		return !slices.ContainsFunc(topics, func(d message.Destination) bool { return forwards(b, d) })
+		return !slices.ContainsFunc(topics, func(d message.Destination) bool { return b.terms.forwards(d, l.inward) })
 	})
 	if len(forwarding) > 0 {
 		return forwarding
 	}
 	return all
+}
+
+// forwards reports whether the connector would subscribe to a topic in one direction.
+func (t *Terms) forwards(d message.Destination, inward bool) bool {
+	return (t.Duplex || !inward) && t.permits(d) && (!t.StaticOnly || firstMatch(t.Static, d) >= 0)
 }
 
 // drainsLike reports whether two connectors would do the same with each message of a leftover.
@@ -189,8 +186,9 @@ func (b *Bridge) inherits(l leftover, topics []message.Destination, known bool) 
 	switch i := slices.IndexFunc(heirs, differs); {
 	case !known, slices.ContainsFunc(heirs, unconnected) && (mine || len(heirs) == 1):
 		return false, "they wait until the other connectors have connected, because one of those may lead to the same broker"
-	case len(heirs) == 0:
-		return false, "no connector forwards their topics: restore the old connector, or delete them"
+	case mine && slices.ContainsFunc(topics, func(d message.Destination) bool { return hasWildcardChar(d.Name) && !b.terms.forwards(d, l.inward) }):
+		// A wildcard hides what the old connector has excluded.
+		return false, "no connector forwards all their topics: restore the old connector, or delete them"
 	case mine && i >= 0:
 		return false, "they may belong to the connector " + heirs[i].terms.Name + ", which has other lists or logins: restore the old name, or delete them"
 	}

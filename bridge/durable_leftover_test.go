@@ -90,5 +90,23 @@ func TestWildcardOfARemovedConnectorStays(t *testing.T) {
 	a.network.Update([]Connector{connector(b, func(t *Terms) { t.Excluded = topics("t.secret") })})
 	a.awaitBridgeTopics("other", "t.>")
 	a.network.Update([]Connector{stays})
-	a.awaitTrouble("no connector forwards their topics")
+	a.awaitTrouble("no connector forwards all their topics")
+}
+
+func TestSplitConnectorKeepsItsBacklog(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), start(t, "b")
+	sub := b.resume("o", "orders")
+	b.resume("w", "w.>")
+	a.network.Update([]Connector{connector(b)})
+	a.awaitBridgeTopics("orders", "w.>")
+	a.network.Update(nil)
+	a.send(a.client(), "/topic/orders", "1")
+	a.network.Update([]Connector{
+		connector(b, func(t *Terms) { t.Name, t.Excluded = "rest", topics("orders") }),
+		connector(b, func(t *Terms) { t.Name, t.Included = "orders", topics("orders") }),
+	})
+	a.awaitTrouble("restore the old name")
+	a.network.Update([]Connector{connector(b)})
+	b.receive(sub, "1")
 }

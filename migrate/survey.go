@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/handshake"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -228,14 +229,14 @@ func (a *brokerState) apply(m *wire.Message) (added wire.Destination) {
 // does.
 func (o *Options) listDurables(ctx context.Context, seen *brokerState) ([]Subscription, error) {
 	conn, err := o.From.connect(ctx, peer.Options{Broker: &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: clientID}, BrokerName: clientID, NetworkConnection: true,
-		NetworkProperties: "consumerTTL=2\nsyncDurableSubs=true\npendingCounts=true\ndynamicallyIncludedDestinations=[topic\\://>]\nname=" + clientID + "\n"}})
+		NetworkProperties: handshake.ListInParts + "=true\nconsumerTTL=2\nsyncDurableSubs=true\npendingCounts=true\ndynamicallyIncludedDestinations=[topic\\://>]\nname=" + clientID + "\n"}})
 	if err != nil {
 		return nil, err
 	}
 	defer conn.disconnect()
 	list := conn.subscriptions.Load() // the list arrives before the last response of connect, or not at all
 	if list == nil {
-		return nil, fmt.Errorf("%s does not list its durable subscriptions: this requires OpenWire version 12 (ActiveMQ 5.15 or later), and at most about 8,700 subscriptions", conn)
+		return nil, fmt.Errorf("%s does not list its durable subscriptions: this requires OpenWire version 12 (ActiveMQ 5.15 or later)", conn)
 	}
 	var all []Subscription
 	for _, c := range list.SubscriptionInfos {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/handshake"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/properties"
@@ -25,6 +26,7 @@ type durablesRequest struct {
 	forced  []string // topics with ?forceDurable=true: every consumer counts as a durable subscriber
 	virtual bool     // useVirtualDestSubs: consumers of virtual destinations also count
 	counts  bool     // pendingCounts: see withCounts
+	inParts bool     // see handshake.ListInParts
 }
 
 // parseDurablesRequest parses the properties of a network connector, and reports whether they
@@ -44,7 +46,7 @@ func parseDurablesRequest(connectorProperties string) (topics durablesRequest, r
 		}
 	}
 	topics.virtual = values["useVirtualDestSubs"] == "true"
-	topics.counts = values["pendingCounts"] == "true"
+	topics.counts, topics.inParts = values["pendingCounts"] == "true", values[handshake.ListInParts] == "true"
 	return topics, values["syncDurableSubs"] == "true"
 }
 
@@ -137,13 +139,23 @@ func (c *connection) sendDurableList(topics durablesRequest, durables []store.Su
 				BrokerPath: parsePath(s.Via), NetworkSubscription: s.Via != ""})
 		}
 	}
-	info := &wire.BrokerSubscriptionInfo{BrokerName: c.opt.BrokerName, SubscriptionInfos: list}
+	const partSize = 1000
+	var parts []*wire.BrokerSubscriptionInfo
+	rest := list
+	for ; topics.inParts && len(rest) > partSize; rest = rest[partSize:] {
+		parts = append(parts, &wire.BrokerSubscriptionInfo{BrokerID: &wire.BrokerID{Value: handshake.MoreParts}, SubscriptionInfos: rest[:partSize]})
+	}
+	parts = append(parts, &wire.BrokerSubscriptionInfo{BrokerName: c.opt.BrokerName, SubscriptionInfos: rest})
 	trial := wire.NewEncoder()
 	trial.Use(c.agreed)
-	if _, err := trial.Append(nil, info); err != nil { // without a list, the other broker keeps all its subscriptions
-		c.opt.Logger.Warn("Too many durable subscriptions to send the list to a remote broker: it will discover each subscription when its subscriber connects",
-			"broker", c.bridge, "subscriptions", len(list), "error", err)
-		return
+	for _, part := range parts {
+		if _, err := trial.Append(nil, part); err != nil { // without a list, the other broker keeps all its subscriptions
+			c.opt.Logger.Warn("Too many durable subscriptions to send the list to a remote broker: it will discover each subscription when its subscriber connects",
+				"broker", c.bridge, "subscriptions", len(list), "error", err)
+			return
+		}
 	}
-	c.send(info)
+	for _, part := range parts {
+		c.send(part)
+	}
 }

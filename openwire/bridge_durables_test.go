@@ -6,7 +6,9 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/handshake"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	bridgepeer "github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/store"
 )
@@ -63,7 +65,7 @@ func TestListOfSubscriptionsIsComplete(t *testing.T) {
 }
 
 // Each topic of a subscription is an entry of the list, and the tight encoding cannot hold 9,000 entries.
-func TestBridgeLogsInWithoutAListThatIsTooLong(t *testing.T) {
+func TestLongListComesInPartsOrNotAtAll(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		_, address := serve(t, broker.Config{}, Options{})
 		p, topics := login(t, address, "c"), "t"
@@ -74,10 +76,22 @@ func TestBridgeLogsInWithoutAListThatIsTooLong(t *testing.T) {
 			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: i}, SubscriptionName: fmt.Sprint(i),
 				Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topics}})
 		}
-		b := dial(t, address, wire.Options{Tight: true})
-		b.write(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true, NetworkProperties: "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://*]\n"})
-		b.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
-		b.mustSucceed(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: "b", Value: 1}})
+		const request = "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://*]\n"
+		for properties, want := range map[string]int{request: 0, request + handshake.ListInParts + "=true\n": 9000} {
+			got := 0
+			b, err := bridgepeer.Open(t.Context(), solo.Dial(t, address), bridgepeer.Options{Broker: &wire.BrokerInfo{BrokerName: "other", NetworkConnection: true, NetworkProperties: properties},
+				Handle: func(d wire.Data) {
+					if list, ok := d.(*wire.BrokerSubscriptionInfo); ok {
+						got = len(list.SubscriptionInfos)
+					}
+				}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if b.Close(); got != want {
+				t.Errorf("%d entries for %q, want %d", got, properties, want)
+			}
+		}
 	})
 }
 

@@ -59,3 +59,10 @@ func Complete(offer wire.Options, reply *wire.WireFormatInfo, encoder *wire.Enco
 	}
 	return r, nil
 }
+
+// One command cannot list more than about 8,700 durable subscriptions. A peer that has the network property ListInParts
+// accepts several commands instead. All but the last have the broker id MoreParts.
+const (
+	ListInParts = "quorateListInParts"
+	MoreParts   = "more parts"
+)

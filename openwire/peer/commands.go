@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/handshake"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -195,8 +196,25 @@ func (p *Peer) dispatch(d wire.Data) error {
 	case *wire.ConnectionError: // the error names no request, so the outcome of every pending request is unknown
 		p.opt.Handle(d)
 		return fmt.Errorf("the broker reported an error: %w", newRefused(d.Exception))
+	case *wire.BrokerSubscriptionInfo:
+		return p.joinList(d)
 	default:
 		p.opt.Handle(d)
+	}
+	return nil
+}
+
+// maxListed limits the entries of a list of durable subscriptions that arrives in parts.
+const maxListed = 1 << 20
+
+// joinList passes a list of durable subscriptions to Options.Handle when its last part has arrived.
+func (p *Peer) joinList(part *wire.BrokerSubscriptionInfo) error {
+	if p.listed = append(p.listed, part.SubscriptionInfos...); len(p.listed) > maxListed {
+		return fmt.Errorf("the broker lists more than %d durable subscriptions", maxListed)
+	}
+	if part.BrokerID == nil || part.BrokerID.Value != handshake.MoreParts {
+		part.SubscriptionInfos, p.listed = p.listed, nil
+		p.opt.Handle(part)
 	}
 	return nil
 }

@@ -76,6 +76,8 @@ type Options struct {
 
 // A Peer is a logged-in OpenWire connection. It is safe for concurrent use.
 type Peer struct {
+	listed []*wire.ConsumerInfo // see joinList; only the reader uses it
+
 	conn          net.Conn
 	opt           Options
 	remote        *wire.BrokerInfo
