@@ -82,6 +82,16 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 // bridgeAdvisories are the topics from which bridges learn of consumers and temporary destinations.
 var bridgeAdvisories = []string{advisoryPrefix + "Consumer.>", advisoryPrefix + virtualSubject + ".Consumer.>", advisoryPrefix + "TempQueue", advisoryPrefix + "TempTopic"}
 
+// onlyBridgeAdvisories reports whether bridgeAdvisories cover every name of a subscription.
+func onlyBridgeAdvisories(d message.Destination) bool {
+	for name := range strings.SplitSeq(d.Name, ",") {
+		if !slices.ContainsFunc(bridgeAdvisories, func(all string) bool { return wildcard.Covers(all, name) }) {
+			return false
+		}
+	}
+	return true
+}
+
 // stripForgedAdvisory returns m without its type if a bridge would take it for this broker's advisory.
 func (c *localConn) stripForgedAdvisory(m *message.Message) *message.Message {
 	if m.Type != advisoryType || !c.authEnabled() {

@@ -245,8 +245,10 @@ func (rv reservation) releaseAfterArrival() {
 // cannot be refused, so the sends occupy their queues and the store from the prepare on.
 func (r *master) countPrepared(touches []store.Touch, sign int64) {
 	for _, t := range touches {
-		r.branches.storedBytes.Add(sign * int64(len(t.Header)+t.BodySize))
-		r.branches.memory.Add(sign * int64(len(t.Header)+ackBytes))
+		const targetBytes = 16
+		further := max(len(t.Targets)-1, 0)
+		r.branches.storedBytes.Add(sign * (int64(len(t.Header)+t.BodySize) + copyBytesOf([]store.Touch{t})))
+		r.branches.memory.Add(sign * int64(len(t.Header)+ackBytes+further*targetBytes))
 		for _, to := range t.Targets {
 			if box := r.boxOf(to.Queue); box != nil {
 				box.intake.prepared.add(volume{sign, sign * int64(len(t.Header)+t.BodySize)})

@@ -634,3 +634,34 @@ func TestDropOldestKeepsANewUrgentMessage(t *testing.T) {
 		r.wantBodies("q", "urgent", "2", "3")
 	})
 }
+
+func TestDeferredCopiesCountTowardTheStore(t *testing.T) {
+	const limit = 1 << 20
+	for _, how := range []string{"scheduled", "prepared"} {
+		simulate(t, how, func(t *testing.T) {
+			r := newRig(t, func(c *Config) { c.Limits.Store, c.Limits.SendTimeout = limit, time.Second })
+			d, a := topicNamed("t"), r.connect("a")
+			for i := range 50 {
+				a.subscribe(Spec{Destination: d, DurableName: fmt.Sprint(i)}).Close(nil)
+			}
+			var prepared []store.Xid
+			for i := range 100 {
+				m, x := persistent(d, fmt.Sprint(i)).With("p", fmt.Sprintf("%-1000d", i)), store.Xid{Format: 1, Global: fmt.Sprint(i)}
+				if time.Sleep(time.Second); how == "scheduled" {
+					a.send(m.With(propDelay, int64(200_000)), nil)
+					continue
+				}
+				a.send(m, a.begin(x))
+				if _, err := a.prepare(x); err == nil {
+					prepared = append(prepared, x)
+				}
+			}
+			for _, x := range prepared {
+				r.must(a.commit(x, false))
+			}
+			if time.Sleep(5 * time.Minute); r.st.Usage().Used < limit/2 || r.st.Usage().Used > 2*limit {
+				t.Errorf("the store has %d bytes, and its limit is %d", r.st.Usage().Used, limit)
+			}
+		})
+	}
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
 	"github.com/quorate/quorate/store"
@@ -85,6 +86,8 @@ type mailbox struct {
 	pendingMoves    int           // messages whose move out of the mailbox has not completed
 	deferred        []request     // page reads that wait until pendingMoves has dropped
 
+	gated bool // the mailbox is in shard.gated
+
 	lastTopic      *topic // caches the lookup of topicCounters
 	lastGeneration uint64 // of the registry at that lookup
 
@@ -132,6 +135,9 @@ func (b *mailbox) maxWaiting(p *Policy) (limit int) {
 	limit = p.PendingLimit
 	if sources := b.sources.Load(); sources != nil && len(*sources) > 0 {
 		spec := &(*sources)[0].sub.spec
+		if onlyBridgeAdvisories(spec.Destination) {
+			return -1 // bridges and Java clients must not miss one; see abortAtOverrun
+		}
 		if p.PendingRate > 0 {
 			prefetch := spec.Prefetch
 			if prefetch == 0 {
@@ -160,12 +166,17 @@ func (b *mailbox) maxSpared() int {
 // creditWait is the time in which a subscriber that has returned or resumed restores its credit.
 const creditWait = 5 * time.Second
 
-// expectCredit suspends the pending message limit for creditWait. The shard calls it.
+// expectCredit suspends the pending message limit until the master has served requests for creditWait. The shard calls it.
 func (b *mailbox) expectCredit() {
-	if b.maxWaiting(b.policy()) >= 0 {
-		end := b.open().ExpectCredit()
-		time.AfterFunc(creditWait, func() { b.shard.inbox.post(event{kind: evFunc, box: b, call: end}) })
+	if b.maxWaiting(b.policy()) < 0 {
+		return
 	}
+	r, end := b.shard.r, b.open().ExpectCredit()
+	r.wg.Go(func() {
+		if r.edgeGate.await(r.ctx) && sleep.For(r.ctx, creditWait) == nil {
+			b.shard.inbox.post(event{kind: evFunc, box: b, call: end})
+		}
+	})
 }
 
 // topicLimits sets the pending message limit and the eviction strategy of a non-durable topic

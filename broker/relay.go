@@ -193,10 +193,18 @@ var errTooLate = errors.New("the node tried to resume its connections after the 
 func (rl *relay) admit(resumes bool) (admitted bool, err error) {
 	r := rl.r
 	if r.edgeGate.join(rl) {
-		if !r.edgeGate.await(r.ctx) { // even if the stream ends, because the drop must follow the admission in the log
-			return false, notServing()
+		alive := time.NewTicker(admissionTimeout / 4) // the restore of many connections can take longer
+		defer alive.Stop()
+		for { // even if the stream ends, because the drop must follow the admission in the log
+			select {
+			case <-r.edgeGate.opened:
+				return true, nil
+			case <-r.ctx.Done():
+				return false, notServing()
+			case <-alive.C:
+				rl.out.Add(relaywire.FrameRestoring, nil, nil)
+			}
 		}
-		return true, nil
 	}
 	if resumes {
 		rl.out.Add(relaywire.FrameRefused, nil, nil)

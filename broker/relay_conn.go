@@ -58,10 +58,11 @@ type relayConn struct {
 
 // A relayLine is one request queue of a relayed connection.
 type relayLine struct {
-	conn    *localConn
-	open    atomic.Int64 // requests that are not yet answered
-	busy    bool         // an ordered request is blocked
-	waiting []*relayRequest
+	conn     *localConn
+	open     atomic.Int64 // requests that are not yet answered
+	busy     bool         // an ordered request is blocked
+	waiting  []*relayRequest
+	replayed int // those that repeat an open transaction, which has its own limit
 }
 
 // A relayTx is a transaction of a relayed connection.
@@ -145,7 +146,12 @@ func (rc *relayConn) work() {
 		rc.queue[0], rc.queue = nil, rc.queue[1:]
 		rc.resolve(q)
 		if line := q.onLine; line != nil && line.busy && q.Has(relaywire.FlagOrdered) {
-			if line.waiting = append(line.waiting, q); len(line.waiting) == maxWaitingRequests {
+			if len(line.waiting) == 0 {
+				line.replayed = 0
+			}
+			if line.waiting = append(line.waiting, q); q.Number == 0 && q.Tx != 0 {
+				line.replayed++
+			} else if len(line.waiting)-line.replayed == maxWaitingRequests {
 				rc.unlocked(func() {
 					line.conn.fail(errorf(KindResourceLimit, "request", "%d requests are waiting behind a blocked send, which is the limit", maxWaitingRequests))
 				})

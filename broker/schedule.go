@@ -561,6 +561,9 @@ func (o *occurrence) checkDisks(send *outgoing) error {
 		}
 	} else if o.fire.Next == 0 { // the message replaces its job in the store
 		l, reason = u.volatileCopyLimit(send), forDestination
+		if send.stored > 1 && (u.store.left.Load() < -o.s.r.cfg.Limits.Store/4 || u.store.disk.Load() < send.copyBytes()) {
+			l = u.storeLimit() // the further copies may exceed the limit only by a quarter
+		}
 	}
 	if l == nil {
 		return nil

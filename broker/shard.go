@@ -72,6 +72,7 @@ type shard struct {
 	boxes     map[*mailbox]struct{} // the mailboxes that have a machine
 	kept      int                   // their number after the last releaseIdle
 	dirty     []*mailbox
+	gated     []*mailbox // were dirty while the gate was closed
 	effects   []queue.Effect
 	batch     store.Batch // delivery counts to log at the end of the round
 	counted   []*mailbox  // the mailbox of each count in batch that adds to mailbox.unlogged
@@ -304,11 +305,19 @@ func (s *shard) mark(box *mailbox) {
 // holds the lease.
 func (s *shard) dispatch() {
 	defer s.releaseHandled()
+	open := s.r.edgeGate.open.Load()
+	if open && s.gated != nil {
+		for _, box := range s.gated {
+			box.gated = false
+			s.mark(box)
+		}
+		s.gated = nil
+	}
 	if len(s.dirty) == 0 {
 		s.paused = false
 		return
 	}
-	leased := s.r.edgeGate.open.Load() && s.r.cfg.Leased()
+	leased := open && s.r.cfg.Leased()
 	s.paused = !leased
 	now := s.now()
 	keep := s.dirty[:0]
@@ -330,8 +339,10 @@ func (s *shard) dispatch() {
 			for _, b := range box.browsers {
 				b.advance()
 			}
-		} else {
+		} else if open {
 			keep = append(keep, box)
+		} else if box.dirty = false; !box.gated { // a resume takes many rounds, which must not all visit every mailbox
+			box.gated, s.gated = true, append(s.gated, box)
 		}
 	}
 	clear(s.dirty[len(keep):])

@@ -202,7 +202,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 		s.advised = s.matchingSubjects()
 	}
 	s.announce()
-	if s.replayDone != nil {
+	if s.replayDone != nil && c.r.edgeGate.open.Load() { // a resume must not wait for each of its consumers
 		select {
 		case <-s.replayDone:
 		case <-c.ctx.Done():

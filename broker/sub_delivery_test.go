@@ -282,6 +282,22 @@ func TestPendingLimitSparesMessagesThatWaitForTheConnection(t *testing.T) {
 	})
 }
 
+func TestPendingLimitKeepsTheAdvisoriesOfBridges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := policyRig(t, func(p *Policy) { p.PendingLimit = 1 })
+		for i := range 5 {
+			r.connect("").subscribe(Spec{Destination: queueNamed(fmt.Sprint(i))})
+		}
+		c := r.connect("")
+		s := c.subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.Consumer.>,ActiveMQ.Advisory.TempQueue"), Prefetch: 1})
+		synctest.Wait()
+		s.SetPrefetch(10)
+		if synctest.Wait(); len(c.got) != 5 {
+			t.Errorf("%d advisories, want 5", len(c.got))
+		}
+	})
+}
+
 // The Java client restores a consumer with a prefetch of 0, and raises it afterwards.
 func TestPendingLimitWaitsForTheCreditOfAReturningConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -149,9 +149,9 @@ func (c *connection) sendDurableList(topics durablesRequest, durables []store.Su
 	trial := wire.NewEncoder()
 	trial.Use(c.agreed)
 	for _, part := range parts {
-		if _, err := trial.Append(nil, part); err != nil { // without a list, the other broker keeps all its subscriptions
+		if _, err := trial.Append(nil, part); err != nil || len(part.SubscriptionInfos) > math.MaxInt16 { // without a list, the other broker keeps all its subscriptions
 			c.opt.Logger.Warn("Too many durable subscriptions to send the list to a remote broker: it will discover each subscription when its subscriber connects",
-				"broker", c.bridge, "subscriptions", len(list), "error", err)
+				"broker", c.bridge, "subscriptions", len(list))
 			return
 		}
 	}

@@ -3,6 +3,7 @@ package openwire
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
@@ -164,7 +165,8 @@ func (c *connection) respondVote(r request, vote int) {
 // recoverBranches sends the list of branches that a transaction manager may have to complete.
 func (c *connection) recoverBranches(r request) {
 	all := []wire.Data{}
-	for _, b := range c.bc.Branches() {
+	branches := c.bc.Branches()
+	for _, b := range branches[:min(len(branches), math.MaxInt16)] { // Java reads no longer list; the next scan finds the rest
 		all = append(all, &wire.XATransactionID{FormatID: b.Format, GlobalTransactionID: b.Global, BranchQualifier: b.Branch})
 	}
 	c.respond(&wire.DataArrayResponse{Response: wire.Response{CorrelationID: r.id}, Data: all})

@@ -35,6 +35,7 @@ const (
 const (
 	FrameHello      = 'H' // Hello; the first frame
 	FrameAdmitted   = 'A' // no payload
+	FrameRestoring  = 'r' // no payload; keeps the stream alive until the admission
 	FrameRefused    = 'F' // no payload; the gate is already open
 	FrameAnswer     = 'a' // answer
 	FrameDelivery   = 'd' // delivery
