@@ -127,28 +127,18 @@ func (w *accessWatch) apply(cfg *config.Config) (changes []console.ConfigChange,
 	return changes, nil
 }
 
-// reloadAccess applies the files with logins and permissions without waiting for the next poll, and
-// adds their changes to the result of a reload.
-func (n *Node) reloadAccess(diff console.ConfigDiff) (console.ConfigDiff, error) {
+// reloadAccess applies the logins and permissions of cfg without waiting for the next poll.
+func (n *Node) reloadAccess(cfg *config.Config) ([]console.ConfigChange, error) {
 	w := n.reload.access.Load()
 	if w == nil {
-		return diff, nil
+		return nil, nil
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	var changes []console.ConfigChange
-	cfg, err := n.readConfig()
-	if err == nil {
-		changes, err = w.apply(cfg)
-	}
-	if err != nil {
-		return diff, fmt.Errorf("the previous logins and permissions remain in effect, and the other settings were reloaded: %w", err)
-	}
-	diff.Changes = append(diff.Changes, changes...)
-	return diff, nil
+	return w.apply(cfg)
 }
 
-// checkAccess returns an error if the logins and permissions of cfg cannot take effect. Its routes must not either, because they may rely on them.
+// checkAccess returns the error that reloadAccess would return.
 func (n *Node) checkAccess(cfg *config.Config) error {
 	w := n.reload.access.Load()
 	if w == nil {

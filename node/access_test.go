@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/console"
 )
 
 // loginFiles is a configuration with one user, ann.
@@ -149,9 +148,13 @@ func TestReloadAppliesLoginsAtOnce(t *testing.T) {
 	w := watch(t, loginFiles)
 	w.n.reload.access.Store(&w.accessWatch)
 	w.write("users.properties", "bob=b\n")
-	diff, err := w.n.reloadAccess(console.ConfigDiff{})
-	if err != nil || w.canLogIn("ann", "a") || !strings.Contains(fmt.Sprint(diff.Changes), "removed users ann") {
-		t.Errorf("the reload reports %v, %v; ann can log in: %v", diff.Changes, err, w.canLogIn("ann", "a"))
+	cfg, err := w.n.readConfig()
+	if err != nil {
+		t.Fatal(err)
+	}
+	changes, err := w.n.reloadAccess(cfg)
+	if err != nil || w.canLogIn("ann", "a") || !strings.Contains(fmt.Sprint(changes), "removed users ann") {
+		t.Errorf("the reload reports %v, %v; ann can log in: %v", changes, err, w.canLogIn("ann", "a"))
 	}
 }
 

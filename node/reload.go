@@ -145,7 +145,7 @@ func (n *Node) reloadConfig(force bool) (console.ConfigDiff, error) {
 		n.logFailedReload(err)
 		return diff, fmt.Errorf("the running configuration remains in effect: %w", err)
 	}
-	return n.reloadAccess(diff)
+	return diff, nil
 }
 
 func (n *Node) logFailedReload(err error) {
@@ -167,8 +167,9 @@ func (n *Node) reloadIf(force bool, unchanged func() bool) (console.ConfigDiff, 
 	if !unchanged() {
 		err = errFilesChanging
 	}
-	if err == nil && !c.diff.Restart {
-		err = n.checkAccess(c.cfg)
+	var access []console.ConfigChange
+	if err == nil && !c.diff.Restart && (force || len(c.diff.Drops) == 0) {
+		access, err = n.reloadAccess(c.cfg) // first, because the new routes may rely on the new permissions
 	}
 	if err == nil {
 		err = n.apply(c, force)
@@ -177,6 +178,7 @@ func (n *Node) reloadIf(force bool, unchanged func() bool) (console.ConfigDiff, 
 		return console.ConfigDiff{}, err
 	}
 	n.logReload(c)
+	c.diff.Changes = append(c.diff.Changes, access...)
 	select {
 	case n.reload.done <- struct{}{}:
 	default:

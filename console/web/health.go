@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"strings"
@@ -23,7 +24,7 @@ func (s *Server) health(mux *http.ServeMux) {
 			if !healthy(&st) {
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
-			if allowsAddress(s.cfg.Policy, r, path) { // clients whose address is not allowed get only the status code
+			if allowsAddress(s.cfg.Policy, r, path) && allowsAddress(cmp.Or(s.cfg.LatestPolicy(), s.cfg.Policy), r, path) { // clients whose address is not allowed get only the status code
 				fmt.Fprintln(w, strings.ToLower(string(st.Role)))
 			}
 		})

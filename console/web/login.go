@@ -232,9 +232,14 @@ func MaySend(record string, guard, realm *access.Guard, p *webaccess.Policy) boo
 	if !k.resume(record) {
 		return false
 	}
-	admitted := func(path string) bool { return p == nil || p.AdmitsBelow(http.MethodPost, path, k.groups) }
+	groups := k.groups
+	if realm != nil && !strings.HasPrefix(record, ofRealm) {
+		groups = nil // as in restriction.admit, only the users of the realm have Jetty's roles
+	}
+	admitted := func(method, path string) bool { return p == nil || p.AdmitsBelow(method, path, groups) }
 	operator := k.user.Role >= model.Operator
-	return operator && admitted(jolokiaPath) || (operator || !k.user.OfBroker && k.user.Client) && admitted(messagesPath)
+	return operator && (admitted(http.MethodPost, jolokiaPath) || admitted(http.MethodGet, jolokiaPath)) ||
+		!k.user.OfBroker && (operator || k.user.Client) && admitted(http.MethodPost, messagesPath)
 }
 
 // Refresher is access.Guard.Refresher for a model.User.Record. The other arguments are those of MaySend.

@@ -60,6 +60,10 @@ func TestRecordedUserNeedsACurrentRole(t *testing.T) {
 	if MaySend(ofRealm+record, nil, with("user"), closed) || !MaySend(ofRealm+record, nil, with("user"), oneQueue) {
 		t.Error("a user must be able to send exactly as long as jetty.xml admits the user to a path for sending")
 	}
+	gateway := &webaccess.Policy{Constraints: []webaccess.Constraints{{only("/api/*", "admins"), only("/api/message/*", "**")}}}
+	if MaySend(record, with("operators"), nil, gateway) || MaySend(record, with("admins"), with("user"), gateway) {
+		t.Error("a user of the broker may send like an operator, although jetty.xml keeps the user out of the console")
+	}
 	if !MaySend("admin", nil, nil, nil) || MaySend("admin", with("admins"), nil, nil) || MaySend("anonymous", nil, nil, nil) {
 		t.Error("a built-in user must be able to send exactly as long as it can log in")
 	}
