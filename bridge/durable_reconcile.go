@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -95,9 +96,26 @@ func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 	}
 }
 
-// relistAt reconciles the flow with the current durable subscriptions of one of its brokers. A remote
-// ActiveMQ broker is not asked, because it sends the list only once. mu is held.
+// relistGap is the least time between two requests for one broker's list, because a change of permissions affects many
+// subscriptions at once.
+const relistGap = 200 * time.Millisecond
+
+// relistAt reconciles the flow with the current durable subscriptions of one of its brokers, at once or at the end of
+// relistGap. A remote ActiveMQ broker is not asked, because it sends the list only once. mu is held.
 func (f *flow) relistAt(broker *peer.Peer) {
+	if _, recent := f.mu.relistAgain[broker]; recent {
+		f.mu.relistAgain[broker] = true
+		return
+	}
+	f.mu.relistAgain[broker] = false
+	defer time.AfterFunc(relistGap, func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		again := f.mu.relistAgain[broker]
+		if delete(f.mu.relistAgain, broker); again && broker.Err() == nil && !f.mu.ending {
+			f.relistAt(broker)
+		}
+	})
 	if broker == f.local {
 		f.reconcile()
 	} else if isQuorate(broker) {

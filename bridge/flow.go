@@ -49,6 +49,7 @@ type flow struct {
 		remoteDurables []*wire.ConsumerInfo        // durable subscriptions at the remote broker
 		haveList       bool                        // the remote broker has sent remoteDurables
 		lists          int                         // how often it has
+		relistAgain    map[*peer.Peer]bool         // has the brokers within their relistGap
 		restored       bool                        // the flow's subscriptions at the source broker are in the table
 		unverified     map[*wire.ConsumerInfo]bool // subscribers that may have been deleted; see markUnverified
 		started        bool
@@ -68,7 +69,7 @@ func newFlow(near *Near, t *Terms, inward bool) *flow {
 	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), relist: make(chan struct{}, 1)}
 	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
 	f.mu.risks = risks{map[string]bool{}, map[wire.ProducerID]int64{}}
-	f.mu.last = firstDemand - 1
+	f.mu.last, f.mu.relistAgain = firstDemand-1, map[*peer.Peer]bool{}
 	f.mu.byNumber, f.mu.temps, f.mu.deletedTemps = map[int64]*demand{}, map[wire.Destination][]*wire.BrokerID{}, map[wire.Destination]struct{}{}
 	return f
 }

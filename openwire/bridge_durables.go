@@ -139,23 +139,46 @@ func (c *connection) sendDurableList(topics durablesRequest, durables []store.Su
 				BrokerPath: parsePath(s.Via), NetworkSubscription: s.Via != ""})
 		}
 	}
-	const partSize = 1000
-	var parts []*wire.BrokerSubscriptionInfo
-	rest := list
-	for ; topics.inParts && len(rest) > partSize; rest = rest[partSize:] {
-		parts = append(parts, &wire.BrokerSubscriptionInfo{BrokerID: &wire.BrokerID{Value: handshake.MoreParts}, SubscriptionInfos: rest[:partSize]})
+	parts := c.divideList(list, topics.inParts)
+	if parts == nil { // without a list, the other broker keeps all its subscriptions
+		c.opt.Logger.Warn("Too many durable subscriptions to send the list to a remote broker: it will discover each subscription when its subscriber connects",
+			"broker", c.bridge, "subscriptions", len(list))
+		return
 	}
-	parts = append(parts, &wire.BrokerSubscriptionInfo{BrokerName: c.opt.BrokerName, SubscriptionInfos: rest})
-	trial := wire.NewEncoder()
-	trial.Use(c.agreed)
-	for _, part := range parts {
-		if _, err := trial.Append(nil, part); err != nil || len(part.SubscriptionInfos) > math.MaxInt16 { // without a list, the other broker keeps all its subscriptions
-			c.opt.Logger.Warn("Too many durable subscriptions to send the list to a remote broker: it will discover each subscription when its subscriber connects",
-				"broker", c.bridge, "subscriptions", len(list))
-			return
+	select {
+	case c.unwrittenLists <- struct{}{}:
+	case <-c.Over:
+		return
+	}
+	for i, part := range parts {
+		c.Push(item{command: part, endsList: i == len(parts)-1})
+	}
+}
+
+// maxUnwrittenLists bounds the memory of a peer that requests lists and does not read them.
+const maxUnwrittenLists = 4
+
+// divideList returns the commands for a list of durable subscriptions, or nil if the peer cannot receive it.
+func (c *connection) divideList(list []*wire.ConsumerInfo, inParts bool) (parts []*wire.BrokerSubscriptionInfo) {
+	trial, size := wire.NewEncoder(), len(list)
+	if trial.Use(c.agreed); inParts {
+		size = min(size, 1000)
+	}
+	for {
+		part := &wire.BrokerSubscriptionInfo{BrokerName: c.opt.BrokerName, SubscriptionInfos: list[:min(size, len(list))]}
+		if size < len(list) {
+			part.BrokerID = &wire.BrokerID{Value: handshake.MoreParts}
 		}
-	}
-	for _, part := range parts {
-		c.send(part)
+		switch _, err := trial.Append(nil, part); {
+		case err == nil && size <= math.MaxInt16: // Java reads no longer list
+			if parts = append(parts, part); size >= len(list) {
+				return parts
+			}
+			list = list[size:]
+		case inParts && size > 1:
+			size /= 2
+		default:
+			return nil
+		}
 	}
 }

@@ -67,7 +67,7 @@ func TestListOfSubscriptionsIsComplete(t *testing.T) {
 // Each topic of a subscription is an entry of the list, and the tight encoding cannot hold 9,000 entries.
 func TestLongListComesInPartsOrNotAtAll(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
+		_, address := serve(t, broker.Config{}, Options{MaxFrame: 16 << 10})
 		p, topics := login(t, address, "c"), "t"
 		for i := range 99 {
 			topics += fmt.Sprint(",", i)

@@ -71,11 +71,12 @@ type connection struct {
 		consumers map[wire.ConsumerID]*consumer
 		producers map[wire.ProducerID]producer
 	}
-	out writer
+	out            writer
+	unwrittenLists chan struct{} // has a token for each queued list of durable subscriptions
 }
 
 func newConnection(conn net.Conn, b Broker, o Options) *connection {
-	c := &connection{opt: o, conn: conn, broker: b, remote: conn.RemoteAddr().String()}
+	c := &connection{opt: o, conn: conn, broker: b, remote: conn.RemoteAddr().String(), unwrittenLists: make(chan struct{}, maxUnwrittenLists)}
 	c.out.c, c.out.encoder = c, wire.NewEncoder()
 	c.Init(conn, &c.mu.Mutex, &c.out, c.read, duplex.Options{Leased: o.Leased, WriteTimeout: o.WriteTimeout})
 	c.reader = wire.NewReader(&c.Conn)

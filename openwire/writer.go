@@ -16,6 +16,7 @@ type item struct {
 	command       wire.Data     // nil means a plain Response
 	correlationID int32         // ID of the command that the plain Response answers
 	response      bool          // the item is a pending response, and needs the lease
+	endsList      bool          // command is the last part of a list of durable subscriptions
 	use           *wire.Options // if set, the item only switches the encoder to these options
 }
 
@@ -47,7 +48,9 @@ func (w *writer) Encode(it *item) (err error) {
 		w.done.CorrelationID = it.correlationID
 		c.Buf, err = w.encoder.Append(c.Buf, &w.done)
 	default:
-		c.Buf, err = w.encoder.Append(c.Buf, it.command)
+		if c.Buf, err = w.encoder.Append(c.Buf, it.command); it.endsList {
+			<-c.unwrittenLists
+		}
 	}
 	return err
 }
