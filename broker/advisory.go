@@ -256,6 +256,7 @@ type Event struct {
 	Used        int64
 
 	update     bool // repeats an earlier ConsumerAdded; see announceDemand
+	replays    bool // publishes nothing but the replay for Consumer
 	bridge     *bridgePeer
 	virtual    *virtualConsumer // in place of Consumer, if Destination is a virtual destination
 	dispatched chan struct{}    // not nil in a barrier, which publishes nothing; see advisor.awaitDispatch

@@ -106,13 +106,13 @@ func (a *advisor) handle(e *Event) {
 	if e.virtual != nil && a.r.recreated(e) {
 		return
 	}
-	if e.Kind == ConsumerAdded && e.virtual == nil && e.Consumer.advised != 0 && !e.update {
+	if e.replays || e.Kind == ConsumerAdded && e.virtual == nil && e.Consumer.advised != 0 && !e.update && !e.Consumer.replaysLater {
 		a.replay(e.Consumer)
 		if e.Consumer.replayDone != nil {
 			a.signalReplayDone(e.Consumer)
 		}
 	}
-	if isAdvisory(e.Destination) || e.Kind.ofProducer() && e.Destination.IsZero() && !a.r.cfg.AdviseAnonymous {
+	if e.replays || isAdvisory(e.Destination) || e.Kind.ofProducer() && e.Destination.IsZero() && !a.r.cfg.AdviseAnonymous {
 		return
 	}
 	to := advisoryTopic(e)
@@ -210,6 +210,26 @@ func (a *advisor) replay(s *Subscription) {
 	a.emitExisting(s.advised, emit)
 }
 
+// replayAfterResume replays the temporary destinations to the resumed subscribers, one at a time, when the gate has opened. Their
+// clients know nearly all of them already. Each Java client has such a subscriber, so the work can be quadratic, and must not delay the resume.
+func (a *advisor) replayAfterResume(all []*Subscription) {
+	if !a.r.edgeGate.await(a.r.ctx) {
+		return
+	}
+	for _, s := range all {
+		if !s.replaysLater || s.replayDone == nil || s.isClosed() {
+			continue
+		}
+		a.waiting.Add(1)
+		a.inbox.post(Event{Consumer: s, replays: true})
+		select {
+		case <-s.replayDone:
+		case <-a.r.ctx.Done():
+			return
+		}
+	}
+}
+
 // newReplayDone returns the channel on which Subscribe waits until the advisories of existing
 // objects are replayed, or nil if Subscribe need not wait. There are three reasons for the wait. A
 // Java client sends only to temporary destinations that an advisory has announced. Applications
@@ -237,7 +257,11 @@ func (a *advisor) signalReplayDone(s *Subscription) {
 
 // replayed reports whether emitExisting emits events for one of the subjects.
 func (of subjects) replayed() bool {
-	return slices.ContainsFunc([]string{"Queue", "Topic", "TempQueue", "TempTopic", "Connection", "Consumer", "Producer", "NetworkBridge", virtualSubject}, of.has)
+	return of.has("TempQueue") || of.has("TempTopic") || of.replayedBesidesTemps()
+}
+
+func (of subjects) replayedBesidesTemps() bool {
+	return slices.ContainsFunc([]string{"Queue", "Topic", "Connection", "Consumer", "Producer", "NetworkBridge", virtualSubject}, of.has)
 }
 
 // emitExisting emits an event for each existing object of the given advisory subjects. Objects of

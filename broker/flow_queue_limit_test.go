@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -632,6 +633,26 @@ func TestDropOldestKeepsANewUrgentMessage(t *testing.T) {
 		a.send(urgent, nil)
 		advance(time.Second)
 		r.wantBodies("q", "urgent", "2", "3")
+	})
+}
+
+func TestJobsThatHaveFilledTheDiskFire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			st := c.Store
+			c.Limits.SendTimeout = time.Second
+			c.Room = func() FreeSpace { return FreeSpace{Store: 100_000 - st.Usage().Used, Temp: math.MaxInt64} }
+		})
+		a, d := r.connect("a"), topicNamed("t")
+		for i := range 8 {
+			a.subscribe(Spec{Destination: d, DurableName: fmt.Sprint(i)}).Close(nil)
+		}
+		for n := 0; a.trySend(persistent(d, fmt.Sprintf("%-500d", n)).With(propDelay, int64(60_000)), nil) == nil; n++ {
+			time.Sleep(100 * time.Millisecond)
+		}
+		if time.Sleep(2 * time.Minute); r.b.Usage().Jobs != 0 {
+			t.Errorf("%d jobs are left", r.b.Usage().Jobs)
+		}
 	})
 }
 

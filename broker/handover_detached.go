@@ -334,7 +334,7 @@ func (r *master) expireDetached(now time.Time) (more bool) {
 		if r.handover.sealed.Load() {
 			break // the objects are being exported
 		}
-		if now.Before(d.until) && len(d.temps)+len(d.subs) > 0 {
+		if (now.Before(d.until) || !r.edgeGate.open.Load()) && len(d.temps)+len(d.subs) > 0 {
 			sizes[d] = d.bytesLocked()
 			total += sizes[d]
 		} else {

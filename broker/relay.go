@@ -41,6 +41,7 @@ type relay struct {
 	out     *framing.Writer
 	ctx     context.Context // done when the stream has ended
 	cancel  context.CancelFunc
+	resumed time.Time   // when the gate opened, if the edge has resumed; only ServeEdge uses it
 	saved   []savedConn // the state that the edge resumes; nil once it is restored
 
 	frozen   atomic.Bool   // no further request is executed; see freezeEdges
@@ -198,6 +199,7 @@ func (rl *relay) admit(resumes bool) (admitted bool, err error) {
 		for { // even if the stream ends, because the drop must follow the admission in the log
 			select {
 			case <-r.edgeGate.opened:
+				rl.resumed = time.Now()
 				return true, nil
 			case <-r.ctx.Done():
 				return false, notServing()
@@ -333,6 +335,7 @@ func (rl *relay) termEnds(err error) bool {
 // so that the edge cannot resume deliveries that other consumers have received in the meantime.
 func (rl *relay) release(cause error) {
 	conns := rl.connections()
+	gaveUp := time.Since(rl.resumed) < 2*relaySilence // the edge may have closed its clients while it waited at the gate
 	for _, rc := range conns {
 		rc.stop()
 	}
@@ -344,6 +347,9 @@ func (rl *relay) release(cause error) {
 	}
 	for _, rc := range conns {
 		if c := rc.conn.Load(); c != nil {
+			if gaveUp {
+				c.ExpectReconnect()
+			}
 			c.Close()
 		}
 	}

@@ -36,6 +36,30 @@ func TestSlowRestoreKeepsConnectionsAndBacklogs(t *testing.T) {
 	})
 }
 
+func TestEdgeThatGivesUpAtTheGateLeavesTheBacklogs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		info, spec := broker.ConnInfo{ID: "ID:c", Resumes: true}, broker.Spec{ID: "s", Destination: topic("t")}
+		c, err := dial(t, k.a.Broker(), info)
+		check(t, err)
+		c.subscribe(spec)
+		w := k.connect(k.b, "writer")
+		k.Broker.BeginHandover(t.Context())
+		w.send(nil, stored(topic("t"), "1"))
+		k.resumeAfterHandover(t)
+		k.Hold(false, false)
+		k.a.CloseClients("there is no master")
+		await(t, c.closed)
+		c.Conn.Close()
+		k.OpenGate()
+		time.Sleep(time.Second)
+		c, err = dial(t, k.b.Broker(), info)
+		check(t, err)
+		c.subscribe(spec)
+		c.expect("1")
+	})
+}
+
 func TestLongTransactionIsReplayedBehindASlowSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, broker.Config{})

@@ -65,11 +65,16 @@ func (r *master) restoreEdges(edges []*relay) error {
 		}
 	}
 	lastRank := uint64(0)
+	var restored []*Subscription
 	for _, s := range subs {
 		if lastRank = max(lastRank, s.Rank); s.owner.err == nil {
 			s.owner.err = s.restore()
 		}
+		if s.sub != nil {
+			restored = append(restored, s.sub)
+		}
 	}
+	r.wg.Go(func() { r.advisor.replayAfterResume(restored) })
 	r.relays.rank.Store(lastRank)
 	restoreAssignments(subs)
 	if err := r.adoptClaims(subs); err != nil {

@@ -550,6 +550,9 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 	return nil
 }
 
+// jobDiskAllowance is the part of the disk's reserve that the copies of due jobs may use.
+const jobDiskAllowance = 64 << 20
+
 // checkDisks returns errJobWaits while a limit of the store or the spill refuses the message.
 func (o *occurrence) checkDisks(send *outgoing) error {
 	u := &o.s.r.usage
@@ -561,8 +564,9 @@ func (o *occurrence) checkDisks(send *outgoing) error {
 		}
 	} else if o.fire.Next == 0 { // the message replaces its job in the store
 		l, reason = u.volatileCopyLimit(send), forDestination
-		if send.stored > 1 && (u.store.left.Load() < -o.s.r.cfg.Limits.Store/4 || u.store.disk.Load() < send.copyBytes()) {
-			l = u.storeLimit() // the further copies may exceed the limit only by a quarter
+		// The further copies may exceed the limits only a little. They must, or jobs that have filled the store would stay.
+		if send.stored > 1 && (u.store.left.Load() < -o.s.r.cfg.Limits.Store/4 || u.store.disk.Load() < -jobDiskAllowance) {
+			l = u.storeLimit()
 		}
 	}
 	if l == nil {

@@ -73,6 +73,7 @@ type Subscription struct {
 	browser              *browser
 	dispatched, dequeued atomic.Uint64
 	lastAck              atomic.Int64  // milliseconds since 1970; 0 before the first acknowledgement
+	replaysLater         bool          // see advisor.replayAfterResume
 	advised              subjects      // subjects of the advisories that it may receive
 	replayDone           chan struct{} // closed after the advisories of existing objects are dispatched; nil if Subscribe does not wait
 	pulling              atomic.Bool   // a Pull is pending
@@ -202,7 +203,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 		s.advised = s.matchingSubjects()
 	}
 	s.announce()
-	if s.replayDone != nil && c.r.edgeGate.open.Load() { // a resume must not wait for each of its consumers
+	if s.replayDone != nil && !s.replaysLater {
 		select {
 		case <-s.replayDone:
 		case <-c.ctx.Done():
@@ -221,7 +222,7 @@ func (s *Subscription) announce() {
 	}
 	s.announced = true
 	r.advisor.countWatcher(s, 1)
-	s.replayDone = r.advisor.newReplayDone(s)
+	s.replayDone, s.replaysLater = r.advisor.newReplayDone(s), !r.edgeGate.open.Load() && !s.advised.replayedBesidesTemps()
 	r.observe(Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Conn: s.conn.public(), Consumer: s, Count: count})
 }
 

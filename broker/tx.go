@@ -173,6 +173,8 @@ func (t localTx) fail(err error) {
 
 // A txWork holds the sends and acknowledgements of a transaction that has ended or is prepared.
 type txWork struct {
+	unlogged int64 // memory of a prepared branch that countPrepared cannot see
+
 	sends []outgoing
 	acks  []*ackSet
 	bytes int64 // size of sends

@@ -300,7 +300,18 @@ func (g *txWork) unloadPrepared(r *master) {
 		} else {
 			s.unload()
 		}
+		if !s.logged() && s.msg != nil {
+			g.unlogged += int64(s.msg.Size())
+		}
 	}
+	for _, a := range g.acks {
+		for _, d := range a.held {
+			if d.entry.Volatile {
+				g.unlogged += ackBytes
+			}
+		}
+	}
+	r.branches.memory.Add(g.unlogged)
 	g.bytes, g.held = 0, 0
 }
 
@@ -609,7 +620,9 @@ func (v xaDecision) result(op string, x store.Xid, s store.BranchState) error {
 func (r *master) applyDecision(b *branch, v xaDecision, touches []store.Touch, sends []outgoing, outs []store.Outcome) {
 	tx, g := r.branches.get(b)
 	r.branches.set(b, nil, nil)
-	r.countPrepared(touches, -1)
+	if r.countPrepared(touches, -1); g != nil {
+		r.branches.memory.Add(-g.unlogged)
+	}
 	switch {
 	case g == nil && v.commit:
 		r.commitRecovered(touches, sends, outs)

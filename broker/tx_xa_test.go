@@ -637,3 +637,20 @@ func TestLostBodyDoesNotBlockACommit(t *testing.T) {
 		t.Error("the subscriber has received a message without its body")
 	}
 }
+
+func TestPreparedAcknowledgementsOfNonPersistentMessagesAreCharged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, x := newRig(t, nil), store.Xid{Format: 1, Global: "g"}
+		a, q := r.connect("a"), queueNamed("q")
+		a.subscribe(Spec{Destination: q})
+		a.send(volatileMessage(q, "1"), nil)
+		d, tx := await(t, a.got), a.begin(x)
+		r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
+		_, err := a.prepare(x)
+		r.must(err)
+		charged := r.b.current().branches.memory.Load()
+		if r.must(a.commit(x, false)); charged == 0 || r.b.current().branches.memory.Load() != 0 {
+			t.Errorf("%d bytes are charged before the commit, and %d after it", charged, r.b.current().branches.memory.Load())
+		}
+	})
+}

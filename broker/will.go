@@ -256,6 +256,8 @@ func (ws *wills) connClosed(c *localConn) {
 func (ws *wills) schedule(w *will) {
 	switch grace, delay := time.Until(w.graceEnd), time.Until(w.due); {
 	case ws.stopped:
+	case w.state == willInGrace && !ws.r.edgeGate.open.Load(): // the connection may be waiting to resume
+		ws.wait(w, willInGrace, gateTimeout, ws.schedule)
 	case grace > 0:
 		ws.wait(w, willInGrace, grace, ws.schedule)
 	case delay > 0 && ws.delayed.hasRoom(w.size):
