@@ -397,3 +397,14 @@ func TestSameName(t *testing.T) {
 	near.connect(other)
 	near.await("the reason", func() bool { return near.network.Bridges()[0].Trouble == errSelf.Error() })
 }
+
+func TestTwoRemoteBrokersWithOneName(t *testing.T) {
+	t.Parallel()
+	for _, second := range []string{"NC", "other"} {
+		hub := start(t, "hub")
+		hub.connect(start(t, "same"))
+		hub.await("the first bridge", func() bool { return hub.network.Bridges()[0].Connected })
+		hub.connect(start(t, "same"), func(t *Terms) { t.Name = second })
+		hub.await("the reason", func() bool { return strings.Contains(hub.network.Bridges()[1].Trouble, "its own name") })
+	}
+}

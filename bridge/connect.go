@@ -29,6 +29,7 @@ func (e *brokenError) Unwrap() error { return e.err }
 
 // runOnce connects and forwards messages until a connection fails or ctx is done.
 func (b *Bridge) runOnce(ctx context.Context) error {
+	defer b.near.registry.vacate(b)
 	flows, err := b.connect(ctx)
 	if err != nil {
 		b.setState(err.Error(), false)
@@ -197,6 +198,10 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 		f.remote.Break(errSelf)
 		return errSelf
 	}
+	if err := b.near.registry.occupy(b, remote); err != nil {
+		f.remote.Break(err)
+		return err
+	}
 	near := peer.Options{Handle: f.handler(inward), Inactivity: -1, Budget: b.near.Budget, Stage: budget.Forward,
 		Broker: &wire.BrokerInfo{BrokerID: remote.BrokerID, BrokerName: remote.BrokerName, BrokerURL: remote.BrokerURL, NetworkConnection: true, NetworkProperties: queues},
 		Login:  wire.ConnectionInfo{UserName: t.User, Password: t.Password}}
@@ -228,3 +233,29 @@ func (b *Bridge) open(ctx context.Context, address string, f *flow, o peer.Optio
 
 // errSelf is returned if the remote broker has the same identity as this broker.
 var errSelf = errors.New("the remote broker has the same brokerName as this broker: check that the URI does not point to this broker, or rename one of them")
+
+// occupy records the broker that b connects to. It refuses a broker with the name of another bridge's broker if the bridges
+// would share their client IDs or their connections, because one broker would then get the other's messages.
+func (r *registry) occupy(b *Bridge, remote *wire.BrokerInfo) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for o, other := range r.remotes {
+		if o == b || other.BrokerName != remote.BrokerName {
+			continue
+		}
+		// The properties name a Quorate cluster.
+		twoClusters := other.NetworkProperties != remote.NetworkProperties && other.NetworkProperties != "" && remote.NetworkProperties != ""
+		if o.terms.Name == b.terms.Name || twoClusters && *other.BrokerID == *remote.BrokerID {
+			return fmt.Errorf("the broker at %s has the brokerName %q too: give each broker of the network its own name", o.far.URL, remote.BrokerName)
+		}
+	}
+	r.remotes[b] = remote
+	return nil
+}
+
+// vacate ends occupy.
+func (r *registry) vacate(b *Bridge) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.remotes, b)
+}

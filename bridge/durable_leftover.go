@@ -26,7 +26,8 @@ type registry struct {
 	bridges    []*Bridge
 	configured []string // names of all connectors, including those that have no bridge yet
 	draining   map[leftover]bool
-	replaced   chan struct{} // closed by replace
+	remotes    map[*Bridge]*wire.BrokerInfo // see occupy
+	replaced   chan struct{}                // closed by replace
 }
 
 func (r *registry) add(bridges []*Bridge) {

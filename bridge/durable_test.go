@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
@@ -444,4 +445,18 @@ func TestBacklogThroughFailovers(t *testing.T) {
 			l.target.awaitPending("ann", uint64(5*i+5))
 		}
 	})
+}
+
+func TestSubscriptionFromTheBinIsAnnounced(t *testing.T) {
+	t.Parallel()
+	l := link{source: start(t, "source"), target: startWith(t, broker.Config{Name: "target", Bin: broker.Bin{Keep: time.Hour, Bytes: 1 << 30}}, 0)}
+	l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+	l.up()
+	l.source.awaitBridgeTopics("t")
+	l.source.send(l.source.client(), "/topic/t", "1")
+	l.target.awaitPending("ann", 1)
+	l.target.await("the deletion", func() bool { return l.target.Broker.DeleteDurable(t.Context(), "ann", "ann") == nil })
+	l.source.awaitBridgeTopics()
+	l.target.restore()
+	l.source.awaitBridgeTopics("t")
 }

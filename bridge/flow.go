@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -203,6 +204,12 @@ func (f *flow) applyAdvisory(data wire.Data) {
 	case *wire.RemoveSubscriptionInfo:
 		f.mu.demands.removeSubscriber(subscriber{info.ClientID, info.SubscriptionName})
 		f.markUnverified(info.SubscriptionName)
+		deleted := func(s *wire.ConsumerInfo) bool {
+			return subscriberOf(s) == subscriber{info.ClientID, info.SubscriptionName}
+		}
+		if !f.inward && slices.ContainsFunc(f.mu.remoteDurables, deleted) { // reconcile may apply the list again
+			f.mu.remoteDurables = slices.DeleteFunc(slices.Clone(f.mu.remoteDurables), deleted)
+		}
 	case *wire.DestinationInfo:
 		f.mirrorTemp(info)
 	}

@@ -52,7 +52,7 @@ func startWith(t *testing.T, cfg broker.Config, frame int) *testBroker {
 	name := cfg.Name
 	s := &testBroker{t: t, name: name, Node: solo.Start(t, cfg)}
 	s.address = s.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, MaxFrame: frame}) // the client sees the error
+		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, ResourceID: fmt.Sprintf("%p", s), MaxFrame: frame}) // the client sees the error
 	})
 	s.resetNetwork()
 	t.Cleanup(func() {

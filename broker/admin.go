@@ -124,6 +124,11 @@ func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) err
 	if _, _, err := b.lookupDurable(op, want.Client, want.Name); err == nil {
 		return errorf(KindInUse, op, "client %q already has a subscription %q", want.Client, want.Name)
 	}
+	return r.openDurable(ctx, want)
+}
+
+// openDurable opens and closes a consumer of a durable subscription, which it creates if necessary.
+func (r *master) openDurable(ctx context.Context, want store.Subscription) error {
 	c := r.internalConn(want.Client)
 	defer c.Close()
 	s, err := c.Subscribe(Spec{Destination: message.Destination{Kind: message.Topic, Name: want.Topic}, DurableName: want.Name, Selector: want.Selector, NoLocal: want.NoLocal, Pull: true})

@@ -538,7 +538,9 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 		if _, err := r.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) { r.createdDurable(out, err, want, charge{}, nil) }); err != nil {
 			return nil, err
 		}
-		box, backfilling = find()
+		if box, backfilling = find(); box != nil && *box.durable == want && !IsShared(&want) {
+			_ = r.openDurable(ctx, want) // announces it to the bridges; if that fails, its subscriber has done so
+		}
 	}
 	if box == nil || *box.durable != want {
 		return nil, errorf(KindInUse, op, "client %q now has a different subscription named %q: delete that subscription first", want.Client, want.Name)

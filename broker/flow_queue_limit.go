@@ -246,8 +246,12 @@ func (rv reservation) releaseAfterArrival() {
 func (r *master) countPrepared(touches []store.Touch, sign int64) {
 	for _, t := range touches {
 		const targetBytes = 16
-		further := max(len(t.Targets)-1, 0)
-		r.branches.storedBytes.Add(sign * (int64(len(t.Header)+t.BodySize) + copyBytesOf([]store.Touch{t})))
+		further := len(t.Targets) - 1
+		if slices.Contains(t.Targets, volatileTarget) {
+			further--
+		}
+		further = max(further, 0)
+		r.branches.storedBytes.Add(sign * (int64(len(t.Header))*int64(1+further) + int64(t.BodySize)))
 		r.branches.memory.Add(sign * int64(len(t.Header)+ackBytes+further*targetBytes))
 		for _, to := range t.Targets {
 			if box := r.boxOf(to.Queue); box != nil {

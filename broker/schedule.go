@@ -228,6 +228,8 @@ const (
 // fires a job only if the job still has the due time that the scheduler read. Each delivery
 // therefore happens once, even if it is proposed twice.
 type scheduler struct {
+	overdraft int64 // see mayCopy
+
 	r    *master
 	c    *localConn // the internal connection that sends the messages
 	wake chan struct{}
@@ -550,8 +552,26 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 	return nil
 }
 
-// jobDiskAllowance is the part of the disk's reserve that the copies of due jobs may use.
-const jobDiskAllowance = 64 << 20
+// maxOverdraft is the part of the disks' reserve that the copies of due jobs may use.
+const maxOverdraft = 64 << 20
+
+// mayCopy reports whether the store takes the further copies of a last firing. They may exceed its limits a little, because
+// jobs that have filled the store would otherwise never fire. A slave reports no deficit, so mayCopy counts the overdraft.
+func (s *scheduler) mayCopy(bytes int64) bool {
+	disk := &s.r.usage.store
+	switch {
+	case bytes == 0:
+	case disk.left.Load() < -s.r.cfg.Limits.Store/4:
+		return false
+	case disk.disk.Load() > 0:
+		s.overdraft = 0
+	case s.overdraft >= maxOverdraft:
+		return false
+	default:
+		s.overdraft += bytes
+	}
+	return true
+}
 
 // checkDisks returns errJobWaits while a limit of the store or the spill refuses the message.
 func (o *occurrence) checkDisks(send *outgoing) error {
@@ -564,8 +584,7 @@ func (o *occurrence) checkDisks(send *outgoing) error {
 		}
 	} else if o.fire.Next == 0 { // the message replaces its job in the store
 		l, reason = u.volatileCopyLimit(send), forDestination
-		// The further copies may exceed the limits only a little. They must, or jobs that have filled the store would stay.
-		if send.stored > 1 && (u.store.left.Load() < -o.s.r.cfg.Limits.Store/4 || u.store.disk.Load() < -jobDiskAllowance) {
+		if l == nil && !o.s.mayCopy(send.copyBytes()) {
 			l = u.storeLimit()
 		}
 	}

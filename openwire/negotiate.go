@@ -77,6 +77,10 @@ func (c *connection) identify(mayBeBridge bool) {
 	}
 	if id != c.sentBrokerID {
 		c.sentBrokerID = id
-		c.send(&wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: id}, BrokerName: c.opt.BrokerName, BrokerURL: cmp.Or(c.opt.URL, "tcp://"+c.conn.LocalAddr().String())})
+		info := &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: id}, BrokerName: c.opt.BrokerName, BrokerURL: cmp.Or(c.opt.URL, "tcp://"+c.conn.LocalAddr().String())}
+		if c.out.outgoing.quorateClient && c.opt.ResourceID != "" { // lets a bridge tell two clusters with one name apart
+			info.NetworkProperties = "quorateCluster=" + c.opt.ResourceID + "\n"
+		}
+		c.send(info)
 	}
 }
