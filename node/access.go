@@ -127,18 +127,21 @@ func (w *accessWatch) apply(cfg *config.Config) (changes []console.ConfigChange,
 	return changes, nil
 }
 
-// reloadAccess applies the logins and permissions of cfg without waiting for the next poll.
-func (n *Node) reloadAccess(cfg *config.Config) ([]console.ConfigChange, error) {
+// pauseAccess keeps the watcher from applying the files, which could be newer than those that the caller reads. It returns
+// the function that applies the logins and permissions of a configuration, and the function that ends the pause.
+func (n *Node) pauseAccess() (apply func(*config.Config) ([]console.ConfigChange, error), resume func()) {
 	w := n.reload.access.Load()
 	if w == nil {
-		return nil, nil
+		return func(*config.Config) ([]console.ConfigChange, error) { return nil, nil }, func() {}
 	}
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.apply(cfg)
+	return func(cfg *config.Config) ([]console.ConfigChange, error) {
+		w.files.Forget() // the files that it has last loaded are no longer in effect
+		return w.apply(cfg)
+	}, w.mu.Unlock
 }
 
-// checkAccess returns the error that reloadAccess would return.
+// checkAccess returns the error with which a reload would refuse the logins and permissions of cfg.
 func (n *Node) checkAccess(cfg *config.Config) error {
 	w := n.reload.access.Load()
 	if w == nil {

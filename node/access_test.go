@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -152,8 +153,9 @@ func TestReloadAppliesLoginsAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	changes, err := w.n.reloadAccess(cfg)
-	if err != nil || w.canLogIn("ann", "a") || !strings.Contains(fmt.Sprint(changes), "removed users ann") {
+	apply, resume := w.n.pauseAccess()
+	changes, err := apply(cfg)
+	if resume(); err != nil || w.canLogIn("ann", "a") || !strings.Contains(fmt.Sprint(changes), "removed users ann") {
 		t.Errorf("the reload reports %v, %v; ann can log in: %v", changes, err, w.canLogIn("ann", "a"))
 	}
 }
@@ -169,5 +171,24 @@ func TestUsersOfANewJettyFileWaitForItsRestrictions(t *testing.T) {
 	}
 	if _, err := w.apply(cfg); err != nil || w.n.realm.Load() != nil {
 		t.Errorf("the users are in effect before a restart: %v", err)
+	}
+}
+
+func TestFileThatIsMovedBackAfterAReloadIsLoaded(t *testing.T) {
+	w := watch(t, loginFiles)
+	w.n.reload.access.Store(&w.accessWatch)
+	file := filepath.Join(w.dir, "users.properties")
+	errAside := os.Rename(file, file+".old")
+	w.write("users.properties", "bob=b\n")
+	cfg, errRead := w.n.readConfig()
+	apply, resume := w.n.pauseAccess()
+	_, errApply := apply(cfg)
+	resume()
+	if err := errors.Join(errAside, errRead, errApply, os.Rename(file+".old", file)); err != nil {
+		t.Fatal(err)
+	}
+	w.poll()
+	if w.poll(); !w.canLogIn("ann", "a") {
+		t.Error("the users of the replaced file are still in effect")
 	}
 }

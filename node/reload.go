@@ -163,15 +163,19 @@ var errFilesChanging = errors.New("the files are being changed")
 func (n *Node) reloadIf(force bool, unchanged func() bool) (console.ConfigDiff, error) {
 	n.reload.serial.Lock()
 	defer n.reload.serial.Unlock()
+	applyAccess, resume := n.pauseAccess()
 	c, err := n.readCandidate()
 	if !unchanged() {
 		err = errFilesChanging
 	}
 	var access []console.ConfigChange
-	if err == nil && !c.diff.Restart && (force || len(c.diff.Drops) == 0) {
-		access, err = n.reloadAccess(c.cfg) // first, because the new routes may rely on the new permissions
+	if err == nil && !c.diff.Restart {
+		err = c.passTo(n, (*broker.Broker).CheckReload)
 	}
-	if err == nil {
+	if err == nil && !c.diff.Restart && (force || len(c.diff.Drops) == 0) {
+		access, err = applyAccess(c.cfg) // first, because the new routes may rely on the new permissions
+	}
+	if resume(); err == nil {
 		err = n.apply(c, force)
 	}
 	if err != nil {

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -226,20 +227,21 @@ func MaySend(record string, guard, realm *access.Guard, p *webaccess.Policy) boo
 	case name == defaultAdmin.user.Name:
 		return guard == nil && realm == nil
 	case name == anonymous.Name:
-		return open(jolokiaPath+"/") || path != "" && guard == nil && open(path)
+		return open(jolokiaPath) || open(jolokiaPath+"/") || path != "" && guard == nil && open(path)
 	}
 	k := cachedLogin{guard: guard, realm: realm}
 	if !k.resume(record) {
 		return false
 	}
-	groups := k.groups
-	if realm != nil && !strings.HasPrefix(record, ofRealm) {
-		groups = nil // as in restriction.admit, only the users of the realm have Jetty's roles
+	p = cmp.Or(p, new(webaccess.Policy))
+	admitted := func(method, directory string) bool {
+		return p.AdmitsBelow(method, directory, func(need webaccess.Requirement) bool { return k.meets(need) == nil })
 	}
-	admitted := func(method, path string) bool { return p == nil || p.AdmitsBelow(method, path, groups) }
 	operator := k.user.Role >= model.Operator
-	return operator && (admitted(http.MethodPost, jolokiaPath) || admitted(http.MethodGet, jolokiaPath)) ||
-		!k.user.OfBroker && (operator || k.user.Client) && admitted(http.MethodPost, messagesPath)
+	agent := admitted(http.MethodPost, jolokiaPath) || admitted(http.MethodGet, jolokiaPath)
+	api := !p.IsDisabled("/admin/") && k.meets(p.Require(http.MethodPost, "/admin/sendMessage.action")) == nil
+	gateway := !p.IsDisabled(messagesPath+"/") && admitted(http.MethodPost, messagesPath)
+	return operator && agent && (api || !p.IsDisabled(jolokiaPath+"/")) || !k.user.OfBroker && (operator || k.user.Client) && gateway
 }
 
 // Refresher is access.Guard.Refresher for a model.User.Record. The other arguments are those of MaySend.

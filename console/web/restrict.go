@@ -165,15 +165,23 @@ func (re *restriction) admit(r *http.Request, k *cachedLogin) error {
 		return re.policyError
 	}
 	for _, need := range re.requirements {
-		if need.NeedsRole() && k.user.OfBroker && k.realm != nil && !strings.HasPrefix(k.user.Record, ofRealm) {
-			return fmt.Errorf("%w: jetty.xml limits this request to the users of its login service, and %s is a user of the broker only", model.ErrForbidden, k.user.Name)
-		}
-		if roles := need.MissingRoles(k.groups); roles != nil {
-			return fmt.Errorf("%w: jetty.xml limits this request to the roles %s, and %s has none of them", model.ErrForbidden, strings.Join(roles, ", "), k.user.Name)
+		if err := k.meets(need); err != nil {
+			return err
 		}
 	}
 	if k.user.Role == model.Nobody && !isGatewayRequest(r) {
 		return fmt.Errorf("%w: user %s has no console role: add the user to the group admins, operators or monitors", model.ErrForbidden, k.user.Name)
+	}
+	return nil
+}
+
+// meets returns an error if the user lacks the roles that a constraint demands.
+func (k *cachedLogin) meets(need webaccess.Requirement) error {
+	if need.NeedsRole() && k.user.OfBroker && k.realm != nil && !strings.HasPrefix(k.user.Record, ofRealm) {
+		return fmt.Errorf("%w: jetty.xml limits this request to the users of its login service, and %s is a user of the broker only", model.ErrForbidden, k.user.Name)
+	}
+	if roles := need.MissingRoles(k.groups); roles != nil {
+		return fmt.Errorf("%w: jetty.xml limits this request to the roles %s, and %s has none of them", model.ErrForbidden, strings.Join(roles, ", "), k.user.Name)
 	}
 	return nil
 }

@@ -53,8 +53,8 @@ func (p *Policy) Require(method, path string) Requirement {
 	return all
 }
 
-// AdmitsBelow reports whether a user with the given roles may request some path below a directory.
-func (p *Policy) AdmitsBelow(method, directory string, roles []string) bool {
+// AdmitsBelow reports whether a user who meets some requirements may request some path below a directory.
+func (p *Policy) AdmitsBelow(method, directory string, meets func(Requirement) bool) bool {
 	paths := []string{directory + "/"}
 	for _, c := range slices.Concat(p.Constraints...) {
 		for _, spec := range c.Paths {
@@ -67,7 +67,7 @@ func (p *Policy) AdmitsBelow(method, directory string, roles []string) bool {
 	}
 	return slices.ContainsFunc(paths, func(path string) bool {
 		need := p.Require(method, path)
-		return !need.Forbidden && need.MissingRoles(roles) == nil
+		return !need.Forbidden && meets(need)
 	})
 }
 
