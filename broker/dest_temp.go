@@ -314,7 +314,7 @@ func (r *master) reserveTemp(dest message.Destination) {
 // inTempGrace reports whether clients may still create the temporary destinations of an earlier
 // master again. The first master of a cluster has no such period.
 func (r *master) inTempGrace() bool {
-	if time.Since(r.began) >= r.cfg.TempGrace {
+	if r.edgeGate.openFor(time.Now()) >= r.cfg.TempGrace {
 		return false
 	}
 	terms, ok := r.cfg.Store.(termHistory)

@@ -334,7 +334,11 @@ func (r *master) expireDetached(now time.Time) (more bool) {
 		if r.handover.sealed.Load() {
 			break // the objects are being exported
 		}
-		if (now.Before(d.until) || !r.edgeGate.open.Load()) && len(d.temps)+len(d.subs) > 0 {
+		period := r.cfg.Limits.Reconnect
+		if d.conn.info.ID == unknownOwner {
+			period = r.cfg.TempGrace
+		}
+		if (now.Before(d.until) || !d.until.IsZero() && r.edgeGate.openFor(now) < period) && len(d.temps)+len(d.subs) > 0 {
 			sizes[d] = d.bytesLocked()
 			total += sizes[d]
 		} else {

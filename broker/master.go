@@ -207,7 +207,9 @@ func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*localConn, e
 			return nil, notServing()
 		}
 		if rc, ok := old.out.(*relayConn); ok { // a resume of old could undo the changes of c
-			rc.logReplaced()
+			if rc.logReplaced(); rc.rl.mayHaveGivenUp() && c.sameClient(old) {
+				old.ExpectReconnect()
+			}
 		}
 		old.fail(errorf(KindInvalidClientID, "connect", "the client has reconnected from %s", info.Remote))
 		old.Close()

@@ -41,9 +41,9 @@ type relay struct {
 	out     *framing.Writer
 	ctx     context.Context // done when the stream has ended
 	cancel  context.CancelFunc
-	resumed time.Time   // when the gate opened, if the edge has resumed; only ServeEdge uses it
 	saved   []savedConn // the state that the edge resumes; nil once it is restored
 
+	resumed  atomic.Bool   // the edge has waited at the gate
 	frozen   atomic.Bool   // no further request is executed; see freezeEdges
 	silent   atomic.Bool   // the edge has not answered the freeze, so it may have failed
 	active   atomic.Int64  // requests that were started and are not yet answered
@@ -194,12 +194,12 @@ var errTooLate = errors.New("the node tried to resume its connections after the 
 func (rl *relay) admit(resumes bool) (admitted bool, err error) {
 	r := rl.r
 	if r.edgeGate.join(rl) {
+		rl.resumed.Store(true)
 		alive := time.NewTicker(admissionTimeout / 4) // the restore of many connections can take longer
 		defer alive.Stop()
 		for { // even if the stream ends, because the drop must follow the admission in the log
 			select {
 			case <-r.edgeGate.opened:
-				rl.resumed = time.Now()
 				return true, nil
 			case <-r.ctx.Done():
 				return false, notServing()
@@ -335,7 +335,7 @@ func (rl *relay) termEnds(err error) bool {
 // so that the edge cannot resume deliveries that other consumers have received in the meantime.
 func (rl *relay) release(cause error) {
 	conns := rl.connections()
-	gaveUp := time.Since(rl.resumed) < 2*relaySilence // the edge may have closed its clients while it waited at the gate
+	gaveUp := rl.mayHaveGivenUp()
 	for _, rc := range conns {
 		rc.stop()
 	}
@@ -353,6 +353,12 @@ func (rl *relay) release(cause error) {
 			c.Close()
 		}
 	}
+}
+
+// mayHaveGivenUp reports whether the edge may have closed its clients while it waited at the gate. They can then
+// return to what the previous master has handed over.
+func (rl *relay) mayHaveGivenUp() bool {
+	return rl.resumed.Load() && rl.r.edgeGate.openFor(time.Now()) < 2*relaySilence
 }
 
 // relayed reports whether an edge holds the client's socket.

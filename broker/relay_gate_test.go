@@ -52,7 +52,6 @@ func TestEdgeThatGivesUpAtTheGateLeavesTheBacklogs(t *testing.T) {
 		await(t, c.closed)
 		c.Conn.Close()
 		k.OpenGate()
-		time.Sleep(time.Second)
 		c, err = dial(t, k.b.Broker(), info)
 		check(t, err)
 		c.subscribe(spec)

@@ -260,6 +260,7 @@ const (
 type edgeGate struct {
 	open    atomic.Bool
 	opened  chan struct{} // closed when open is set
+	since   time.Time     // when it was set
 	arrival chan struct{} // signals that an edge was added to waiting
 
 	mu      sync.Mutex
@@ -270,7 +271,7 @@ type edgeGate struct {
 func (g *edgeGate) init(gated bool) {
 	g.opened, g.arrival = make(chan struct{}), make(chan struct{}, 1)
 	if !gated {
-		g.sealed = true
+		g.sealed, g.since = true, time.Now()
 		g.open.Store(true)
 		close(g.opened)
 	}
@@ -307,6 +308,14 @@ func (g *edgeGate) seal() []*relay {
 	all := g.waiting
 	g.sealed, g.waiting = true, nil
 	return all
+}
+
+// openFor returns the time for which clients have been able to return to this master.
+func (g *edgeGate) openFor(now time.Time) time.Duration {
+	if !g.open.Load() {
+		return 0
+	}
+	return now.Sub(g.since)
 }
 
 // await waits until the gate is open. It reports false if ctx ends first.
@@ -351,6 +360,7 @@ func (b *Broker) AwaitEdges(ctx context.Context, expected func() []string) error
 	for _, rl := range edges {
 		rl.out.Add(relaywire.FrameAdmitted, nil, nil)
 	}
+	r.edgeGate.since = time.Now()
 	r.edgeGate.open.Store(true)
 	close(r.edgeGate.opened)
 	for _, s := range r.shards {
