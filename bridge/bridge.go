@@ -39,7 +39,6 @@ import (
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/logline"
 	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/openwire/wire"
 )
 
 // Terms holds the settings of a networkConnector. The fields correspond to those of config.Network.
@@ -108,7 +107,7 @@ type Network struct {
 // New returns a Network without bridges.
 func New(near Near) *Network {
 	near.claims, near.dedups = newClaims(), &dedupRegistry{byDirection: map[direction]*dedup{}}
-	near.registry = &registry{configured: near.Connectors, draining: map[leftover]bool{}, remotes: map[*Bridge]*wire.BrokerInfo{}, replaced: make(chan struct{})}
+	near.registry = &registry{configured: near.Connectors, draining: map[leftover]bool{}, remotes: map[*Bridge]occupation{}, replaced: make(chan struct{})}
 	n := &Network{near: near}
 	n.ctx, n.stop = context.WithCancelCause(context.Background())
 	return n

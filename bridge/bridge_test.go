@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/store"
 )
 
@@ -406,5 +408,28 @@ func TestTwoRemoteBrokersWithOneName(t *testing.T) {
 		hub.await("the first bridge", func() bool { return hub.network.Bridges()[0].Connected })
 		hub.connect(start(t, "same"), func(t *Terms) { t.Name = second })
 		hub.await("the reason", func() bool { return strings.Contains(hub.network.Bridges()[1].Trouble, "its own name") })
+	}
+}
+
+func TestNoBridgeTakesTheClientIDOfAnother(t *testing.T) {
+	remote := func(name, cluster string) *wire.BrokerInfo {
+		return &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: name}, BrokerName: name, NetworkProperties: cluster}
+	}
+	for name, c := range map[string]struct {
+		connector string
+		remote    *wire.BrokerInfo
+		refused   bool
+	}{
+		"another cluster":   {"NC", remote("dc_east", "2"), true},
+		"another node":      {"NC", remote("dc_east", "1"), false},
+		"an unknown broker": {"NC", remote("dc_east", ""), false},
+		"underscores":       {"NC_dc", remote("east", ""), true},
+	} {
+		r, first := New(Near{}).near.registry, &Bridge{terms: &Terms{Name: "NC"}}
+		err := r.occupy(first, remote("dc_east", "1"))
+		r.vacate(first)
+		if err = cmp.Or(err, r.occupy(&Bridge{terms: &Terms{Name: c.connector}}, c.remote)); (err != nil) != c.refused {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

@@ -234,28 +234,38 @@ func (b *Bridge) open(ctx context.Context, address string, f *flow, o peer.Optio
 // errSelf is returned if the remote broker has the same identity as this broker.
 var errSelf = errors.New("the remote broker has the same brokerName as this broker: check that the URI does not point to this broker, or rename one of them")
 
-// occupy records the broker that b connects to. It refuses a broker with the name of another bridge's broker if the bridges
-// would share their client IDs or their connections, because one broker would then get the other's messages.
+// An occupation is the broker that a bridge is or was last connected to.
+type occupation struct {
+	*wire.BrokerInfo
+	vacated bool
+}
+
+// occupy records the broker that b connects to. It returns an error if b would share its client IDs or its connections with the
+// bridge to another broker, because one broker would then get the other's messages.
 func (r *registry) occupy(b *Bridge, remote *wire.BrokerInfo) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	delete(r.remotes, b)
 	for o, other := range r.remotes {
-		if o == b || other.BrokerName != remote.BrokerName {
-			continue
-		}
-		// The properties name a Quorate cluster.
+		sameClient := o.terms.Name+"_"+other.BrokerName == b.terms.Name+"_"+remote.BrokerName
+		// The properties name a Quorate cluster. Without them, the broker may be the slave that has replaced the other.
 		twoClusters := other.NetworkProperties != remote.NetworkProperties && other.NetworkProperties != "" && remote.NetworkProperties != ""
-		if o.terms.Name == b.terms.Name || twoClusters && *other.BrokerID == *remote.BrokerID {
-			return fmt.Errorf("the broker at %s has the brokerName %q too: give each broker of the network its own name", o.far.URL, remote.BrokerName)
+		switch {
+		case sameClient && other.BrokerName != remote.BrokerName:
+			return fmt.Errorf("the connector %s and its broker %q form the same client id: rename one connector", o.terms.Name, other.BrokerName)
+		case sameClient && !other.vacated, twoClusters && *other.BrokerID == *remote.BrokerID:
+			return fmt.Errorf("the broker at %s has the brokerName %q too: give the broker of this bridge its own name", o.far.URL, remote.BrokerName)
 		}
 	}
-	r.remotes[b] = remote
+	r.remotes[b] = occupation{BrokerInfo: remote}
 	return nil
 }
 
-// vacate ends occupy.
+// vacate records that b is disconnected.
 func (r *registry) vacate(b *Bridge) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.remotes, b)
+	if last, ok := r.remotes[b]; ok {
+		r.remotes[b] = occupation{last.BrokerInfo, true}
+	}
 }

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -26,8 +27,8 @@ type registry struct {
 	bridges    []*Bridge
 	configured []string // names of all connectors, including those that have no bridge yet
 	draining   map[leftover]bool
-	remotes    map[*Bridge]*wire.BrokerInfo // see occupy
-	replaced   chan struct{}                // closed by replace
+	remotes    map[*Bridge]occupation // see occupy
+	replaced   chan struct{}          // closed by replace
 }
 
 func (r *registry) add(bridges []*Bridge) {
@@ -44,6 +45,7 @@ func (r *registry) replace(bridges []*Bridge, configured []string) {
 		r.replaced = make(chan struct{})
 	}
 	r.bridges, r.configured = bridges, configured
+	maps.DeleteFunc(r.remotes, func(b *Bridge, _ occupation) bool { return !slices.Contains(bridges, b) })
 }
 
 // changed returns a channel that is closed when the bridges are next replaced.
