@@ -172,7 +172,11 @@ func (n *Node) reloadIf(force bool, unchanged func() bool) (console.ConfigDiff, 
 	if err == nil && !c.diff.Restart {
 		err = c.passTo(n, (*broker.Broker).CheckReload)
 	}
-	if err == nil && !c.diff.Restart && (force || len(c.diff.Drops) == 0) {
+	switch {
+	case err != nil, c.diff.Restart:
+	case !force && len(c.diff.Drops) > 0:
+		err = errDrops
+	default:
 		access, err = applyAccess(c.cfg) // first, because the new routes may rely on the new permissions
 	}
 	if resume(); err == nil {

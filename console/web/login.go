@@ -227,7 +227,8 @@ func MaySend(record string, guard, realm *access.Guard, p *webaccess.Policy) boo
 	case name == defaultAdmin.user.Name:
 		return guard == nil && realm == nil
 	case name == anonymous.Name:
-		return open(jolokiaPath) || open(jolokiaPath+"/") || path != "" && guard == nil && open(path)
+		exec := p != nil && p.AdmitsBelow(http.MethodGet, jolokiaPath+"/exec", func(need webaccess.Requirement) bool { return need.Open })
+		return exec || open(jolokiaPath) || open(jolokiaPath+"/") || path != "" && guard == nil && open(path)
 	}
 	k := cachedLogin{guard: guard, realm: realm}
 	if !k.resume(record) {
