@@ -741,3 +741,19 @@ func TestOlderNodeDoesNotEmptyTheBin(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoredSubscriptionGetsNoEarlierMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withBin(c)
+			withPolicy(func(p *Policy) { p.Recovery, p.AlwaysRetroactive = RecoverCount, true })(c)
+		})
+		c, spec := r.connect("c"), Spec{Destination: topicNamed("t"), DurableName: "s"}
+		r.must(wait(t, c.subscribe(spec).Close))
+		c.sends(spec.Destination, 1, 2)
+		r.must(r.b.DeleteDurable(t.Context(), "c", "s"))
+		r.restoreAll(Change{Done: 2})
+		c.subscribe(spec)
+		c.wantSettled("1 2")
+	})
+}

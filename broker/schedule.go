@@ -228,7 +228,7 @@ const (
 // fires a job only if the job still has the due time that the scheduler read. Each delivery
 // therefore happens once, even if it is proposed twice.
 type scheduler struct {
-	overdraft int64 // see mayCopy
+	overdraftEnd int64 // the usage of the store at which mayCopy refuses, or 0 while the disks have space
 
 	r    *master
 	c    *localConn // the internal connection that sends the messages
@@ -556,21 +556,16 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 const maxOverdraft = 64 << 20
 
 // mayCopy reports whether the store takes the further copies of a last firing. They may exceed its limits a little, because
-// jobs that have filled the store would otherwise never fire. A slave reports no deficit, so mayCopy counts the overdraft.
-func (s *scheduler) mayCopy(bytes int64) bool {
+// jobs that have filled the store would otherwise never fire. A slave reports no deficit, so mayCopy watches the store's growth.
+func (s *scheduler) mayCopy() bool {
 	disk := &s.r.usage.store
-	switch {
-	case bytes == 0:
-	case disk.left.Load() < -s.r.cfg.Limits.Store/4:
-		return false
-	case disk.disk.Load() > 0:
-		s.overdraft = 0
-	case s.overdraft >= maxOverdraft:
-		return false
-	default:
-		s.overdraft += bytes
+	used := disk.used.Load()
+	if disk.disk.Load() > 0 {
+		s.overdraftEnd = 0
+	} else if s.overdraftEnd == 0 {
+		s.overdraftEnd = used + maxOverdraft
 	}
-	return true
+	return disk.left.Load() >= -s.r.cfg.Limits.Store/4 && (s.overdraftEnd == 0 || used < s.overdraftEnd)
 }
 
 // checkDisks returns errJobWaits while a limit of the store or the spill refuses the message.
@@ -584,7 +579,7 @@ func (o *occurrence) checkDisks(send *outgoing) error {
 		}
 	} else if o.fire.Next == 0 { // the message replaces its job in the store
 		l, reason = u.volatileCopyLimit(send), forDestination
-		if l == nil && !o.s.mayCopy(send.copyBytes()) {
+		if l == nil && send.stored > 1 && !o.s.mayCopy() {
 			l = u.storeLimit()
 		}
 	}

@@ -228,7 +228,7 @@ func (s *Subscription) mayRecover() bool {
 // An MQTT session needs it, because it creates its subscriptions without a consumer, and so without a backfill.
 func (s *Subscription) recoverUnused() {
 	box := s.storedMailbox()
-	if box == nil || !s.mayRecover() || !box.recovering.CompareAndSwap(false, true) {
+	if box == nil || !s.mayRecover() || s.conn.info.Protocol == internalProtocol || !box.recovering.CompareAndSwap(false, true) {
 		return
 	}
 	defer box.recovering.Store(false)

@@ -257,6 +257,7 @@ func (ws *wills) schedule(w *will) {
 	switch grace, delay := time.Until(w.graceEnd), time.Until(w.due); {
 	case ws.stopped:
 	case w.state == willInGrace && !ws.r.edgeGate.open.Load(): // the connection may be waiting to resume
+		w.graceEnd = time.Now().Add(willGrace)
 		ws.wait(w, willInGrace, gateTimeout, ws.schedule)
 	case grace > 0:
 		ws.wait(w, willInGrace, grace, ws.schedule)
