@@ -231,8 +231,12 @@ func (l *source) abortAtOverrun() {
 	if m == nil || l.aborted || c.info.Protocol == internalProtocol {
 		return
 	}
-	// A subscriber with a small share is spared, until such subscribers have doubled the usage.
-	if limit := c.r.usage.spillOverrun(); limit != nil && !m.Status().Complete && (l.box.stats.volatileBytes.Load() > limit.max/4 || limit.used > 2*limit.max || c.r.admission.unspilled.Load() > 0) {
+	limit := c.r.usage.spillOverrun()
+	if limit == nil || m.Status().Complete {
+		return
+	}
+	// A subscriber with a small share is spared, until such subscribers have doubled the usage or the spill fails.
+	if l.box.stats.volatileBytes.Load() > limit.max/4 || limit.used > 2*limit.max || c.r.admission.unspilled.Load() > 0 {
 		l.aborted = true
 		c.r.cfg.Logger.Warn("Disconnecting a subscriber with a backlog: "+limit.String(), "client", clip(c.name()), "remote", c.info.Remote, "destination", clip(l.sub.spec.Destination.String()))
 		c.r.wg.Go(func() {

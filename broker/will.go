@@ -416,8 +416,8 @@ func (ws *wills) takeOver(all []*handover.Will) {
 	for _, c := range all {
 		w := ws.add(c.Client, nil, Will{c.Message, c.Delay})
 		w.record, w.due, w.graceEnd = cmp.Or(c.UserRecord, byClaim), localTime(c.Due), localTime(c.GraceEnd) // 0.3 records no claim
-		if c.GraceEnd != 0 {                                                                                 // the edges must have time to resume
-			w.graceEnd = now.Add(max(w.graceEnd.Sub(now), 2*gateTimeout))
+		if c.GraceEnd != 0 {
+			w.graceEnd = now.Add(max(w.graceEnd.Sub(now), 2*gateTimeout)) // the edges must have time to resume
 		}
 		ws.schedule(w)
 	}

@@ -236,7 +236,8 @@ func (n *Network) add(c *composite, nested bool) error {
 		if err := b.options(query); err != nil {
 			return err
 		}
-		if mixed = mixed || i > 0 && secure && b.AnyHost != anyHost; nested || c.scheme == "failover" {
+		mixed = mixed || i > 0 && secure && b.AnyHost != anyHost
+		if nested || c.scheme == "failover" {
 			n.ignoreOptions(scheme, query)
 		}
 	}
