@@ -217,7 +217,9 @@ func (f *flow) scheduled() {
 func (f *flow) canceled() {
 	const day = 24 * time.Hour
 	c := f.client("p")
-	c.protocol = stomp
+	if c.protocol = stomp; f.Crashes {
+		c.refusals = []string{"Internal error"} // a damaged index can hide the jobs until it is repaired
+	}
 	send := func(headers ...string) {
 		c.think()
 		for c.connect(); c.call("SEND", []byte{}, headers...) != nil; {
