@@ -103,6 +103,7 @@ func TestBadResponsesOfAnIssuer(t *testing.T) {
 			fmt.Fprint(w, strings.Repeat(" ", maxDocument), i.KeySet())
 		case "silent":
 			<-r.Context().Done()
+			panic(http.ErrAbortHandler) // a return would send an empty response, which the client might still read
 		}
 	}))
 	defer s.Close()
