@@ -248,6 +248,7 @@ const termRecordTimeout = gateTimeout + time.Second
 type edgeLog struct {
 	master   uint64 // MasterID in the latest term record; 0 if it has none or is unknown
 	admitted bool   // that master has admitted the session
+	started  bool   // a term record or a snapshot was applied since the node started
 	// resumable means that every master that has served since the session's admission has held the
 	// session's connections. No other consumer has then received their deliveries.
 	resumable bool
@@ -274,7 +275,7 @@ func (e *Edge) Observe(o store.Observation) {
 	l := &e.log
 	if o.TermRecord || o.Snapshot {
 		gated := len(o.Tags) > 0 && o.Tags[0].Owner == tagGated
-		l.master, l.admitted, l.resumable = 0, false, l.resumable && gated
+		l.master, l.admitted, l.resumable, l.started = 0, false, l.resumable && gated, true
 	}
 	if o.Snapshot {
 		e.askReadmission()
@@ -363,7 +364,7 @@ func (e *Edge) awaitTermRecord(ctx context.Context, master uint64) error {
 		if e.log.changed == nil {
 			e.log.changed = make(chan struct{})
 		}
-		changed, unknown := e.log.changed, e.log.master == 0 && !e.log.resumable
+		changed, unknown := e.log.changed, e.log.started && e.log.master == 0 && !e.log.resumable
 		e.mu.Unlock()
 		if unknown { // a snapshot may have hidden the record
 			return nil
