@@ -13,12 +13,12 @@ import (
 // every connect and whenever a broker sends its list of durable subscriptions. mu is held.
 func (f *flow) reconcile() {
 	source, target := f.near.subscriptions(), f.mu.remoteDurables
-	targetKnown := f.mu.haveList
+	targetKnown := f.mu.lists > 0
 	if f.inward {
 		source, target, targetKnown = target, source, true
 	}
 	t := &f.mu.demands
-	if !f.mu.restored && (!f.inward || f.mu.haveList) {
+	if !f.mu.restored && (!f.inward || f.mu.lists > 0) {
 		f.mu.restored = true
 		f.restore(source)
 	}
@@ -85,7 +85,7 @@ func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 	defer f.releaseUnlisted()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.mu.haveList, f.mu.informed = true, f.mu.informed || f.mu.watching
+	f.mu.informed = f.mu.informed || f.mu.watching
 	f.mu.lists++
 	f.mu.restored = f.mu.restored && !f.inward // the permissions may have hidden a subscription from an earlier list
 	f.mu.remoteDurables = slices.DeleteFunc(info.SubscriptionInfos, func(s *wire.ConsumerInfo) bool {
@@ -108,7 +108,7 @@ func (f *flow) relistAt(broker *peer.Peer) {
 		return
 	}
 	f.mu.relistAgain[broker] = false
-	defer time.AfterFunc(relistGap, func() {
+	time.AfterFunc(relistGap, func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		again := f.mu.relistAgain[broker]

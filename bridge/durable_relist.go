@@ -27,7 +27,7 @@ func (t *table) ambiguous(s subscriber) bool {
 // verifySubscribers. mu is held.
 func (f *flow) markUnverified(name string) {
 	t := &f.mu.demands
-	if !t.foreign || !f.mu.haveList {
+	if !t.foreign || f.mu.lists == 0 {
 		return
 	}
 	mark := func(s subscriber, info *wire.ConsumerInfo) {

@@ -48,8 +48,7 @@ type flow struct {
 		problem        string
 		risks          risks
 		remoteDurables []*wire.ConsumerInfo        // durable subscriptions at the remote broker
-		haveList       bool                        // the remote broker has sent remoteDurables
-		lists          int                         // how often it has
+		lists          int                         // how often the remote broker has sent remoteDurables
 		relistAgain    map[*peer.Peer]bool         // has the brokers within their relistGap
 		restored       bool                        // the flow's subscriptions at the source broker are in the table
 		unverified     map[*wire.ConsumerInfo]bool // subscribers that may have been deleted; see markUnverified

@@ -571,15 +571,18 @@ func (s *scheduler) mayCopy() bool {
 // checkDisks returns errJobWaits while a limit of the store or the spill refuses the message.
 func (o *occurrence) checkDisks(send *outgoing) error {
 	u := &o.s.r.usage
-	l, reason := u.fullFor(send, send.size), forStore
-	if !send.logged() {
-		if reason = forSpill; o.s.waitsBehind(waitKey{send.msg.Destination, forSpill}, o.job) {
-			o.waits = reason
-			return errJobWaits
-		}
-	} else if o.fire.Next == 0 { // the message replaces its job in the store
-		l, reason = u.volatileCopyLimit(send), forDestination
-		if l == nil && send.stored > 1 && !o.s.mayCopy() {
+	var l *limit
+	reason := forDestination
+	switch {
+	case !send.logged() && o.s.waitsBehind(waitKey{send.msg.Destination, forSpill}, o.job):
+		o.waits = forSpill
+		return errJobWaits
+	case !send.logged():
+		l, reason = u.fullFor(send, send.size), forSpill
+	case o.fire.Next != 0:
+		l, reason = u.fullFor(send, send.size), forStore
+	default: // the message replaces its job in the store
+		if l = u.volatileCopyLimit(send); l == nil && send.stored > 1 && !o.s.mayCopy() {
 			l = u.storeLimit()
 		}
 	}

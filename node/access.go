@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/web"
 	"github.com/quorate/quorate/filewatch"
-	"github.com/quorate/quorate/internal/webaccess"
 )
 
 // watchAccess reloads logins and permissions when one of their files or the LDAP permissions
@@ -176,8 +174,8 @@ func (n *Node) accessChanges(cfg *config.Config) (all []console.ConfigChange) {
 }
 
 func (n *Node) operatorMaySend(record string) bool {
-	may := func(p *webaccess.Policy) bool { return web.MaySend(record, n.guard.Load(), n.realm.Load(), p) }
-	return may(n.cfg.Console.Policy) && may(cmp.Or(n.latestPolicy.Load(), n.cfg.Console.Policy))
+	guard, realm, latest := n.guard.Load(), n.realm.Load(), n.latestPolicy.Load()
+	return web.MaySend(record, guard, realm, n.cfg.Console.Policy) && (latest == nil || web.MaySend(record, guard, realm, latest))
 }
 
 func (n *Node) operatorRefresher(record string) func(context.Context) (string, error) {
