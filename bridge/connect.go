@@ -252,7 +252,7 @@ func (r *registry) occupy(b *Bridge, remote *wire.BrokerInfo) error {
 		twoClusters := other.NetworkProperties != remote.NetworkProperties && other.NetworkProperties != "" && remote.NetworkProperties != ""
 		switch {
 		case sameClient && other.BrokerName != remote.BrokerName:
-			return fmt.Errorf("the connector %s and its broker %q form the same client id: rename one connector", o.terms.Name, other.BrokerName)
+			return fmt.Errorf("this bridge would have the same client id as the bridge of the connector %s to the broker %q: rename one of the connectors", o.terms.Name, other.BrokerName)
 		case sameClient && !other.vacated, twoClusters && *other.BrokerID == *remote.BrokerID:
 			return fmt.Errorf("the broker at %s has the brokerName %q too: give the broker of this bridge its own name", o.far.URL, remote.BrokerName)
 		}

@@ -190,7 +190,7 @@ func (b *Bridge) inherits(l leftover, topics []message.Destination, known bool) 
 	case !known, slices.ContainsFunc(heirs, unconnected) && (mine || len(heirs) == 1):
 		return false, "they wait until the other connectors have connected, because one of those may lead to the same broker"
 	case mine && slices.ContainsFunc(topics, func(d message.Destination) bool { return hasWildcardChar(d.Name) && !b.terms.forwards(d, l.inward) }):
-		// A wildcard hides what the old connector has excluded.
+		// A wildcard subscription may hold topics that the old connector excluded, and its exclusions are unknown.
 		return false, "no connector forwards all their topics: restore the old connector, or delete them"
 	case mine && i >= 0:
 		return false, "they may belong to the connector " + heirs[i].terms.Name + ", which has other lists or logins: restore the old name, or delete them"

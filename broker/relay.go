@@ -355,8 +355,8 @@ func (rl *relay) release(cause error) {
 	}
 }
 
-// mayHaveGivenUp reports whether the edge may have closed its clients while it waited at the gate. They can then
-// return to what the previous master has handed over.
+// mayHaveGivenUp reports whether the edge may have closed its clients while it waited at the gate. The master then keeps
+// their temporary destinations and non-durable subscriptions until they reconnect.
 func (rl *relay) mayHaveGivenUp() bool {
 	return rl.resumed.Load() && rl.r.edgeGate.openFor(time.Now()) < 2*relaySilence
 }

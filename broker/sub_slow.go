@@ -235,7 +235,7 @@ func (l *source) abortAtOverrun() {
 	if limit == nil || m.Status().Complete {
 		return
 	}
-	// A subscriber with a small share is spared, until such subscribers have doubled the usage or the spill fails.
+	// A subscriber with at most a quarter of the limit stays connected, unless the usage is twice the limit or the spill cannot be written.
 	if l.box.stats.volatileBytes.Load() > limit.max/4 || limit.used > 2*limit.max || c.r.admission.unspilled.Load() > 0 {
 		l.aborted = true
 		c.r.cfg.Logger.Warn("Disconnecting a subscriber with a backlog: "+limit.String(), "client", clip(c.name()), "remote", c.info.Remote, "destination", clip(l.sub.spec.Destination.String()))

@@ -114,7 +114,7 @@ func (w *accessWatch) apply(cfg *config.Config) (changes []console.ConfigChange,
 	}
 	w.n.useTokenIssuers(cfg)
 	w.n.latestPolicy.Store(cfg.Console.Policy)
-	if w.n.realm.Load() != nil { // new users need the restrictions of their jetty.xml, which take effect at a restart
+	if w.n.realm.Load() != nil { // the users of a newly imported jetty.xml wait for a restart, like its ports and TLS settings
 		w.n.realm.Store(cfg.Console.Users)
 	}
 	if guard != nil {

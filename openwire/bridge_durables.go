@@ -170,7 +170,7 @@ func (c *connection) divideList(list []*wire.ConsumerInfo, inParts bool) (parts 
 			part.BrokerID = &wire.BrokerID{Value: handshake.MoreParts}
 		}
 		switch _, err := trial.Append(nil, part); {
-		case err == nil && size <= math.MaxInt16: // Java reads no longer list
+		case err == nil && size <= math.MaxInt16: // the Java client cannot read a longer list
 			if parts = append(parts, part); size >= len(list) {
 				return parts
 			}

@@ -78,7 +78,7 @@ func (c *connection) identify(mayBeBridge bool) {
 	if id != c.sentBrokerID {
 		c.sentBrokerID = id
 		info := &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: id}, BrokerName: c.opt.BrokerName, BrokerURL: cmp.Or(c.opt.URL, "tcp://"+c.conn.LocalAddr().String())}
-		if c.out.outgoing.quorateClient && c.opt.ResourceID != "" { // lets a bridge tell two clusters with one name apart
+		if c.out.outgoing.quorateClient && c.opt.ResourceID != "" { // a bridge uses it to distinguish clusters with the same name
 			info.NetworkProperties = "quorateCluster=" + c.opt.ResourceID + "\n"
 		}
 		c.send(info)

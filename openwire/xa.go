@@ -166,7 +166,7 @@ func (c *connection) respondVote(r request, vote int) {
 func (c *connection) recoverBranches(r request) {
 	all := []wire.Data{}
 	branches := c.bc.Branches()
-	for _, b := range branches[:min(len(branches), math.MaxInt16)] { // Java reads no longer list; the next scan finds the rest
+	for _, b := range branches[:min(len(branches), math.MaxInt16)] { // the Java client cannot read a longer list; the next scan finds the rest
 		all = append(all, &wire.XATransactionID{FormatID: b.Format, GlobalTransactionID: b.Global, BranchQualifier: b.Branch})
 	}
 	c.respond(&wire.DataArrayResponse{Response: wire.Response{CorrelationID: r.id}, Data: all})
