@@ -72,6 +72,9 @@ var errIgnored = errors.New("the XA branch already contains the command or is ro
 // branch begins or joins a branch, and returns its transaction if it is still open. Every command checks
 // for a replay, because the commands of a session overtake a Begin that waits in the main queue.
 func (c *connection) branch(l *sessionQueue, id *wire.XATransactionID) (*broker.Tx, error) {
+	if c.bridge != "" { // its messages name no sender, so any user could roll the branch back
+		return nil, xaError(invalid("a network bridge cannot use XA transactions"))
+	}
 	if c.reconnected && c.xaReplay.isUnreported(id) {
 		if err := l.conn.RepeatBranch(xid(id)); err != nil {
 			return nil, xaError(err)
@@ -80,7 +83,7 @@ func (c *connection) branch(l *sessionQueue, id *wire.XATransactionID) (*broker.
 	}
 	tx, err := l.conn.Branch(xid(id), c.reconnected)
 	if c.reconnected && broker.KindOf(err) == broker.KindNotFound && err != nil || errors.Is(err, broker.ErrTorn) {
-		return nil, errIgnored
+		return nil, errors.Join(errIgnored, err)
 	}
 	return tx, xaError(err)
 }
@@ -109,6 +112,11 @@ func unlessIgnored(err error) error {
 	return err
 }
 
+// awaitsManager reports whether err names a branch that its transaction manager has yet to end or forget.
+func awaitsManager(err error) bool {
+	return errors.Is(err, broker.ErrPrepared) || errors.Is(err, broker.ErrForced) || errors.Is(err, broker.ErrForcedBack)
+}
+
 // transactXA handles a TransactionInfo for an XA branch.
 func (c *connection) transactXA(l *sessionQueue, r request, info *wire.TransactionInfo, id *wire.XATransactionID) {
 	c.xaReplay.usesXA.Store(true)
@@ -117,7 +125,11 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 	switch info.Step {
 	case wire.Begin:
 		_, err := c.branch(l, id)
-		c.answer(r, unlessIgnored(err))
+		if replayed := c.xaReplay.takeBegin(id); !replayed && awaitsManager(err) {
+			done(err) // the prepare of new work would report the outcome of the earlier branch
+		} else {
+			c.answer(r, unlessIgnored(err))
+		}
 	case wire.End:
 		c.xaReplay.pace(func() { c.answer(r, nil) })
 	case wire.Prepare:

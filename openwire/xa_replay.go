@@ -41,13 +41,18 @@ type xaReplay struct {
 	usesXA atomic.Bool // the client has named an XA branch on this connection
 
 	mu            sync.Mutex
-	replayed      map[wire.XATransactionID]struct{} // replayed branches that are not yet reported to the broker
-	failedPrepare wire.XATransactionID              // the last branch whose prepare failed
-	holding       *time.Timer                       // calls release at the end of the window; nil unless responses are held
-	held          []func()                          // the held responses, oldest first
+	replayed      map[wire.XATransactionID]replayedBranch // until each replayed Begin is handled
+	failedPrepare wire.XATransactionID                    // the last branch whose prepare failed
+	holding       *time.Timer                             // calls release at the end of the window; nil unless responses are held
+	held          []func()                                // the held responses, oldest first
 
 	// local has the replayed local transactions, each with the consumers that have acknowledged in it since.
 	local map[wire.LocalTransactionID]map[*consumer]bool
+}
+
+type replayedBranch struct {
+	begins   int  // the Begin commands that are not handled yet
+	reported bool // the broker knows of the replay
 }
 
 // reset discards the state of the previous login. Only the reading goroutine calls it.
@@ -109,9 +114,9 @@ func (s *xaReplay) note(d wire.Data) {
 		}
 	case *wire.XATransactionID:
 		if s.replayed == nil {
-			s.replayed = make(map[wire.XATransactionID]struct{})
+			s.replayed = make(map[wire.XATransactionID]replayedBranch)
 		}
-		s.replayed[*id] = struct{}{}
+		s.replayed[*id] = replayedBranch{begins: s.replayed[*id].begins + 1}
 		if s.holding == nil && s.unfinished != *id && s.unfinished != (wire.XATransactionID{}) {
 			s.holding = time.AfterFunc(s.left, s.release)
 		}
@@ -191,15 +196,31 @@ func (s *xaReplay) hasReplayed() bool {
 func (s *xaReplay) isUnreported(id *wire.XATransactionID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, replayed := s.replayed[*id]
-	return replayed
+	b, replayed := s.replayed[*id]
+	return replayed && !b.reported
 }
 
 // noteReported records that the broker knows of the replay of a branch.
 func (s *xaReplay) noteReported(id *wire.XATransactionID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.replayed, *id)
+	if b, replayed := s.replayed[*id]; replayed {
+		b.reported = true
+		s.replayed[*id] = b
+	}
+}
+
+// takeBegin reports whether a Begin, which has just been handled, was replayed.
+func (s *xaReplay) takeBegin(id *wire.XATransactionID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b, replayed := s.replayed[*id]
+	if b.begins--; b.begins <= 0 && b.reported {
+		delete(s.replayed, *id)
+	} else if replayed {
+		s.replayed[*id] = b
+	}
+	return replayed
 }
 
 // noteLocalAck records that a consumer has acknowledged in a local transaction on this connection.

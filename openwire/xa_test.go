@@ -197,6 +197,32 @@ func TestReplayOfACommittedBranch(t *testing.T) {
 	})
 }
 
+func TestIDOfAPreparedBranchIsRefusedAfterTheReplay(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		x, p := branchID("x"), login(t, address, "c")
+		p.sendInBranch(x, "once")
+		p.steps(x, wire.Prepare, "vote 0")
+		p.conn.Close()
+		p = login(t, address, "c", func(i *wire.ConnectionInfo) { i.FailoverReconnect = true })
+		p.sendInBranch(x, "once")
+		p.send("out", "ends the replay")
+		p.steps(x, wire.Begin, "-6", wire.CommitTwoPhase, "done")
+		p.consume("out", 1, 10)
+		p.receive("ends the replay", "once")
+	})
+}
+
+func TestBridgeCannotBeginABranch(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := dial(t, address, wire.Options{})
+		p.write(&wire.BrokerInfo{BrokerName: "other", NetworkConnection: true})
+		p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
+		p.steps(branchID("x"), wire.Begin, "-3")
+	})
+}
+
 // sendInBranch begins a branch, sends a message in it and ends the branch.
 func (p *peer) sendInBranch(x *wire.XATransactionID, text string) {
 	p.t.Helper()
