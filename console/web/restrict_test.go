@@ -172,6 +172,13 @@ func TestRestrictionsOfReloadedFilesApplyToo(t *testing.T) {
 	s := restrictedBy(t, mapping("/api/*", "user,admin", "true", ""), "")
 	s.latest.Store(restrictedBy(t, mapping("/api/*", "monitor,admin", "true", ""), "").slaveConfig.Policy)
 	s.expect(by("viewer", "GET /api/v1/queues", 403), by("mon", "GET /api/v1/queues", 403), by("root", "GET /api/v1/queues", 200))
+
+	deny := func(operation string) string {
+		return `<deny><mbean><name>org.apache.activemq:*</name><operation>` + operation + `</operation></mbean></deny>`
+	}
+	s = restrictedBy(t, "", deny("pause"))
+	s.latest.Store(restrictedBy(t, "", deny("purge")).slaveConfig.Policy)
+	s.expect(by("root", exec("pause"), 403), by("root", exec("purge"), 403), by("root", exec("resume"), 200))
 }
 
 func TestLoginTurnedOff(t *testing.T) {

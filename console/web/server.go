@@ -150,7 +150,10 @@ func (s *Server) routes() http.Handler {
 	s.health(mux)
 	protected := http.NewServeMux()
 	protected.Handle("GET /metrics", metrics.Handler())
-	agent := jolokia.Restricted(s.cfg.Policy.Jolokia, s.cfg.Scheme == "https")
+	agent := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		rules := s.cfg.Policy.Jolokia.And(cmp.Or(s.cfg.LatestPolicy(), s.cfg.Policy).Jolokia)
+		jolokia.Restricted(rules, s.cfg.Scheme == "https").ServeHTTP(w, r)
+	})
 	protected.Handle(jolokiaPath, agent)
 	protected.Handle(jolokiaPath+"/", agent)
 	gateway := newGateway()
