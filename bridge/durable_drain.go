@@ -160,13 +160,23 @@ func (d *drainer) replaces(l leftover, topics []message.Destination) bool {
 	f := d.flows[i]
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for s := range f.mu.demands.each() {
-		overlaps := func(t message.Destination) bool { return wildcard.Overlap(t.Name, s.info.Destination.Name) }
-		if s.durable() && (s.wanted() || s.refused) && !s.exists && s.phase != open && slices.ContainsFunc(topics, overlaps) {
+	t := &f.mu.demands
+	overlaps := func(name string) bool {
+		return slices.ContainsFunc(topics, func(d message.Destination) bool { return wildcard.Overlap(d.Name, name) })
+	}
+	for s := range t.each() {
+		if s.durable() && (s.wanted() || s.refused) && !s.exists && s.phase != open && overlaps(s.info.Destination.Name) {
 			return false
 		}
 	}
-	return f.mu.informed && f.mu.demands.complete
+	for _, info := range t.subscribers {
+		for dest := range t.destinations(info) {
+			if t.ignores(info, dest) && t.reachable(info.BrokerPath) && overlaps(dest.Name) {
+				return false
+			}
+		}
+	}
+	return f.mu.informed && t.complete
 }
 
 // runDrain runs the flow of a drain. It returns nil when all its subscriptions are deleted.

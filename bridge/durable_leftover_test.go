@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // The client id of a bridge to the broker dc_east has the same suffix as that of a bridge to the
@@ -66,6 +67,23 @@ func TestRemovedConnectorIsDrainedByAnUnchangedOne(t *testing.T) {
 }
 
 // The source refuses the subscription of the renamed connector, so the old one must survive several probes.
+func TestLeftoverServesAnOfflineSubscriberWithDynamicOnly(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.target.subscribe("ann", "a", wire.ConsumerInfo{})
+		l.up()
+		l.source.awaitBridgeTopics("a")
+		l.down()
+		l.up(func(t *Terms) { t.Name, t.DynamicOnly = "renamed", true })
+		here, renamed, sent := l.source.client(), time.Now(), 0
+		l.source.await("the probes", func() bool {
+			l.source.send(here, "/topic/a", "m")
+			sent++
+			l.target.awaitPending("ann", uint64(sent))
+			return time.Since(renamed) > 2*minRetryDelay
+		})
+	})
+}
+
 func TestLeftoverStaysUntilItIsReplaced(t *testing.T) {
 	t.Parallel()
 	a, b := startWith(t, broker.Config{Name: "a", Limits: broker.Limits{Quotas: &limits.Quotas{Durables: 1}}}, 0), start(t, "b")
