@@ -45,3 +45,14 @@ func TestRoom(t *testing.T) {
 		t.Fatalf("%v were delivered, want 5", got)
 	}
 }
+
+func TestCloseDropsTheValuesThatATransactionKeeps(t *testing.T) {
+	m, c, e := New(Limits{Messages: 100, Bytes: 1 << 20}, 0, false), &Consumer{Credit: 1}, &Entry{Place: Place{Seq: 1}, Size: 60, Value: "body"}
+	m.Add(c)
+	m.Arrive(e)
+	m.Dispatch(0)
+	m.Ack(e, c)
+	if m.Close(); e.Value != nil {
+		t.Error("the acknowledged entry still has its value")
+	}
+}

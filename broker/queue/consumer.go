@@ -169,8 +169,8 @@ func (m *Machine) Leave(c *Consumer, reason Reason) {
 	}
 }
 
-// Close returns all credit that the machine holds to the consumers' pools. The machine must not be
-// used afterward.
+// Close returns all credit that the machine holds to the consumers' pools, and drops the values of acknowledged
+// entries, which a transaction may keep for long. The machine must not be used afterward.
 func (m *Machine) Close() {
 	for _, c := range m.cs.all {
 		if c.Pool != nil {
@@ -180,6 +180,9 @@ func (m *Machine) Close() {
 	for _, e := range m.window.live() {
 		if e.state == Delivered && e.holdsCredit && e.consumer.Pool != nil {
 			e.consumer.Pool.Give(1)
+		}
+		if e.state == Held && e.consumer != nil {
+			e.Value = nil
 		}
 	}
 }
