@@ -115,7 +115,8 @@ func (w *model) quiesce() {
 		}
 		w.dispatch()
 		check(w.t, w.m)
-		if !w.woken && len(w.log)+len(w.posted)+len(w.inbox)+len(w.loader) == 0 {
+		// Two consumers of one pool in a stalled machine pass a credit back and forth. A broker gives a pool one consumer in each machine.
+		if (!w.woken || w.m.stalled) && len(w.log)+len(w.posted)+len(w.inbox)+len(w.loader) == 0 {
 			break
 		}
 	}
