@@ -35,10 +35,13 @@ func isGatewayRequest(r *http.Request) bool {
 }
 
 // A gateway sends and receives messages over HTTP, like ActiveMQ's MessageServlet.
-type gateway struct{ readers readers }
+type gateway struct {
+	readers  readers
+	pathOnly func() bool // reports whether a request must name one destination, in its path
+}
 
-func newGateway() http.Handler {
-	return &gateway{readers: readers{all: map[readerKey]*reader{}}}
+func newGateway(pathOnly func() bool) http.Handler {
+	return &gateway{pathOnly: pathOnly, readers: readers{all: map[readerKey]*reader{}}}
 }
 
 // ServeHTTP implements http.Handler.
@@ -76,11 +79,15 @@ func (g *gateway) serve(w *budget.Exchange, r *http.Request, s *model.Session) e
 	return err
 }
 
+func nameInPath(r *http.Request) string {
+	return strings.TrimSpace(strings.ReplaceAll(strings.Trim(strings.TrimPrefix(r.URL.Path, messagesPath), "/"), "/", "."))
+}
+
 // destination parses the destination of a request. A name without a type is a topic.
-func destination(r *http.Request) (message.Destination, error) {
-	name := r.FormValue("destination")
-	if name == "" {
-		name = strings.ReplaceAll(strings.Trim(strings.TrimPrefix(r.URL.Path, messagesPath), "/"), "/", ".")
+func (g *gateway) destination(r *http.Request) (message.Destination, error) {
+	name := cmp.Or(r.FormValue("destination"), nameInPath(r))
+	if (name != nameInPath(r) || strings.ContainsAny(name, ",*>")) && g.pathOnly() {
+		return message.Destination{}, fmt.Errorf("%w: jetty.xml restricts single destinations, so use %s/NAME, without a list, a wildcard or the parameter destination", model.ErrForbidden, messagesPath)
 	}
 	prefix, rest, typed := strings.Cut(name, "://")
 	d := message.Destination{Kind: message.Topic, Name: name}
@@ -117,7 +124,7 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 		g.readers.unsubscribe(keyOf(s, r.FormValue("clientId")))
 		return nil
 	}
-	to, err := destination(r)
+	to, err := g.destination(r)
 	if err != nil {
 		return err
 	}
@@ -220,7 +227,7 @@ func setHeaders(m *message.Message, r *http.Request) error {
 
 // get receives one message. It acknowledges the message only after writing it to the client.
 func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) error {
-	from, err := destination(r)
+	from, err := g.destination(r)
 	if err != nil {
 		return err
 	}

@@ -87,6 +87,13 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		if own.method == http.MethodPut { // PUT sends a message, like POST
 			equivalents = []target{{http.MethodPost, path}}
 		}
+		for _, spec := range p.Below(messagesPath) { // both dots and slashes separate the elements of a name
+			if slashed := strings.NewReplacer(".", "/"); !spec.Matches(path) && webaccess.PathSpec(slashed.Replace(string(spec))).Matches(messagesPath+"/"+slashed.Replace(nameInPath(r))) {
+				for _, t := range append(equivalents, own) {
+					alsoRestricted = append(alsoRestricted, target{t.method, string(spec)})
+				}
+			}
+		}
 	case strings.HasPrefix(path, jolokiaPath):
 		usesJolokia, re.jolokia = true, s.cfg.Policy.Jolokia.Digest()
 		// The node that forwards a request cannot apply its own rules, because it has no MBeans to match.
@@ -125,6 +132,12 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		}
 	}
 	return re
+}
+
+// restrictsDestinations reports whether jetty.xml has rules for single destinations of /api/message.
+func (s *Server) restrictsDestinations() bool {
+	latest := s.cfg.LatestPolicy()
+	return len(s.cfg.Policy.Below(messagesPath)) > 0 || latest != nil && len(latest.Below(messagesPath)) > 0
 }
 
 func messageAction(r *http.Request) string {

@@ -168,6 +168,16 @@ func TestRoleConstraints(t *testing.T) {
 		by("viewer", "GET /api/message/a?readTimeout=0", 204), by("root", "GET /admin/xml/queues.jsp", 403))
 }
 
+func TestConstraintOnADestinationCoversEverySpelling(t *testing.T) {
+	const now = "type=queue&readTimeout=0"
+	restrictedBy(t, mapping("/", "admin", "true", "")+mapping("/api/message/in/*", "user", "true", ""), "").expect(
+		by("viewer", "GET /api/message/in/a?"+now, 204), by("viewer", "GET /api/message/in/a?destination=orders&"+now, 403),
+		by("viewer", "GET /api/message/in/a,orders?"+now, 403))
+	restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("/api/message/pay/*", "admin", "true", ""), "").expect(
+		by("viewer", "GET /api/message/payer?"+now, 204), by("root", "GET /api/message/pay.out?"+now, 204), by("viewer", "GET /api/message/pay.out?"+now, 403),
+		by("viewer", "GET /api/message/%20pay?"+now, 403), by("viewer", "GET /api/message/*.out?"+now, 403), by("viewer", "GET /api/message?destination=pay&"+now, 403))
+}
+
 func TestRestrictionsOfReloadedFilesApplyToo(t *testing.T) {
 	s := restrictedBy(t, mapping("/api/*", "user,admin", "true", ""), "")
 	s.latest.Store(restrictedBy(t, mapping("/api/*", "monitor,admin", "true", ""), "").slaveConfig.Policy)

@@ -156,7 +156,7 @@ func (s *Server) routes() http.Handler {
 	})
 	protected.Handle(jolokiaPath, agent)
 	protected.Handle(jolokiaPath+"/", agent)
-	gateway := newGateway()
+	gateway := newGateway(s.restrictsDestinations)
 	protected.Handle("/api/message", gateway)
 	protected.Handle("/api/message/", gateway)
 	protected.Handle("/api/v1/", api.Handler())

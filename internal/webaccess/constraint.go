@@ -71,6 +71,22 @@ func (p *Policy) AdmitsBelow(method, directory string, meets func(Requirement) b
 	})
 }
 
+// Below returns the patterns of the constraints and address lists that cover only some paths below a directory.
+func (p *Policy) Below(directory string) (all []PathSpec) {
+	for _, c := range slices.Concat(p.Constraints...) {
+		all = append(all, c.Paths...)
+	}
+	for _, l := range p.AddressLists {
+		for _, rule := range slices.Concat(l.Include, l.Exclude) {
+			all = append(all, rule.Path)
+		}
+	}
+	return slices.DeleteFunc(all, func(s PathSpec) bool {
+		rest, below := strings.CutPrefix(string(s), directory+"/")
+		return !below || rest == "" || rest == "*"
+	})
+}
+
 // NeedsRole reports whether the request requires a role, and therefore a user of Jetty's login
 // service.
 func (r *Requirement) NeedsRole() bool { return len(r.roles) > 0 }
