@@ -17,7 +17,8 @@ const (
 // changed reports whether the broker has changed the expiration or the properties of a message from an AMQP client.
 func (o outgoing) changed() bool {
 	n := o.m.Native
-	return n.Expiration != o.m.Expiration || n.Properties != len(o.m.Properties)
+	_, fired := o.m.Property("scheduledJobId") // it replaces the scheduling properties, so the number may be the same
+	return fired || n.Expiration != o.m.Expiration || n.Properties != len(o.m.Properties)
 }
 
 // update adds the broker's properties, such as the failure cause of a dead-lettered message, to the
