@@ -97,6 +97,7 @@ type writer struct {
 	queue  *wire.Destination // the destination; nil sends each message to its original topic
 	target *consumer         // at a Quorate broker: a consumer of the queue or subscription that receives the messages
 	path   []*wire.BrokerID  // the messages' broker path, which keeps bridges from forwarding them
+	resent bool              // the messages get the redelivered flag
 
 	kept               []*record // the records of the published batches that have not been deleted yet
 	otherSubscriptions []filter  // the new broker's subscriptions that are on the same topics but are not part of the move
@@ -119,7 +120,9 @@ func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 	if err := w.setMessageID(&m); err != nil {
 		return nil, fmt.Errorf("message %s: %w", m.MessageID, err)
 	}
-	m.RedeliveryCounter = max(m.RedeliveryCounter, d.RedeliveryCounter)
+	if m.RedeliveryCounter = max(m.RedeliveryCounter, d.RedeliveryCounter); w.resent {
+		m.RedeliveryCounter = max(m.RedeliveryCounter, 1)
+	}
 	m.BrokerPath, m.Cluster, m.OriginalTransactionID, m.TargetConsumerID = w.path, nil, nil, nil
 	m.Arrival, m.BrokerInTime, m.BrokerOutTime, m.FirstForConsumer = 0, 0, 0, false
 	if w.target != nil {

@@ -72,6 +72,7 @@ type mover struct {
 	dueSoon    int             // scheduled messages that the old broker is about to deliver
 
 	sharedJobIDs bool // the warning about them was printed
+	bridged      bool // see detectBridge
 
 	batchLimit int // see batch.limit; retrySmaller lowers it
 	lastBatch  int // the number of messages in the batch that was sent last
@@ -337,6 +338,7 @@ func (m *mover) pass(ctx context.Context) error {
 		for i, s := range defined {
 			m.defined[[2]string{s.Client, s.Name}] = &defined[i]
 		}
+		m.detectBridge(state)
 	}
 	for _, set := range groupByTopic(m.movable()) {
 		if err := m.moveSubscriptions(ctx, set); err != nil {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -278,4 +279,24 @@ func TestSurveyWarnsOfRetainedMessages(t *testing.T) {
 	expect("MQTT retained messages are not moved: if the old broker's topics have any, publish them again at the new broker")
 	o.Takes = func(destination string) bool { return destination == "queue://q" }
 	expect()
+}
+
+func TestSubscriptionMovedBesideABridgeIsFlagged(t *testing.T) {
+	for clientID, flagged := range map[string]bool{"NC_old_outbound": true, "NC_other_outbound": false} {
+		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new"})
+		read := func(at *testBroker) []*wire.MessageDispatch {
+			app := at.client("app")
+			defer app.disconnect()
+			return at.consumeAll(app, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"})
+		}
+		read(from)
+		from.send(text(topic("t"), "1"))
+		to.client(clientID)
+		if _, err := Run(testContext(t), Options{From: from.Broker, To: to.Broker}); err != nil {
+			t.Fatal(err)
+		}
+		if got := read(to); len(got) != 1 || (got[0].RedeliveryCounter > 0) != flagged {
+			t.Errorf("beside %s: received %+v, want one message with flag %v", clientID, got, flagged)
+		}
+	}
 }

@@ -43,6 +43,27 @@ func (m *mover) forwardedBack(state *brokerState, queue string) bool {
 	})
 }
 
+// bridgeWith reports whether a client id is that of a bridge to or from the named broker.
+func bridgeWith(clientID, broker string) bool {
+	return strings.Contains(clientID, "_"+broker+"_inbound") || strings.Contains(clientID, "_"+broker+"_outbound")
+}
+
+// detectBridge sets m.bridged if a bridge connects the brokers, or has left a subscription at one of them. A subscription
+// that exists at both brokers then receives each new message at both. target is the state of the new broker.
+func (m *mover) detectBridge(target *brokerState) {
+	found := slices.ContainsFunc(m.plan.bridges, func(s Subscription) bool { return bridgeWith(s.Client, m.to.Broker().BrokerName) })
+	for _, id := range target.clients {
+		found = found || bridgeWith(id, m.from.Broker().BrokerName)
+	}
+	for _, s := range m.defined {
+		found = found || s.isBridge() && bridgeWith(s.Client, m.from.Broker().BrokerName)
+	}
+	if found && !m.bridged {
+		m.bridged = true
+		m.opt.warn("a bridge may deliver the messages of durable subscriptions too, so the moved ones get the redelivered flag: delete each moved subscription at the old broker, or the next run moves its new messages again")
+	}
+}
+
 // matches reports whether the elements of a name match those of a wildcard pattern.
 func matches(pattern, name []string) bool {
 	for i, p := range pattern {

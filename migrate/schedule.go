@@ -209,6 +209,9 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	if err := m.checkImportedJobs(jobs); err != nil {
 		return err
 	}
+	if err := m.tryJobs(ctx, jobs); err != nil {
+		return err
+	}
 	tx := m.to.newTransaction()
 	if err := m.to.step(ctx, tx, wire.Begin); err != nil {
 		return err
@@ -238,6 +241,32 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 		return err
 	}
 	return m.afterStep("held")
+}
+
+// tryJobs schedules the jobs at a new Quorate broker in a transaction, and rolls it back. A job that the broker refuses
+// thus stops the move before its batch has left the old broker.
+func (m *mover) tryJobs(ctx context.Context, jobs []*job) error {
+	if !m.to.isQuorate() {
+		return nil
+	}
+	tx := m.to.newTransaction()
+	if err := m.to.step(ctx, tx, wire.Begin); err != nil {
+		return err
+	}
+	for _, j := range jobs {
+		w, err := j.message(time.Now())
+		if err == nil {
+			w.TransactionID = tx
+			err = m.to.Ask(ctx, m.to.assignID(w))
+		}
+		if errors.Is(err, wire.ErrTooBig) {
+			err = &peer.Refused{Message: errTooLong.Error()}
+		}
+		if err != nil {
+			return errors.Join(fmt.Errorf("scheduled message %s: %w", j.id, err), m.to.step(ctx, tx, wire.Rollback))
+		}
+	}
+	return m.to.step(ctx, tx, wire.Rollback)
 }
 
 // recordStaged adds one record for each job id to a transaction.

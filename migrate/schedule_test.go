@@ -1,11 +1,13 @@
 package migrate
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -71,5 +73,17 @@ func TestOverdueRepeatingJobStays(t *testing.T) {
 				t.Errorf("%s: %d jobs move, %d are awaited, left %v; %v", name, len(jobs), m.dueSoon, m.plan.Left, err)
 			}
 		})
+	}
+}
+
+func TestRefusedJobStaysAtTheOldBrokerWithItsBatch(t *testing.T) {
+	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", MaxRepeat: 1000})
+	hour := wire.Property{Name: propDelay, Value: int64(3_600_000)}
+	from.send(text(queue("q"), "valid", hour), text(queue("q"), "refused", hour, wire.Property{Name: propPeriod, Value: hour.Value}, wire.Property{Name: propRepeat, Value: int32(9999)}))
+	p, err := Run(testContext(t), Options{From: from.Broker, To: to.Broker})
+	jobs := 0
+	err = errors.Join(err, from.client("").eachJob(testContext(t), func(*job) { jobs++ }))
+	if err != nil || len(p.Left) != 1 || jobs != 2 {
+		t.Errorf("the old broker has %d of 2 jobs; %+v; %v", jobs, p, err)
 	}
 }

@@ -44,7 +44,7 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 		return errors.Join(err, target.close(ctx))
 	}
 	r.batchLimit = m.batchLimit
-	err = m.drain(ctx, s, r, &writer{conn: to, target: target})
+	err = m.drain(ctx, s, r, &writer{conn: to, target: target, resent: m.bridged})
 	return errors.Join(err, r.close(ctx), target.close(ctx))
 }
 

@@ -108,7 +108,7 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{conn: m.to, path: m.from.brokerPath(), unmarked: m.plan.unmarked}
+	w := &writer{conn: m.to, path: m.from.brokerPath(), resent: m.bridged, unmarked: m.plan.unmarked}
 	idle, err := m.nothingPending(ctx, streams)
 	if err != nil {
 		return nil, err
