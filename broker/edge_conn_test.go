@@ -259,3 +259,18 @@ func TestRequestFollowsTheAdvisoryOfItsReplyQueueAfterACrash(t *testing.T) {
 		}
 	})
 }
+
+func TestSubscriptionsResumeAboveMaxDestinations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := withPolicy(func(p *broker.Policy) { p.MaxDestinations = 2 })
+		k := newCluster(t, cfg)
+		c := k.connect(k.a, "c")
+		c.subscribe(broker.Spec{Destination: topic("a,b"), Prefetch: 1})
+		k.EndTerm()
+		cfg.Policies.Default.Policy.MaxDestinations = 1
+		k.BeginTerm()
+		k.OpenGate()
+		c.send(nil, stored(topic("b"), "1"))
+		c.expect("1")
+	})
+}

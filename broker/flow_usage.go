@@ -39,13 +39,17 @@ type usage struct {
 	subscriptionTotal, subscriptionFree atomic.Int64 // bytes of the store; senders decrement the free bytes
 	discarding                          atomic.Bool
 
+	usedWithSpace atomic.Int64 // the usage of the store when a disk became full, or the current one; see mayCopy
+
 	mu         sync.Mutex
 	changed    chan struct{} // closed at the next refresh; nil unless a sender is waiting
 	lastLogged map[string]time.Time
 	topHolders map[string]holdersCache
 	blocked    map[*blockedSend]struct{}
 
-	warned map[string]int64 // last warning threshold of each limit; only refresh uses it
+	// Only refresh uses these fields.
+	warned   map[string]int64 // last warning threshold of each limit
+	diskFull bool
 }
 
 // A diskUsage is the used and the available disk space of the store or the spill.
@@ -142,6 +146,7 @@ func (u *usage) refresh() {
 	st := cfg.Store.Usage()
 	u.store.set(st.Used+u.r.branches.storedBytes.Load(), l.Store, free.Store-u.inflow.recent(), free.Where)
 	u.store.full.Store(st.Disk-st.Bin-garbageAllowance(l.Store) > l.Store)
+	u.noteSpace()
 	u.warn(u.storeLimit())
 	if cfg.Spill != nil {
 		u.temp.set(cfg.Spill.Usage(), l.Temp, free.Temp, "this node")
@@ -246,6 +251,23 @@ func (u *usage) spillOverrun() *limit {
 		return u.tempLimit()
 	}
 	return u.spillLimit(u.r.admission.limit / 2)
+}
+
+// reserveForJobs is the part of the disks' reserve that the copies of due jobs may use.
+const reserveForJobs = 64 << 20
+
+// mayCopy reports whether the store takes the further copies of a job's last firing. They may exceed its limits a little, because
+// jobs that have filled the store would otherwise never fire. A slave reports no deficit, so mayCopy watches the store's growth.
+func (u *usage) mayCopy() bool {
+	return u.store.left.Load() >= -u.r.cfg.Limits.Store/4 && u.store.used.Load() < u.usedWithSpace.Load()+reserveForJobs
+}
+
+// noteSpace follows the store's usage until the first refresh that finds a disk full.
+func (u *usage) noteSpace() {
+	if !u.diskFull || u.store.disk.Load() > 0 {
+		u.usedWithSpace.Store(u.store.used.Load())
+	}
+	u.diskFull = u.store.disk.Load() <= 0
 }
 
 // spillLimit returns a limit if the spill has refused more than the given number of bytes, or nil.

@@ -234,6 +234,7 @@ const creatorKey = "creator"
 type creator struct {
 	limited bool
 	user    string // see localConn.account
+	resumes bool   // a subscription is restored, so that not even MaxDestinations applies
 }
 
 // creator returns the creator of the destinations that the connection uses. c may be nil.
@@ -242,13 +243,13 @@ func (c *localConn) creator() creator {
 	if c == nil || c == c.r.scheduler.c {
 		return creator{}
 	}
-	return creator{true, c.account(resDestination)}
+	return creator{limited: true, user: c.account(resDestination)}
 }
 
 // creator returns the creator of the destinations that the subscription names.
 func (s *Subscription) creator() creator {
 	by := s.conn.creator()
-	by.limited = by.limited && !s.spec.Resumed
+	by.limited, by.resumes = by.limited && !s.spec.Resumed, s.spec.Resumed
 	return by
 }
 

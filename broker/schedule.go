@@ -228,8 +228,6 @@ const (
 // fires a job only if the job still has the due time that the scheduler read. Each delivery
 // therefore happens once, even if it is proposed twice.
 type scheduler struct {
-	overdraftEnd int64 // the usage of the store at which mayCopy refuses, or 0 while the disks have space
-
 	r    *master
 	c    *localConn // the internal connection that sends the messages
 	wake chan struct{}
@@ -552,22 +550,6 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 	return nil
 }
 
-// maxOverdraft is the part of the disks' reserve that the copies of due jobs may use.
-const maxOverdraft = 64 << 20
-
-// mayCopy reports whether the store takes the further copies of a last firing. They may exceed its limits a little, because
-// jobs that have filled the store would otherwise never fire. A slave reports no deficit, so mayCopy watches the store's growth.
-func (s *scheduler) mayCopy() bool {
-	disk := &s.r.usage.store
-	used := disk.used.Load()
-	if disk.disk.Load() > 0 {
-		s.overdraftEnd = 0
-	} else if s.overdraftEnd == 0 {
-		s.overdraftEnd = used + maxOverdraft
-	}
-	return disk.left.Load() >= -s.r.cfg.Limits.Store/4 && (s.overdraftEnd == 0 || used < s.overdraftEnd)
-}
-
 // checkDisks returns errJobWaits while a limit of the store or the spill refuses the message.
 func (o *occurrence) checkDisks(send *outgoing) error {
 	u := &o.s.r.usage
@@ -582,7 +564,7 @@ func (o *occurrence) checkDisks(send *outgoing) error {
 	case o.fire.Next != 0:
 		l, reason = u.fullFor(send, send.size), forStore
 	default: // the message replaces its job in the store
-		if l = u.volatileCopyLimit(send); l == nil && send.stored > 1 && !o.s.mayCopy() {
+		if l = u.volatileCopyLimit(send); l == nil && send.stored > 1 && !u.mayCopy() {
 			l = u.storeLimit()
 		}
 	}

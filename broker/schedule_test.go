@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"math"
 	"slices"
@@ -557,5 +558,29 @@ func TestRepeatingJobForATopicLeavesSpaceForQueues(t *testing.T) {
 		o.send(persistent(topic, "x").With(propPeriod, int64(1000)).With(propRepeat, int64(-1)).With("p", strings.Repeat("x", 32<<10)), nil)
 		time.Sleep(100 * time.Second)
 		o.send(persistent(queueNamed("q"), "fits"), nil)
+	})
+}
+
+func TestJobsUseTheReserveEachTimeADiskIsFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free atomic.Int64
+		free.Store(1 << 30)
+		r := newRig(t, func(c *Config) { c.Room = func() FreeSpace { return FreeSpace{Store: free.Load(), Temp: 1 << 30} } })
+		a, d := r.connect("a"), topicNamed("t")
+		for i := range 2 {
+			r.must(wait(t, a.subscribe(Spec{Destination: d, DurableName: fmt.Sprint(i)}).Close))
+		}
+		for _, jobs := range []int{1, reserveForJobs>>20 + 10} {
+			free.Store(1 << 30)
+			time.Sleep(2 * time.Second)
+			for i := range jobs {
+				m := delayed(d, fmt.Sprint(jobs, "/", i), 5000)
+				m.Body = make([]byte, 1<<20)
+				rand.Read(m.Body)
+				a.send(m, nil)
+			}
+			free.Store(0)
+			r.until("all jobs have fired", func() bool { return r.b.Usage().Jobs == 0 })
+		}
 	})
 }

@@ -278,7 +278,7 @@ func (r *master) topicLocked(op string, d message.Destination, by creator) (*top
 	if t := r.registry.topics[d.Name]; t != nil {
 		return t, nil
 	}
-	if err := r.mayAdd(op, d); err != nil {
+	if err := r.mayAdd(op, d); err != nil && !by.resumes {
 		return nil, err
 	}
 	taken, err := r.chargeDestination(op, d, by)
