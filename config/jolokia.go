@@ -38,6 +38,7 @@ func (l *loader) jolokiaPolicy() {
 		var root *element
 		if root, err = l.readXML(candidates[i]); err == nil {
 			l.consolePolicy().Jolokia = l.jolokiaSections(root)
+			l.target.access.files = append(l.target.access.files, candidates[i])
 			return
 		}
 	}

@@ -132,6 +132,11 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 	if err := setHeaders(m, r); err != nil {
 		return err
 	}
+	if broker.IsRequest(to) && !m.ReplyTo.IsZero() && g.pathOnly() { // the answer could reach any destination
+		if err := s.May(model.Admin, "request a reply while jetty.xml restricts single destinations"); err != nil {
+			return err
+		}
+	}
 	id, err := g.send(r, s, m)
 	if err != nil {
 		return err

@@ -46,11 +46,16 @@ func (s *Server) restrict(r *http.Request) restriction {
 	return re
 }
 
+// jolokiaRules returns the current rules of jolokia-access.xml, which are reloaded with the users.
+func (s *Server) jolokiaRules() *webaccess.Jolokia {
+	return cmp.Or(cmp.Or(s.cfg.LatestPolicy(), s.cfg.Policy).Jolokia, s.cfg.Policy.Jolokia)
+}
+
 // restrictBy applies one policy. A route that only Quorate has is subject to the
 // restrictions on its own path and to those on the equivalent ActiveMQ paths. Otherwise the route
 // could be used to bypass a restriction.
 func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restriction) {
-	own := target{r.Method, r.URL.Path}
+	own, rules := target{r.Method, r.URL.Path}, s.jolokiaRules()
 	if own.method == http.MethodHead {
 		own.method = http.MethodGet // HEAD has the same handler as GET
 	}
@@ -73,29 +78,27 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		if path == "/api/v1/destinations" {
 			alsoRestricted = []target{{http.MethodGet, "/admin/topics.jsp"}, {http.MethodGet, "/admin/subscribers.jsp"}}
 		}
-		if usesJolokia = e.Operation != ""; !e.Allowed(p.Jolokia) {
+		if usesJolokia = e.Operation != ""; !e.Allowed(rules) {
 			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids the operation %s", model.ErrForbidden, e.Operation)
 		}
 	case path == "/metrics":
 		equivalents, usesJolokia, deployed = []target{{http.MethodGet, jolokiaPath + "/"}}, true, jolokiaPath+"/"
-		if !p.Jolokia.AllowsOnBroker("read", "", "TotalMessageCount") ||
-			r.URL.Query().Get("per_object") == "true" && !p.Jolokia.AllowsOnBroker("read", "destinationType=,destinationName=", "QueueSize") {
+		if !rules.AllowsOnBroker("read", "", "TotalMessageCount") ||
+			r.URL.Query().Get("per_object") == "true" && !rules.AllowsOnBroker("read", "destinationType=,destinationName=", "QueueSize") {
 			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids reading these metrics", model.ErrForbidden)
 		}
 	case isGatewayRequest(r):
 		re.do, re.on = messageAction(r), path
-		if own.method == http.MethodPut { // PUT sends a message, like POST
-			equivalents = []target{{http.MethodPost, path}}
+		if like, ok := map[string]string{http.MethodPut: http.MethodPost, http.MethodDelete: http.MethodGet}[own.method]; ok {
+			equivalents = []target{{like, path}}
 		}
-		for _, spec := range p.Below(messagesPath) { // both dots and slashes separate the elements of a name
-			if slashed := strings.NewReplacer(".", "/"); !spec.Matches(path) && webaccess.PathSpec(slashed.Replace(string(spec))).Matches(messagesPath+"/"+slashed.Replace(nameInPath(r))) {
-				for _, t := range append(equivalents, own) {
-					alsoRestricted = append(alsoRestricted, target{t.method, string(spec)})
-				}
+		if spec := patternForName(p, nameInPath(r)); spec != "" && !spec.Matches(path) {
+			for _, t := range append(equivalents, own) {
+				alsoRestricted = append(alsoRestricted, target{t.method, string(spec)})
 			}
 		}
 	case strings.HasPrefix(path, jolokiaPath):
-		usesJolokia, re.jolokia = true, s.cfg.Policy.Jolokia.Digest()
+		usesJolokia, re.jolokia = true, rules.Digest()
 		// The node that forwards a request cannot apply its own rules, because it has no MBeans to match.
 		if c := forward.CallerOf(r.Context()); c.Jolokia != "" && c.Jolokia != re.jolokia {
 			re.policyError = fmt.Errorf("%w: %s and the master have different rules in jolokia-access.xml: give all nodes the same file, or use the master's port", model.ErrForbidden, c.Via)
@@ -105,7 +108,7 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		}
 	}
 
-	if usesJolokia && !allowsClient(p, r, p.Jolokia.AllowsHost) {
+	if usesJolokia && !allowsClient(p, r, rules.AllowsHost) {
 		re.refusal = fmt.Errorf("jolokia-access.xml does not allow the address %s", webaccess.ParseClient(r.RemoteAddr))
 	}
 	if p.IsDisabled(deployed) {
@@ -132,6 +135,19 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		}
 	}
 	return re
+}
+
+// patternForName returns the most specific pattern below /api/message that covers a destination, or "". Both dots and
+// slashes separate the elements of a name.
+func patternForName(p *webaccess.Policy, name string) (best webaccess.PathSpec) {
+	length := func(s webaccess.PathSpec) int { return len(strings.TrimSuffix(string(s), "/*")) }
+	for _, spec := range p.Below(messagesPath) {
+		slashed := webaccess.PathSpec(strings.ReplaceAll(string(spec), ".", "/"))
+		if slashed.Matches(messagesPath+"/"+strings.ReplaceAll(name, ".", "/")) && (length(spec) > length(best) || length(spec) == length(best) && len(spec) < len(best)) {
+			best = spec
+		}
+	}
+	return best
 }
 
 // restrictsDestinations reports whether jetty.xml has rules for single destinations of /api/message.

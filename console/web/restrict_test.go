@@ -173,9 +173,17 @@ func TestConstraintOnADestinationCoversEverySpelling(t *testing.T) {
 	restrictedBy(t, mapping("/", "admin", "true", "")+mapping("/api/message/in/*", "user", "true", ""), "").expect(
 		by("viewer", "GET /api/message/in/a?"+now, 204), by("viewer", "GET /api/message/in/a?destination=orders&"+now, 403),
 		by("viewer", "GET /api/message/in/a,orders?"+now, 403))
-	restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("/api/message/pay/*", "admin", "true", ""), "").expect(
+	restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("/api/message/pay/*", "admin", "true", "")+mapping("/api/message/pay.public", "user", "true", ""), "").expect(
+		by("viewer", "GET /api/message/pay.public?"+now, 204),
 		by("viewer", "GET /api/message/payer?"+now, 204), by("root", "GET /api/message/pay.out?"+now, 204), by("viewer", "GET /api/message/pay.out?"+now, 403),
 		by("viewer", "GET /api/message/%20pay?"+now, 403), by("viewer", "GET /api/message/*.out?"+now, 403), by("viewer", "GET /api/message?destination=pay&"+now, 403))
+}
+
+func TestReplyDoesNotReachAConstrainedDestination(t *testing.T) {
+	s := restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("/api/message/pay", "admin", "true", ""), "")
+	if got, body := s.send(by("viewer", "POST /api/message/ActiveMQ.Scheduler.Management?AMQ_SCHEDULER_ACTION=BROWSE&JMSReplyTo=queue://pay", 0)); got != 403 {
+		t.Errorf("got %d: %s", got, body)
+	}
 }
 
 func TestRestrictionsOfReloadedFilesApplyToo(t *testing.T) {
@@ -188,7 +196,7 @@ func TestRestrictionsOfReloadedFilesApplyToo(t *testing.T) {
 	}
 	s = restrictedBy(t, "", deny("pause"))
 	s.latest.Store(restrictedBy(t, "", deny("purge")).slaveConfig.Policy)
-	s.expect(by("root", exec("pause"), 403), by("root", exec("purge"), 403), by("root", exec("resume"), 200))
+	s.expect(by("root", exec("pause"), 200), by("root", exec("purge"), 403))
 }
 
 func TestLoginTurnedOff(t *testing.T) {

@@ -151,8 +151,7 @@ func (s *Server) routes() http.Handler {
 	protected := http.NewServeMux()
 	protected.Handle("GET /metrics", metrics.Handler())
 	agent := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rules := s.cfg.Policy.Jolokia.And(cmp.Or(s.cfg.LatestPolicy(), s.cfg.Policy).Jolokia)
-		jolokia.Restricted(rules, s.cfg.Scheme == "https").ServeHTTP(w, r)
+		jolokia.Restricted(s.jolokiaRules(), s.cfg.Scheme == "https").ServeHTTP(w, r)
 	})
 	protected.Handle(jolokiaPath, agent)
 	protected.Handle(jolokiaPath+"/", agent)

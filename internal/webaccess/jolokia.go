@@ -22,18 +22,6 @@ type Jolokia struct {
 	Origins      []string // <allow-origin> patterns in lower case; none: every origin
 
 	Allow, Deny []MBeanRule
-
-	also *Jolokia // see And
-}
-
-// And returns a policy that allows only the methods, origins, commands and members that both j and o allow.
-func (j *Jolokia) And(o *Jolokia) *Jolokia {
-	if j == nil || j == o || j.Digest() == o.Digest() {
-		return o
-	}
-	both := *j
-	both.also = o
-	return &both
 }
 
 // An MBeanRule is an <mbean> entry. Its lists hold patterns.
@@ -73,20 +61,18 @@ func (j *Jolokia) AllowsHost(client netip.Addr) bool {
 
 // AllowsMethod reports whether <http> allows an HTTP method.
 func (j *Jolokia) AllowsMethod(method string) bool {
-	return j == nil || j.also.AllowsMethod(method) && (j.Methods == nil || slices.Contains(j.Methods, strings.ToLower(method)))
+	return j == nil || j.Methods == nil || slices.Contains(j.Methods, strings.ToLower(method))
 }
 
 // AllowsCommand reports whether <commands> allows a request type.
 func (j *Jolokia) AllowsCommand(command string) bool {
-	return j == nil || j.also.AllowsCommand(command) && (j.Commands == nil || slices.Contains(j.Commands, command))
+	return j == nil || j.Commands == nil || slices.Contains(j.Commands, command)
 }
 
 // AllowsOrigin reports whether <cors> allows the Origin or Referer of a request. secure says that the
 // request came over TLS.
 func (j *Jolokia) AllowsOrigin(origin string, secure bool) bool {
 	switch {
-	case j != nil && !j.also.AllowsOrigin(origin, secure):
-		return false
 	case j == nil || !j.StrictOrigin:
 		return true
 	case origin == "", !secure && !j.IgnoreScheme && strings.HasPrefix(origin, "https:"):
@@ -99,7 +85,6 @@ func (j *Jolokia) AllowsOrigin(origin string, secure bool) bool {
 type MBeanPolicy struct {
 	policy      *Jolokia
 	allow, deny []*MBeanRule
-	also        *MBeanPolicy
 }
 
 // For selects the rules for an MBean.
@@ -118,9 +103,6 @@ func (j *Jolokia) For(name MBean) MBeanPolicy {
 			p.deny = append(p.deny, &j.Deny[i])
 		}
 	}
-	if j.also != nil {
-		p.also = new(j.also.For(name))
-	}
 	return p
 }
 
@@ -136,9 +118,6 @@ func (p *MBeanPolicy) Allows(command string, member ...string) bool {
 			patterns = r.Write
 		}
 		return slices.ContainsFunc(member, func(m string) bool { return matchesAny(patterns, m) })
-	}
-	if p.also != nil && !p.also.Allows(command, member...) {
-		return false
 	}
 	return !slices.ContainsFunc(p.deny, names) && (p.policy.AllowsCommand(command) || slices.ContainsFunc(p.allow, names))
 }
