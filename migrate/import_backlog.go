@@ -144,6 +144,11 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		if s.writer != nil {
 			err = errors.Join(err, s.writer.close(ctx))
 		}
+		if err != nil && b.Queue != "" {
+			im.missing.queues = append(im.missing.queues, b.Queue)
+		} else if err != nil {
+			im.missing.topics = append(im.missing.topics, b.Topic)
+		}
 	}()
 	if key := content.NewKey("target", b.Queue, b.Client, b.Name, b.Topic, b.Selector); !im.ledger.has(key) && !im.superseded {
 		s.keys = append(s.keys, key)
@@ -191,6 +196,9 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 			return err
 		}
 		rescheduled, err := reschedule(m, stored, now)
+		if err == nil && im.missing.mayReceive(rescheduled.Destination) {
+			err = errors.New("a durable subscription or consumer queue of its topic is not imported yet")
+		}
 		if err != nil {
 			s.refuse(m, err)
 			continue

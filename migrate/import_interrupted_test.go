@@ -163,3 +163,17 @@ func TestImportOfJobs(t *testing.T) {
 		}
 	}
 }
+
+func TestJobsAreImportedAfterAllSubscriptions(t *testing.T) {
+	jobs := &content.Store{Reader: listStore{text(topic("news"), "job", wire.Property{Name: propDelay, Value: int64(1)})}, Jobs: []content.Job{{ID: "a", Next: 1}}}
+	main := &content.Store{Backlogs: []*content.Backlog{{Target: content.Target{Client: "app", Name: "s", Topic: "news"}}}}
+	to := start(t, broker.Config{Name: "new"})
+	app := to.client("app")
+	for _, complete := range []bool{false, true} {
+		results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{jobs, main}})
+		if err != nil || len(results) != 2 || results[1].Place != "scheduled messages" || results[1].Complete() != complete {
+			t.Fatalf("%+v, %v, want the jobs last, and complete=%v", results, err, complete)
+		}
+		app.disconnect()
+	}
+}

@@ -62,6 +62,7 @@ type mover struct {
 	listedJobs map[string]bool             // the ids in the old broker's latest list of jobs
 	defined    map[[2]string]*Subscription // durable subscriptions of the new broker
 	emptied    map[[2]string]bool          // durable subscriptions that need no record of an interrupted run any more
+	missing    missingRecipients
 	prober     prober
 	plan       *Plan
 	history    history
@@ -330,7 +331,7 @@ func (m *mover) pass(ctx context.Context) error {
 		return err
 	}
 	m.busy, m.defined = state.durables, map[[2]string]*Subscription{}
-	if len(m.plan.Subscriptions) > 0 {
+	if len(m.plan.allSubscriptions) > 0 {
 		defined, err := m.targetSubscriptions(ctx)
 		if err != nil {
 			return err
@@ -338,6 +339,8 @@ func (m *mover) pass(ctx context.Context) error {
 		for i, s := range defined {
 			m.defined[[2]string{s.Client, s.Name}] = &defined[i]
 		}
+	}
+	if m.findMissing(state); len(m.plan.Subscriptions) > 0 {
 		m.detectBridge(state)
 	}
 	for _, set := range groupByTopic(m.movable()) {

@@ -60,7 +60,7 @@ func (m *mover) detectBridge(target *brokerState) {
 	}
 	if found && !m.bridged {
 		m.bridged = true
-		m.opt.warn("a bridge may deliver the messages of durable subscriptions too, so the moved ones get the redelivered flag: delete each moved subscription at the old broker, or the next run moves its new messages again")
+		m.opt.warn("a bridge may deliver the messages of durable subscriptions too, so they can arrive twice, and only the moved copy has the redelivered flag: exclude their topics from the bridge")
 	}
 }
 

@@ -95,12 +95,14 @@ func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 
 var overdueJobs = Left{"scheduled messages", "some repeating messages are overdue at the old broker, for example because their queue is full: let that broker deliver them, and run this again"}
 
+var waitingJobs = Left{"scheduled messages", "some are for a topic whose durable subscriptions or consumer queues are not all at the new broker: move those, and run this again"}
+
 // chooseJobs selects the next batch from the jobs that list yields. Up to ActiveMQ 5.16 several
 // jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
 // by that id removes an arbitrary one of those jobs, so they move together or not at all.
 func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error) {
 	m.dueSoon, m.listedJobs = 0, map[string]bool{}
-	shared, excluded, due := false, map[string]bool{}, map[string]bool{}
+	shared, excluded, stays := false, map[string]bool{}, map[string]bool{}
 	bytes := 0
 	choose := func(j *job) {
 		jobs, bytes = append(jobs, j), bytes+approxSize(j.listed)
@@ -113,12 +115,16 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 		switch {
 		case !m.opt.includes(j.listed.OriginalDestination):
 			excluded[j.id] = true
+		case m.missing.mayReceive(j.listed.OriginalDestination):
+			if stays[j.id] = true; !slices.Contains(m.plan.Left, waitingJobs) {
+				m.plan.Left = append(m.plan.Left, waitingJobs)
+			}
 		case j.behind(time.Now()) > maxOverdue:
 			if !slices.Contains(m.plan.Left, overdueJobs) {
 				m.plan.Left = append(m.plan.Left, overdueJobs)
 			}
 		case j.isDue(time.Now()):
-			due[j.id] = true
+			stays[j.id] = true
 			m.dueSoon++
 		default:
 			choose(j)
@@ -135,7 +141,7 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 	held := Left{"scheduled messages", "some have the same job id as a message for a destination that is not part of the move: include all consumer queues of their virtual topic"}
 	err = list(func(j *job) {
 		switch {
-		case !m.opt.includes(j.listed.OriginalDestination) || due[j.id]:
+		case !m.opt.includes(j.listed.OriginalDestination) || stays[j.id]:
 		case !excluded[j.id]:
 			choose(j)
 		case !slices.Contains(m.plan.Left, held):

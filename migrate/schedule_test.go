@@ -3,6 +3,8 @@ package migrate
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,5 +87,23 @@ func TestRefusedJobStaysAtTheOldBrokerWithItsBatch(t *testing.T) {
 	err = errors.Join(err, from.client("").eachJob(testContext(t), func(*job) { jobs++ }))
 	if err != nil || len(p.Left) != 1 || jobs != 2 {
 		t.Errorf("the old broker has %d of 2 jobs; %+v; %v", jobs, p, err)
+	}
+}
+
+func TestJobsOfATopicWaitForItsRecipients(t *testing.T) {
+	from, to, o := startBrokers(t)
+	app, hour := from.client("app"), wire.Property{Name: propDelay, Value: int64(3_600_000)}
+	from.texts(app, &wire.ConsumerInfo{Destination: topic("news.>"), SubscriptionName: "s"})
+	app.disconnect()
+	from.drain("Consumer.A.VirtualTopic.T")
+	from.send(text(topic("news.a"), "1", hour), text(topic("VirtualTopic.T"), "2", hour), text(topic("other"), "3", hour))
+	for _, want := range []int{1, 3} {
+		if o.Takes = nil; want == 1 {
+			o.Takes = func(d string) bool { return strings.HasPrefix(d, "topic://") && d != "topic://news.>" }
+		}
+		left, jobs := move(t, o).Left, 0
+		if err := to.client("").eachJob(testContext(t), func(*job) { jobs++ }); err != nil || jobs != want || slices.Contains(left, waitingJobs) != (want == 1) {
+			t.Errorf("%d jobs have moved, want %d; left %v; %v", jobs, want, left, err)
+		}
 	}
 }

@@ -26,6 +26,10 @@ type Plan struct {
 
 	bridges []Subscription // subscriptions through which other brokers receive messages for their durable subscribers
 
+	// These lists include what is not part of the move.
+	allSubscriptions []Subscription
+	allQueues        []string
+
 	// unmarked means that an earlier Quorate release may have moved messages to this broker. That
 	// release did not tag the identities of moved messages. Any message may therefore have come
 	// from an ActiveMQ whose duplicate detection still has its identity.
@@ -83,14 +87,16 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 	if err := conn.surveyPrepared(ctx, p); err != nil {
 		return nil, err
 	}
-	all, err := o.listDurables(ctx, seen)
-	if err != nil {
+	if p.allSubscriptions, err = (&Options{From: o.From}).listDurables(ctx, seen); err != nil {
 		return nil, err
 	}
 	if seen.hidden && o.Takes == nil {
 		p.Left = append(p.Left, Left{"an unknown place", "the old broker has durable subscriptions, prepared transactions or scheduled messages that this user cannot see: run this as a user with all permissions, and with schedulerSupport on at the old broker"})
 	}
-	for _, s := range all {
+	for _, s := range p.allSubscriptions {
+		if !o.includes(&wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}) {
+			continue
+		}
 		if s.isBridge() {
 			// ActiveMQ's advisory for a bridge's consumer has the client id of the remote
 			// subscriber and not that of the bridge, so look for a connection with the bridge's
@@ -107,9 +113,11 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 			p.Temporary = append(p.Temporary, destinationURI(&d))
 		case d.Kind == wire.TypeTopic:
 			p.hasTopics = p.hasTopics || !isInternal(d.Name) && o.includes(&d)
-		case d.Kind != wire.TypeQueue || isInternal(d.Name) || !o.includes(&d):
+		case d.Kind != wire.TypeQueue || isInternal(d.Name):
 		default:
-			p.Queues = append(p.Queues, Queue{Name: d.Name, Consumers: seen.consumers[d]})
+			if p.allQueues = append(p.allQueues, d.Name); o.includes(&d) {
+				p.Queues = append(p.Queues, Queue{Name: d.Name, Consumers: seen.consumers[d]})
+			}
 		}
 	}
 	slices.SortFunc(p.Queues, func(a, b Queue) int { return cmp.Compare(a.Name, b.Name) })
