@@ -64,7 +64,8 @@ func (c *connection) mayHaveLostAcks(l *sessionQueue, id *wire.LocalTransactionI
 		return false
 	}
 	consumers := c.consumersOf(&wire.SessionID{ConnectionID: c.id.Value, Value: l.number})
-	return l.txs[*id] == nil || slices.ContainsFunc(consumers, func(k *consumer) bool { return !k.browser && !acked[k] })
+	pooled := c.consumersOf(&wire.SessionID{ConnectionID: c.id.Value, Value: pooledSession}) // any session may have their messages
+	return l.txs[*id] == nil || len(pooled) > 0 && len(acked) == 0 || slices.ContainsFunc(consumers, func(k *consumer) bool { return !k.browser && !acked[k] })
 }
 
 // transaction returns the transaction that a command belongs to. It begins the transaction if

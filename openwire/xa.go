@@ -136,8 +136,7 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 		c.blocking(l, func() {
 			l.conn.Prepare(x, func(readOnly bool, err error) {
 				if err != nil {
-					c.xaReplay.noteFailedPrepare(id)
-					done(err)
+					c.xaReplay.failPrepare(*id, func() { done(err) })
 					return
 				}
 				vote := voteYes

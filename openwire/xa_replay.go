@@ -12,6 +12,10 @@ import (
 // receiving and handling them does not count, because a replay can have any size.
 const replayWindow = 5 * time.Second
 
+// reactionGap delays the answer to a prepare that fails during a replay. A rollback that arrives earlier is replayed, and
+// is no reaction to the failure.
+const reactionGap = 500 * time.Millisecond
+
 // maxHeldEnds limits the responses that wait for the end of a replay.
 const maxHeldEnds = 512
 
@@ -39,6 +43,7 @@ type xaReplay struct {
 	unfinished     wire.XATransactionID // the last branch begun, until this connection commits it or rolls it back
 
 	usesXA atomic.Bool // the client has named an XA branch on this connection
+	active atomic.Bool // the replay was not over at the last command
 
 	mu            sync.Mutex
 	replayed      map[wire.XATransactionID]replayedBranch // until each replayed Begin is handled
@@ -83,12 +88,11 @@ func (s *xaReplay) read(r *wire.Reader) (wire.Data, error) {
 
 // note inspects a command. The reading goroutine calls it for every command.
 func (s *xaReplay) note(d wire.Data) {
-	if s.left == 0 {
-		return
-	}
-	if s.endsReplay(d) {
+	if s.left > 0 && s.endsReplay(d) {
 		s.left = 0
 		s.release()
+	}
+	if s.active.Store(s.left > 0); s.left == 0 {
 		return
 	}
 	t, ok := d.(*wire.TransactionInfo)
@@ -168,6 +172,18 @@ func (s *xaReplay) endsReplay(d wire.Data) bool {
 		return d.Step == wire.CommitOnePhase || d.Step == wire.Rollback && s.prepareFailed(d.TransactionID)
 	}
 	return true
+}
+
+// failPrepare sends the answer to a failed prepare.
+func (s *xaReplay) failPrepare(id wire.XATransactionID, respond func()) {
+	if !s.active.Load() {
+		respond()
+		return
+	}
+	time.AfterFunc(reactionGap, func() {
+		s.noteFailedPrepare(&id)
+		respond()
+	})
 }
 
 // noteFailedPrepare records that a branch could not be prepared. A later rollback of that branch is

@@ -179,3 +179,35 @@ func TestReplayBehindBlockedCommit(t *testing.T) {
 		p.receive("2+")
 	})
 }
+
+func TestReplayedRollbackDoesNotEndTheReplay(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p, a, b := login(t, address, "c", failover(true)), branchID("a"), branchID("b")
+		replay := []*wire.TransactionInfo{{TransactionID: a, Step: wire.Begin}, {TransactionID: a, Step: wire.Prepare}, {TransactionID: a, Step: wire.Rollback}, {TransactionID: b, Step: wire.Begin}}
+		for _, command := range replay {
+			command.ResponseRequired = true
+			p.write(command)
+			synctest.Wait()
+		}
+		for range replay {
+			p.response()
+		}
+		p.steps(b, wire.Prepare, "100")
+	})
+}
+
+func TestReplayedTransactionMayLackAcksOfAConnectionConsumer(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p, tx := login(t, address, "c", failover(true)), &wire.LocalTransactionID{Value: 1}
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: pooledSession, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "in"}})
+		m := p.message("out", "result")
+		m.TransactionID = tx
+		p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
+		p.mustSucceed(m)
+		if _, refused := p.request(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}).(*wire.ExceptionResponse); !refused {
+			t.Error("the transaction was committed")
+		}
+	})
+}
