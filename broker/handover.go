@@ -294,7 +294,7 @@ func (r *master) losesBacklog(box *mailbox) bool {
 		if box.isTopicSubscriber() && l.sub.resumable() && !l.sub.conn.endsAtTransfer() {
 			return false
 		}
-		if l.sub.room == nil || l.sub.room.Used() == 0 { // otherwise some deliveries are suspended, and not sent
+		if c := l.sub.conn; c.room == nil || l.sub.room.Used() == 0 && (c.room.Used() == 0 || c.relayed()) { // otherwise some deliveries may not be sent
 			waiting -= int64(l.sub.unsettled())
 		}
 	}

@@ -174,6 +174,8 @@ func TestPlannedDisconnectSkipsDependentFrames(t *testing.T) {
 		"SEND":        {"", begin + withReceipt + "SEND\ndestination:/queue/q\ntransaction:t\n" + end},
 		"ABORT":       {"", begin + withReceipt + "ABORT\ntransaction:t\n" + end},
 		"BEGIN":       {begin + end, "COMMIT\ntransaction:t\n" + withReceipt + begin + end},
+		"ACK":         {"", "SEND\ndestination:/queue/q\n" + withReceipt + "ACK\nid:unknown\n" + end},
+		"resent SEND": {"", "SEND\ndestination:/queue/q\n" + withReceipt + "SEND\ndestination:/queue/q\nduplicate-id:1\n" + end},
 		"UNSUBSCRIBE": {"", subscribe + withReceipt + "UNSUBSCRIBE\nid:s\n" + end},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -2,6 +2,7 @@ package stomp
 
 import (
 	"context"
+	"slices"
 
 	"github.com/quorate/quorate/duplex"
 	"github.com/quorate/quorate/stomp/frame"
@@ -16,23 +17,16 @@ func (s *session) dismiss(ctx context.Context, _ duplex.Departure) {
 }
 
 // needsConfirmation reports whether a frame may be executed only if its receipt can be written. After
-// a skipped frame, only sends and acknowledgements outside transactions are executed. Any other frame
-// may depend on the skipped one: a COMMIT would be incomplete, an UNSUBSCRIBE would be refused, and
-// the receipt of a DISCONNECT would confirm that frame.
+// a skipped frame, only the sends that the client will not repeat are executed. Any other frame may depend
+// on the skipped one: a COMMIT would be incomplete, an ACK could consume the input of a skipped result, a
+// repeated SEND would overtake it, and the receipt of a DISCONNECT would confirm it.
 func (s *session) needsConfirmation(f *frame.Frame) bool {
-	_, receipt := f.Get("receipt")
+	has := func(header string) bool { _, ok := f.Get(header); return ok }
 	switch f.Command {
-	case frame.Ack, frame.Nack:
-		return s.Skipped() && inTransaction(f)
-	case frame.Send:
-		return receipt || s.Skipped() && inTransaction(f)
-	case frame.Disconnect:
+	case frame.Ack, frame.Nack, frame.Disconnect:
 		return s.Skipped()
+	case frame.Send:
+		return has("receipt") || s.Skipped() && slices.ContainsFunc([]string{"transaction", frame.HeaderSequence, frame.HeaderDuplicate}, has)
 	}
-	return receipt || s.Skipped()
-}
-
-func inTransaction(f *frame.Frame) bool {
-	_, ok := f.Get("transaction")
-	return ok
+	return has("receipt") || s.Skipped()
 }
