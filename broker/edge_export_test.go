@@ -61,7 +61,7 @@ func (b *Broker) CheckIdle(c *Conn) error {
 		}
 		rl.mu.Unlock()
 	}
-	if rc == nil {
+	if rc == nil || rc.conn.Load() == nil {
 		return fmt.Errorf("the master does not know %s", c.ID())
 	}
 	rc.mu.Lock()

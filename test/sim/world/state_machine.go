@@ -61,14 +61,13 @@ func (m *checkedStore) Restore(dir string) error {
 	if m.ready != dir {
 		time.Sleep(m.l.h.w.installTime)
 	}
-	m.ready = ""
+	m.ready, m.l.installed = "", true // the edge can close its clients before Restore returns
 	if err := m.Store.Restore(dir); err != nil {
 		return err
 	}
 	if m.Usage().Retained > 0 {
 		m.l.h.w.story.count(WordSegmentSnapshots)
 	}
-	m.l.installed = true
 	m.begin()
 	return nil
 }
