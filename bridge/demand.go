@@ -147,8 +147,8 @@ func (t *table) add(info *wire.ConsumerInfo) {
 		return
 	}
 	for dest := range t.destinations(info) {
-		if t.ignores(info, dest) {
-			continue
+		if t.terms.DynamicOnly && isListed(info) && !t.stores(dest) && !t.storesPartOf(dest) {
+			continue // with dynamicOnly, an offline subscriber keeps an existing subscription but does not create one
 		}
 		for _, d := range t.covering(dest) { // the target announces a consumer again if its filter changes
 			if old := d.members[*info.ConsumerID].info; old != nil && old.QueueFilter() != info.QueueFilter() && !isTopic(dest) {
@@ -160,11 +160,6 @@ func (t *table) add(info *wire.ConsumerInfo) {
 			t.assign(info, dest)
 		}
 	}
-}
-
-// ignores applies dynamicOnly: an offline subscriber keeps an existing subscription but does not create one.
-func (t *table) ignores(info *wire.ConsumerInfo, dest wire.Destination) bool {
-	return t.terms.DynamicOnly && isListed(info) && !t.stores(dest) && !t.storesPartOf(dest)
 }
 
 // destinations returns the destinations of a consumer that the connector forwards.

@@ -195,7 +195,7 @@ func (a *advisor) replay(s *Subscription) {
 		patterns = append(patterns, t.dest)
 	}
 	reg.mu.RUnlock()
-	if box == nil || !box.isTopicSubscriber() || s.isClosed() {
+	if box == nil || !box.isTopicSubscriber() {
 		return
 	}
 	emit := func(e Event) {
@@ -212,53 +212,22 @@ func (a *advisor) replay(s *Subscription) {
 
 // replayAfterResume replays the temporary destinations to the resumed subscribers, one at a time, when the gate has opened. Their
 // clients know nearly all of them already. Each Java client has such a subscriber, so the work can be quadratic, and must not delay the resume.
-//
-// A request must not overtake the advisory of its reply queue. Consumers that can receive requests therefore wait for the
-// replay to their connection, and such connections come first.
 func (a *advisor) replayAfterResume(all []*Subscription) {
-	type pending struct {
-		s        *Subscription
-		releases []func()
+	if !a.r.edgeGate.await(a.r.ctx) {
+		return
 	}
-	var responders, others []pending
 	for _, s := range all {
-		if !s.replaysLater || s.replayDone == nil {
+		if !s.replaysLater || s.replayDone == nil || s.isClosed() {
 			continue
 		}
-		if p := (pending{s, s.conn.holdRequests()}); len(p.releases) > 0 {
-			responders = append(responders, p)
-		} else {
-			others = append(others, p)
-		}
-	}
-	a.r.wg.Go(func() {
-		if !a.r.edgeGate.await(a.r.ctx) {
+		a.waiting.Add(1)
+		a.inbox.post(Event{Consumer: s, replays: true})
+		select {
+		case <-s.replayDone:
+		case <-a.r.ctx.Done():
 			return
 		}
-		for _, p := range append(responders, others...) {
-			a.waiting.Add(1)
-			a.inbox.post(Event{Consumer: p.s, replays: true})
-			select {
-			case <-p.s.replayDone:
-			case <-a.r.ctx.Done():
-				return
-			}
-			for _, release := range p.releases {
-				release()
-			}
-		}
-	})
-}
-
-// holdRequests stops the dispatch to each consumer of an ordinary destination until the function for it is called.
-func (c *localConn) holdRequests() (releases []func()) {
-	for _, s := range c.subscriptions() {
-		if s.advised == 0 && !s.spec.Destination.Kind.IsTemp() {
-			release := s.room.Hold()
-			releases = append(releases, func() { release(); s.reopened() })
-		}
 	}
-	return releases
 }
 
 // newReplayDone returns the channel on which Subscribe waits until the advisories of existing

@@ -74,7 +74,7 @@ func (r *master) restoreEdges(edges []*relay) error {
 			restored = append(restored, s.sub)
 		}
 	}
-	r.advisor.replayAfterResume(restored)
+	r.wg.Go(func() { r.advisor.replayAfterResume(restored) })
 	r.relays.rank.Store(lastRank)
 	restoreAssignments(subs)
 	if err := r.adoptClaims(subs); err != nil {

@@ -92,7 +92,7 @@ func (o outgoing) appendNative(b []byte) []byte {
 	if h := o.header(); h != nil {
 		b = wire.AppendComposite(b, h)
 	}
-	if o.changed() {
+	if o.changed() || o.fired() {
 		return append(b, o.update(o.appendKept(nil))...)
 	}
 	return o.appendKept(b)
@@ -119,8 +119,13 @@ func (o outgoing) appendKept(b []byte) []byte {
 // message, only the header section is rewritten, and only for a redelivery or a message that
 // expires.
 func (o outgoing) appendPacked(b []byte) []byte {
-	if jms.Postponed(o.m) || jms.Packed(o.m) && o.changed() {
+	if jms.Postponed(o.m) || jms.Packed(o.m) && (o.changed() || o.fired()) {
 		return o.appendNative(b)
+	}
+	if o.m.Native != nil && o.fired() { // the native transformer omits other changes
+		m := *o.m
+		m.Body = o.update(m.Body)
+		o.m = &m
 	}
 	if o.failed == 0 && o.m.Expiration == 0 {
 		return append(b, o.m.Body...)

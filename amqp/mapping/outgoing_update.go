@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/amqp/wire"
@@ -10,6 +11,7 @@ import (
 
 // The positions of fields in the properties section [AMQP 3.2.4].
 const (
+	fieldID     = 0
 	fieldUserID = 1
 	fieldExpiry = 8
 )
@@ -17,21 +19,52 @@ const (
 // changed reports whether the broker has changed the expiration or the properties of a message from an AMQP client.
 func (o outgoing) changed() bool {
 	n := o.m.Native
-	_, fired := o.m.Property("scheduledJobId") // it replaces the scheduling properties, so the number may be the same
-	return fired || n.Expiration != o.m.Expiration || n.Properties != len(o.m.Properties)
+	return n.Expiration != o.m.Expiration || n.Properties != len(o.m.Properties)
+}
+
+// fired reports whether the scheduler has delivered the message.
+func (o outgoing) fired() bool {
+	_, ok := o.m.Property("scheduledJobId")
+	return ok
+}
+
+// repeats reports whether the sender has requested a repeating schedule.
+func repeats(w *wire.Message) bool {
+	return slices.ContainsFunc(slices.Concat(w.MessageAnnotations, w.ApplicationProperties), func(p wire.Pair) bool {
+		switch keyText(p.Key) {
+		case "x-opt-delivery-cron", prefixScheduled + "CRON":
+			return p.Value != nil && p.Value != ""
+		case "x-opt-delivery-repeat", prefixScheduled + "REPEAT":
+			n, ok := asInt(p.Value)
+			return !ok && p.Value != nil || n != 0
+		}
+		return false
+	})
 }
 
 // update adds the broker's properties, such as the failure cause of a dead-lettered message, to the
 // encoded sections, and sets the current expiration. All other values keep their encoding.
+// Each delivery of a repeating job gets its own id, and the job's id, so that a forwarded copy starts no further job.
 func (o outgoing) update(sections []byte) []byte {
 	w, err := wire.DecodeLeniently(sections)
 	if err != nil {
 		return sections
 	}
+	repetition := o.fired() && repeats(w)
+	if !repetition && !o.changed() {
+		return sections
+	}
 	if added := o.added(w.ApplicationProperties); added != nil {
 		sections = wire.Splice(sections, w.Sections, wire.TypeApplicationProperties, func(all [][]byte) [][]byte { return append(all, added...) })
 	}
-	if p := w.Properties; p == nil || !p.AbsoluteExpiryTime.Set || int64(p.AbsoluteExpiryTime.Value) == o.m.Expiration {
+	p := w.Properties
+	if p != nil && p.MessageID != nil && repetition && o.m.Native.ID == "" {
+		sections = withField(sections, w, fieldID, o.m.ID)
+		if w, err = wire.DecodeLeniently(sections); err != nil {
+			return sections
+		}
+	}
+	if p == nil || !p.AbsoluteExpiryTime.Set || int64(p.AbsoluteExpiryTime.Value) == o.m.Expiration {
 		return sections
 	}
 	if o.m.Expiration == 0 {

@@ -15,7 +15,7 @@ type ByteBudget struct {
 	used   atomic.Int64
 	full   atomic.Bool
 	paused atomic.Bool
-	holds  atomic.Int32
+	closed atomic.Bool
 	limit  int64
 	wake   func()
 
@@ -90,18 +90,12 @@ func (r *ByteBudget) Pause(on bool) { r.paused.Store(on) }
 // Paused reports whether Pause is in effect. r may be nil.
 func (r *ByteBudget) Paused() bool { return r != nil && r.paused.Load() }
 
-// Hold makes r count as full, whatever Pause sets, until release is called. The caller must then wake the consumers.
-func (r *ByteBudget) Hold() (release func()) {
-	r.holds.Add(1)
-	return func() { r.holds.Add(-1) }
-}
-
-// Close is a Hold that never ends.
-func (r *ByteBudget) Close() { r.Hold() }
+// Close makes r count as full from now on, whatever Pause sets.
+func (r *ByteBudget) Close() { r.closed.Store(true) }
 
 // Full reports whether deliveries must wait. A nil ByteBudget is never full.
 func (r *ByteBudget) Full() bool {
-	return r != nil && (r.full.Load() || r.paused.Load() || r.holds.Load() > 0 || r.shared != nil && r.shared.full.Load())
+	return r != nil && (r.full.Load() || r.paused.Load() || r.closed.Load() || r.shared != nil && r.shared.full.Load())
 }
 
 // Wake resumes deliveries to c after its byte budget was full.
