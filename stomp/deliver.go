@@ -6,6 +6,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
+	"github.com/quorate/quorate/stomp/frame"
 )
 
 // Deliver queues a message for the writer, and records the delivery if the client must acknowledge
@@ -109,11 +110,19 @@ func (s *session) appendOptional(b []byte, d *broker.Delivery) []byte {
 		if p.Name == "" || p.Name == message.BrokerPath || isStandardHeader(p.Name) && (p.Name != "reply-to" || !m.ReplyTo.IsZero()) {
 			continue
 		}
+		if p.Name == frame.HeaderDuplicate && isDeadLetter(m) { // a client that sends it back with its headers would lose it
+			continue
+		}
 		if text, ok := propertyText(p.Value); ok {
 			b = v.AppendHeader(b, p.Name, text)
 		}
 	}
 	return b
+}
+
+func isDeadLetter(m *message.Message) bool {
+	_, dead := m.Property("dlqDeliveryFailureCause")
+	return dead
 }
 
 // appendBrowserEnd appends the headers of the frame that marks the end of a queue browse.

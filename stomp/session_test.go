@@ -398,3 +398,15 @@ func TestReceiptPrecedesReplayedAdvisories(t *testing.T) {
 		}
 	})
 }
+
+func TestDeadLetterHasNoDuplicateID(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		c := newTestServer(t, broker.Limits{}, nil).login()
+		c.send("SEND\ndestination:/queue/q\npersistent:true\nduplicate-id:1\n\n^@SUBSCRIBE\nid:1\ndestination:/queue/q\nack:client-individual\n\n^@")
+		c.want("MESSAGE")
+		c.send("NACK\nid:${ack1}\n\n^@SUBSCRIBE\nid:2\ndestination:/queue/ActiveMQ.DLQ\n\n^@")
+		if id, ok := c.want("MESSAGE").Get("duplicate-id"); ok {
+			t.Errorf("the dead letter has the duplicate-id %q", id)
+		}
+	})
+}
