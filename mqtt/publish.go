@@ -68,7 +68,7 @@ func checkPublish(p *wire.Publish) error {
 // The exception is a missing permission, for which MQTT allows an acknowledgement [MQTT-3.3.5-2]
 // and ActiveMQ sends one.
 func (c *connection) refuseMessage(p *wire.Publish, done func(error), err error) error {
-	c.opt.Logger.Warn("MQTT message refused", "client", c.clientID, "remote", c.remote, "topic", p.Topic[:min(len(p.Topic), 200)], "error", err)
+	c.logRefusal(p.Topic, err)
 	if p.QoS == 2 {
 		delete(c.received, p.ID)
 	}
@@ -80,6 +80,10 @@ func (c *connection) refuseMessage(p *wire.Publish, done func(error), err error)
 		err = nil
 	}
 	return c.answerInOrder(done, err)
+}
+
+func (c *connection) logRefusal(topic string, err error) {
+	c.opt.Logger.Warn("MQTT message refused", "client", c.clientID, "remote", c.remote, "topic", topic[:min(len(topic), 200)], "error", err)
 }
 
 // published reports whether a message was published on this connection.
@@ -161,7 +165,7 @@ func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 		return nil
 	}
 	c.confirms.Store(true)
-	kind, id := wire.TypePuback, p.ID
+	kind, id, topic := wire.TypePuback, p.ID, p.Topic
 	if p.QoS == 2 {
 		kind = wire.TypePubrec
 	}
@@ -171,11 +175,18 @@ func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 		case err == nil:
 			c.push(item{ack: kind, id: id, answer: true})
 		case isFailover(err):
-		case c.version >= wire.V5:
+		case c.version >= wire.V5 || broker.KindOf(err) == broker.KindSecurity: // see refuseMessage; a slave can learn of a revocation late
 			if kind == wire.TypePubrec {
 				c.recordRefusal(id)
 			}
-			c.push(item{ack: kind, id: id, code: codeIn(kind, err), answer: true})
+			answer := item{ack: kind, id: id, answer: true}
+			if c.version >= wire.V5 {
+				answer.code = codeIn(kind, err)
+			} else {
+				c.logRefusal(topic, err)
+				c.bc.CountRefused(&message.Message{Destination: c.strategy.topic(topic)})
+			}
+			c.push(answer)
 		default:
 			c.fail(err)
 		}

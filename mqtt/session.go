@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/session"
@@ -147,14 +148,46 @@ func (c *connection) openSession(p *wire.Connect, old *storedSession) (err error
 	if !ack.Present {
 		return nil
 	}
+	var forbidden []*subscription
 	for _, s := range old.subs {
 		if err := c.resume(s); isFailover(err) {
 			return err
 		} else if err != nil {
 			c.opt.Logger.Warn("Cannot resume a subscription of an MQTT session", "client", c.clientID, "filter", s.filter, "error", err)
+			if !c.mayRead(s) {
+				forbidden = append(forbidden, s)
+			}
 		}
 	}
+	if forbidden != nil {
+		c.Work.Go(func() { c.awaitPermission(forbidden) })
+	}
 	return c.findRemoved(old.subs)
+}
+
+// permissionCheck is the time between two checks of the subscriptions that a session could not resume.
+const permissionCheck = 10 * time.Second
+
+// awaitPermission disconnects the client when its user may read one of the subscriptions again. The next connection resumes it.
+func (c *connection) awaitPermission(forbidden []*subscription) {
+	tick := time.NewTicker(permissionCheck)
+	defer tick.Stop()
+	for len(forbidden) > 0 {
+		select {
+		case <-tick.C:
+		case <-c.Over:
+			return
+		}
+		forbidden = slices.DeleteFunc(forbidden, func(s *subscription) bool { return c.subscription(s.filter) != s || s.hasConsumer() })
+		if slices.ContainsFunc(forbidden, c.mayRead) {
+			c.Depart(errors.New("the user may read a subscription of the session again"))
+			return
+		}
+	}
+}
+
+func (c *connection) mayRead(s *subscription) bool {
+	return c.bc.MayRead(s.from, s.durable != "") == nil
 }
 
 // continueSession stores next with the subscriptions of old. The same entry creates the targets that an

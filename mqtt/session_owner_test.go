@@ -339,3 +339,20 @@ func (g *guardedNode) refusesLogin(client string, code wire.Code, changes ...fun
 		g.t.Fatalf("CONNECT of %s: code %s, want %s", client, got, code)
 	}
 }
+
+func TestSubscriptionResumesWhenItsPermissionReturns(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		g := serveGuarded(t, Options{})
+		g.visit("ann", 3600, 1, "sales/a")
+		g.setGroupsOfAnn("none")
+		device, _ := login(t, g.address, "till", mqtt5(3600), asUser("ann"))
+		sender, _ := login(t, g.address, "sender", asUser("bob"))
+		sender.publish("sales/a", "1")
+		time.Sleep(2 * permissionCheck)
+		device.sync()
+		g.setGroupsOfAnn("sales")
+		want[*wire.Disconnect](device)
+		device, _ = login(t, g.address, "till", mqtt5(3600), asUser("ann"))
+		device.receive("sales/a", "1")
+	})
+}
