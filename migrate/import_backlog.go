@@ -147,7 +147,7 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		if err != nil && b.Queue != "" {
 			im.missing.queues = append(im.missing.queues, b.Queue)
 		} else if err != nil {
-			im.missing.topics = append(im.missing.topics, b.Topic)
+			im.missing.unplanned = true // its refusal may be permanent
 		}
 	}()
 	if key := content.NewKey("target", b.Queue, b.Client, b.Name, b.Topic, b.Selector); !im.ledger.has(key) && !im.superseded {
@@ -197,7 +197,7 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 		}
 		rescheduled, err := reschedule(m, stored, now)
 		if err == nil && im.missing.mayReceive(rescheduled.Destination) {
-			err = errors.New("a durable subscription or consumer queue of its topic is not imported yet")
+			err = errors.New("a durable subscription or consumer queue that may receive it is not imported yet")
 		}
 		if err != nil {
 			s.refuse(m, err)

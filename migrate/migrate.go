@@ -72,8 +72,8 @@ type mover struct {
 	removed    int             // messages removed from the old broker, including those of an interrupted run
 	dueSoon    int             // scheduled messages that the old broker is about to deliver
 
-	sharedJobIDs bool // the warning about them was printed
-	bridged      bool // see detectBridge
+	sharedJobIDs, jobsMovedFirst bool // the warning about them was printed
+	bridged                      bool // see detectBridge
 
 	batchLimit int // see batch.limit; retrySmaller lowers it
 	lastBatch  int // the number of messages in the batch that was sent last
@@ -280,20 +280,26 @@ func (m *mover) reportBridgeBacklog(ctx context.Context, s *Subscription) error 
 	if s.InUse {
 		return nil
 	}
+	pending, err := m.hasBacklog(ctx, s)
+	if pending {
+		m.plan.Left = append(m.plan.Left, Left{s.place(), "messages are pending for durable subscribers at another broker: connect that broker to the old broker again, and run this again"})
+	}
+	return err
+}
+
+// hasBacklog reports whether the old broker delivers a message for a subscription that is not in use.
+func (m *mover) hasBacklog(ctx context.Context, s *Subscription) (bool, error) {
 	conn, err := m.connectAs(ctx, &m.opt.From, s.Client)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer conn.disconnect()
 	r, err := s.open(ctx, conn)
 	if err != nil {
-		return err
+		return false, err
 	}
 	d, err := r.pullOne(ctx)
-	if err == nil && d != nil {
-		m.plan.Left = append(m.plan.Left, Left{s.place(), "messages are pending for durable subscribers at another broker: connect that broker to the old broker again, and run this again"})
-	}
-	return errors.Join(err, r.close(ctx))
+	return d != nil, errors.Join(err, r.close(ctx))
 }
 
 func (m *mover) open(ctx context.Context) (err error) {

@@ -300,3 +300,19 @@ func TestSubscriptionMovedBesideABridgeIsFlagged(t *testing.T) {
 		}
 	}
 }
+
+func TestRunningSubscriberStopsOnlyTheMoveOfABacklog(t *testing.T) {
+	from, to, o := startBrokers(t)
+	app := from.client("app")
+	from.texts(app, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"})
+	app.disconnect()
+	if _, err := to.client("app").subscribe(testContext(t), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"}); err != nil {
+		t.Fatal(err)
+	}
+	for pending := range 2 {
+		if left := move(t, o).Left; len(left) != pending {
+			t.Errorf("with %d pending messages, the run has left %v", pending, left)
+		}
+		from.send(text(topic("t"), "late"))
+	}
+}

@@ -95,7 +95,7 @@ func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 
 var overdueJobs = Left{"scheduled messages", "some repeating messages are overdue at the old broker, for example because their queue is full: let that broker deliver them, and run this again"}
 
-var waitingJobs = Left{"scheduled messages", "some are for a topic whose durable subscriptions or consumer queues are not all at the new broker: move those, and run this again"}
+var waitingJobs = Left{"scheduled messages", "some may be for durable subscriptions or consumer queues that are not at the new broker: move those, and run this again"}
 
 // chooseJobs selects the next batch from the jobs that list yields. Up to ActiveMQ 5.16 several
 // jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
@@ -217,6 +217,10 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	}
 	if err := m.tryJobs(ctx, jobs); err != nil {
 		return err
+	}
+	if m.missing.unplanned && !m.jobsMovedFirst {
+		m.jobsMovedFirst = true
+		m.opt.warn("scheduled messages move before some durable subscriptions: if a composite queue or a mirror leads to one of those, move it before they are due")
 	}
 	tx := m.to.newTransaction()
 	if err := m.to.step(ctx, tx, wire.Begin); err != nil {

@@ -10,23 +10,20 @@ import (
 
 // missingRecipients lists the durable subscriptions and queues that the new broker does not have yet. A job for a topic
 // must wait for those that may receive its message, because a topic keeps nothing for later subscribers.
-type missingRecipients struct{ topics, queues []string }
+type missingRecipients struct {
+	queues []string
+
+	// Composite destinations and mirrors can lead from any destination to a subscription. One that is not part of the move
+	// does not stop the jobs of queues, so that applications can move one at a time.
+	planned, unplanned bool // a subscription is missing
+}
 
 // mayReceive reports whether a missing recipient may be meant to receive the messages of a destination.
 func (r *missingRecipients) mayReceive(to *wire.Destination) bool {
-	for name := range strings.SplitSeq(to.Name, ",") {
+	return r.planned || slices.ContainsFunc(strings.Split(to.Name, ","), func(name string) bool {
 		name, isTopic := strings.CutPrefix(name, "topic://")
-		if !isTopic && to.Kind != wire.TypeTopic {
-			continue
-		}
-		subscribes := func(list string) bool {
-			return slices.ContainsFunc(strings.Split(list, ","), func(topic string) bool { return wildcard.Overlap(topic, name) })
-		}
-		if slices.ContainsFunc(r.topics, subscribes) || slices.ContainsFunc(r.queues, func(q string) bool { return mayConsume(q, name) }) {
-			return true
-		}
-	}
-	return false
+		return (isTopic || to.Kind == wire.TypeTopic) && (r.unplanned || slices.ContainsFunc(r.queues, func(q string) bool { return mayConsume(q, name) }))
+	})
 }
 
 // mayConsume reports whether a queue may be the consumer queue of a virtual topic, with any prefix and postfix.
@@ -47,9 +44,10 @@ func (m *mover) findMissing(target *brokerState) {
 			continue
 		}
 		if m.opt.includes(&wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}) {
-			s.Topic = ">" // a composite topic may forward to it, and the next pass has it
+			m.missing.planned = true
+		} else {
+			m.missing.unplanned = true
 		}
-		m.missing.topics = append(m.missing.topics, s.Topic)
 	}
 	for _, q := range m.plan.allQueues {
 		if !target.destinations[wire.Destination{Kind: wire.TypeQueue, Name: q}] {

@@ -96,10 +96,12 @@ func TestJobsOfATopicWaitForItsRecipients(t *testing.T) {
 	from.texts(app, &wire.ConsumerInfo{Destination: topic("news.>"), SubscriptionName: "s"})
 	app.disconnect()
 	from.drain("Consumer.A.VirtualTopic.T")
-	from.send(text(topic("news.a"), "1", hour), text(topic("VirtualTopic.T"), "2", hour), text(topic("other"), "3", hour))
+	from.send(text(topic("news.a"), "1", hour), text(topic("VirtualTopic.T"), "2", hour), text(queue("other"), "3", hour))
 	for _, want := range []int{1, 3} {
 		if o.Takes = nil; want == 1 {
-			o.Takes = func(d string) bool { return strings.HasPrefix(d, "topic://") && d != "topic://news.>" }
+			o.Takes = func(d string) bool {
+				return d == "queue://other" || strings.HasPrefix(d, "topic://") && d != "topic://news.>"
+			}
 		}
 		left, jobs := move(t, o).Left, 0
 		if err := to.client("").eachJob(testContext(t), func(*job) { jobs++ }); err != nil || jobs != want || slices.Contains(left, waitingJobs) != (want == 1) {

@@ -23,15 +23,20 @@ func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, e
 // no other consumer during the move. After an interruption, a record of the message ids is enough
 // to determine which messages have arrived.
 func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
+	if err := m.records.refresh(ctx); err != nil {
+		return err
+	}
 	from, to, err := m.connectBoth(ctx, s)
+	if errors.Is(err, errInUse) && !s.InUse && m.hasMoved(s) {
+		if pending, probe := m.hasBacklog(ctx, s); probe == nil && !pending {
+			return nil
+		}
+	}
 	if err != nil {
 		return err
 	}
 	defer from.disconnect()
 	defer to.disconnect()
-	if err := m.records.refresh(ctx); err != nil {
-		return err
-	}
 	if err := m.checkDefinition(ctx, s, to); err != nil {
 		return err
 	}
@@ -46,6 +51,11 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	r.batchLimit = m.batchLimit
 	err = m.drain(ctx, s, r, &writer{conn: to, target: target, resent: m.bridged})
 	return errors.Join(err, r.close(ctx), target.close(ctx))
+}
+
+// hasMoved reports whether the new broker has the subscription, and no record of an interrupted move.
+func (m *mover) hasMoved(s *Subscription) bool {
+	return m.defined[[2]string{s.Client, s.Name}] != nil && len(m.records.filter(func(place string) bool { return place == s.place() })) == 0
 }
 
 // errRedefined is returned for a subscription that the new broker would empty when it is opened.
