@@ -169,9 +169,10 @@ func (d *drainer) replaces(l leftover, topics []message.Destination) bool {
 			return false
 		}
 	}
-	for _, info := range t.subscribers {
+	for s, info := range t.subscribers { // with dynamicOnly, an offline subscriber gets no new subscription
 		for dest := range t.destinations(info) {
-			if t.ignores(info, dest) && t.reachable(info.BrokerPath) && overlaps(dest.Name) {
+			served := slices.ContainsFunc(t.covering(dest), func(d *demand) bool { return d.durables[s].info != nil })
+			if f.terms.DynamicOnly && isListed(info) && !served && t.reachable(info.BrokerPath) && overlaps(dest.Name) {
 				return false
 			}
 		}

@@ -69,14 +69,15 @@ func TestRemovedConnectorIsDrainedByAnUnchangedOne(t *testing.T) {
 // The source refuses the subscription of the renamed connector, so the old one must survive several probes.
 func TestLeftoverServesAnOfflineSubscriberWithDynamicOnly(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
-		l.target.subscribe("ann", "a", wire.ConsumerInfo{})
+		l.target.subscribe("ann", "a.>", wire.ConsumerInfo{})
 		l.up()
-		l.source.awaitBridgeTopics("a")
+		l.source.awaitBridgeTopics("a.>")
 		l.down()
 		l.up(func(t *Terms) { t.Name, t.DynamicOnly = "renamed", true })
+		l.target.resume("bob", "a.narrower")
 		here, renamed, sent := l.source.client(), time.Now(), 0
 		l.source.await("the probes", func() bool {
-			l.source.send(here, "/topic/a", "m")
+			l.source.send(here, "/topic/a.b", "m")
 			sent++
 			l.target.awaitPending("ann", uint64(sent))
 			return time.Since(renamed) > 2*minRetryDelay
