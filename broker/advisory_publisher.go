@@ -212,10 +212,18 @@ func (a *advisor) replay(s *Subscription) {
 
 // replayAfterResume replays the temporary destinations to the resumed subscribers, one at a time, when the gate has opened. Their
 // clients know nearly all of them already. Each Java client has such a subscriber, so the work can be quadratic, and must not delay the resume.
+// Connections that can receive requests come first, because a request may name a reply queue whose advisory a crash has lost.
 func (a *advisor) replayAfterResume(all []*Subscription) {
 	if !a.r.edgeGate.await(a.r.ctx) {
 		return
 	}
+	responds := map[*connection]bool{}
+	for _, s := range all {
+		responds[s.conn.connection] = responds[s.conn.connection] || s.advised == 0 && !s.spec.Destination.Kind.IsTemp()
+	}
+	slices.SortStableFunc(all, func(a, b *Subscription) int {
+		return compareBools(responds[b.conn.connection], responds[a.conn.connection])
+	})
 	for _, s := range all {
 		if !s.replaysLater || s.replayDone == nil || s.isClosed() {
 			continue

@@ -146,6 +146,9 @@ func (r *master) addDurable(id store.QueueID, name string, sub *store.Subscripti
 	if all[key].add(b); !b.wildcard {
 		t := reg.topics[b.dest.Name]
 		if t == nil {
+			if taken.weight > 0 { // a client has just subscribed
+				r.limitUnusedTopics(b.dest)
+			}
 			t = r.addTopic(b.dest, reg.resources.force(destinationCharge("", b.dest)))
 		}
 		b.topicLedger = &t.ledger

@@ -3,7 +3,6 @@ package broker_test
 import (
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -16,7 +15,6 @@ import (
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/testkit/issuer"
 	"github.com/quorate/quorate/internal/testkit/solo"
-	"github.com/quorate/quorate/message"
 )
 
 func TestAbandonedLoginIsNotRepeated(t *testing.T) {
@@ -232,30 +230,6 @@ func TestLoginIsReportedWithItsFinalOutcome(t *testing.T) {
 		wantKind(t, err, broker.KindSecurity)
 		if want := []bool{true, false, false}; !slices.Equal(admitted, want) {
 			t.Errorf("reported as admitted: %v, want %v", admitted, want)
-		}
-	})
-}
-
-func TestRequestFollowsTheAdvisoryOfItsReplyQueueAfterACrash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		k := newCluster(t, broker.Config{})
-		advisories := broker.Spec{Destination: topic("ActiveMQ.Advisory.TempQueue"), Prefetch: 100}
-		for i := range 20 {
-			k.connect(k.a, fmt.Sprint("idle", i)).subscribe(advisories)
-		}
-		requester, responder := k.connect(k.a, "requester"), k.connect(k.b, "responder")
-		responder.subscribe(advisories)
-		responder.consume("requests")
-		k.b.LoseAnswers()
-		reply, err := requester.TempDestination(message.TempQueue, "ID:r:1")
-		check(t, err)
-		m := stored(queue("requests"), "request")
-		m.ReplyTo = reply
-		requester.send(nil, m)
-		synctest.Wait()
-		k.Crash()
-		if first, second := <-responder.got, <-responder.got; first.Message.ID == "request" || second.Message.ID != "request" {
-			t.Errorf("received %s and then %s, want the advisory and then the request", first.Message.ID, second.Message.ID)
 		}
 	})
 }

@@ -48,6 +48,10 @@ func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localCo
 		return r.route(ctx, "send", s, from)
 	}
 	s.scheduled = &scheduledSend{plan: plan}
+	if s.msg.Expiration != 0 && s.msg.Timestamp == 0 { // the time to live restarts from the timestamp
+		m := *s.msg
+		m.Timestamp, s.msg = r.now(), &m
+	}
 	if err := checkNames("send", s.msg.Destination); err != nil {
 		return err
 	}
