@@ -31,10 +31,10 @@ func (s *session) handleDisposition(d *wire.Disposition) {
 		s.handleTxDisposition(d, state)
 		return
 	}
-	c := s.c
-	if !isFinal(d) || c.Skipped() { // the skipped transfer may be the result of these deliveries
+	if !isFinal(d) {
 		return
 	}
+	c := s.c
 	c.mu.Lock()
 	if d.Settled {
 		s.returned.trim(d)

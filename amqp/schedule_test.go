@@ -19,6 +19,7 @@ func TestScheduledMessageThatIsSentAgain(t *testing.T) {
 				n, address := serve(t, broker.Config{}, Options{Transformer: transformer})
 				ctx := t.Context()
 				s, m := goSession(ctx, t, address), client.NewMessage([]byte("tick"))
+				m.Header = &client.MessageHeader{TTL: time.Hour}
 				m.Annotations, m.Properties = client.Annotations{annotation: value}, &client.MessageProperties{MessageID: "id"}
 				check(t, must[*client.Sender](t)(s.NewSender(ctx, "ticks", nil)).Send(ctx, m, nil))
 				got := must[*client.Message](t)(must[*client.Receiver](t)(s.NewReceiver(ctx, "ticks", nil)).Receive(ctx, nil))

@@ -16,6 +16,8 @@ const (
 	fieldExpiry = 8
 )
 
+const propJob = "scheduledJobId"
+
 // changed reports whether the broker has changed the expiration or the properties of a message from an AMQP client.
 func (o outgoing) changed() bool {
 	n := o.m.Native
@@ -24,7 +26,7 @@ func (o outgoing) changed() bool {
 
 // fired reports whether the scheduler has delivered the message.
 func (o outgoing) fired() bool {
-	_, ok := o.m.Property("scheduledJobId")
+	_, ok := o.m.Property(propJob)
 	return ok
 }
 
@@ -54,7 +56,7 @@ func (o outgoing) update(sections []byte) []byte {
 	if !repetition && !o.changed() {
 		return sections
 	}
-	if added := o.added(w.ApplicationProperties); added != nil {
+	if added := o.added(w.ApplicationProperties, repetition); added != nil {
 		sections = wire.Splice(sections, w.Sections, wire.TypeApplicationProperties, func(all [][]byte) [][]byte { return append(all, added...) })
 	}
 	p := w.Properties
@@ -74,8 +76,9 @@ func (o outgoing) update(sections []byte) []byte {
 }
 
 // added returns the encoded keys and values of the properties that the sender did not send.
-func (o outgoing) added(sent wire.Map) (elements [][]byte) {
-	known := make(map[string]bool, len(sent))
+// The job id of a single delay is left out if it is the only change, so that a consumer can delay the message again.
+func (o outgoing) added(sent wire.Map, repetition bool) (elements [][]byte) {
+	known := map[string]bool{propJob: !repetition && o.m.Native.Properties == len(o.m.Properties)}
 	for _, p := range sent {
 		known[jms.Text(p.Key)] = true
 	}
