@@ -144,7 +144,7 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		if s.writer != nil {
 			err = errors.Join(err, s.writer.close(ctx))
 		}
-		if err != nil && b.Queue != "" {
+		if err != nil && b.Queue != "" && !isConsumerQueue(b.Queue) {
 			im.missing.queues = append(im.missing.queues, b.Queue)
 		} else if err != nil {
 			im.missing.unplanned = true // its refusal may be permanent
@@ -186,6 +186,7 @@ func (im *importer) read(ref content.Ref) (*wire.Message, error) {
 // their destinations like new messages.
 func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	s := &batchSender{im: im, result: r, independent: true, open: func() (*writer, error) { return &writer{conn: im.to}, im.checkScheduler(ctx) }}
+	im.warnOfJobOwner()
 	var now time.Time
 	for _, stored := range im.store.Jobs {
 		if len(s.keys) == 0 {

@@ -72,8 +72,8 @@ type mover struct {
 	removed    int             // messages removed from the old broker, including those of an interrupted run
 	dueSoon    int             // scheduled messages that the old broker is about to deliver
 
-	sharedJobIDs, jobsMovedFirst bool // the warning about them was printed
-	bridged                      bool // see detectBridge
+	sharedJobIDs, jobsMovedFirst, ownsJobs bool // the warning about them was printed
+	bridged                                bool // see detectBridge
 
 	batchLimit int // see batch.limit; retrySmaller lowers it
 	lastBatch  int // the number of messages in the batch that was sent last

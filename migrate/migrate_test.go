@@ -316,3 +316,19 @@ func TestRunningSubscriberStopsOnlyTheMoveOfABacklog(t *testing.T) {
 		from.send(text(topic("t"), "late"))
 	}
 }
+
+func TestSubscriptionThatHasChangedAtTheNewBrokerStays(t *testing.T) {
+	from, to, o := startBrokers(t)
+	read := func(at *testBroker, selector string) []string {
+		app := at.client("app")
+		defer app.disconnect()
+		return at.texts(app, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s", Selector: selector})
+	}
+	read(from, "")
+	read(to, "1 = 1")
+	left := move(t, o).Left
+	to.send(text(topic("t"), "new"))
+	if got := read(to, "1 = 1"); len(left) > 0 || len(got) != 1 {
+		t.Errorf("received %q, and the run has left %v", got, left)
+	}
+}

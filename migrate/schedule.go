@@ -218,9 +218,10 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	if err := m.tryJobs(ctx, jobs); err != nil {
 		return err
 	}
+	m.warnOfJobOwner()
 	if m.missing.unplanned && !m.jobsMovedFirst {
 		m.jobsMovedFirst = true
-		m.opt.warn("scheduled messages move before some durable subscriptions: if a composite queue or a mirror leads to one of those, move it before they are due")
+		m.opt.warn("scheduled messages move before some durable subscriptions or consumer queues: if a composite queue or a mirror leads to one of those, move it before they are due")
 	}
 	tx := m.to.newTransaction()
 	if err := m.to.step(ctx, tx, wire.Begin); err != nil {
@@ -251,6 +252,14 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 		return err
 	}
 	return m.afterStep("held")
+}
+
+// warnOfJobOwner warns once that the command's user will own the jobs at the new broker.
+func (m *mover) warnOfJobOwner() {
+	if user := m.opt.To.User; user != "" && m.to.isQuorate() && !m.ownsJobs {
+		m.ownsJobs = true
+		m.opt.warn("the scheduled messages now belong to the user %s: keep that user and its write permission until they are delivered, or they become dead letters", user)
+	}
 }
 
 // tryJobs schedules the jobs at a new Quorate broker in a transaction, and rolls it back. A job that the broker refuses

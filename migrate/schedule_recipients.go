@@ -15,7 +15,7 @@ type missingRecipients struct {
 
 	// Composite destinations and mirrors can lead from any destination to a subscription. One that is not part of the move
 	// does not stop the jobs of queues, so that applications can move one at a time.
-	planned, unplanned bool // a subscription is missing
+	planned, unplanned bool // a subscription or consumer queue is missing
 }
 
 // mayReceive reports whether a missing recipient may be meant to receive the messages of a destination.
@@ -24,6 +24,11 @@ func (r *missingRecipients) mayReceive(to *wire.Destination) bool {
 		name, isTopic := strings.CutPrefix(name, "topic://")
 		return (isTopic || to.Kind == wire.TypeTopic) && (r.unplanned || slices.ContainsFunc(r.queues, func(q string) bool { return mayConsume(q, name) }))
 	})
+}
+
+// isConsumerQueue reports whether a queue has the usual name for a consumer of some virtual topic.
+func isConsumerQueue(name string) bool {
+	return strings.HasPrefix(name, "Consumer.") || strings.Contains(name, ".VirtualTopic")
 }
 
 // mayConsume reports whether a queue may be the consumer queue of a virtual topic, with any prefix and postfix.
@@ -39,19 +44,38 @@ func mayConsume(queue, topic string) bool {
 // findMissing compares the old broker with the state of the new one at the start of a pass.
 func (m *mover) findMissing(target *brokerState) {
 	m.missing = missingRecipients{}
-	for _, s := range m.plan.allSubscriptions {
-		if m.defined[[2]string{s.Client, s.Name}] != nil || s.isBridge() || s.isShared() && !m.to.isQuorate() {
-			continue
-		}
-		if m.opt.includes(&wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}) {
+	add := func(d wire.Destination) {
+		if m.opt.includes(&d) {
 			m.missing.planned = true
 		} else {
 			m.missing.unplanned = true
 		}
 	}
+	for _, s := range m.plan.allSubscriptions {
+		switch {
+		case s.isBridge():
+			m.missing.unplanned = m.missing.unplanned || !m.isRedirected(&s)
+		case m.defined[[2]string{s.Client, s.Name}] == nil && (m.to.isQuorate() || !s.isShared()):
+			add(wire.Destination{Kind: wire.TypeTopic, Name: s.Topic})
+		}
+	}
 	for _, q := range m.plan.allQueues {
-		if !target.destinations[wire.Destination{Kind: wire.TypeQueue, Name: q}] {
+		switch d := (wire.Destination{Kind: wire.TypeQueue, Name: q}); {
+		case target.destinations[d]:
+		case isConsumerQueue(q):
+			add(d)
+		default:
 			m.missing.queues = append(m.missing.queues, q)
 		}
 	}
+}
+
+// isRedirected reports whether the subscribers behind a bridge's subscription receive the messages of the new broker.
+func (m *mover) isRedirected(s *Subscription) bool {
+	for _, o := range m.defined {
+		if o.isBridge() && wildcard.Covers(o.Topic, s.Topic) {
+			return true
+		}
+	}
+	return bridgeWith(s.Client, m.to.Broker().BrokerName)
 }

@@ -26,19 +26,22 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	if err := m.records.refresh(ctx); err != nil {
 		return err
 	}
-	from, to, err := m.connectBoth(ctx, s)
-	if errors.Is(err, errInUse) && !s.InUse && m.hasMoved(s) {
-		if pending, probe := m.hasBacklog(ctx, s); probe == nil && !pending {
-			return nil
+	key := [2]string{s.Client, s.Name}
+	existing := m.defined[key]
+	differs := existing != nil && s.checkSameDefinition(existing) != nil
+	if (differs || m.busy[key]) && !s.InUse && m.hasMoved(s) { // the application already uses the new broker
+		if pending, err := m.hasBacklog(ctx, s); err != nil || !pending {
+			return err
 		}
 	}
+	from, to, err := m.connectBoth(ctx, s)
 	if err != nil {
 		return err
 	}
 	defer from.disconnect()
 	defer to.disconnect()
-	if err := m.checkDefinition(ctx, s, to); err != nil {
-		return err
+	if differs { // the application would discard the moved messages when it reconnects
+		return s.checkSameDefinition(existing)
 	}
 	target, err := s.open(ctx, to)
 	if err != nil {
@@ -59,7 +62,7 @@ func (m *mover) hasMoved(s *Subscription) bool {
 }
 
 // errRedefined is returned for a subscription that the new broker would empty when it is opened.
-var errRedefined = errors.New("the new broker has pending messages for a subscription of this name with another topic, selector or noLocal")
+var errRedefined = errors.New("the new broker has a subscription of this name with another topic, selector or noLocal")
 
 // checkSameDefinition returns errRedefined unless the existing subscription at the new broker has
 // the same definition.
@@ -67,7 +70,7 @@ func (s *Subscription) checkSameDefinition(existing *Subscription) error {
 	if s.Topic == existing.Topic && s.Selector == existing.Selector && s.NoLocal == existing.NoLocal {
 		return nil
 	}
-	return fmt.Errorf("%w (%s of topic://%s): consume those messages or remove that subscription, and run this again", errRedefined, existing, existing.Topic)
+	return fmt.Errorf("%w (%s of topic://%s): consume its messages, remove it, and run this again", errRedefined, existing, existing.Topic)
 }
 
 // checkDefinition returns errRedefined if opening a subscription at the new broker would discard messages there.

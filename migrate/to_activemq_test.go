@@ -170,6 +170,7 @@ func TestRedefinedSubscriptionKeepsItsMessages(t *testing.T) {
 		from.pending("c", "s", "a")
 		to.pending("c", "s", "b")
 		to.send(text(topic("b"), "1"))
+		from.send(text(topic("a"), "old"))
 		if p := move(t, o); len(p.Left) != 1 {
 			t.Errorf("Plan.Left = %v", p.Left)
 		}
