@@ -63,7 +63,7 @@ func TestLoginFiles(t *testing.T) {
 	for _, f := range cfg.AccessFiles {
 		files = append(files, filepath.Base(f))
 	}
-	if !slices.Equal(files, []string{"login.config", "users.properties", "groups.properties"}) {
+	if !slices.Equal(slices.Compact(files), []string{"login.config", "users.properties", "groups.properties", "jolokia-access.xml"}) {
 		t.Errorf("AccessFiles = %q", files)
 	}
 	if !strings.Contains(report, `groups.properties:3: warning: user "bob" is not in group "guests"`) {

@@ -39,7 +39,7 @@ type Config struct {
 	Audit      Audit
 
 	Access        *access.Guard // authentication and authorization; nil allows every client to do everything
-	AccessFiles   []string      // the files other than File that Access was built from
+	AccessFiles   []string      // the files other than File that Access was built from, and the possible places of jolokia-access.xml
 	AccessMissing []string      // files that File refers to, that may contain users or passwords, and that cannot be read
 
 	Console Console

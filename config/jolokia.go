@@ -36,9 +36,9 @@ func (l *loader) jolokiaPolicy() {
 	}
 	for i := 0; i < len(candidates) && (err == nil || errors.Is(err, fs.ErrNotExist)); i++ {
 		var root *element
+		l.target.access.files = append(l.target.access.files, candidates[i]) // even if it does not exist yet
 		if root, err = l.readXML(candidates[i]); err == nil {
 			l.consolePolicy().Jolokia = l.jolokiaSections(root)
-			l.target.access.files = append(l.target.access.files, candidates[i])
 			return
 		}
 	}
@@ -114,7 +114,7 @@ func (l *loader) jolokiaHosts(p *webaccess.Jolokia, section *element) {
 	p.Hosts = append([]webaccess.Addresses{}, p.Hosts...)
 	for _, e := range l.childrenNamed(section, "host") {
 		set, err := webaccess.ParseAddresses(trimmedText(e))
-		l.report.written.addresses = append(l.report.written.addresses, trimmedText(e))
+		l.report.written.jolokiaHosts = append(l.report.written.jolokiaHosts, trimmedText(e))
 		if err != nil || trimmedText(e) == "" {
 			l.finding(e, Ignored, fmt.Sprintf("%q allows no client: host names are not resolved, so write an address or a network", clip(trimmedText(e))))
 			continue

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/web"
 	"github.com/quorate/quorate/filewatch"
+	"github.com/quorate/quorate/internal/webaccess"
 )
 
 // watchAccess reloads logins and permissions when one of their files or the LDAP permissions
@@ -113,7 +115,11 @@ func (w *accessWatch) apply(cfg *config.Config) (changes []console.ConfigChange,
 		}
 	}
 	w.n.useTokenIssuers(cfg)
-	w.n.latestPolicy.Store(cfg.Console.Policy)
+	policy := *cmp.Or(cfg.Console.Policy, new(webaccess.Policy))
+	if old := w.n.latestPolicy.Load(); old != nil && policy.Jolokia == nil { // the file may be missing for a moment
+		policy.Jolokia = old.Jolokia
+	}
+	w.n.latestPolicy.Store(&policy)
 	if w.n.realm.Load() != nil { // the users of a newly imported jetty.xml wait for a restart, like its ports and TLS settings
 		w.n.realm.Store(cfg.Console.Users)
 	}
