@@ -68,7 +68,11 @@ func (s *storedTopics) wanted() bool {
 // addAll stores the topics that have no record yet. The registry's lock is held.
 func (s *storedTopics) addAll() {
 	for name, t := range s.r.registry.topics {
-		if s.r.retained.state.get(topicRecords, topicKeyPrefix+name) == "" {
+		switch {
+		case s.r.retained.state.get(topicRecords, topicKeyPrefix+name) != "":
+		case t.byOperator.Load():
+			s.add(t, operatorTopic)
+		default:
 			s.add(t, ordinaryTopic)
 		}
 	}
@@ -103,6 +107,7 @@ func (s *storedTopics) declare(op string, d message.Destination) error {
 	reg := &s.r.registry
 	reg.mu.RLock()
 	if t := reg.topics[d.Name]; t != nil {
+		t.byOperator.Store(true)
 		s.add(t, operatorTopic)
 	}
 	reg.mu.RUnlock()

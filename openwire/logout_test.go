@@ -148,3 +148,16 @@ func TestSecondLoginHasNoReplayedBranches(t *testing.T) {
 		t.Error("resetLogin failed, or kept the replayed branch")
 	}
 }
+
+func TestLogoutWaitsForABlockedSendOfAClosedSession(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		policy := broker.DefaultPolicy()
+		policy.QueueMessages = 1
+		_, address := serve(t, broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}}, Options{})
+		p := login(t, address, "c")
+		p.write(p.message("q", "1"), p.message("q", "2"), &wire.RemoveInfo{ObjectID: &wire.SessionID{ConnectionID: "c", Value: 1}})
+		if got := p.request(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}}); got.Type() != wire.TypeConnectionError {
+			t.Errorf("received %v, want the refusal of the second message", got.Type())
+		}
+	})
+}

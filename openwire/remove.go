@@ -24,6 +24,8 @@ func (c *connection) remove(l *sessionQueue, r request, info *wire.RemoveInfo) {
 		for _, p := range c.producersOf(id) {
 			c.removeProducer(l, p)
 		}
+		unfinished := c.queues.unfinished
+		l.conn.After(func(error) { unfinished.Delete(l) })
 	case *wire.ConnectionID:
 		c.logout(r, info.LastDeliveredSequenceID)
 		return
@@ -67,6 +69,10 @@ func (c *connection) logout(r request, last int64) {
 		c.Turns.Idle()
 		for _, k := range c.consumersOf(nil) { // consumers whose creation was queued behind a blocked command
 			k.end(last, nil)
+		}
+		for l := range c.queues.unfinished.Range { // on an edge, a send is blocked at the master, and its queue is idle here
+			remaining.Add(1)
+			l.(*sessionQueue).conn.After(done)
 		}
 		bc.After(done)
 		select {

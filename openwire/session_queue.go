@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
@@ -29,10 +30,12 @@ type sessionQueues struct {
 	txs      map[any]*sessionQueue   // the queue of each transaction, by txKey
 	ended    []any                   // keys in txs of ended XA branches, oldest first; another connection may finish them
 	exceeded bool                    // checkLimit has failed: commands are ignored until the error is written
+
+	unfinished *sync.Map // the keys are the session queues that may have incomplete requests; any goroutine may use it
 }
 
 func (s *sessionQueues) init() {
-	s.main = newSessionQueue(nil)
+	s.main, s.unfinished = newSessionQueue(nil), new(sync.Map)
 	s.sessions = make(map[int64]*sessionQueue)
 	s.txs = make(map[any]*sessionQueue)
 }
@@ -100,6 +103,7 @@ func (s *sessionQueues) session(number int64) *sessionQueue {
 	if l == nil && s.main.conn != nil {
 		l = newSessionQueue(s.main.conn.Session())
 		l.number, s.sessions[number] = number, l
+		s.unfinished.Store(l, nil)
 	}
 	if l == nil {
 		return s.main

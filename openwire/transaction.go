@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
@@ -64,8 +65,10 @@ func (c *connection) mayHaveLostAcks(l *sessionQueue, id *wire.LocalTransactionI
 		return false
 	}
 	consumers := c.consumersOf(&wire.SessionID{ConnectionID: c.id.Value, Value: l.number})
-	pooled := c.consumersOf(&wire.SessionID{ConnectionID: c.id.Value, Value: pooledSession}) // any session may have their messages
-	return l.txs[*id] == nil || len(pooled) > 0 && len(acked) == 0 || slices.ContainsFunc(consumers, func(k *consumer) bool { return !k.browser && !acked[k] })
+	pooled := slices.ContainsFunc(c.consumersOf(nil), func(k *consumer) bool { // any session may have their messages
+		return k.pooled() && !strings.HasPrefix(k.from.Name, "ActiveMQ.Advisory.") // the client's own advisory consumer has that session too
+	})
+	return l.txs[*id] == nil || pooled && len(acked) == 0 || slices.ContainsFunc(consumers, func(k *consumer) bool { return !k.browser && !acked[k] })
 }
 
 // transaction returns the transaction that a command belongs to. It begins the transaction if

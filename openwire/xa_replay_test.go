@@ -198,16 +198,18 @@ func TestReplayedRollbackDoesNotEndTheReplay(t *testing.T) {
 }
 
 func TestReplayedTransactionMayLackAcksOfAConnectionConsumer(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
-		p, tx := login(t, address, "c", failover(true)), &wire.LocalTransactionID{Value: 1}
-		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: pooledSession, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "in"}})
-		m := p.message("out", "result")
-		m.TransactionID = tx
-		p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
-		p.mustSucceed(m)
-		if _, refused := p.request(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}).(*wire.ExceptionResponse); !refused {
-			t.Error("the transaction was committed")
-		}
-	})
+	for from, wantRefusal := range map[wire.Destination]bool{{Kind: wire.TypeQueue, Name: "in"}: true, {Kind: wire.TypeTopic, Name: "ActiveMQ.Advisory.TempQueue"}: false} {
+		solo.Run(t, from.Name, func(t *testing.T) {
+			_, address := serve(t, broker.Config{}, Options{})
+			p, tx := login(t, address, "c", failover(true)), &wire.LocalTransactionID{Value: 1}
+			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: -1, Value: 1}, Destination: &from})
+			m := p.message("out", "result")
+			m.TransactionID = tx
+			p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
+			p.mustSucceed(m)
+			if _, refused := p.request(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}).(*wire.ExceptionResponse); refused != wantRefusal {
+				t.Errorf("the commit was refused: %v, want %v", refused, wantRefusal)
+			}
+		})
+	}
 }

@@ -79,14 +79,10 @@ func (s *session) disconnect(f *frame.Frame) error {
 	for _, sub := range s.subscriptions() {
 		s.endSubscription(sub, nil)
 	}
-	tx, err := s.bc.Begin()
-	if err != nil {
-		return err
-	}
 	r := &reply{last: true}
 	r.receipt, r.requested = f.Get("receipt")
 	s.addPending(r)
-	tx.Rollback(s.doneFunc(r))
+	s.bc.After(s.doneFunc(r))
 	return nil
 }
 

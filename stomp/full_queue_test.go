@@ -1,0 +1,53 @@
+package stomp
+
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
+)
+
+// fillQueue returns a server whose queue q is full with the message "1".
+func fillQueue(t *testing.T) *testServer {
+	p := broker.DefaultPolicy()
+	p.QueueMessages = 1
+	h := &testServer{t: t, log: solo.Start(t, broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}})}
+	h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, h.log.Clients(), h.opt) })
+	c := h.login()
+	c.send("SEND\ndestination:/queue/q\npersistent:true\nreceipt:1\n\n1^@")
+	c.want("RECEIPT")
+	return h
+}
+
+func TestDisconnectWaitsForABlockedSend(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		c := fillQueue(t).login()
+		c.send("SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
+		c.want("MESSAGE")
+		c.send("UNSUBSCRIBE\nid:1\n\n^@SEND\ndestination:/queue/q\npersistent:true\nreceipt:2\n\n2^@")
+		c.want("RECEIPT") // an edge now pipelines the sends to q
+		c.send("SEND\ndestination:/queue/q\npersistent:true\n\n3^@DISCONNECT\nreceipt:bye\n\n^@")
+		c.want("ERROR")
+	})
+}
+
+func TestNoMessageOvertakesACommitThatALimitRefuses(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := fillQueue(t)
+		c, r := h.login(), h.login()
+		commit := func(body string) string {
+			return "BEGIN\ntransaction:t\n\n^@SEND\ndestination:/queue/q\npersistent:true\ntransaction:t\n\n" + body + "^@COMMIT\ntransaction:t\n\n^@"
+		}
+		c.send(commit("2") + commit("3") + "SEND\ndestination:/queue/q\npersistent:true\n\n4^@")
+		c.want("ERROR")
+		r.send("SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
+		time.Sleep(time.Minute)
+		r.send("SEND\ndestination:/queue/q\npersistent:true\n\n2^@")
+		if got := string(r.want("MESSAGE").Body) + string(r.want("MESSAGE").Body); got != "12" {
+			t.Errorf("received %s, want 12", got)
+		}
+	})
+}
