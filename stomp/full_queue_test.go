@@ -46,8 +46,10 @@ func TestNoMessageOvertakesACommitThatALimitRefuses(t *testing.T) {
 		r.send("SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
 		time.Sleep(time.Minute)
 		r.send("SEND\ndestination:/queue/q\npersistent:true\n\n2^@")
-		if got := string(r.want("MESSAGE").Body) + string(r.want("MESSAGE").Body); got != "12" {
-			t.Errorf("received %s, want 12", got)
+		for _, want := range []string{"1", "2"} {
+			if got := string(r.want("MESSAGE").Body); got != want {
+				t.Fatalf("received %s, want %s", got, want)
+			}
 		}
 	})
 }
