@@ -189,17 +189,10 @@ func (q *relayRequest) startSend(c *localConn, tx *Tx) error {
 func (q *relayRequest) commit() {
 	tx := q.transaction()
 	tx.tag = q.tag()
-	rc := q.rc
-	if limit := rc.limit.Load(); limit != nil && q.Has(relaywire.FlagOrdered) { // it has sends
-		tx.Fail(*limit)
-	}
 	tx.Commit(func(err error) {
 		q.reply.Flags |= flagIf(tx.committed, relaywire.AnswerCommitted)
 		q.done(err)
 	})
-	if tx.refusal != nil && stopsAt(&rc.login, tx.refusal) {
-		rc.limit.Store(&tx.refusal)
-	}
 }
 
 // settle settles exactly the deliveries that the edge names.

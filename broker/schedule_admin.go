@@ -471,6 +471,8 @@ func (c *localConn) missesJob() (missed bool) {
 const (
 	propDue  = "QuorateDue"  // the next delivery, in milliseconds since 1970
 	propLeft = "QuorateLeft" // number of deliveries after the next one
+
+	propJobExpiration = "QuorateExpiration" // the reply must not expire, because the job's time to live restarts at its delivery
 )
 
 // jobMessage returns the BROWSE reply for a job, or an error if the user may not see the job.
@@ -496,7 +498,8 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 	m.ID, m.Type, m.Persistent = r.name("ID:"), advisoryType, false
 	m = m.Without(propOwner).With(propJob, jobName(j.ID))
 	if _, asked := ask.Property(propDue); asked {
-		m = m.With(propDue, j.Due).With(propLeft, int32(plan.Left()))
+		m = m.With(propDue, j.Due).With(propLeft, int32(plan.Left())).With(propJobExpiration, m.Expiration)
+		m.Expiration = 0
 	}
 	return m, nil
 }

@@ -27,7 +27,6 @@ type Tx struct {
 	principal *principal // the connection's principal when the transaction began
 	tag       requestTag // set by a relay before Commit
 	committed bool       // the commit has taken effect
-	refusal   error      // why Commit did not start the commit
 
 	mu    sync.Mutex
 	ended bool
@@ -248,7 +247,7 @@ func (t localTx) commit(done func(error)) {
 		c.submit(failedOp("commit", done, err))
 		return
 	}
-	if t.refusal = err; err != nil {
+	if err != nil {
 		g.undo(queue.Lost)
 		c.submit(failedOp("commit", done, err))
 		return

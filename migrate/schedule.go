@@ -95,8 +95,6 @@ func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 
 var overdueJobs = Left{"scheduled messages", "some repeating messages are overdue at the old broker, for example because their queue is full: let that broker deliver them, and run this again"}
 
-var waitingJobs = Left{"scheduled messages", "some may be for durable subscriptions or consumer queues that are not at the new broker: move those, and run this again"}
-
 // chooseJobs selects the next batch from the jobs that list yields. Up to ActiveMQ 5.16 several
 // jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
 // by that id removes an arbitrary one of those jobs, so they move together or not at all.
@@ -116,8 +114,8 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 		case !m.opt.includes(j.listed.OriginalDestination):
 			excluded[j.id] = true
 		case m.missing.mayReceive(j.listed.OriginalDestination):
-			if stays[j.id] = true; !slices.Contains(m.plan.Left, waitingJobs) {
-				m.plan.Left = append(m.plan.Left, waitingJobs)
+			if stays[j.id] = true; !slices.Contains(m.plan.Left, m.missing.left()) {
+				m.plan.Left = append(m.plan.Left, m.missing.left())
 			}
 		case j.behind(time.Now()) > maxOverdue:
 			if !slices.Contains(m.plan.Left, overdueJobs) {
@@ -234,7 +232,7 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 		c := *j.listed
 		properties, verbatim, err := wire.DecodeProperties(c.Properties)
 		if err == nil {
-			c.Properties, err = wire.AppendProperties(nil, append(properties, wire.Property{Name: propExpiration, Value: c.Expiration}, wire.Property{Name: propSent, Value: c.Timestamp}, wire.Property{Name: propFrom, Value: m.from.String()}), verbatim)
+			c.Properties, err = wire.AppendProperties(nil, append(properties, wire.Property{Name: propExpiration, Value: j.expiration}, wire.Property{Name: propSent, Value: c.Timestamp}, wire.Property{Name: propFrom, Value: m.from.String()}), verbatim)
 		}
 		if err != nil {
 			return err

@@ -22,7 +22,7 @@ const (
 	propDue  = "QuorateDue"  // reported by Quorate: the time of the next delivery
 	propLeft = "QuorateLeft" // reported by Quorate: the number of deliveries after the next one
 
-	propExpiration = "QuorateExpiration" // in the staging queue: the original expiration
+	propExpiration = "QuorateExpiration" // reported by Quorate, and in the staging queue: the original expiration
 	propSent       = "QuorateSent"       // in the staging queue: the original timestamp
 	propFrom       = "QuorateFrom"       // in the staging queue: the old broker
 )

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -15,7 +16,8 @@ type missingRecipients struct {
 
 	// Composite destinations and mirrors can lead from any destination to a subscription. One that is not part of the move
 	// does not stop the jobs of queues, so that applications can move one at a time.
-	planned, unplanned bool // a subscription or consumer queue is missing
+	planned, unplanned bool   // a subscription or consumer queue is missing
+	example            string // one of them, for the report
 }
 
 // mayReceive reports whether a missing recipient may be meant to receive the messages of a destination.
@@ -24,6 +26,11 @@ func (r *missingRecipients) mayReceive(to *wire.Destination) bool {
 		name, isTopic := strings.CutPrefix(name, "topic://")
 		return (isTopic || to.Kind == wire.TypeTopic) && (r.unplanned || slices.ContainsFunc(r.queues, func(q string) bool { return mayConsume(q, name) }))
 	})
+}
+
+// left describes the jobs that wait.
+func (r *missingRecipients) left() Left {
+	return Left{"scheduled messages", "some may be for durable subscriptions or consumer queues that are not at the new broker: move " + cmp.Or(r.example, "those") + ", and run this again"}
 }
 
 // isConsumerQueue reports whether a queue has the usual name for a consumer of some virtual topic.
@@ -44,8 +51,8 @@ func mayConsume(queue, topic string) bool {
 // findMissing compares the old broker with the state of the new one at the start of a pass.
 func (m *mover) findMissing(target *brokerState) {
 	m.missing = missingRecipients{}
-	add := func(d wire.Destination) {
-		if m.opt.includes(&d) {
+	add := func(d wire.Destination, place string) {
+		if m.missing.example = place; m.opt.includes(&d) {
 			m.missing.planned = true
 		} else {
 			m.missing.unplanned = true
@@ -54,16 +61,18 @@ func (m *mover) findMissing(target *brokerState) {
 	for _, s := range m.plan.allSubscriptions {
 		switch {
 		case s.isBridge():
-			m.missing.unplanned = m.missing.unplanned || !m.isRedirected(&s)
+			if !m.isRedirected(&s) {
+				m.missing.unplanned, m.missing.example = true, s.place()+" (connect that bridge to the new broker, or delete its subscription)"
+			}
 		case m.defined[[2]string{s.Client, s.Name}] == nil && (m.to.isQuorate() || !s.isShared()):
-			add(wire.Destination{Kind: wire.TypeTopic, Name: s.Topic})
+			add(wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, s.place())
 		}
 	}
 	for _, q := range m.plan.allQueues {
 		switch d := (wire.Destination{Kind: wire.TypeQueue, Name: q}); {
 		case target.destinations[d]:
 		case isConsumerQueue(q):
-			add(d)
+			add(d, "queue://"+q)
 		default:
 			m.missing.queues = append(m.missing.queues, q)
 		}

@@ -104,8 +104,21 @@ func TestJobsOfATopicWaitForItsRecipients(t *testing.T) {
 			}
 		}
 		left, jobs := move(t, o).Left, 0
-		if err := to.client("").eachJob(testContext(t), func(*job) { jobs++ }); err != nil || jobs != want || slices.Contains(left, waitingJobs) != (want == 1) {
+		if err := to.client("").eachJob(testContext(t), func(*job) { jobs++ }); err != nil || jobs != want || (len(left) == 1) != (want == 1) {
 			t.Errorf("%d jobs have moved, want %d; left %v; %v", jobs, want, left, err)
 		}
+	}
+}
+
+func TestJobThatIsOlderThanItsTimeToLiveMoves(t *testing.T) {
+	from, to := start(t, broker.Config{Name: "old", Now: time.Now}), start(t, broker.Config{Name: "new", Now: time.Now})
+	m := text(queue("q"), "reminder", wire.Property{Name: propDelay, Value: int64(3_600_000)})
+	m.Timestamp -= 2000
+	m.Expiration = m.Timestamp + 1000
+	from.send(m)
+	move(t, Options{From: from.Broker, To: to.Broker})
+	var lives []int64
+	if err := to.client("").eachJob(testContext(t), func(j *job) { lives = append(lives, j.expiration-j.listed.Timestamp) }); err != nil || !slices.Equal(lives, []int64{1000}) {
+		t.Errorf("the moved jobs have the times to live %v, want one second; %v", lives, err)
 	}
 }
