@@ -47,3 +47,19 @@ func TestTimeToLiveStartsAfterTheDelay(t *testing.T) {
 		must[*client.Message](t)(must[*client.Receiver](t)(s.NewReceiver(ctx, "q", nil)).Receive(ctx, nil))
 	})
 }
+
+func TestAnnotationRepeatsWithoutEnd(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		m := client.NewMessage([]byte("tick"))
+		m.Annotations = client.Annotations{"x-opt-delivery-period": int64(1000), "x-opt-delivery-repeat": int32(-1)}
+		check(t, must[*client.Sender](t)(goSession(ctx, t, address).NewSender(ctx, "q", nil)).Send(ctx, m, nil))
+		deliveries := must[*client.Receiver](t)(goSession(ctx, t, address).NewReceiver(ctx, "q", nil))
+		for range 3 {
+			got := must[*client.Message](t)(deliveries.Receive(ctx, nil))
+			check(t, deliveries.AcceptMessage(ctx, got))
+		}
+	})
+}

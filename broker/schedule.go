@@ -26,6 +26,7 @@ const (
 	propRepeat    = "AMQ_SCHEDULED_REPEAT"
 	propCron      = "AMQ_SCHEDULED_CRON"
 	propJob       = "scheduledJobId" // set on delivery; a message that has it is not scheduled again
+	propDuplicate = "duplicate-id"   // a consumer that forwards two repetitions with it would lose the second
 )
 
 // A scheduledSend holds the schedule of an outgoing message.
@@ -196,6 +197,7 @@ func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Pla
 	c.Properties = append(c.Properties, message.Property{Name: propJob, Value: jobName(j.ID)})
 	if plan.Repeat != 0 || plan.Cron != "" {
 		c.ID, c.Identity = r.repeatID(), ""
+		c.Properties = slices.DeleteFunc(c.Properties, func(p message.Property) bool { return p.Name == propDuplicate })
 		if m.Native != nil {
 			native := *m.Native
 			native.ID, c.Native = "", &native

@@ -410,3 +410,13 @@ func TestDeadLetterHasNoDuplicateID(t *testing.T) {
 		}
 	})
 }
+
+func TestRepetitionHasNoDuplicateID(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		c := newTestServer(t, broker.Limits{}, nil).login()
+		c.send("SEND\ndestination:/queue/q\nduplicate-id:1\nAMQ_SCHEDULED_PERIOD:1000\nAMQ_SCHEDULED_REPEAT:1\n\n^@SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
+		if id, ok := c.want("MESSAGE").Get("duplicate-id"); ok {
+			t.Errorf("the repetition has the duplicate-id %q", id)
+		}
+	})
+}

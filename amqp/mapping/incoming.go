@@ -95,7 +95,7 @@ func (i incoming) schedule(field string, n int64) {
 	if field == "time" {
 		n -= i.now
 	}
-	if n <= 0 {
+	if n <= 0 && (field != "repeat" || n != -1) {
 		return
 	}
 	switch field {
