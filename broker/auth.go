@@ -24,8 +24,9 @@ type principal struct {
 	// was scheduled may have been evicted, or may date from a release that stored no topics.
 	anyTopic bool
 
-	record string // set if an edge has authenticated the user; see access.Identity.Record
-	final  bool   // never refreshed: the principal serves one piece of deferred work, or its user was removed
+	record  string // set if an edge has authenticated the user; see access.Identity.Record
+	final   bool   // never refreshed: the principal serves one piece of deferred work, or its user was removed
+	closing bool   // the connection is being closed, and its user may be able to log in again
 }
 
 // maxLoggedName is the number of characters that are logged of a user name whose login failed. The
@@ -167,6 +168,9 @@ func (c *localConn) checkAccess(check accessCheck, right access.Right, d message
 	err := check(p.guard, p.user, right, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name})
 	if err == nil {
 		return nil
+	}
+	if p.closing { // MQTT 3 would confirm and drop a forbidden message
+		return errConnectionClosed
 	}
 	var refusal *access.Refusal
 	if errors.As(err, &refusal) {
@@ -367,7 +371,7 @@ func (c *connBase) replacePrincipal() bool {
 	}
 	if id == nil {
 		// Requests that the protocol has already read must not use the old permissions.
-		c.principal.Store(&principal{guard: guard.WithoutPermissions(), user: old.user, final: true})
+		c.principal.Store(&principal{guard: guard.WithoutPermissions(), user: old.user, final: true, closing: true})
 		c.closeUnauthorized(errorf(KindSecurity, "", "User %s has to log in again.", old.user.User))
 		return false
 	}

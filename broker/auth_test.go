@@ -349,6 +349,9 @@ func TestUserIsRemoved(t *testing.T) {
 	now.Store(&access.Guard{Login: list})
 	r.b.AccessChanged()
 	wantSecurity(t, await(t, ann.closed))
+	if err := ann.c.local().maySend(queueNamed("q")); !endsConnection(err) { // MQTT 3 confirms a message that a permission refuses
+		t.Errorf("a send that overlaps the close gets %v, want no answer", err)
+	}
 	bob.send(persistent(queueNamed("q"), "1"), nil)
 }
 
