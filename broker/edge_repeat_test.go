@@ -376,3 +376,22 @@ func TestClaimOfClosedConnectionIsRedelivered(t *testing.T) {
 		}
 	})
 }
+
+func TestAckThatLeaveHasOvertakenIsNotConfirmedWithoutEffect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "id")
+		c.send(nil, stored(q, "1"))
+		c.consume("q")
+		d := c.expect("1")[0]
+		k.Hold(true, false)
+		acked := startAck(d, nil)
+		c.Leave()
+		k.Crash()
+		if await(t, acked) == nil {
+			other := k.connect(k.b, "other")
+			other.consume("q")
+			other.expectOnly(q)
+		}
+	})
+}

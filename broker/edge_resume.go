@@ -158,6 +158,8 @@ func (q *edgeRequest) resolve(laterLogged, mayHaveLeft bool) (known bool) {
 		q.outcome = new(answer)
 	case q.Kind == relaywire.RequestSettle && q.sent && Result(q.Args[0]) == Retrying:
 		q.outcome = new(answer)
+	case q.Kind == relaywire.RequestSettle && q.inTx == nil && len(q.held) > 0 && q.ec.subs[q.Sub] == nil:
+		return false // the answer to Leave has overtaken it; without its subscription, it would succeed and remove nothing
 	}
 	return true
 }

@@ -177,6 +177,9 @@ func (t *edgeTx) end(kind relaywire.RequestKind, op string, done func(error)) {
 		if !committed && slices.ContainsFunc(t.acks, (*edgeRequest).failsAgain) {
 			ec.dismiss(whyDelivery)
 		}
+		if a.err != nil && !committed && stopsAt(&ec.login, a.err) {
+			ec.ended = true // the next master must not execute the later sends either
+		}
 		t.releaseAcks(committed)
 		delete(ec.txs, t.number)
 	}

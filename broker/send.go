@@ -148,6 +148,9 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 	if err := c.usable("send"); err != nil {
 		return false, err
 	}
+	if err := c.refusedCommit.Load(); err != nil {
+		return false, *err
+	}
 	if err := c.r.checkSize(m); err != nil {
 		return false, err
 	}

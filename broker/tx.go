@@ -248,6 +248,9 @@ func (t localTx) commit(done func(error)) {
 		return
 	}
 	if err != nil {
+		if c.info.StopsAtLimit && KindOf(err) == KindResourceLimit {
+			c.refusedCommit.Store(new(err))
+		}
 		g.undo(queue.Lost)
 		c.submit(failedOp("commit", done, err))
 		return
@@ -334,6 +337,9 @@ func (t *Tx) admit(g *txWork) (err error) {
 	sends, copies := g.sends, int64(0)
 	if len(sends) == 0 {
 		return nil // acknowledgements are never blocked, because they may free the space that senders wait for
+	}
+	if earlier := t.c.refusedCommit.Load(); earlier != nil {
+		return *earlier
 	}
 	for i := range sends {
 		s := &sends[i]
