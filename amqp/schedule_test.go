@@ -18,7 +18,7 @@ func TestScheduledMessageThatIsSentAgain(t *testing.T) {
 			solo.Run(t, fmt.Sprint(transformer, " ", annotation), func(t *testing.T) {
 				n, address := serve(t, broker.Config{}, Options{Transformer: transformer})
 				ctx := t.Context()
-				s, m := goSession(ctx, t, address), client.NewMessage([]byte("tick"))
+				s, m := goSession(ctx, t, address), client.NewMessage(make([]byte, 70_000)) // a large body is written in parts
 				m.Header = &client.MessageHeader{TTL: time.Hour}
 				m.Annotations, m.Properties = client.Annotations{annotation: value}, &client.MessageProperties{MessageID: "id"}
 				check(t, must[*client.Sender](t)(s.NewSender(ctx, "ticks", nil)).Send(ctx, m, nil))
