@@ -472,13 +472,13 @@ func (s *resumingSub) findSources() {
 }
 
 // withoutConflicts sorts the claims of one mailbox by place, and keeps one claim for each message.
-// A weak claim yields to any other. Two strong claims close both connections.
+// A weak claim yields to any other, and a returned delivery to one whose consumer has only closed. Two strong claims close both connections.
 func withoutConflicts(list []*adoption) []*adoption {
 	slices.SortFunc(list, func(a, b *adoption) int {
 		if c := cmp.Or(a.Place.Compare(b.Place), cmp.Compare(a.Identity, b.Identity)); c != 0 {
 			return c
 		}
-		return cmp.Or(compareBools(a.weak(), b.weak()), cmp.Compare(b.Count, a.Count))
+		return cmp.Or(compareBools(a.weak(), b.weak()), cmp.Compare(b.Count, a.Count), compareBools(a.Has(relaywire.DeliveryWeak), b.Has(relaywire.DeliveryWeak)))
 	})
 	kept := list[:0]
 	for _, a := range list {
