@@ -91,6 +91,7 @@ type Copy struct {
 	acks        []*Request // since the last delivery
 	consumer    *Request   // the acknowledgement that has taken effect
 	firstUnseen bool       // it was delivered, but only with the redelivered flag
+	at          time.Time  // of the last delivery
 }
 
 func (c *Copy) String() string { return fmt.Sprintf("%v in %s", c.Message, c.box.Name) }
@@ -173,6 +174,7 @@ func (m *Model) Deliver(box *Mailbox, source string, body []byte, redelivered bo
 		m.Fail("%v is delivered %v early", c, c.Due.Sub(now))
 	case c.consumer != nil && !box.Repeats:
 		m.Fail("%v is delivered after it was consumed", c)
+	case c.firstUnseen && now.Equal(c.at): // clients that read in the same instant can do so in any order
 	case !first && !redelivered && source == c.source && !box.Moved:
 		m.Fail("%v is delivered again without the redelivered flag", c)
 	case first && box.Ordered && latest != nil:
@@ -182,7 +184,7 @@ func (m *Model) Deliver(box *Mailbox, source string, body []byte, redelivered bo
 	case first:
 		box.latest[lane{c.Stream, c.Persistent}] = c.Message
 	}
-	c.source, c.delivered, c.firstUnseen = source, true, redelivered && (first || c.firstUnseen)
+	c.at, c.source, c.delivered, c.firstUnseen = now, source, true, redelivered && (first || c.firstUnseen)
 	if !box.Repeats {
 		c.acks = nil
 	}

@@ -77,7 +77,7 @@ func (w *World) healthy() bool {
 		return false
 	}
 	for _, h := range w.hosts {
-		if !h.up() || !w.isVoter(h) || !h.repaired() {
+		if !h.up() || !w.isVoter(h) || !h.repaired() || !h.up() { // repaired can wait, and the process can end meanwhile
 			return false
 		}
 		if st := h.process.node.Status(); st.Leader != m.node.Status().ID || st.Failed != nil || st.Behind != "" || h.process.storeErr != nil || h.process.stopping {
