@@ -72,8 +72,8 @@ type mover struct {
 	removed    int             // messages removed from the old broker, including those of an interrupted run
 	dueSoon    int             // scheduled messages that the old broker is about to deliver
 
-	sharedJobIDs, jobsMovedFirst, ownsJobs bool // the warning about them was printed
-	bridged                                bool // see detectBridge
+	sharedJobIDs, jobsMovedFirst, ownsJobs, warnedOfDefinitions bool // the warning about them was printed
+	bridged                                                     bool // see detectBridge
 
 	batchLimit int // see batch.limit; retrySmaller lowers it
 	lastBatch  int // the number of messages in the batch that was sent last
@@ -381,10 +381,20 @@ func (m *mover) pass(ctx context.Context) error {
 }
 
 func (m *mover) moveSubscriptions(ctx context.Context, set []*Subscription) error {
-	if !m.to.isQuorate() || m.opt.asActiveMQ {
+	var remaining []*Subscription
+	for _, s := range set {
+		moved, err := m.hasMoved(ctx, s)
+		if err != nil && m.connectionLost() {
+			return err
+		}
+		if !moved { // the move reports any other error
+			remaining = append(remaining, s)
+		}
+	}
+	if len(remaining) > 0 && (!m.to.isQuorate() || m.opt.asActiveMQ) {
 		return m.moveTogether(ctx, set)
 	}
-	for _, s := range set {
+	for _, s := range remaining {
 		if err := m.recordRefusal(s.place(), m.retrySmaller(func() error { return m.moveSubscription(ctx, s) })); err != nil {
 			return err
 		}

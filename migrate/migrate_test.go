@@ -282,7 +282,7 @@ func TestSurveyWarnsOfRetainedMessages(t *testing.T) {
 }
 
 func TestSubscriptionMovedBesideABridgeIsFlagged(t *testing.T) {
-	for clientID, flagged := range map[string]bool{"NC_old_outbound": true, "NC_other_outbound": false} {
+	for clientID, flagged := range map[string]bool{"NC_old_outbound": true, "NC_hub_outbound": true, "application": false} {
 		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new"})
 		read := func(at *testBroker) []*wire.MessageDispatch {
 			app := at.client("app")
@@ -318,7 +318,13 @@ func TestRunningSubscriberStopsOnlyTheMoveOfABacklog(t *testing.T) {
 }
 
 func TestSubscriptionThatHasChangedAtTheNewBrokerStays(t *testing.T) {
+	t.Run("migration", func(t *testing.T) { checkChangedSubscriptionStays(t, false) })
+	t.Run("rollback", func(t *testing.T) { checkChangedSubscriptionStays(t, true) })
+}
+
+func checkChangedSubscriptionStays(t *testing.T, asActiveMQ bool) {
 	from, to, o := startBrokers(t)
+	o.asActiveMQ = asActiveMQ
 	read := func(at *testBroker, selector string) []string {
 		app := at.client("app")
 		defer app.disconnect()

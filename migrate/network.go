@@ -2,6 +2,8 @@ package migrate
 
 import (
 	"errors"
+	"iter"
+	"maps"
 	"slices"
 	"strings"
 
@@ -48,19 +50,24 @@ func bridgeWith(clientID, broker string) bool {
 	return strings.Contains(clientID, "_"+broker+"_inbound") || strings.Contains(clientID, "_"+broker+"_outbound")
 }
 
-// detectBridge sets m.bridged if a bridge connects the brokers, or has left a subscription at one of them. A subscription
-// that exists at both brokers then receives each new message at both. target is the state of the new broker.
+// hasBridges reports whether a bridge is connected to a broker, or has a subscription there.
+func hasBridges(state *brokerState, all iter.Seq[*Subscription]) bool {
+	for _, id := range state.clients {
+		if strings.Contains(id, "_inbound") || strings.HasSuffix(id, "_outbound") {
+			return true
+		}
+	}
+	return slices.ContainsFunc(slices.Collect(all), (*Subscription).isBridge)
+}
+
+// detectBridge sets m.bridged if a network may connect the brokers, directly or through others. A subscription that exists
+// at both brokers then receives each new message at both. target is the state of the new broker.
 func (m *mover) detectBridge(target *brokerState) {
-	found := slices.ContainsFunc(m.plan.bridges, func(s Subscription) bool { return bridgeWith(s.Client, m.to.Broker().BrokerName) })
-	for _, id := range target.clients {
-		found = found || bridgeWith(id, m.from.Broker().BrokerName)
-	}
-	for _, s := range m.defined {
-		found = found || s.isBridge() && bridgeWith(s.Client, m.from.Broker().BrokerName)
-	}
+	found := hasBridges(target, maps.Values(m.defined)) ||
+		slices.ContainsFunc(m.plan.bridges, func(s Subscription) bool { return bridgeWith(s.Client, m.to.Broker().BrokerName) })
 	if found && !m.bridged {
 		m.bridged = true
-		m.opt.warn("a bridge may deliver the messages of durable subscriptions too, so they can arrive twice, and only the moved copy has the redelivered flag: exclude their topics from the bridge")
+		m.opt.warn("a bridge may deliver the messages of durable subscriptions too, so they can arrive twice, and only the moved copy has the redelivered flag: exclude their topics from the bridges of the new broker")
 	}
 }
 

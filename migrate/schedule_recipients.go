@@ -81,8 +81,9 @@ func (m *mover) findMissing(target *brokerState) {
 
 // isRedirected reports whether the subscribers behind a bridge's subscription receive the messages of the new broker.
 func (m *mover) isRedirected(s *Subscription) bool {
+	remote, _, _ := strings.Cut(s.Client, "_inbound") // the names of the connector and of the broker that it serves
 	for _, o := range m.defined {
-		if o.isBridge() && wildcard.Covers(o.Topic, s.Topic) {
+		if o.isBridge() && strings.HasPrefix(o.Client, remote+"_inbound") && wildcard.Covers(o.Topic, s.Topic) {
 			return true
 		}
 	}

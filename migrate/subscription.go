@@ -26,22 +26,16 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	if err := m.records.refresh(ctx); err != nil {
 		return err
 	}
-	key := [2]string{s.Client, s.Name}
-	existing := m.defined[key]
-	differs := existing != nil && s.checkSameDefinition(existing) != nil
-	if (differs || m.busy[key]) && !s.InUse && m.hasMoved(s) { // the application already uses the new broker
-		if pending, err := m.hasBacklog(ctx, s); err != nil || !pending {
-			return err
-		}
-	}
 	from, to, err := m.connectBoth(ctx, s)
 	if err != nil {
 		return err
 	}
 	defer from.disconnect()
 	defer to.disconnect()
-	if differs { // the application would discard the moved messages when it reconnects
-		return s.checkSameDefinition(existing)
+	if existing := m.defined[[2]string{s.Client, s.Name}]; existing != nil {
+		if err := s.checkSameDefinition(existing); err != nil { // the application would discard the moved messages when it reconnects
+			return err
+		}
 	}
 	target, err := s.open(ctx, to)
 	if err != nil {
@@ -56,9 +50,29 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	return errors.Join(err, r.close(ctx), target.close(ctx))
 }
 
-// hasMoved reports whether the new broker has the subscription, and no record of an interrupted move.
-func (m *mover) hasMoved(s *Subscription) bool {
-	return m.defined[[2]string{s.Client, s.Name}] != nil && len(m.records.filter(func(place string) bool { return place == s.place() })) == 0
+// hasMoved reports whether a subscription has nothing left to move, and must not be opened at the new broker because its
+// application is connected there or has changed it.
+func (m *mover) hasMoved(ctx context.Context, s *Subscription) (bool, error) {
+	key := [2]string{s.Client, s.Name}
+	existing := m.defined[key]
+	if existing == nil || s.InUse {
+		return false, nil
+	}
+	differs := s.checkSameDefinition(existing) != nil
+	if !differs && !m.busy[key] {
+		return false, nil
+	}
+	if err := m.records.refresh(ctx); err != nil || len(m.records.filter(func(place string) bool { return place == s.place() })) > 0 {
+		return false, err // a move was interrupted
+	}
+	if pending, err := m.hasBacklog(ctx, s); err != nil || pending {
+		return false, err
+	}
+	if differs && !m.warnedOfDefinitions {
+		m.warnedOfDefinitions = true
+		m.opt.warn("the subscription %s has another topic, selector or noLocal at the new broker, and stays so: if that definition is outdated, delete it there, and run this again", s)
+	}
+	return true, nil
 }
 
 // errRedefined is returned for a subscription that the new broker would empty when it is opened.
