@@ -101,6 +101,9 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	if tx == nil && c.nextTag.Owner != 0 {
 		s.tag, c.nextTag = c.nextTag, requestTag{} // messages that this one causes have no tag
 	}
+	if err := c.refusedCommit.Load(); err != nil && tx == nil { // a transaction is refused at its commit, in request order
+		return *err
+	}
 	var inflated *budget.Hold
 	if s.msg.Wire.Essential() {
 		inflated = c.Budget().Hold(budget.Convert, c.ctx.Done())
@@ -147,9 +150,6 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 	}
 	if err := c.usable("send"); err != nil {
 		return false, err
-	}
-	if err := c.refusedCommit.Load(); err != nil {
-		return false, *err
 	}
 	if err := c.r.checkSize(m); err != nil {
 		return false, err
