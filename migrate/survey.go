@@ -26,7 +26,7 @@ type Plan struct {
 
 	bridges []Subscription // subscriptions through which other brokers receive messages for their durable subscribers
 
-	// These lists include what is not part of the move.
+	// All subscriptions and queues of the old broker, including the excluded ones.
 	allSubscriptions []Subscription
 	allQueues        []string
 
