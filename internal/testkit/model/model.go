@@ -34,13 +34,15 @@ type Mailbox struct {
 	Ordered bool // it has one consumer at a time, which receives each stream in order
 	Moved   bool // operators move its messages, which clears the redelivered flag
 	Repeats bool // a consumed message may return, for example from the bin
+	Limited bool // it refuses sends; an edge repeats a send if a failover loses the refusal
 	Deleted bool // it has ended with its connection
 
 	latest map[lane]*Message
 }
 
-// A lane is the part of a stream with one delivery mode. A persistent message may overtake a
-// non-persistent one [JMS 1.1 §4.4.10.2]. The model allows no other change of the order.
+// A lane is the part of a stream with one delivery mode. JMS keeps the order only within a lane
+// [JMS 1.1 §4.4.10.2]. The model is stricter: a non-persistent message may overtake a persistent one
+// only in a limited mailbox.
 type lane struct {
 	stream     string
 	persistent bool
@@ -48,7 +50,7 @@ type lane struct {
 
 // overtaker returns a delivered message that should have followed m, or nil.
 func (b *Mailbox) overtaker(m *Message) *Message {
-	for _, persistent := range []bool{false, m.Persistent} {
+	for _, persistent := range []bool{m.Persistent && b.Limited, m.Persistent} {
 		if latest := b.latest[lane{m.Stream, persistent}]; latest != nil && latest.number > m.number {
 			return latest
 		}

@@ -48,6 +48,8 @@ func TestRules(t *testing.T) {
 		{"two consumers", "consumed twice", func(h *history) { c := h.deliver(&h.a, false); h.ack(c).Confirm(); h.ack(c).Confirm() }},
 		{"no flag", "redelivered flag", func(h *history) { h.deliver(&h.a, false); h.deliver(&h.a, false) }},
 		{"order", "after message 1", func(h *history) { h.consume(&h.b); h.consume(&h.a) }},
+		{"two lanes of a limited queue", "", func(h *history) { h.box.Limited = true; h.consume(&h.b); h.consume(&h.a) }},
+		{"one lane of a limited queue", "after message 1", func(h *history) { h.box.Limited, h.b.Persistent = true, true; h.consume(&h.b); h.consume(&h.a) }},
 		{"early", "early", func(h *history) { h.a.Due = time.Now().Add(time.Hour); h.consume(&h.a) }},
 		{"wrong body", "not sent", func(h *history) { h.Deliver(&h.box, "q", h.a.Body()[:5], false) }},
 	} {

@@ -177,7 +177,7 @@ func (c *client) useXA() { c.fragile, c.refusals = true, append(c.refusals, "XAE
 
 // limited fills a short queue. STOMP closes the connection at the limit, which keeps the order.
 func (f *flow) limited() {
-	q := f.queue("", model.Mailbox{Ordered: true})
+	q := f.queue("", model.Mailbox{Ordered: true, Limited: true})
 	q.small = true
 	p := f.producer(q)
 	if p.fragile, p.refusals = true, []string{"limit", "ResourceAllocation"}; p.resends || f.chance(2) {
