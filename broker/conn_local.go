@@ -79,7 +79,7 @@ type connection struct {
 	unackedBytes atomic.Int64 // see countUnacked
 	admitting    atomic.Int32 // commits and prepares of its transactions that wait for flow control
 
-	refusedCommit atomic.Pointer[error] // no later message may overtake it; see ConnInfo.StopsAtLimit
+	limitRefusal atomic.Pointer[error] // no later message may overtake it; see ConnInfo.StopsAtLimit
 
 	charge  charge
 	advised atomic.Bool // the connection has already opened the one advisory consumer that is exempt from the limits

@@ -28,11 +28,10 @@ type relayConn struct {
 	number   uint64
 	conn     atomic.Pointer[localConn] // nil until the login is accepted
 	login    relaywire.Login
-	limit    atomic.Pointer[error] // the refusal after which no send is executed; see ConnInfo.StopsAtLimit
-	leaving  atomic.Bool           // the edge has sent Close
-	exposed  atomic.Bool           // see exposure
-	replaced bool                  // see replacedConn; rl.replacing guards it
-	drained  chan bool             // receives the edge's response to relaywire.NoticeDrain
+	leaving  atomic.Bool // the edge has sent Close
+	exposed  atomic.Bool // see exposure
+	replaced bool        // see replacedConn; rl.replacing guards it
+	drained  chan bool   // receives the edge's response to relaywire.NoticeDrain
 
 	mu      sync.Mutex
 	stopped bool

@@ -159,7 +159,7 @@ func (q *relayRequest) send() {
 		c.After(q.done)
 	default:
 		if stopsAt(&q.rc.login, err) && !q.Has(relaywire.FlagAwaited) {
-			q.rc.limit.Store(new(err))
+			c.limitRefusal.Store(new(err))
 		}
 		if tx != nil && !q.Has(relaywire.FlagAwaited) { // the commit may already be on its way, and must not succeed without the message
 			tx.Fail(err)
@@ -169,9 +169,7 @@ func (q *relayRequest) send() {
 }
 
 func (q *relayRequest) startSend(c *localConn, tx *Tx) error {
-	switch limit := q.rc.limit.Load(); {
-	case limit != nil:
-		return *limit
+	switch {
 	case q.Value != nil:
 		note, err := relaywire.Decode[[2]string](q.Value)
 		if err != nil {

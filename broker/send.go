@@ -101,7 +101,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	if tx == nil && c.nextTag.Owner != 0 {
 		s.tag, c.nextTag = c.nextTag, requestTag{} // messages that this one causes have no tag
 	}
-	if err := c.refusedCommit.Load(); err != nil && tx == nil { // a transaction is refused at its commit, in request order
+	if err := c.limitRefusal.Load(); err != nil && tx == nil { // a transaction is refused at its commit, in request order
 		return *err
 	}
 	var inflated *budget.Hold

@@ -249,7 +249,7 @@ func (t localTx) commit(done func(error)) {
 	}
 	if err != nil {
 		if c.info.StopsAtLimit && KindOf(err) == KindResourceLimit {
-			c.refusedCommit.Store(new(err))
+			c.limitRefusal.Store(new(err))
 		}
 		g.undo(queue.Lost)
 		c.submit(failedOp("commit", done, err))
@@ -338,7 +338,7 @@ func (t *Tx) admit(g *txWork) (err error) {
 	if len(sends) == 0 {
 		return nil // acknowledgements are never blocked, because they may free the space that senders wait for
 	}
-	if earlier := t.c.refusedCommit.Load(); earlier != nil {
+	if earlier := t.c.limitRefusal.Load(); earlier != nil {
 		return *earlier
 	}
 	for i := range sends {
