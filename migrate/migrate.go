@@ -72,8 +72,8 @@ type mover struct {
 	removed    int             // messages removed from the old broker, including those of an interrupted run
 	dueSoon    int             // scheduled messages that the old broker is about to deliver
 
-	sharedJobIDs, jobsMovedFirst, ownsJobs, warnedOfDefinitions bool // the warning about them was printed
-	bridged                                                     bool // see detectBridge
+	warned  []string // the formats that warnOnce has printed
+	bridged bool     // see detectBridge
 
 	batchLimit int // see batch.limit; retrySmaller lowers it
 	lastBatch  int // the number of messages in the batch that was sent last
@@ -349,7 +349,7 @@ func (m *mover) pass(ctx context.Context) error {
 			m.defined[[2]string{s.Client, s.Name}] = &defined[i]
 		}
 	}
-	if m.findMissing(state); len(m.plan.Subscriptions) > 0 {
+	if len(m.plan.Subscriptions) > 0 {
 		m.detectBridge(state)
 	}
 	for _, set := range groupByTopic(m.movable()) {
@@ -357,6 +357,7 @@ func (m *mover) pass(ctx context.Context) error {
 			return err
 		}
 	}
+	m.findMissing(state)
 	if err := m.recordRefusal("scheduled messages", m.retrySmaller(func() error { return m.moveSchedule(ctx) })); err != nil {
 		return err
 	}
@@ -392,7 +393,7 @@ func (m *mover) moveSubscriptions(ctx context.Context, set []*Subscription) erro
 		}
 	}
 	if len(remaining) > 0 && (!m.to.isQuorate() || m.opt.asActiveMQ) {
-		return m.moveTogether(ctx, set)
+		return m.moveTogether(ctx, remaining)
 	}
 	for _, s := range remaining {
 		if err := m.recordRefusal(s.place(), m.retrySmaller(func() error { return m.moveSubscription(ctx, s) })); err != nil {
@@ -411,4 +412,12 @@ func (m *mover) recordRefusal(place string, err error) error {
 	}
 	m.plan.Left = append(m.plan.Left, Left{place, err.Error()})
 	return nil
+}
+
+// warnOnce prints the first warning with a format.
+func (m *mover) warnOnce(format string, args ...any) {
+	if !slices.Contains(m.warned, format) {
+		m.warned = append(m.warned, format)
+		m.opt.warn(format, args...)
+	}
 }

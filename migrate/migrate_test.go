@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -282,7 +283,7 @@ func TestSurveyWarnsOfRetainedMessages(t *testing.T) {
 }
 
 func TestSubscriptionMovedBesideABridgeIsFlagged(t *testing.T) {
-	for clientID, flagged := range map[string]bool{"NC_old_outbound": true, "NC_hub_outbound": true, "application": false} {
+	for clientID, flagged := range map[string]bool{"NC_old_outbound": true, "NC_hub_outbound": true, "application": false, "NC_hub_inbound_old": true} {
 		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new"})
 		read := func(at *testBroker) []*wire.MessageDispatch {
 			app := at.client("app")
@@ -291,7 +292,11 @@ func TestSubscriptionMovedBesideABridgeIsFlagged(t *testing.T) {
 		}
 		read(from)
 		from.send(text(topic("t"), "1"))
-		to.client(clientID)
+		if strings.Contains(clientID, "_inbound") { // a bridge that is down
+			from.pending(clientID, "NC-DS_old_t", "t")
+		} else {
+			to.client(clientID)
+		}
 		if _, err := Run(testContext(t), Options{From: from.Broker, To: to.Broker}); err != nil {
 			t.Fatal(err)
 		}
@@ -331,6 +336,7 @@ func checkChangedSubscriptionStays(t *testing.T, asActiveMQ bool) {
 		return at.texts(app, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s", Selector: selector})
 	}
 	read(from, "")
+	from.pending("other", "s", "t")
 	read(to, "1 = 1")
 	left := move(t, o).Left
 	to.send(text(topic("t"), "new"))

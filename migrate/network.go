@@ -45,11 +45,6 @@ func (m *mover) forwardedBack(state *brokerState, queue string) bool {
 	})
 }
 
-// bridgeWith reports whether a client id is that of a bridge to or from the named broker.
-func bridgeWith(clientID, broker string) bool {
-	return strings.Contains(clientID, "_"+broker+"_inbound") || strings.Contains(clientID, "_"+broker+"_outbound")
-}
-
 // hasBridges reports whether a bridge is connected to a broker, or has a subscription there.
 func hasBridges(state *brokerState, all iter.Seq[*Subscription]) bool {
 	for _, id := range state.clients {
@@ -63,8 +58,7 @@ func hasBridges(state *brokerState, all iter.Seq[*Subscription]) bool {
 // detectBridge sets m.bridged if a network may connect the brokers, directly or through others. A subscription that exists
 // at both brokers then receives each new message at both. target is the state of the new broker.
 func (m *mover) detectBridge(target *brokerState) {
-	found := hasBridges(target, maps.Values(m.defined)) ||
-		slices.ContainsFunc(m.plan.bridges, func(s Subscription) bool { return bridgeWith(s.Client, m.to.Broker().BrokerName) })
+	found := hasBridges(target, maps.Values(m.defined)) || slices.ContainsFunc(m.plan.allSubscriptions, func(s Subscription) bool { return s.isBridge() })
 	if found && !m.bridged {
 		m.bridged = true
 		m.opt.warn("a bridge may deliver the messages of durable subscriptions too, so they can arrive twice, and only the moved copy has the redelivered flag: exclude their topics from the bridges of the new broker")

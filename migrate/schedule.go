@@ -131,10 +131,7 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 	if err != nil || !shared {
 		return jobs, err
 	}
-	if !m.sharedJobIDs {
-		m.sharedJobIDs = true
-		m.opt.warn("some scheduled messages share a job id at ActiveMQ: if one of them becomes due during the move, they can be lost or duplicated")
-	}
+	m.warnOnce("some scheduled messages share a job id at ActiveMQ: if one of them becomes due during the move, they can be lost or duplicated")
 	jobs, bytes = nil, 0
 	held := Left{"scheduled messages", "some have the same job id as a message for a destination that is not part of the move: include all consumer queues of their virtual topic"}
 	err = list(func(j *job) {
@@ -217,9 +214,8 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 		return err
 	}
 	m.warnOfJobOwner()
-	if m.missing.unplanned && !m.jobsMovedFirst {
-		m.jobsMovedFirst = true
-		m.opt.warn("scheduled messages move before some durable subscriptions or consumer queues: if a composite queue or a mirror leads to one of those, move it before they are due")
+	if m.missing.unplanned {
+		m.warnOnce("scheduled messages move before some durable subscriptions or consumer queues: if a composite queue or a mirror leads to one of those, move it before they are due")
 	}
 	tx := m.to.newTransaction()
 	if err := m.to.step(ctx, tx, wire.Begin); err != nil {
@@ -250,14 +246,6 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 		return err
 	}
 	return m.afterStep("held")
-}
-
-// warnOfJobOwner warns once that the command's user will own the jobs at the new broker.
-func (m *mover) warnOfJobOwner() {
-	if user := m.opt.To.User; user != "" && m.to.isQuorate() && !m.ownsJobs {
-		m.ownsJobs = true
-		m.opt.warn("the scheduled messages now belong to the user %s: keep that user and its write permission until they are delivered, or they become dead letters", user)
-	}
 }
 
 // tryJobs schedules the jobs at a new Quorate broker in a transaction, and rolls it back. A job that the broker refuses
@@ -508,4 +496,11 @@ func (m *mover) scheduledMessage(staged *wire.MessageDispatch, j *job, now time.
 	}
 	w.ProducerID, w.MessageID = m.to.producer, scheduledID(j.id, staged.Message.MessageID)
 	return w, nil
+}
+
+// warnOfJobOwner warns that the command's user will own the jobs at the new broker.
+func (m *mover) warnOfJobOwner() {
+	if user := m.opt.To.User; user != "" && m.to.isQuorate() {
+		m.warnOnce("the scheduled messages now belong to the user %s: keep that user and its write permission until they are delivered, or they become dead letters", user)
+	}
 }

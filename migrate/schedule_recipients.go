@@ -48,7 +48,7 @@ func mayConsume(queue, topic string) bool {
 	return false
 }
 
-// findMissing compares the old broker with the state of the new one at the start of a pass.
+// findMissing compares the old broker with the state of the new one at the start of a pass. It follows the moves of the subscriptions.
 func (m *mover) findMissing(target *brokerState) {
 	m.missing = missingRecipients{}
 	add := func(d wire.Destination, place string) {
@@ -64,7 +64,7 @@ func (m *mover) findMissing(target *brokerState) {
 			if !m.isRedirected(&s) {
 				m.missing.unplanned, m.missing.example = true, s.place()+" (connect that bridge to the new broker, or delete its subscription)"
 			}
-		case m.defined[[2]string{s.Client, s.Name}] == nil && (m.to.isQuorate() || !s.isShared()):
+		case m.lacks(&s) && (m.to.isQuorate() || !s.isShared()):
 			add(wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, s.place())
 		}
 	}
@@ -79,6 +79,13 @@ func (m *mover) findMissing(target *brokerState) {
 	}
 }
 
+// lacks reports whether the new broker has no such subscription, or one with a definition that may be outdated.
+func (m *mover) lacks(s *Subscription) bool {
+	existing := m.defined[[2]string{s.Client, s.Name}]
+	return existing == nil || s.checkSameDefinition(existing) != nil &&
+		(!m.opt.includes(&wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}) || slices.ContainsFunc(m.plan.Left, func(l Left) bool { return l.Place == s.place() }))
+}
+
 // isRedirected reports whether the subscribers behind a bridge's subscription receive the messages of the new broker.
 func (m *mover) isRedirected(s *Subscription) bool {
 	remote, _, _ := strings.Cut(s.Client, "_inbound") // the names of the connector and of the broker that it serves
@@ -87,5 +94,6 @@ func (m *mover) isRedirected(s *Subscription) bool {
 			return true
 		}
 	}
-	return bridgeWith(s.Client, m.to.Broker().BrokerName)
+	_, name, _ := strings.Cut(remote, "_") // NC_eu_prod may serve prod or eu_prod; the longer name is the safe guess
+	return name == m.to.Broker().BrokerName
 }

@@ -122,3 +122,22 @@ func TestJobThatIsOlderThanItsTimeToLiveMoves(t *testing.T) {
 		t.Errorf("the moved jobs have the times to live %v, want one second; %v", lives, err)
 	}
 }
+
+func TestJobsOfATopicWaitForADoubtfulRecipient(t *testing.T) {
+	for name, c := range map[string]struct {
+		prepare func(from, to *testBroker)
+		jobs    int
+	}{
+		"refused subscription":     {func(from, to *testBroker) { from.pending("c", "s", "t"); to.pending("c", "s", "outdated") }, 0},
+		"bridge to another broker": {func(from, _ *testBroker) { from.pending("NC_eu_new_inbound_old", "NC-DS_old_t", "t") }, 0},
+		"bridge to the new broker": {func(from, _ *testBroker) { from.pending("NC_new_inbound_old", "NC-DS_old_t", "t") }, 1},
+	} {
+		from, to, o := startBrokers(t)
+		c.prepare(from, to)
+		from.send(text(topic("t"), "backlog"), text(topic("t"), "job", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
+		left, jobs := move(t, o).Left, 0
+		if err := to.client("").eachJob(testContext(t), func(*job) { jobs++ }); err != nil || jobs != c.jobs {
+			t.Errorf("%s: %d jobs have moved, want %d; left %v; %v", name, jobs, c.jobs, left, err)
+		}
+	}
+}

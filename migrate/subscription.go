@@ -68,9 +68,8 @@ func (m *mover) hasMoved(ctx context.Context, s *Subscription) (bool, error) {
 	if pending, err := m.hasBacklog(ctx, s); err != nil || pending {
 		return false, err
 	}
-	if differs && !m.warnedOfDefinitions {
-		m.warnedOfDefinitions = true
-		m.opt.warn("the subscription %s has another topic, selector or noLocal at the new broker, and stays so: if that definition is outdated, delete it there, and run this again", s)
+	if differs {
+		m.warnOnce("the subscription %s has another topic, selector or noLocal at the new broker, and stays so: if that definition is outdated, delete it there, and run this again", s)
 	}
 	return true, nil
 }
