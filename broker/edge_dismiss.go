@@ -216,6 +216,8 @@ func (ec *edgeConn) unsettled() (n int) {
 type edgeSalvage struct {
 	cause error
 	gap   bool // a send was left out, and later ones must not overtake the client's resend
+
+	uncommitted map[*edgeLine]bool // likewise for the sends of a commit, whose order matters only in their request queue
 }
 
 // salvage begins the salvage of the connections with held sends, and returns all other connections.
@@ -293,11 +295,13 @@ func (q *edgeRequest) isSalvageable() bool {
 func (s *edgeSalvage) filter(q *edgeRequest) {
 	switch {
 	case q.isOpenSend():
-		if s.gap = s.gap || !q.isSalvageable(); !s.gap {
+		if s.gap = s.gap || !q.isSalvageable() || s.uncommitted[q.from]; !s.gap {
 			return
 		}
 	case q.outcome != nil, q.isPlainSend(), q.Calls(callStopDeliveries.name, callLeave.name, callClose.name):
 		return
+	case q.Kind == relaywire.RequestCommit && q.inTx.hasSends && !q.logged:
+		put(&s.uncommitted, q.inTx.line, true)
 	}
 	q.outcome = &answer{err: s.cause}
 }

@@ -395,3 +395,34 @@ func TestAckThatLeaveHasOvertakenIsNotConfirmedWithoutEffect(t *testing.T) {
 		}
 	})
 }
+
+// Both consumers claim the message at the next master, with the same delivery count.
+func TestClosedConnectionYieldsToTheConsumerThatSettles(t *testing.T) {
+	for name, transacted := range map[string]bool{"unsettled": false, "in a transaction": true} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			first, a, b := k.connect(k.a, ""), k.connect(k.a, ""), k.connect(k.b, "")
+			first.send(nil, stored(q, "1"))
+			first.consume("q")
+			first.expect("1")
+			a.consume("q")
+			first.Conn.Close()
+			if d := a.expect("1")[0]; transacted {
+				check(t, await(t, startAck(d, a.begin())))
+			}
+			s := b.consume("q")
+			k.a.LoseAnswers()
+			a.Conn.Close()
+			d := b.expect("1")[0]
+			k.Hold(true, false)
+			acked := startAck(d, nil)
+			s.Close(func(error) {})
+			synctest.Wait()
+			k.Crash()
+			check(t, await(t, acked))
+			other := k.connect(k.b, "")
+			other.consume("q")
+			other.expectOnly(q)
+		})
+	}
+}

@@ -455,17 +455,18 @@ func (es *edgeSub) save(p *settlements) savedSub {
 	if es.ended { // it must not take messages from a consumer that has replaced it
 		saved.Spec.Prefetch, saved.Spec.Pull = 0, true
 	}
-	claim := func(d *Delivery) {
+	claim := func(d *Delivery, returned bool) {
 		if !d.remote.Lost {
-			saved.Claims = appendClaim(saved.Claims, d, p.returned[d])
+			saved.Claims = appendClaim(saved.Claims, d, returned || p.returned[d])
 		}
 	}
 	for _, d := range p.taken[es] {
-		claim(d)
+		claim(d, false)
 	}
+	closed := saved.Weak || p.connClosed && es.ended // the previous master may have requeued its deliveries
 	for _, d := range es.outstanding() {
-		if !d.taken && (d.tx != nil || !saved.Weak) { // the previous master may have requeued the others
-			claim(d)
+		if !d.taken && (d.tx != nil || !closed) {
+			claim(d, closed)
 		}
 	}
 	return saved

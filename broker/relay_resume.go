@@ -472,24 +472,27 @@ func (s *resumingSub) findSources() {
 }
 
 // withoutConflicts sorts the claims of one mailbox by place, and keeps one claim for each message.
-// A weak claim yields to any other, and a returned delivery to one whose consumer has only closed. Two strong claims close both connections.
+// If the claims do not show which delivery is the later one, both connections close, because the loser's settlement would have no effect.
 func withoutConflicts(list []*adoption) []*adoption {
 	slices.SortFunc(list, func(a, b *adoption) int {
-		if c := cmp.Or(a.Place.Compare(b.Place), cmp.Compare(a.Identity, b.Identity)); c != 0 {
-			return c
-		}
-		return cmp.Or(compareBools(a.weak(), b.weak()), cmp.Compare(b.Count, a.Count), compareBools(a.Has(relaywire.DeliveryWeak), b.Has(relaywire.DeliveryWeak)))
+		return cmp.Or(a.Place.Compare(b.Place), cmp.Compare(a.Identity, b.Identity), compareClaims(a, b))
 	})
 	kept := list[:0]
 	for _, a := range list {
 		if len(kept) == 0 || kept[len(kept)-1].Place != a.Place || kept[len(kept)-1].Identity != a.Identity {
 			kept = append(kept, a)
-		} else if !a.weak() && !a.Has(relaywire.DeliveryVolatile) {
+		} else if (!a.weak() || compareClaims(kept[len(kept)-1], a) == 0) && !a.Has(relaywire.DeliveryVolatile) {
 			err := errorf(KindInUse, "resume", "two consumers of %s hold the same message", a.source.box.dest)
 			a.by.owner.err, kept[len(kept)-1].by.owner.err = err, err
 		}
 	}
 	return kept
+}
+
+// compareClaims puts the later of two deliveries of a message first. A weak claim yields to any other, and a returned
+// delivery to one that was acknowledged before its consumer closed.
+func compareClaims(a, b *adoption) int {
+	return cmp.Or(compareBools(a.weak(), b.weak()), cmp.Compare(b.Count, a.Count), compareBools(a.Has(relaywire.DeliveryWeak), b.Has(relaywire.DeliveryWeak)))
 }
 
 // adopt reads the claimed messages of the shard's mailboxes, and enters them as delivered.

@@ -104,6 +104,10 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	if err := c.limitRefusal.Load(); err != nil && tx == nil { // a transaction is refused at its commit, in request order
 		return *err
 	}
+	var journaled int64 // an edge keeps a transacted message as it was before accept
+	if tx != nil && c.info.Node != "" {
+		journaled = int64(s.msg.Size())
+	}
 	var inflated *budget.Hold
 	if s.msg.Wire.Essential() {
 		inflated = c.Budget().Hold(budget.Convert, c.ctx.Done())
@@ -117,8 +121,8 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	}
 	c.sendsTo(s.msg.Destination)
 	if tx != nil {
-		s.shared = nil           // a commit does not merge routes
-		return tx.send(*s, done) // the commit continues with route
+		s.shared = nil                                     // a commit does not merge routes
+		return tx.send(*s, max(journaled-s.size, 0), done) // the commit continues with route
 	}
 	a, err := c.admit("send", one[:], nil)
 	if err != nil {

@@ -34,7 +34,7 @@ type Tx struct {
 	sends []outgoing
 	acks  []*ackSet
 	bytes int64 // size of sends
-	held  int64 // bytes charged for acks
+	held  int64 // bytes charged for acks, and for what only an edge keeps
 
 	abandoned bool     // the connection that began the transaction has closed
 	onEnd     []func() // see afterEnd
@@ -66,8 +66,8 @@ func (c *localConn) Begin() (*Tx, error) {
 	return tx, nil
 }
 
-// send adds a message to the transaction.
-func (t *Tx) send(s outgoing, done func(error)) error {
+// send adds a message to the transaction. The extra bytes count only toward the limits of open transactions.
+func (t *Tx) send(s outgoing, extra int64, done func(error)) error {
 	t.mu.Lock()
 	if t.ended {
 		t.mu.Unlock()
@@ -78,11 +78,11 @@ func (t *Tx) send(s outgoing, done func(error)) error {
 		t.c.submit(&op{name: "send", done: done})
 		return nil
 	}
-	if err := t.reserve("send", s.size); err != nil {
+	if err := t.reserve("send", s.size+extra); err != nil {
 		t.mu.Unlock()
 		return err
 	}
-	t.bytes += s.size
+	t.bytes, t.held = t.bytes+s.size, t.held+extra
 	s.boxes, s.stored, s.epoch = nil, 0, nil // the commit routes the message again, and the lists can be long
 	t.sends = append(t.sends, s)
 	t.mu.Unlock()
@@ -178,7 +178,7 @@ type txWork struct {
 	sends []outgoing
 	acks  []*ackSet
 	bytes int64 // size of sends
-	held  int64 // bytes charged for acks
+	held  int64 // bytes charged for acks, and for what only an edge keeps
 	err   error // set by Fail
 
 	admitted // set by admit
