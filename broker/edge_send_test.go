@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -478,5 +479,18 @@ func TestAdoptedMessagesCountWithTheirBodiesInATrim(t *testing.T) {
 		if time.Sleep(time.Second); k.pending("q") != fitting {
 			t.Errorf("%d messages remain, want %d", k.pending("q"), fitting)
 		}
+	})
+}
+
+// The master removes a forged property before it counts the message, but the edge keeps the original.
+func TestTransactionLimitCountsWhatTheEdgeKeeps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{UserIDs: true, Limits: broker.Limits{Transaction: 64 << 10}})
+		c := k.connect(k.a, "")
+		tx := c.begin()
+		for range 10 {
+			c.post(stored(q, "1").With("JMSXUserID", strings.Repeat("x", 10<<10)), tx)
+		}
+		wantKind(t, await(t, start(tx.Commit)), broker.KindTxRolledBack)
 	})
 }

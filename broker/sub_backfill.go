@@ -40,6 +40,8 @@ type backfill struct {
 	marker store.QueueID // see mark
 	err    error         // the first failure; no further message is stored
 
+	principal *principal // whose permissions select the messages, from the first to the last
+
 	dryRun  bool                     // only collect keys
 	from    []*mailbox               // the subscriptions whose backlogs are copied
 	read    map[sourceLane]store.Seq // the last message that was read
@@ -177,6 +179,9 @@ func (f *backfill) run() error {
 	}
 	if !limit.Stop() {
 		return errorf(KindResourceLimit, "subscribe", "messages arrive faster than the broker can copy them to the retroactive subscription %s: subscribe again later", clip(box.durable.Name))
+	}
+	if now := f.sub.conn.principal.Load(); now != f.principal || now != nil && now.closing {
+		return errorf(KindResourceLimit, "subscribe", "the logins or permissions changed while the broker copied messages to the retroactive subscription %s: subscribe again", clip(box.durable.Name))
 	}
 	f.batch.DeleteQueue(f.marker)
 	if err := f.flush(); err != nil {

@@ -1,8 +1,11 @@
 package broker_test
 
 import (
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -32,5 +35,39 @@ func TestInterruptedBackfill(t *testing.T) {
 			c.subscribe(spec)
 		}
 		c.expectOnly(topic("t.a"), "retained", "full", "last")
+	})
+}
+
+// The backfill skips the messages that its user may not read.
+func TestBackfillFailsIfThePermissionsChange(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		users, all := access.NewUsers(), []string{"all"}
+		users.Add("ann", "pw", "all")
+		full := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{{Kind: access.Topic, Pattern: ">", Read: all, Write: all, Admin: all}}}}
+		var guard atomic.Pointer[access.Guard]
+		guard.Store(full)
+		n := solo.Start(t, broker.Config{Access: guard.Load})
+		connect := func(id string) *client {
+			c, err := dial(t, n.Clients(), broker.ConnInfo{ClientID: id, User: "ann", Password: "pw"})
+			check(t, err)
+			return c
+		}
+		c, spec := connect("id"), broker.Spec{Destination: topic("t.*"), DurableName: "d", Retroactive: true}
+		c.send(nil, stored(topic("t.a"), "retained").With("ActiveMQ.Retain", true))
+		n.Hold(true, false)
+		subscribed := make(chan error, 1)
+		go func() { _, err := c.Subscribe(spec); subscribed <- err }()
+		synctest.Wait()
+		guard.Store(full.WithoutPermissions())
+		n.Broker.AccessChanged()
+		n.Hold(false, false)
+		if await(t, subscribed) == nil {
+			t.Error("the subscription is confirmed")
+		}
+		c.Conn.Close()
+		guard.Store(full)
+		c = connect("id")
+		c.subscribe(spec)
+		c.expectOnly(topic("t.a"), "retained")
 	})
 }

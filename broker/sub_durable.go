@@ -151,7 +151,7 @@ func (s *Subscription) createDurable(want store.Subscription, taken charge) erro
 	var b store.Batch
 	var f *backfill
 	if s.mayRecover() {
-		f = &backfill{r: c.r, sub: s}
+		f = &backfill{r: c.r, sub: s, principal: c.principal.Load()}
 		f.mark(&b, name)
 	}
 	b.CreateQueue(store.KindSubscription, name, &want)
