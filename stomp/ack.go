@@ -17,6 +17,7 @@ const frameV12 = frame.V12
 type unacked struct {
 	d         *broker.Delivery
 	messageID string       // set before STOMP 1.2, where an ACK names the message ID
+	order     uint64       // with messageID: the place among the deliveries of all subscriptions
 	tx        *transaction // the open transaction that has acknowledged the delivery, if any
 
 	cumulative bool // tx has also acknowledged the earlier deliveries
@@ -103,12 +104,25 @@ func (s *session) find(f *frame.Frame) (*subscription, *broker.Delivery, error) 
 	} else if all = s.mu.subs[strings.TrimSpace(name)]; all == nil {
 		return nil, nil, protocolErrorf(unknownSubscription, "There is no subscription %.200q.", name)
 	}
-	for _, sub := range all {
-		if d := sub.byMessageID(id); d != nil {
-			return sub, d, nil
+	var owner *subscription
+	var first *unacked
+	for _, sub := range all { // the copies of a message in several queues have one id
+		if u := sub.byMessageID(id); u != nil && (first == nil || u.precedes(first)) {
+			owner, first = sub, u
 		}
 	}
+	if first != nil {
+		return owner, first.d, nil
+	}
 	return nil, nil, unexpectedAck(f, id, err, s.onlyAuto(all))
+}
+
+// precedes applies the preference of byMessageID to the deliveries of two subscriptions.
+func (u *unacked) precedes(o *unacked) bool {
+	if (u.tx == nil) != (o.tx == nil) {
+		return u.tx == nil
+	}
+	return u.order < o.order
 }
 
 // unexpectedAck returns the error for an ACK or NACK that matches no delivery. done means that the
@@ -172,18 +186,18 @@ func (sub *subscription) indexOf(id uint64) (int, bool) {
 // byMessageID returns the oldest delivery with the given message id, and prefers deliveries that no
 // transaction has acknowledged. Several messages may have the same id. The oldest is chosen because
 // the client may not have read the later ones yet.
-func (sub *subscription) byMessageID(id string) *broker.Delivery {
+func (sub *subscription) byMessageID(id string) *unacked {
 	for sub.staged < len(sub.unacked) && sub.unacked[sub.staged].tx != nil {
 		sub.staged++
 	}
-	for _, u := range sub.unacked[sub.staged:] {
+	for i, u := range sub.unacked[sub.staged:] {
 		if u.messageID == id && u.tx == nil {
-			return u.d
+			return &sub.unacked[sub.staged+i]
 		}
 	}
-	for _, u := range sub.unacked {
+	for i, u := range sub.unacked {
 		if u.messageID == id {
-			return u.d
+			return &sub.unacked[i]
 		}
 	}
 	return nil

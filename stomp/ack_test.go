@@ -21,8 +21,8 @@ func TestAckOfSharedMessageIDTakesTheOldest(t *testing.T) {
 			sub.unacked = append(sub.unacked, unacked{d: &broker.Delivery{ID: id}, messageID: "same"})
 		}
 		for want := range uint64(4) {
-			d := sub.byMessageID("same")
-			if d == nil || d.ID != want {
+			d := sub.byMessageID("same").d
+			if d.ID != want {
 				t.Fatalf("the ACK takes %+v, want delivery %d", d, want)
 			}
 			sub.settle(d, true, tx)
@@ -207,6 +207,31 @@ func TestCumulativeAckSkipsAFailedCommit(t *testing.T) {
 		}
 		if synctest.Wait(); pendingIn(h, "in")+pendingIn(h, "out") != 4 {
 			t.Errorf("3 messages have become %d inputs and %d results", pendingIn(h, "in"), pendingIn(h, "out")-1)
+		}
+	})
+}
+
+// The copies of a message have one id, and an ACK of STOMP 1.0 names no subscription.
+func TestAckWithoutSubscriptionTakesTheFirstCopy(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{}, nil)
+		c := h.dial()
+		c.send("CONNECT\n\n^@")
+		c.want("CONNECTED")
+		const queues = "abcdefgh"
+		c.send("SEND\npersistent:true\nreceipt:r\ndestination:/queue/" + strings.Join(strings.Split(queues, ""), ",/queue/") + "\n\n^@")
+		c.want("RECEIPT")
+		var id string
+		for _, q := range strings.Split(queues, "") {
+			c.send("SUBSCRIBE\nack:client\ndestination:/queue/" + q + "\n\n^@")
+			id = strings.Clone(c.want("MESSAGE").Value("message-id"))
+		}
+		for _, q := range strings.Split(queues, "") {
+			c.send("ACK\nreceipt:r\nmessage-id:" + id + "\n\n^@")
+			c.want("RECEIPT")
+			if synctest.Wait(); pendingIn(h, q) != 0 {
+				t.Fatalf("the ACK for queue %s has taken another copy", q)
+			}
 		}
 	})
 }

@@ -25,7 +25,8 @@ func (s *session) Deliver(d *broker.Delivery) {
 	if sub.mode != ackAuto && !d.End {
 		u := unacked{d: d}
 		if s.version < frameV12 {
-			u.messageID = d.Message.JMSMessageID()
+			s.mu.delivered++
+			u.messageID, u.order = d.Message.JMSMessageID(), s.mu.delivered
 		}
 		sub.unacked = append(sub.unacked, u)
 	}
