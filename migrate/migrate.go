@@ -72,7 +72,7 @@ type mover struct {
 	removed    int             // messages removed from the old broker, including those of an interrupted run
 	dueSoon    int             // scheduled messages that the old broker is about to deliver
 
-	warned  []string // the formats that warnOnce has printed
+	warned  []string // the texts that warnOnce has printed
 	bridged bool     // see detectBridge
 
 	batchLimit int // see batch.limit; retrySmaller lowers it
@@ -414,10 +414,10 @@ func (m *mover) recordRefusal(place string, err error) error {
 	return nil
 }
 
-// warnOnce prints the first warning with a format.
+// warnOnce prints a warning unless this run has already printed it.
 func (m *mover) warnOnce(format string, args ...any) {
-	if !slices.Contains(m.warned, format) {
-		m.warned = append(m.warned, format)
-		m.opt.warn(format, args...)
+	if text := fmt.Sprintf(format, args...); !slices.Contains(m.warned, text) {
+		m.warned = append(m.warned, text)
+		m.opt.warn("%s", text)
 	}
 }

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -48,7 +49,7 @@ func mayConsume(queue, topic string) bool {
 	return false
 }
 
-// findMissing compares the old broker with the state of the new one at the start of a pass. It follows the moves of the subscriptions.
+// findMissing compares the old broker with the state of the new one at the start of a pass.
 func (m *mover) findMissing(target *brokerState) {
 	m.missing = missingRecipients{}
 	add := func(d wire.Destination, place string) {
@@ -59,13 +60,17 @@ func (m *mover) findMissing(target *brokerState) {
 		}
 	}
 	for _, s := range m.plan.allSubscriptions {
-		switch {
+		topic := wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}
+		switch existing := m.defined[[2]string{s.Client, s.Name}]; {
 		case s.isBridge():
-			if !m.isRedirected(&s) {
+			if !m.isRedirected(&s, target) {
 				m.missing.unplanned, m.missing.example = true, s.place()+" (connect that bridge to the new broker, or delete its subscription)"
 			}
-		case m.lacks(&s) && (m.to.isQuorate() || !s.isShared()):
-			add(wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, s.place())
+		case !m.to.isQuorate() && s.isShared():
+		case existing == nil:
+			add(topic, s.place())
+		case s.checkSameDefinition(existing) != nil:
+			add(topic, s.place()+" (the brokers have different definitions of it: delete the outdated one)")
 		}
 	}
 	for _, q := range m.plan.allQueues {
@@ -79,21 +84,14 @@ func (m *mover) findMissing(target *brokerState) {
 	}
 }
 
-// lacks reports whether the new broker has no such subscription, or one with a definition that may be outdated.
-func (m *mover) lacks(s *Subscription) bool {
-	existing := m.defined[[2]string{s.Client, s.Name}]
-	return existing == nil || s.checkSameDefinition(existing) != nil &&
-		(!m.opt.includes(&wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}) || slices.ContainsFunc(m.plan.Left, func(l Left) bool { return l.Place == s.place() }))
-}
-
 // isRedirected reports whether the subscribers behind a bridge's subscription receive the messages of the new broker.
-func (m *mover) isRedirected(s *Subscription) bool {
+func (m *mover) isRedirected(s *Subscription, target *brokerState) bool {
 	remote, _, _ := strings.Cut(s.Client, "_inbound") // the names of the connector and of the broker that it serves
 	for _, o := range m.defined {
 		if o.isBridge() && strings.HasPrefix(o.Client, remote+"_inbound") && wildcard.Covers(o.Topic, s.Topic) {
 			return true
 		}
 	}
-	_, name, _ := strings.Cut(remote, "_") // NC_eu_prod may serve prod or eu_prod; the longer name is the safe guess
-	return name == m.to.Broker().BrokerName
+	connector, ok := strings.CutSuffix(remote, "_"+m.to.Broker().BrokerName) // NC_eu_prod may serve prod or eu_prod
+	return ok && (!strings.Contains(connector, "_") || slices.Contains(slices.Collect(maps.Values(target.clients)), connector+"_"+m.from.Broker().BrokerName+"_outbound"))
 }

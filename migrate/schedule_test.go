@@ -130,6 +130,10 @@ func TestJobsOfATopicWaitForADoubtfulRecipient(t *testing.T) {
 	}{
 		"refused subscription":     {func(from, to *testBroker) { from.pending("c", "s", "t"); to.pending("c", "s", "outdated") }, 0},
 		"bridge to another broker": {func(from, _ *testBroker) { from.pending("NC_eu_new_inbound_old", "NC-DS_old_t", "t") }, 0},
+		"connected bridge": {func(from, to *testBroker) {
+			from.pending("to_new_new_inbound_old", "NC-DS_old_t", "t")
+			to.client("to_new_old_outbound")
+		}, 1},
 		"bridge to the new broker": {func(from, _ *testBroker) { from.pending("NC_new_inbound_old", "NC-DS_old_t", "t") }, 1},
 	} {
 		from, to, o := startBrokers(t)
