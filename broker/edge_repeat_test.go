@@ -426,3 +426,72 @@ func TestClosedConnectionYieldsToTheConsumerThatSettles(t *testing.T) {
 		})
 	}
 }
+
+func TestConnectionDoesNotConflictWithItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "1"), stored(outQueue, "first"))
+		s := c.subscribe(broker.Spec{Destination: q, Prefetch: 10, Redelivers: true})
+		d := c.expect("1")[0]
+		k.Hold(true, false)
+		sent := c.post(stored(outQueue, "held"), nil)
+		for range 2 {
+			s.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Unread}, nil, nil)
+			d = c.expect("1")[0]
+		}
+		start(s.Close)
+		synctest.Wait()
+		k.Crash()
+		check(t, await(t, sent))
+	})
+}
+
+// The redelivery delay resets the count.
+func TestEarlierDeliveryWithTheHigherCountDoesNotVoidAnAck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, withPolicy(func(p *broker.Policy) { p.RedeliveryDelay = 100 * time.Millisecond }))
+		a, b, spec := k.connect(k.a, ""), k.connect(k.b, ""), broker.Spec{Destination: q, Prefetch: 10, Redelivers: true}
+		a.send(nil, stored(q, "1"))
+		sa := a.subscribe(spec)
+		d := a.expect("1")[0]
+		for range 2 {
+			sa.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Tried}, nil, nil)
+			d = a.expect("1")[0]
+		}
+		sb := b.subscribe(spec)
+		k.a.LoseAnswers()
+		sa.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Failed}, nil, nil)
+		start(sa.Close)
+		d = b.expect("1")[0]
+		k.Hold(true, false)
+		acked := startAck(d, nil)
+		start(sb.Close)
+		synctest.Wait()
+		k.Crash()
+		if await(t, acked) == nil && k.pending("q") != 0 {
+			t.Error("the acknowledgement is confirmed without an effect")
+		}
+	})
+}
+
+func TestRepeatedAckOfAClosingConsumerReachesTheBin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{Bin: broker.Bin{Keep: time.Hour, Bytes: 1 << 20}})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "1"), stored(q, "2"))
+		s := c.consume("q")
+		d := c.expect("1", "2")[0]
+		check(t, k.Broker.Purge(t.Context(), "q"))
+		k.Hold(true, false)
+		acked := startAck(d, nil)
+		start(s.Close)
+		synctest.Wait()
+		k.Crash()
+		check(t, await(t, acked))
+		_, err := k.Broker.RestoreFromBin(t.Context(), k.Broker.InBin()[0].ID)
+		check(t, err)
+		c.consume("q")
+		c.expectOnly(q, "2")
+	})
+}

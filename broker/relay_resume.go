@@ -403,7 +403,7 @@ type adoption struct {
 	delivery *Delivery    // nil if the message is not adopted
 }
 
-func (a *adoption) weak() bool { return a.Has(relaywire.DeliveryWeak) || a.by.weak() }
+func (a *adoption) weak() bool { return a.returned() || a.by.weak() }
 
 // adoptClaims gives each subscription its unacknowledged deliveries back, with their old IDs, and
 // reports to the edges which messages no longer exist.
@@ -475,13 +475,13 @@ func (s *resumingSub) findSources() {
 // If the claims do not show which delivery is the later one, both connections close, because the loser's settlement would have no effect.
 func withoutConflicts(list []*adoption) []*adoption {
 	slices.SortFunc(list, func(a, b *adoption) int {
-		return cmp.Or(a.Place.Compare(b.Place), cmp.Compare(a.Identity, b.Identity), compareClaims(a, b))
+		return cmp.Or(a.Place.Compare(b.Place), cmp.Compare(a.Identity, b.Identity), compareClaims(a, b), cmp.Compare(b.ID, a.ID))
 	})
 	kept := list[:0]
 	for _, a := range list {
 		if len(kept) == 0 || kept[len(kept)-1].Place != a.Place || kept[len(kept)-1].Identity != a.Identity {
 			kept = append(kept, a)
-		} else if (!a.weak() || compareClaims(kept[len(kept)-1], a) == 0) && !a.Has(relaywire.DeliveryVolatile) {
+		} else if !a.yieldsTo(kept[len(kept)-1]) && !a.Has(relaywire.DeliveryVolatile) {
 			err := errorf(KindInUse, "resume", "two consumers of %s hold the same message", a.source.box.dest)
 			a.by.owner.err, kept[len(kept)-1].by.owner.err = err, err
 		}
@@ -489,10 +489,21 @@ func withoutConflicts(list []*adoption) []*adoption {
 	return kept
 }
 
-// compareClaims puts the later of two deliveries of a message first. A weak claim yields to any other, and a returned
-// delivery to one that was acknowledged before its consumer closed.
+// returned reports whether an unanswered request may have returned the delivery itself. A claim that is only weak may instead
+// have been acknowledged before its consumer closed.
+func (a *adoption) returned() bool { return a.Has(relaywire.DeliveryWeak) }
+
+// compareClaims puts the claim first that is probably the later delivery of a message.
 func compareClaims(a, b *adoption) int {
-	return cmp.Or(compareBools(a.weak(), b.weak()), cmp.Compare(b.Count, a.Count), compareBools(a.Has(relaywire.DeliveryWeak), b.Has(relaywire.DeliveryWeak)))
+	return cmp.Or(compareBools(a.weak(), b.weak()), compareBools(a.returned(), b.returned()), cmp.Compare(b.Count, a.Count))
+}
+
+// yieldsTo reports whether a may be dropped in favour of a claim that compareClaims puts first.
+func (a *adoption) yieldsTo(first *adoption) bool {
+	if !a.weak() || !first.weak() || a.by.owner == first.by.owner {
+		return a.weak()
+	}
+	return compareClaims(first, a) != 0 && first.Count >= a.Count // a redelivery delay can lower the count, so a lower one proves nothing
 }
 
 // adopt reads the claimed messages of the shard's mailboxes, and enters them as delivered.
@@ -544,8 +555,8 @@ func (s *shard) readClaimed(box *mailbox, list []*adoption) (covered queue.Place
 			for len(list) > 0 && storePos(list[0].Place).Less(st.Pos) {
 				list = list[1:] // the message has left the queue
 			}
-			// A higher count than that of a weak claim shows that the message was returned, unless the client has reported a failure.
-			if len(list) == 0 || storePos(list[0].Place) != st.Pos || st.Locked || list[0].weak() && !list[0].Has(relaywire.DeliveryCounted) && st.Count > list[0].Count {
+			// A higher count than that of a returned claim shows that the request has taken effect, unless the client has reported a failure.
+			if len(list) == 0 || storePos(list[0].Place) != st.Pos || st.Locked || list[0].returned() && !list[0].Has(relaywire.DeliveryCounted) && st.Count > list[0].Count {
 				contiguous = false
 				continue
 			}
@@ -568,7 +579,7 @@ func (s *shard) readClaimed(box *mailbox, list []*adoption) (covered queue.Place
 // readPurged reads the claimed messages that a purge has moved to the bin. Their acknowledgements remove
 // them there.
 func (s *shard) readPurged(box *mailbox, list []*adoption, bin func() []store.QueueInfo) error {
-	list = slices.DeleteFunc(slices.Clone(list), func(a *adoption) bool { return a.stored != nil || a.weak() || a.Has(relaywire.DeliveryVolatile) })
+	list = slices.DeleteFunc(slices.Clone(list), func(a *adoption) bool { return a.stored != nil || a.returned() || a.Has(relaywire.DeliveryVolatile) })
 	if len(list) == 0 {
 		return nil
 	}
