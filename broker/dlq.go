@@ -215,7 +215,7 @@ func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.C
 func (r *master) unroutableLetter(m *message.Message, cause error) *message.Message {
 	from := &mailbox{dest: message.Destination{Kind: message.Queue, Name: m.Destination.Name}}
 	from.policyCache.Store(&boundPolicy{Policy: *r.policy(m.Destination)})
-	if from.discards(!m.Persistent || m.Destination.Kind.IsTemp(), queue.Rejected) {
+	if from.discards(!m.Persistent || onlyTemporary(m.Destination), queue.Rejected) {
 		return nil
 	}
 	from.dest = m.Destination

@@ -298,7 +298,16 @@ func (r *master) isTarget(d message.Destination) bool {
 // retryable reports whether a message is a dead letter whose original destination is known and not
 // temporary.
 func retryable(m *message.Message) bool {
-	return isDeadLetter(m) && !m.Original.IsZero() && !m.Original.Kind.IsTemp()
+	return isDeadLetter(m) && !m.Original.IsZero() && !onlyTemporary(m.Original)
+}
+
+// onlyTemporary reports whether d is a temporary destination, or a list of them. A list has the kind of its first part.
+func onlyTemporary(d message.Destination) bool {
+	if !d.Kind.IsTemp() {
+		return false
+	}
+	all, _ := d.Split() // a malformed list has no parts
+	return !slices.ContainsFunc(all, func(one message.Destination) bool { return !one.Kind.IsTemp() })
 }
 
 // withoutDeadLetterFields returns a dead letter as it was before it was dead-lettered, but

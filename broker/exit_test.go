@@ -461,3 +461,14 @@ func TestUnroutableScheduledMessageIsDeadLettered(t *testing.T) {
 		}
 	})
 }
+
+// A list has the kind of its first part.
+func TestScheduledMessageToAListWithATemporaryQueueIsDeadLettered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		list := message.Destination{Kind: message.TempQueue, Name: "gone,queue://orders"}
+		if letter := r.b.current().unroutableLetter(persistent(list, "1"), ErrUnknown); letter == nil || !retryable(letter) {
+			t.Errorf("the dead letter is %+v", letter)
+		}
+	})
+}

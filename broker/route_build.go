@@ -238,6 +238,11 @@ func (l *leg) selecting(sel *selector.Selector, c condition) condition {
 	if !readsDestination(sel) {
 		return c
 	}
+	return l.withHeaders(c)
+}
+
+// withHeaders returns c for the headers that the messages of l have.
+func (l *leg) withHeaders(c condition) condition {
 	to, original := l.to, l.from
 	if !l.named.IsZero() {
 		to, original = l.named, l.before
@@ -407,13 +412,13 @@ func (p *planner) copyToQueues(v *VirtualTopic, topic leg) {
 		if box.omitsClient.Load() != nil {
 			c = box.fromOthers
 		}
-		if v.SelectorAware {
-			c = both(c, r.retained.selectors.condition(box))
-		}
 		l := topic.next(box.dest, c)
 		l.served = cmp.Or(l.served, queues)
 		if !v.Original {
 			l.before, l.named = topic.from, topic.to
+		}
+		if v.SelectorAware {
+			l.condition = both(l.condition, l.withHeaders(r.retained.selectors.condition(box)))
 		}
 		if hasWildcard(box.dest.Name) {
 			l.matched = queues

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -441,7 +442,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if key == "" {
 		key = string(st.Header)
 	}
-	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !f.takes(from, m) || !selects(box.selector, m) {
+	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !f.takes(from, m) || !box.matcher(box.selector)(&queue.Entry{Value: m}) {
 		return nil
 	}
 	if replayed, _ := m.Property(propRetained); replayed == true || !m.Persistent {
@@ -457,7 +458,8 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 		f.rememberCopy(m)
 		return nil
 	}
-	digest := backfillDigest(st.Header)
+	m, header := f.flaggedIfDoubtful(from, m, st.Header)
+	digest := backfillDigest(header)
 	if _, again := f.copied[digest]; again {
 		return nil
 	}
@@ -471,7 +473,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 		f.copied[digest] = struct{}{}
 	}
 	f.rememberCopy(m)
-	f.add(m, st.Header)
+	f.add(m, header)
 	return f.flushIfFull()
 }
 
@@ -490,6 +492,20 @@ func (f *backfill) repeatsRetry(from *mailbox, m *message.Message) bool {
 	}
 	_, has := f.keys[digest]
 	return has
+}
+
+// flaggedIfDoubtful sets the redelivered flag of a retried message that has lost its origin with its expiration.
+// Another source may have the original.
+func (f *backfill) flaggedIfDoubtful(from *mailbox, m *message.Message, header []byte) (*message.Message, []byte) {
+	if len(f.from) > 1 && strings.HasPrefix(m.Identity, message.CopyPrefix) && m.OriginIn(from.destination(m)).Key == m.Key() {
+		w := wireOf(m)
+		w.Resent = true
+		flagged := withWire(m, w)
+		if h := flagged.AppendHeader(nil); len(h) <= store.MaxHeader {
+			return flagged, h
+		}
+	}
+	return m, header
 }
 
 // takes reports whether the subscription has the topic of a message in another one. If a rule has routed the message, that topic

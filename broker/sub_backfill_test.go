@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
@@ -40,6 +41,11 @@ func TestInterruptedBackfill(t *testing.T) {
 
 // The backfill skips the messages that its user may not read.
 func TestBackfillFailsIfThePermissionsChange(t *testing.T) {
+	t.Run("new subscription", func(t *testing.T) { checkRevocationDuringBackfill(t, false) })
+	t.Run("replacement", func(t *testing.T) { checkRevocationDuringBackfill(t, true) })
+}
+
+func checkRevocationDuringBackfill(t *testing.T, replaces bool) {
 	solo.Test(t, func(t *testing.T) {
 		users, all := access.NewUsers(), []string{"all"}
 		users.Add("ann", "pw", "all")
@@ -54,6 +60,9 @@ func TestBackfillFailsIfThePermissionsChange(t *testing.T) {
 		}
 		c, spec := connect("id"), broker.Spec{Destination: topic("t.*"), DurableName: "d", Retroactive: true}
 		c.send(nil, stored(topic("t.a"), "retained").With("ActiveMQ.Retain", true))
+		if replaces {
+			check(t, finish(t, c.subscribe(broker.Spec{Destination: topic("old"), DurableName: "d"}).Close))
+		}
 		n.Hold(true, false)
 		subscribed := make(chan error, 1)
 		go func() { _, err := c.Subscribe(spec); subscribed <- err }()
@@ -69,5 +78,43 @@ func TestBackfillFailsIfThePermissionsChange(t *testing.T) {
 		c = connect("id")
 		c.subscribe(spec)
 		c.expectOnly(topic("t.a"), "retained")
+	})
+}
+
+func TestBackfillFlagsARetriedMessageThatHadAnExpiration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c, m := k.connect(k.a, "id"), stored(topic("t"), "1")
+		c.subscribe(broker.Spec{Destination: topic("t"), DurableName: "idle", Pull: true})
+		s := c.subscribe(broker.Spec{Destination: topic("t"), DurableName: "rejects"})
+		m.Expiration = time.Now().Add(time.Hour).UnixMilli()
+		c.send(nil, m)
+		c.reject(nil, c.expect("1")[0])
+		check(t, finish(t, s.Close))
+		_, err := k.Broker.Retry(t.Context(), "ActiveMQ.DLQ")
+		check(t, err)
+		c.subscribe(broker.Spec{Destination: topic("t"), DurableName: "new", Retroactive: true, Backfill: true})
+		if !c.expect("1", "1")[1].Redelivered {
+			t.Error("the second copy has no redelivered flag")
+		}
+	})
+}
+
+func TestSelectorsReadTheDestinationOfTheCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		forward := func(from, to string) broker.Composite {
+			return broker.Composite{Destination: topic(from), ForwardOnly: true, Forward: []broker.Forward{{Destination: topic(to)}}}
+		}
+		aware := broker.DefaultVirtualTopic()
+		aware.SelectorAware = true
+		k := newCluster(t, broker.Config{Virtual: broker.Virtual{Topics: []broker.VirtualTopic{aware}, Composites: []broker.Composite{forward("in", "eu"), forward("eu", "t")}}})
+		c := k.connect(k.a, "id")
+		c.subscribe(broker.Spec{Destination: topic("t"), DurableName: "idle", Pull: true})
+		c.send(nil, stored(topic("in"), "backlog"))
+		c.subscribe(broker.Spec{Destination: topic("t"), DurableName: "new", Retroactive: true, Backfill: true, Selector: "JMSDestination = 'topic://eu'"})
+		c.expect("backlog")
+		c.subscribe(broker.Spec{Destination: queue("Consumer.X.VirtualTopic.A"), Selector: "JMSDestination NOT LIKE '%,%'"})
+		c.send(nil, stored(topic("VirtualTopic.A,audit"), "listed"))
+		c.expect("listed")
 	})
 }

@@ -152,6 +152,10 @@ func (s *Subscription) createDurable(want store.Subscription, taken charge) erro
 	var f *backfill
 	if s.mayRecover() {
 		f = &backfill{r: c.r, sub: s, principal: c.principal.Load()}
+		if err := c.mayReadDurable(want); err != nil { // a replacement has waited for the log since the last check
+			c.r.registry.resources.release(&taken)
+			return err
+		}
 		f.mark(&b, name)
 	}
 	b.CreateQueue(store.KindSubscription, name, &want)
