@@ -209,10 +209,8 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 	if err != nil {
 		return nil, err
 	}
-	if im.defined == nil {
-		if err := im.listDefinitions(ctx); err != nil {
-			return nil, err
-		}
+	if err := im.listDefinitions(ctx); err != nil {
+		return nil, err
 	}
 	s := &Subscription{Client: t.Client, Name: t.Name, Topic: t.Topic, Selector: t.Selector, NoLocal: t.NoLocal}
 	if err := im.checkDefinition(ctx, s, conn); err != nil {
@@ -223,9 +221,12 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 	return &writer{conn: conn, target: target}, err
 }
 
-// listDefinitions loads the definitions of the broker's durable subscriptions into im.defined. They
+// listDefinitions loads the definitions of the broker's durable subscriptions into im.defined, once. They
 // are needed because opening a subscription with a different definition would discard its messages.
 func (im *importer) listDefinitions(ctx context.Context) error {
+	if im.defined != nil {
+		return nil
+	}
 	all, err := im.targetSubscriptions(ctx)
 	if err != nil {
 		return fmt.Errorf("list the durable subscriptions of the broker: %w", err)

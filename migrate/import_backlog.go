@@ -151,6 +151,9 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		}
 	}()
 	if key := content.NewKey("target", b.Queue, b.Client, b.Name, b.Topic, b.Selector); !im.ledger.has(key) && !im.superseded {
+		if changed, err := im.hasChanged(ctx, b); err != nil || changed {
+			return err
+		}
 		s.keys = append(s.keys, key)
 	}
 	for _, ref := range b.Messages {
@@ -163,6 +166,23 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		}
 	}
 	return s.flush(ctx)
+}
+
+// hasChanged reports whether b is an empty subscription that the broker has with another definition. Opening it would
+// restore the old one, and its application would then discard the new messages.
+func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, error) {
+	if b.Queue != "" || len(b.Messages) > 0 {
+		return false, nil
+	}
+	if err := im.listDefinitions(ctx); err != nil {
+		return false, err
+	}
+	s := &Subscription{Client: b.Client, Name: b.Name, Topic: b.Topic, Selector: b.Selector, NoLocal: b.NoLocal}
+	if existing := im.defined[[2]string{s.Client, s.Name}]; existing == nil || s.checkSameDefinition(existing) == nil {
+		return false, nil
+	}
+	im.warnOfDefinition(s)
+	return true, nil
 }
 
 // retainProperty is removed from imported messages, because it would make an old pending message

@@ -276,11 +276,15 @@ func (m *mover) reportRemaining(ctx context.Context) error {
 	return m.reportUndelivered(ctx)
 }
 
-// reportBridgeBacklog adds the durable subscription of a disconnected bridge to Plan.Left if it has
-// pending messages for another broker. A connected bridge is skipped, because it forwards those
-// messages itself.
+// reportBridgeBacklog adds the durable subscription of a bridge to Plan.Left if it has pending messages
+// for another broker. ActiveMQ does not show the backlog of a connected bridge.
 func (m *mover) reportBridgeBacklog(ctx context.Context, s *Subscription) error {
 	if s.InUse {
+		if !s.Counted {
+			m.warnOnce("a connected bridge may not have forwarded all its messages: check that the subscriptions named NC-DS_ are empty before you stop the old broker")
+		} else if s.Messages > 0 {
+			m.plan.Left = append(m.plan.Left, Left{s.place(), fmt.Sprintf("the bridge has not yet forwarded %d messages: let its subscribers take them, and run this again", s.Messages)})
+		}
 		return nil
 	}
 	pending, err := m.hasBacklog(ctx, s)

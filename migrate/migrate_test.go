@@ -222,6 +222,14 @@ func TestSubscriptionOfBridge(t *testing.T) {
 	if p := move(t, o); len(p.Left) != 1 || p.Left[0].Place != "topic://t for NC-DS_old_t of east_R_inbound_old" {
 		t.Errorf("Plan.Left = %v", p.Left)
 	}
+	connected := from.client("east_R_inbound_old")
+	if _, err := connected.subscribe(testContext(t), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "NC-DS_old_t"}); err != nil {
+		t.Fatal(err)
+	}
+	if p := move(t, o); len(p.Left) != 1 {
+		t.Errorf("beside a connected bridge: Plan.Left = %v", p.Left)
+	}
+	connected.disconnect()
 	take()
 	if p := move(t, o); len(p.Left) > 0 {
 		t.Errorf("Plan.Left = %v", p.Left)
@@ -283,7 +291,7 @@ func TestSurveyWarnsOfRetainedMessages(t *testing.T) {
 }
 
 func TestSubscriptionMovedBesideABridgeIsFlagged(t *testing.T) {
-	for clientID, flagged := range map[string]bool{"NC_old_outbound": true, "NC_hub_outbound": true, "application": false, "NC_hub_inbound_old": true} {
+	for clientID, flagged := range map[string]bool{"NC_old_outbound": true, "NC_hub_outbound": true, "application": false, "NC_hub_inbound_old": true, "source_outbound": true} {
 		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new"})
 		read := func(at *testBroker) []*wire.MessageDispatch {
 			app := at.client("app")
@@ -294,6 +302,8 @@ func TestSubscriptionMovedBesideABridgeIsFlagged(t *testing.T) {
 		from.send(text(topic("t"), "1"))
 		if strings.Contains(clientID, "_inbound") { // a bridge that is down
 			from.pending(clientID, "NC-DS_old_t", "t")
+		} else if clientID == "source_outbound" {
+			from.client(clientID)
 		} else {
 			to.client(clientID)
 		}

@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"errors"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -45,20 +44,20 @@ func (m *mover) forwardedBack(state *brokerState, queue string) bool {
 	})
 }
 
-// hasBridges reports whether a bridge is connected to a broker, or has a subscription there.
-func hasBridges(state *brokerState, all iter.Seq[*Subscription]) bool {
-	for _, id := range state.clients {
+// hasBridge reports whether a bridge is connected to the broker.
+func (s *brokerState) hasBridge() bool {
+	for _, id := range s.clients {
 		if strings.Contains(id, "_inbound") || strings.HasSuffix(id, "_outbound") {
 			return true
 		}
 	}
-	return slices.ContainsFunc(slices.Collect(all), (*Subscription).isBridge)
+	return false
 }
 
 // detectBridge sets m.bridged if a network may connect the brokers, directly or through others. A subscription that exists
 // at both brokers then receives each new message at both. target is the state of the new broker.
 func (m *mover) detectBridge(target *brokerState) {
-	found := hasBridges(target, maps.Values(m.defined)) || slices.ContainsFunc(m.plan.allSubscriptions, func(s Subscription) bool { return s.isBridge() })
+	found := m.plan.bridged || target.hasBridge() || slices.ContainsFunc(slices.Collect(maps.Values(m.defined)), (*Subscription).isBridge)
 	if found && !m.bridged {
 		m.bridged = true
 		m.opt.warn("a bridge may deliver the messages of durable subscriptions too, so they can arrive twice, and only the moved copy has the redelivered flag: exclude their topics from the bridges of the new broker")

@@ -93,5 +93,6 @@ func (m *mover) isRedirected(s *Subscription, target *brokerState) bool {
 		}
 	}
 	connector, ok := strings.CutSuffix(remote, "_"+m.to.Broker().BrokerName) // NC_eu_prod may serve prod or eu_prod
-	return ok && (!strings.Contains(connector, "_") || slices.Contains(slices.Collect(maps.Values(target.clients)), connector+"_"+m.from.Broker().BrokerName+"_outbound"))
+	ofConnector := func(id string) bool { return strings.HasPrefix(id, connector+"_"+m.from.Broker().BrokerName+"_") }
+	return ok && (!strings.Contains(connector, "_") || slices.ContainsFunc(slices.Collect(maps.Values(target.clients)), ofConnector))
 }

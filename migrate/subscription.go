@@ -69,9 +69,13 @@ func (m *mover) hasMoved(ctx context.Context, s *Subscription) (bool, error) {
 		return false, err
 	}
 	if differs {
-		m.warnOnce("the subscription %s has another topic, selector or noLocal at the new broker, and stays so: if that definition is outdated, delete it there, and run this again", s)
+		m.warnOfDefinition(s)
 	}
 	return true, nil
+}
+
+func (m *mover) warnOfDefinition(s *Subscription) {
+	m.warnOnce("the subscription %s has another topic, selector or noLocal at the new broker, and stays so: if that definition is outdated, delete it there, and run this again", s)
 }
 
 // errRedefined is returned for a subscription that the new broker would empty when it is opened.
@@ -97,10 +101,14 @@ func (m *mover) checkDefinition(ctx context.Context, s *Subscription, to *connec
 		return err
 	}
 	d, err := r.pullOne(ctx)
-	if err = errors.Join(err, r.close(ctx)); err != nil || d == nil {
+	if err = errors.Join(err, r.close(ctx)); err != nil {
 		return err
 	}
-	return s.checkSameDefinition(existing)
+	if d != nil {
+		return s.checkSameDefinition(existing)
+	}
+	m.warnOnce("the subscription %s gets the topic, selector and noLocal of its imported messages: an application that subscribes with others discards them", s)
+	return nil
 }
 
 // isShared reports whether several MQTT or AMQP consumers share the subscription. Only Quorate has

@@ -90,7 +90,7 @@ func (g *merger) checkRecipients(copies []*wire.MessageDispatch, receivers []*st
 	for _, f := range bystanders {
 		if slices.ContainsFunc(copies, f.matches) {
 			return fmt.Errorf("%w: its subscription %s of topic://%s is not part of this move and would get them too; "+
-				"include that topic in the move, or remove the subscription at the new broker, and run this again", errCopies, f.sub, f.sub.Topic)
+				"include that topic in the move, stop its application, or remove the subscription at the new broker, and run this again", errCopies, f.sub, f.sub.Topic)
 		}
 	}
 	return nil

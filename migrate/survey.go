@@ -38,6 +38,8 @@ type Plan struct {
 	// hasTopics means that the broker may have retained messages. Only a subscription to all topics could
 	// find them, and it would also draw all live traffic.
 	hasTopics bool
+
+	bridged bool // a bridge is connected to the broker, or has a subscription there
 }
 
 // A Queue describes a queue of the old broker.
@@ -93,8 +95,9 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 	if seen.hidden && o.Takes == nil {
 		p.Left = append(p.Left, Left{"an unknown place", "the old broker has durable subscriptions, prepared transactions or scheduled messages that this user cannot see: run this as a user with all permissions, and with schedulerSupport on at the old broker"})
 	}
+	p.bridged = seen.hasBridge()
 	for _, s := range p.allSubscriptions {
-		if !o.includes(&wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}) {
+		if p.bridged = p.bridged || s.isBridge(); !o.includes(&wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}) {
 			continue
 		}
 		if s.isBridge() {

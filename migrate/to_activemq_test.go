@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -300,4 +301,15 @@ func TestSubscriptionReturnsAsPersistent(t *testing.T) {
 	move(t, o)
 	to.node.Failover()
 	to.expectPending("c", "s", "t", "0")
+}
+
+func TestImportKeepsASubscriptionThatHasChanged(t *testing.T) {
+	to := start(t, broker.Config{Name: "new"})
+	to.pending("c", "s", "changed")
+	store := &content.Store{Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}}}}
+	if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}}); err != nil {
+		t.Fatal(err)
+	}
+	to.send(text(topic("changed"), "1"))
+	to.expectPending("c", "s", "changed", "1")
 }
