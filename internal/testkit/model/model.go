@@ -23,6 +23,9 @@ type Model struct {
 	Fail func(format string, args ...any)
 	// Crashes means that a master may fail, and lose what it holds only in memory.
 	Crashes bool
+	// Takeovers means that a login ends the client's previous connection at once. If the master then fails
+	// without logging that, its successor executes the acknowledgements that an edge still holds.
+	Takeovers bool
 
 	messages []*Message
 }
@@ -187,7 +190,7 @@ func (m *Model) Deliver(box *Mailbox, source string, body []byte, redelivered bo
 		box.latest[lane{c.Stream, c.Persistent}] = c.Message
 	}
 	c.at, c.source, c.delivered, c.firstUnseen = now, source, true, redelivered && (first || c.firstUnseen)
-	if !box.Repeats {
+	if !box.Repeats && (!m.Takeovers || !m.Crashes) {
 		c.acks = nil
 	}
 	c.request.Confirm()

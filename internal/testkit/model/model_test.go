@@ -41,6 +41,11 @@ func TestRules(t *testing.T) {
 		{"half a transaction", "missing message 1", func(h *history) { h.consume(&h.a) }},
 		{"acknowledgement without its send", "missing message 0", func(h *history) { h.ack(h.deliver(&h.a, false)).Send(new(Message), &h.box) }},
 		{"lost after a redelivery", "missing message 0", func(h *history) { h.ack(h.deliver(&h.a, false)); h.deliver(&h.a, true) }},
+		{"late acknowledgement", "", func(h *history) {
+			h.Crashes, h.Takeovers = true, true
+			h.ack(h.deliver(&h.a, false))
+			h.deliver(&h.a, true)
+		}},
 		{"refused first", "send was refused", func(h *history) { h.send.Refuse(); h.consume(&h.a) }},
 		{"refused later", "has taken effect", func(h *history) { h.consume(&h.a); h.send.Refuse() }},
 		{"uncommitted", "not committed", func(h *history) { m := new(Message); h.Begin().Send(m, &h.box); h.consume(m) }},

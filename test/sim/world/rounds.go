@@ -32,7 +32,7 @@ func (w *World) runRound(number int) {
 	kind := oneOf(rng, w.kinds...)
 	w.story.logf("world", "round %d of %d begins: %s", number, w.rounds, kind)
 	cfg := workload.Config{
-		Round: number, Rand: rng, Pause: w.pause, Crashes: kind != maintenance,
+		Round: number, Rand: rng, Pause: w.pause, Crashes: kind != maintenance, Takeovers: w.edges && w.stealing,
 		Cluster:   site(w.hosts, w.master),
 		Keeps:     func(ip string) bool { return (kind == maintenance || kind == crashes) && w.keepsClients(ip) },
 		Confirmed: w.checker.confirm, Logf: w.story.logf, Fail: w.checker.violation,

@@ -36,6 +36,8 @@ type Config struct {
 	Pause   time.Duration // longest usual time between two steps of a client
 	Crashes bool          // the round has other faults than planned operations
 
+	Takeovers bool // see model.Model
+
 	// Keeps reports whether a host must keep its client connections open at present.
 	Keeps     func(host string) bool
 	Confirmed func() // counts a confirmed request
@@ -58,7 +60,7 @@ type Workload struct {
 // Start starts the clients of a few random flows.
 func Start(cfg Config) *Workload {
 	w := &Workload{
-		Config: cfg, model: &model.Model{Fail: cfg.Fail, Crashes: cfg.Crashes}, producing: map[string]bool{}, consuming: map[string]bool{},
+		Config: cfg, model: &model.Model{Fail: cfg.Fail, Crashes: cfg.Crashes, Takeovers: cfg.Takeovers}, producing: map[string]bool{}, consuming: map[string]bool{},
 		finishing: make(chan struct{}), drained: make(chan struct{}), hurry: make(chan struct{}),
 	}
 	for _, i := range w.Rand.Perm(len(flows))[:2+w.Rand.IntN(3)] {
