@@ -463,15 +463,7 @@ func TestEarlierDeliveryWithTheHigherCountDoesNotVoidAnAck(t *testing.T) {
 		k.a.LoseAnswers()
 		sa.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Failed}, nil, nil)
 		start(sa.Close)
-		d = b.expect("1")[0]
-		k.Hold(true, false)
-		acked := startAck(d, nil)
-		start(sb.Close)
-		synctest.Wait()
-		k.Crash()
-		if await(t, acked) == nil && k.pending("q") != 0 {
-			t.Error("the acknowledgement is confirmed without an effect")
-		}
+		k.ackAndCloseBeforeACrash(sb, b.expect("1")[0])
 	})
 }
 
@@ -494,4 +486,32 @@ func TestRepeatedAckOfAClosingConsumerReachesTheBin(t *testing.T) {
 		c.consume("q")
 		c.expectOnly(q, "2")
 	})
+}
+
+// The edge of the aborted consumer has missed the notice, so its claim is strong.
+func TestAbortedConsumerDoesNotVoidAnAck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, withPolicy(func(p *broker.Policy) {
+			p.Slow.Abort, p.Slow.IgnoreIdle, p.Slow.CheckPeriod, p.Slow.MaxSinceAck, p.Slow.MaxCount = true, true, 100*time.Millisecond, 500*time.Millisecond, 1
+		}))
+		slow, c := k.connect(k.a, ""), k.connect(k.b, "")
+		slow.consume("q")
+		c.send(nil, stored(q, "1"))
+		slow.expect("1")
+		s := c.consume("q")
+		k.a.LoseAnswers()
+		k.ackAndCloseBeforeACrash(s, c.expect("1")[0])
+	})
+}
+
+// ackAndCloseBeforeACrash checks that the acknowledgement of the only message in q has an effect if it is confirmed.
+func (k *cluster) ackAndCloseBeforeACrash(s *broker.Subscription, d *broker.Delivery) {
+	k.Hold(true, false)
+	acked := startAck(d, nil)
+	start(s.Close)
+	synctest.Wait()
+	k.Crash()
+	if await(k.t, acked) == nil && k.pending("q") != 0 {
+		k.t.Error("the acknowledgement is confirmed without an effect")
+	}
 }

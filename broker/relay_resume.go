@@ -500,10 +500,11 @@ func compareClaims(a, b *adoption) int {
 
 // yieldsTo reports whether a may be dropped in favour of a claim that compareClaims puts first.
 func (a *adoption) yieldsTo(first *adoption) bool {
-	if !a.weak() || !first.weak() || a.by.owner == first.by.owner {
+	if a.by.owner == first.by.owner {
 		return a.weak()
 	}
-	return compareClaims(first, a) != 0 && first.Count >= a.Count // a redelivery delay can lower the count, so a lower one proves nothing
+	// A redelivery delay can lower the count, so a lower one proves nothing.
+	return a.returned() && (!first.weak() || compareClaims(first, a) != 0 && first.Count >= a.Count)
 }
 
 // adopt reads the claimed messages of the shard's mailboxes, and enters them as delivered.
