@@ -253,7 +253,7 @@ func (s *Subscription) leaveToBuffer(topic string, m *message.Message) bool {
 		if v := t.retroactive.Load(); v != nil {
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			if kept := v.find(m.ID); kept != nil {
+			if kept := v.find(m.Key()); kept != nil {
 				put(&s.buffered, topic, kept)
 			}
 		}

@@ -148,7 +148,7 @@ func (v *retroactiveBuffer) empty() bool {
 // write lock too unless the subscription is durable.
 func (v *retroactiveBuffer) replay(s *Subscription, topic string, deliver func(m *message.Message, admitted int64)) {
 	v.trim()
-	if m := s.buffered[topic]; m != nil && v.find(m.ID) == nil {
+	if m := s.buffered[topic]; m != nil && v.find(m.Key()) == nil {
 		deliver(m, 0)
 	}
 	delete(s.buffered, topic)
@@ -159,10 +159,10 @@ func (v *retroactiveBuffer) replay(s *Subscription, topic string, deliver func(m
 	}
 }
 
-// find returns the buffered message with an id, or nil. The lock is held.
-func (v *retroactiveBuffer) find(id string) *message.Message {
+// find returns the buffered message with a key, or nil. The lock is held.
+func (v *retroactiveBuffer) find(key string) *message.Message {
 	for _, k := range slices.Backward(v.kept) {
-		if k.msg.ID == id {
+		if k.msg.Key() == key {
 			return k.msg
 		}
 	}

@@ -164,7 +164,7 @@ func (c *connection) sendRetained(s *subscription, m *message.Message) bool {
 	if c.Broken || s.closed.Load() {
 		return false
 	}
-	if !slices.ContainsFunc(s.deferred, func(p *outbound) bool { return p.message.ID == m.ID }) {
+	if !slices.ContainsFunc(s.deferred, func(p *outbound) bool { return p.message.Key() == m.Key() }) {
 		c.mu.retainedBytes += m.Size()
 		p := &outbound{sub: s, message: m, retained: true, qos: min(s.currentQoS, publishedQoS(m))}
 		if p.qos > 0 && s.pendingRetained.stored {

@@ -55,7 +55,7 @@ func (c *connection) retire(s *subscription) {
 // the old subscription, and skips a message of the new subscription if the old one has delivered
 // it. It reports whether p is skipped. mu is held.
 func (c *connection) overlaps(p *outbound) bool {
-	o, id := p.sub.overlap, p.message.ID
+	o, id := p.sub.overlap, p.message.Key()
 	if p.sub == o.old {
 		o.ids[id] = true
 		return false
