@@ -91,8 +91,14 @@ func (t *edgeTx) markFailed(err error) {
 func (t *edgeTx) fail(err error) {
 	e := t.line.ec.e
 	e.mu.Lock()
-	defer e.mu.Unlock()
+	shared := t.tx.xid != nil && t.failure == nil && !t.ended
 	t.failLocked(err)
+	e.mu.Unlock()
+	if shared { // another connection may commit the branch as soon as this one has ended its part
+		q := t.newRequest(relaywire.RequestFail, 0)
+		q.Value = relaywire.Encode(toWireError(err))
+		q.roundTrip() // without an answer, the connection or the branch has ended
+	}
 }
 
 // failLocked is fail for a caller that holds Edge.mu.

@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -289,4 +290,20 @@ func TestNextMasterCompletesARejection(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Another connection may commit the branch as soon as Fail has returned.
+func TestFailOfABranchWaitsForTheMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		tx := k.connect(k.a, "").branch()
+		k.a.LoseRequests()
+		failed := newOutcome()
+		go func() { tx.Fail(errors.New("refused")); failed.done(nil) }()
+		if synctest.Wait(); len(failed) > 0 {
+			t.Error("Fail has returned before the master knew of it")
+		}
+		k.Crash()
+		check(t, await(t, failed))
+	})
 }
