@@ -291,6 +291,9 @@ func (c *localConn) mayCreate(d message.Destination) error {
 	if c.r.registry.has(d) {
 		return nil
 	}
+	if hasWildcard(d.Name) && c.r.rules().virtualTopics().feed(d) { // it receives the messages of all matching virtual topics
+		return c.mayAll(access.Create, d)
+	}
 	err := c.may(access.Create, d)
 	if err != nil && d.Kind == message.Topic { // a new master may still be creating its stored and configured topics
 		<-c.r.registry.stored.restored

@@ -701,3 +701,34 @@ func TestReaderStandsForNoOtherConsumer(t *testing.T) {
 		}
 	}
 }
+
+func TestConsumerQueueWithWildcardsNeedsAdminOnAllMatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(cfg *Config) {
+			withPermissions(cfg)
+			cfg.Virtual.Topics = []VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}
+			cfg.Access().Permissions.Entries = []access.Entry{
+				{Kind: access.Queue, Pattern: "Consumer.A.>", Read: []string{"r"}},
+				{Kind: access.Queue, Pattern: "Consumer.A.VirtualTopic.Public", Admin: []string{"r"}},
+			}
+		})
+		_, err := r.login("r").c.Subscribe(Spec{Destination: queueNamed("Consumer.A.VirtualTopic.*"), Prefetch: 10})
+		wantKind(t, err, KindSecurity)
+	})
+}
+
+func TestReplyToAWillNamesItsUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { withPermissions(c); c.UserIDs = true })
+		root, user := r.login("root"), r.login("rw")
+		root.subscribe(Spec{Destination: topicNamed("t.commands"), Prefetch: 10})
+		root.send(scheduledTo(topicNamed("t.other"), "job"), nil)
+		ask := persistent(topicNamed(jobDestination), "").With(propAction, actionBrowse)
+		ask.ReplyTo = topicNamed("t.commands")
+		r.must(user.c.SetWill(&Will{Message: ask}, false))
+		user.c.Close()
+		if got := root.expect("job")[0].Message.UserID; got != "rw" {
+			t.Errorf("JMSXUserID is %q, want rw", got)
+		}
+	})
+}

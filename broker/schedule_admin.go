@@ -512,7 +512,9 @@ func (c *localConn) sendReply(m *message.Message) error {
 			m = c.stripForgedOrigin(m)
 		}
 		if c.r.cfg.UserIDs {
-			m = c.withUserID(m)
+			own := *m
+			own.UserID = c.UserID() // withUserID keeps it for a will
+			m = c.withUserID(&own)
 		}
 	}
 	// The client's connection creates the reply destination, so that its permissions and limits apply.
