@@ -100,7 +100,7 @@ func (w *writer) repair(ctx context.Context) (retry time.Duration) {
 		l.holes.missing += len(r.holes)
 		l.holes.added += len(r.holes)
 		l.mu.Unlock()
-		if len(r.holes) > 0 {
+		if ix.hasHoles { // a failed attempt may have listed them
 			signal(s.refill)
 		}
 	}

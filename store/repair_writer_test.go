@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
@@ -142,5 +144,21 @@ func TestWideGapOfEntries(t *testing.T) {
 			t.Errorf("%d messages are readable, damage %+v", len(ids), d)
 		}
 		m.must(m.s.currentIndex().verify(t.Context()))
+	})
+}
+
+func TestHolesOfAFailedRepairAreUnlisted(t *testing.T) {
+	eachLayout(t, 1, func(t *testing.T, l layout) {
+		all := newMembers(t, 2, l)
+		m := all[0]
+		path, _ := m.locate(l, 30)
+		m.onWriter(func(ix *index) { // an attempt that fails after it has given up a body
+			r := fileRepair{ctx: t.Context(), s: m.s, ix: ix, path: path}
+			if err := r.giveUp(appendPosKey(nil, m.a, inBodies, Pos{Seq: 31}), pebble.ErrCorruption); err != nil {
+				t.Error(err)
+			}
+		})
+		m.s.Damaged(path, ErrCorrupt) // the next attempt finds no hole
+		expectHealed(all)
 	})
 }

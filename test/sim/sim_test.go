@@ -84,7 +84,7 @@ func TestSeeds(t *testing.T) {
 
 // failedSeeds have each found a fault. Other sources change the schedule of a seed, but not its
 // cluster, its kinds of rounds and its flows.
-var failedSeeds = []uint64{30, 54, 56, 70, 82, 131, 148, 187, 328, 70045, 80022, 111160, 111385, 140064, 155102, 165384, 210123, 220372, 220511, 320665, 340380, 400302, 810344, 810807, 890575, 920140, 960135, 970522, 970954, 990453, 1020406, 1031014, 1070046}
+var failedSeeds = []uint64{30, 54, 56, 70, 82, 131, 148, 187, 328, 70045, 80022, 111160, 111385, 140064, 155102, 165384, 210123, 220372, 220511, 320665, 340380, 400302, 810344, 810807, 890575, 920140, 960135, 970522, 970954, 990453, 1020406, 1031014, 1070046, 1100130}
 
 func TestFailedSeeds(t *testing.T) {
 	bin := build(t)
