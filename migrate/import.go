@@ -19,7 +19,7 @@ type ImportOptions struct {
 	To     Broker
 	Stores []*content.Store
 	// Merge allows the import of a replica or a backup that is older than a previously imported
-	// copy.
+	// copy. It also releases the scheduled messages that wait for a changed subscription.
 	Merge bool
 	// Progress, if set, is called after each batch with the number of messages in the batch. place
 	// names the queue, subscription or XA branch, as in [Imported]. The number is 0 when the import

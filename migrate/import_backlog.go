@@ -181,7 +181,10 @@ func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, e
 	if existing := im.defined[[2]string{s.Client, s.Name}]; existing == nil || s.checkSameDefinition(existing) == nil {
 		return false, nil
 	}
-	im.warnOfDefinition(s)
+	if im.warnOfDefinition(s); !im.options.Merge && len(im.store.Jobs) > 0 {
+		im.missing.unplanned = true
+		im.warnOnce("the scheduled messages of topics wait for that subscription: if the broker's definition is the current one, pass --merge")
+	}
 	return true, nil
 }
 

@@ -329,7 +329,7 @@ func (m *mover) takeJob(ctx context.Context, j *job) (taken bool, err error) {
 			return false, err
 		}
 	}
-	if listed && j.isDue(time.Now()) {
+	if listed && (j.isDue(time.Now()) || m.missing.mayReceive(j.listed.OriginalDestination)) {
 		return false, nil
 	}
 	began := time.Now()

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -60,6 +59,9 @@ func (s *stream) head() *wire.MessageDispatch {
 // is the subscription's definition at that broker. A removed subscription is created again just
 // before its first message is published.
 func (s *stream) removeIfEmpty(ctx context.Context, existing *Subscription) error {
+	if err := s.sub.checkSameDefinition(existing); err != nil { // the application would discard the moved messages when it reconnects
+		return err
+	}
 	r, err := existing.open(ctx, s.to)
 	if err != nil {
 		return err
@@ -70,7 +72,7 @@ func (s *stream) removeIfEmpty(ctx context.Context, existing *Subscription) erro
 	}
 	if err := r.close(ctx); err != nil || d != nil {
 		s.exists = true
-		return cmp.Or(err, s.sub.checkSameDefinition(existing))
+		return err
 	}
 	s.removed = true
 	return s.to.Ask(ctx, &wire.RemoveSubscriptionInfo{ConnectionID: s.to.ID(), ClientID: s.sub.Client, SubscriptionName: s.sub.Name})

@@ -313,3 +313,15 @@ func TestImportKeepsASubscriptionThatHasChanged(t *testing.T) {
 	to.send(text(topic("changed"), "1"))
 	to.expectPending("c", "s", "changed", "1")
 }
+
+func TestRollbackRefusesABacklogForAChangedSubscription(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.asActiveMQ = true
+	from.pending("c", "s", "a")
+	to.pending("c", "s", "b")
+	from.send(text(topic("a"), "old"))
+	if p := move(t, o); len(p.Left) != 1 {
+		t.Errorf("Plan.Left = %v", p.Left)
+	}
+	from.expectPending("c", "s", "a", "old")
+}
