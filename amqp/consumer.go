@@ -364,6 +364,9 @@ func (k *consumer) detach(closed bool, done func()) {
 	if k.stalled {
 		k.s.stalled = slices.DeleteFunc(k.s.stalled, func(other *consumer) bool { return other == k })
 	}
+	if k.scheduled { // the writer does not visit a session whose window is closed
+		k.s.ready = slices.DeleteFunc(k.s.ready, func(other *consumer) bool { return other == k })
+	}
 	k.forgetAll()
 	for t := range k.txs {
 		t.controlLink.awaitOutcomes(ended) // the discharge may be in progress
