@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
@@ -253,6 +254,33 @@ func TestQueueRecreated(t *testing.T) {
 		p.send(0, text("x"), 512, nil)
 		if _, got := p.transfer(); got != "x" {
 			t.Errorf("got %q", got)
+		}
+	})
+}
+
+func TestSimultaneousDrainsOfAnEmptyQueue(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, withoutSASL)
+		p := open(t, address, "a")
+		p.consume(0, "q", 0)
+		p.consume(1, "q", 0)
+		began := time.Now()
+		for round := range uint32(20) {
+			var both []byte
+			for handle := range uint32(2) {
+				both = wire.AppendFrame(both, 0, &wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: 100, Handle: wire.Some(handle),
+					DeliveryCount: wire.Some(round), LinkCredit: wire.Some[uint32](1), Drain: true}, nil)
+			}
+			p.raw(both)
+			for answers := 0; answers < 2; {
+				f, err := p.r.Read()
+				if err != nil || time.Since(began) > time.Second {
+					t.Fatalf("round %d: %d answers after %v: %v", round, answers, time.Since(began), err)
+				}
+				if flow, ok := f.Body.(*wire.Flow); ok && flow.Drain {
+					answers++
+				}
+			}
 		}
 	})
 }

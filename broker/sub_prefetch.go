@@ -181,7 +181,7 @@ func (s *shard) pull(l *source, n int, p *pullRequest) {
 // checkPulls completes the pull requests that are satisfied or have timed out. It runs after a
 // dispatch.
 func (s *shard) checkPulls(box *mailbox, now int64) {
-	var empty []*pullRequest
+	var empty []pullWaiter
 	box.pulls = slices.DeleteFunc(box.pulls, func(w pullWaiter) bool {
 		switch {
 		case !w.current():
@@ -190,17 +190,17 @@ func (s *shard) checkPulls(box *mailbox, now int64) {
 		case box.machine.Flowing(w.consumer) == 0:
 			return true // the consumer has received all requested messages
 		case w.deadline == 0 && box.machine.Dry(w.consumer), w.deadline > 0 && now >= w.deadline:
-			if w.consumer.Pool == nil {
-				box.machine.Flow(w.consumer, 0)
-			}
 		default:
 			return false
 		}
-		empty = append(empty, w.pullRequest)
+		empty = append(empty, w)
 		return true
 	})
-	for _, p := range empty {
-		p.mailboxEmpty()
+	for _, w := range empty {
+		if !w.consumer.Gone() && w.consumer.Pool == nil {
+			box.machine.Flow(w.consumer, 0) // after the loop, because Dry is then false for all consumers of the view
+		}
+		w.mailboxEmpty()
 	}
 }
 
