@@ -198,7 +198,9 @@ func (b *sessionBatch) create(t *session.Target) error {
 	case spec.durable():
 		err = b.createDurable(t, &spec, all)
 	case t.From.Kind == message.Queue:
-		err = b.createQueue(t)
+		if err = c.mayCreate(t.From); err == nil { // maySubscribe skips a name that is a pattern
+			err = b.createQueue(t)
+		}
 	}
 	if err != nil {
 		return err
