@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"slices"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/relaywire"
 	"github.com/quorate/quorate/store"
@@ -27,6 +28,8 @@ type edgeTx struct {
 	acksOnly bool // see repeatOnlyAcks
 	hasSends bool
 	hasNew   bool // a send has Producer.New
+
+	unconfirmed atomic.Bool // see confirmFailure
 }
 
 func (c *edgeLine) Begin() (*Tx, error) {
@@ -91,22 +94,28 @@ func (t *edgeTx) markFailed(err error) {
 func (t *edgeTx) fail(err error) {
 	e := t.line.ec.e
 	e.mu.Lock()
-	shared := t.tx.xid != nil && t.failure == nil && !t.ended
 	t.failLocked(err)
 	e.mu.Unlock()
-	if shared { // another connection may commit the branch as soon as this one has ended its part
+	t.confirmFailure()
+}
+
+// confirmFailure waits until the master knows that a branch has failed. Another connection may commit the branch
+// as soon as this one has ended its part.
+func (t *edgeTx) confirmFailure() {
+	if t.unconfirmed.Swap(false) {
 		q := t.newRequest(relaywire.RequestFail, 0)
-		q.Value = relaywire.Encode(toWireError(err))
-		q.roundTrip() // without an answer, the connection or the branch has ended
+		q.Value = relaywire.Encode(toWireError(t.cause))
+		q.roundTrip() // after an error, the connection or the branch has ended
 	}
 }
 
-// failLocked is fail for a caller that holds Edge.mu.
+// failLocked is fail for a caller that holds Edge.mu. Unless its connection has ended, the caller must call confirmFailure.
 func (t *edgeTx) failLocked(err error) {
 	if t.failure == nil && !t.ended {
 		t.cause = err
 		t.markFailed(err)
 		t.reportFailure()
+		t.unconfirmed.Store(t.tx.xid != nil)
 	}
 }
 

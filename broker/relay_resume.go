@@ -504,7 +504,7 @@ func (a *adoption) yieldsTo(first *adoption) bool {
 		return a.weak()
 	}
 	// A redelivery delay can lower the count, so a lower one proves nothing.
-	return a.returned() && (!first.weak() || compareClaims(first, a) != 0 && first.Count >= a.Count)
+	return a.returned() && compareClaims(first, a) != 0 && first.Count >= a.Count
 }
 
 // adopt reads the claimed messages of the shard's mailboxes, and enters them as delivered.
