@@ -356,3 +356,22 @@ func TestSubscriptionResumesWhenItsPermissionReturns(t *testing.T) {
 		device.receive("sales/a", "1")
 	})
 }
+
+// Without a matching virtual topic, the broker takes the name of the session's queue for a pattern.
+func TestSessionCreatesNoQueueWithoutAdmin(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		users := access.NewUsers()
+		users.Add("door", "pw", "devices")
+		guard := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{{Kind: access.Queue, Pattern: "Consumer.>", Read: []string{"devices"}}}}}
+		cfg := broker.Config{Access: func() *access.Guard { return guard }, NoAdvisories: true}
+		cfg.Virtual.Topics = []broker.VirtualTopic{{Name: "Orders.>", Prefix: "Consumer.*.*."}}
+		n, address := serve(t, cfg, Options{VirtualTopics: true})
+		p, _ := login(t, address, "till", keepSession, asUser("door"))
+		p.subscribe(1, "#")
+		for _, d := range n.Broker.Destinations() {
+			if d.Destination.Kind == message.Queue {
+				t.Errorf("the user has created %s", d.Destination)
+			}
+		}
+	})
+}
