@@ -582,7 +582,7 @@ func (x *nameIndex) overlapping(pattern string) iter.Seq[string] {
 // the permission check.
 func (r *master) dotted(d message.Destination) message.Destination {
 	separators := r.cfg.Virtual.PathSeparators
-	if separators == "" || d.Kind.IsTemp() || !strings.ContainsAny(d.Name, separators) {
+	if separators == "" || !strings.ContainsAny(d.Name, separators) {
 		return d
 	}
 	all, err := d.Split()

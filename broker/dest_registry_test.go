@@ -1,6 +1,10 @@
 package broker
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/quorate/quorate/message"
+)
 
 func TestPathSeparator(t *testing.T) {
 	r := newRig(t, nil)
@@ -26,4 +30,14 @@ func TestPathSeparator(t *testing.T) {
 	c.subscribe(Spec{Destination: queueNamed("Consumer/A/VirtualTopic/orders")})
 	c.send(persistent(topicNamed("VirtualTopic.orders"), "virtual"), nil)
 	c.expect("virtual")
+}
+
+// A list has the kind of its first part.
+func TestPathSeparatorInAListBehindATemporaryQueue(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.Virtual.PathSeparators = "/" })
+	for name, want := range map[string]string{"t/x": "t/x", "t/x,queue://a/b": "t/x,queue://a.b"} {
+		if got := r.b.current().dotted(message.Destination{Kind: message.TempQueue, Name: name}); got != (message.Destination{Kind: message.TempQueue, Name: want}) {
+			t.Errorf("%s became %v", name, got)
+		}
+	}
 }
