@@ -181,7 +181,8 @@ func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, e
 	if existing := im.defined[[2]string{s.Client, s.Name}]; existing == nil || s.checkSameDefinition(existing) == nil {
 		return false, nil
 	}
-	if im.warnOfDefinition(s); !im.options.Merge && len(im.store.Jobs) > 0 {
+	hasJobs := func(s *content.Store) bool { return len(s.Jobs) > 0 }
+	if im.warnOfDefinition(s); !im.options.Merge && slices.ContainsFunc(im.options.Stores, hasJobs) {
 		im.missing.unplanned = true
 		im.warnOnce("the scheduled messages of topics wait for that subscription: if the broker's definition is the current one, pass --merge")
 	}

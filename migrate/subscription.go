@@ -84,7 +84,12 @@ var errRedefined = errors.New("the new broker has a subscription of this name wi
 // checkSameDefinition returns errRedefined unless the existing subscription at the new broker has
 // the same definition.
 func (s *Subscription) checkSameDefinition(existing *Subscription) error {
-	if s.Topic == existing.Topic && s.Selector == existing.Selector && s.NoLocal == existing.NoLocal {
+	names := strings.Split(s.Topic, ",")
+	for i := range names {
+		names[i] = strings.TrimSpace(names[i])
+	}
+	slices.Sort(names) // Quorate stores a list in this form, whereas ActiveMQ takes another order for a change
+	if (s.Topic == existing.Topic || strings.Join(slices.Compact(names), ",") == existing.Topic) && s.Selector == existing.Selector && s.NoLocal == existing.NoLocal {
 		return nil
 	}
 	return fmt.Errorf("%w (%s of topic://%s): consume its messages, remove it, and run this again", errRedefined, existing, existing.Topic)
@@ -104,7 +109,7 @@ func (m *mover) checkDefinition(ctx context.Context, s *Subscription, to *connec
 	if err = errors.Join(err, r.close(ctx)); err != nil {
 		return err
 	}
-	if d != nil {
+	if d != nil || existing.Messages > 0 { // a delayed or locked message is not delivered
 		return s.checkSameDefinition(existing)
 	}
 	m.warnOnce("the subscription %s gets the topic, selector and noLocal of its imported messages: an application that subscribes with others discards them", s)
