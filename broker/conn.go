@@ -34,6 +34,7 @@ type connImpl interface {
 	Close()
 	Leave()
 	ReleaseClientID()
+	SyncBranches() error
 	TakenOver() bool
 	ExpectReconnect()
 	PrepareDisconnect(ctx context.Context)
@@ -208,6 +209,10 @@ func (c *Conn) Leave() { c.impl.Leave() }
 
 // ReleaseClientID lets another connection use the client id. The caller has closed its subscriptions.
 func (c *Conn) ReleaseClientID() { c.impl.ReleaseClientID() }
+
+// SyncBranches waits until the master knows the connection's work in XA branches, including failures and
+// withdrawals. Another connection may then prepare or commit them.
+func (c *Conn) SyncBranches() error { return c.impl.SyncBranches() }
 
 // TakenOver reports whether another connection has taken over the client id.
 func (c *Conn) TakenOver() bool { return c.impl.TakenOver() }

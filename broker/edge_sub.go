@@ -371,9 +371,6 @@ func (es *edgeSub) settle(op string, first, last uint64, how Outcome, tx *Tx, d 
 	if s.spec.Browser || how.Result.open() {
 		tx = nil
 	}
-	if tx != nil {
-		defer edgeTxOf(tx).confirmFailure()
-	}
 	e.mu.Lock()
 	if tx != nil && edgeTxOf(tx).ended {
 		es.line.echo(0, errorf(KindNotFound, op, "the transaction has already ended"), done)

@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"slices"
-	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/relaywire"
 	"github.com/quorate/quorate/store"
@@ -28,8 +27,6 @@ type edgeTx struct {
 	acksOnly bool // see repeatOnlyAcks
 	hasSends bool
 	hasNew   bool // a send has Producer.New
-
-	unconfirmed atomic.Bool // see confirmFailure
 }
 
 func (c *edgeLine) Begin() (*Tx, error) {
@@ -94,28 +91,16 @@ func (t *edgeTx) markFailed(err error) {
 func (t *edgeTx) fail(err error) {
 	e := t.line.ec.e
 	e.mu.Lock()
+	defer e.mu.Unlock()
 	t.failLocked(err)
-	e.mu.Unlock()
-	t.confirmFailure()
 }
 
-// confirmFailure waits until the master knows that a branch has failed. Another connection may commit the branch
-// as soon as this one has ended its part.
-func (t *edgeTx) confirmFailure() {
-	if t.unconfirmed.Swap(false) {
-		q := t.newRequest(relaywire.RequestFail, 0)
-		q.Value = relaywire.Encode(toWireError(t.cause))
-		q.roundTrip() // after an error, the connection or the branch has ended
-	}
-}
-
-// failLocked is fail for a caller that holds Edge.mu. Unless its connection has ended, the caller must call confirmFailure.
+// failLocked is fail for a caller that holds Edge.mu.
 func (t *edgeTx) failLocked(err error) {
 	if t.failure == nil && !t.ended {
 		t.cause = err
 		t.markFailed(err)
 		t.reportFailure()
-		t.unconfirmed.Store(t.tx.xid != nil)
 	}
 }
 
@@ -224,6 +209,11 @@ func (c *edgeLine) Branch(x store.Xid, again bool) (tx *Tx, err error) {
 		}
 	})
 	return tx, err
+}
+
+// SyncBranches reports that no bytes were written. The master answers that request in order, and it cannot block.
+func (c *edgeLine) SyncBranches() error {
+	return c.newRequest(relaywire.RequestWritten, 0).roundTrip().err
 }
 
 // endBranch submits a call that prepares or ends a branch. result receives the answer.

@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -289,26 +288,5 @@ func TestNextMasterCompletesARejection(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-// Another connection may commit the branch as soon as Fail has returned.
-func TestFailOfABranchWaitsForTheMaster(t *testing.T) {
-	for name, fail := range map[string]func(*broker.Subscription, *broker.Tx){
-		"Fail":                    func(_ *broker.Subscription, tx *broker.Tx) { tx.Fail(errors.New("refused")) },
-		"unknown acknowledgement": func(s *broker.Subscription, tx *broker.Tx) { s.Settle(1, 1, broker.Outcome{}, tx, nil) },
-	} {
-		simulate(t, name, func(t *testing.T) {
-			k := newCluster(t, broker.Config{})
-			c := k.connect(k.a, "")
-			s, tx, failed := c.consume("q"), c.branch(), newOutcome()
-			k.a.LoseRequests()
-			go func() { fail(s, tx); failed.done(nil) }()
-			if synctest.Wait(); len(failed) > 0 {
-				t.Error("the call has returned before the master knew of the failure")
-			}
-			k.Crash()
-			check(t, await(t, failed))
-		})
 	}
 }

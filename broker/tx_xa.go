@@ -754,3 +754,5 @@ func (c *localConn) RepeatBranch(x store.Xid) error {
 	}
 	return nil
 }
+
+func (c *localConn) SyncBranches() error { return nil }

@@ -131,7 +131,8 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 			c.answer(r, unlessIgnored(err))
 		}
 	case wire.End:
-		c.xaReplay.pace(func() { c.answer(r, nil) })
+		err := l.conn.SyncBranches()
+		c.xaReplay.pace(func() { done(err) })
 	case wire.Prepare:
 		c.blocking(l, func() {
 			l.conn.Prepare(x, func(readOnly bool, err error) {

@@ -1,7 +1,9 @@
 package openwire
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 
@@ -293,5 +295,21 @@ func TestAbandonedBranch(t *testing.T) {
 		d.steps(branchID("y"), wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
 		d.send("in", "last")
 		d.receive("last")
+	})
+}
+
+// A failure or withdrawal may still be on its way, and the transaction manager may commit through another node.
+func TestEndWaitsForTheMaster(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, _ := serve(t, broker.Config{}, Options{})
+		slave := n.AddEdge("slave")
+		p := login(t, n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, slave.Broker(), Options{}) }), "id")
+		x := branchID("x")
+		p.steps(x, wire.Begin, "done")
+		slave.LoseRequests()
+		p.write(&wire.TransactionInfo{Head: wire.Head{ResponseRequired: true}, TransactionID: x, Step: wire.End})
+		if d, err := p.read(); err == nil && d.Type() == wire.TypeResponse {
+			t.Error("End was confirmed without the master")
+		}
 	})
 }
