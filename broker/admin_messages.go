@@ -122,6 +122,11 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			back.boxes = []*mailbox{q}
 			return back, err
 		}
+		if m.Original.Composite() {
+			if err := checkTarget(op, m.Original); err != nil {
+				return nil, err
+			}
+		}
 		if back.retain = unrouted && r.retains(back.msg); back.retain {
 			back.msg = back.msg.Without(propRetain)
 		}

@@ -697,6 +697,9 @@ func (g *txWork) destinations() map[destinationUse]struct{} {
 	}
 	for _, a := range g.acks {
 		all[destinationUse{access.Read, a.source.box.dest}] = struct{}{}
+		for _, other := range a.more {
+			all[destinationUse{access.Read, other.source.box.dest}] = struct{}{}
+		}
 	}
 	return all
 }

@@ -732,3 +732,18 @@ func TestReplyToAWillNamesItsUser(t *testing.T) {
 		}
 	})
 }
+
+func TestEndOfABranchChecksEverySourceOfARange(t *testing.T) {
+	r := newRig(t, withPermissions)
+	root := r.login("root")
+	s := root.subscribe(Spec{Destination: queueNamed("t.q,hidden.q")})
+	root.send(volatileMessage(queueNamed("t.q"), "1"), nil)
+	first := root.expect("1")[0]
+	root.send(volatileMessage(queueNamed("hidden.q"), "2"), nil)
+	last, tx := root.expect("2")[0], root.begin(branchName)
+	r.must(wait(t, func(done func(error)) { s.Settle(first.ID, last.ID, Outcome{}, tx, done) }))
+	_, err := root.prepare(branchName)
+	r.must(err)
+	wantSecurity(t, r.login("r").commit(branchName, false))
+	r.must(root.commit(branchName, false))
+}

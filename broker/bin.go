@@ -529,6 +529,9 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 		return reg.subs[key], slices.Contains(reg.backfilling, reg.subs[key])
 	}
 	box, backfilling := find()
+	if box == nil && r.conflictingDurable(&want) != nil {
+		return nil, errorf(KindInUse, op, "a shared and an unshared subscription cannot both have the name %q: delete the other one first", want.Name)
+	}
 	if box == nil && ReviewOf(ctx).DryRun {
 		return r.standIn(message.Destination{Kind: message.Topic, Name: want.Topic}, &want), nil
 	}

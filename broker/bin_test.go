@@ -757,3 +757,14 @@ func TestRestoredSubscriptionGetsNoEarlierMessages(t *testing.T) {
 		c.wantSettled("1 2")
 	})
 }
+
+func TestRestoreRefusesTheNameOfASharedSubscription(t *testing.T) {
+	r, topic := newRig(t, withBin), topicNamed("t")
+	a := r.connect("app")
+	r.must(wait(t, a.subscribe(Spec{Destination: topic, DurableName: "n"}).Close))
+	a.sends(topic, 1, 1)
+	r.must(r.b.DeleteDurable(t.Context(), "app", "n"))
+	a.subscribe(Spec{Destination: topic, DurableName: "n", Group: SharedBy("app", true)})
+	_, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID)
+	wantKind(t, err, KindInUse)
+}
