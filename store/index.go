@@ -350,6 +350,7 @@ func (l *pebbleLogger) events() *pebble.EventListener {
 			if l.passes(err) {
 				l.delayRetry(err)
 			} else if !l.mayRetry(err) {
+				l.compactions.pause() // the index can stay open for a while
 				l.abort(fmt.Errorf("index: %w", err))
 			}
 		},
