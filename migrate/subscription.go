@@ -84,15 +84,20 @@ var errRedefined = errors.New("the new broker has a subscription of this name wi
 // checkSameDefinition returns errRedefined unless the existing subscription at the new broker has
 // the same definition.
 func (s *Subscription) checkSameDefinition(existing *Subscription) error {
-	names := strings.Split(s.Topic, ",")
-	for i := range names {
-		names[i] = strings.TrimSpace(names[i])
-	}
-	slices.Sort(names) // Quorate stores a list in this form, whereas ActiveMQ takes another order for a change
-	if (s.Topic == existing.Topic || strings.Join(slices.Compact(names), ",") == existing.Topic) && s.Selector == existing.Selector && s.NoLocal == existing.NoLocal {
+	if slices.Equal(s.topics(), existing.topics()) && s.Selector == existing.Selector && s.NoLocal == existing.NoLocal {
 		return nil
 	}
 	return fmt.Errorf("%w (%s of topic://%s): consume its messages, remove it, and run this again", errRedefined, existing, existing.Topic)
+}
+
+// topics returns the parts of s.Topic in the form in which Quorate stores them.
+func (s *Subscription) topics() []string {
+	names := strings.Split(s.Topic, ",")
+	for i := range names {
+		names[i] = strings.TrimPrefix(strings.TrimSpace(names[i]), "topic://")
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // checkDefinition returns errRedefined if opening a subscription at the new broker would discard messages there.

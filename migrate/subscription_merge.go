@@ -113,10 +113,14 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	if err != nil {
 		return nil, err
 	}
+	_, prepared, err := m.to.listPrepared(ctx) // a branch may hold the only message of a subscription
+	if err != nil {
+		return nil, err
+	}
 	for i := range existing {
 		k := &existing[i]
 		if s := streamOf(streams, k); s != nil {
-			if idle && s.sub.checkSameDefinition(k) == nil {
+			if (idle || len(prepared) > 0) && s.sub.checkSameDefinition(k) == nil {
 				s.exists = true
 			} else if err := s.removeIfEmpty(ctx, k); err != nil {
 				return nil, err
@@ -128,6 +132,11 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 			if w.subscribed = true; !k.isBridge() { // the broker path prevents a bridge from forwarding the messages
 				w.otherSubscriptions = append(w.otherSubscriptions, newFilter(k))
 			}
+		}
+	}
+	for _, s := range streams {
+		if !s.exists && !s.removed && strings.Contains(s.sub.Topic, ",") {
+			m.warnOnce("the subscription %s is created for the list %s: its application must use exactly that order at ActiveMQ, which otherwise discards its messages", s.sub, s.sub.Topic)
 		}
 	}
 	return w, nil

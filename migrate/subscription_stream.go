@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -9,15 +10,16 @@ import (
 // A stream is a durable subscription that moves to ActiveMQ together with the other subscriptions
 // of its topic.
 type stream struct {
-	sub     *Subscription
-	filter  filter
-	source  *consumer   // the consumer at the old broker
-	to      *connection // the connection to the new broker, with the subscription's client id
-	exists  bool        // the subscription exists at the new broker
-	removed bool        // removeIfEmpty has removed the subscription at the new broker
-	pending []*wire.MessageDispatch
-	taken   int  // the number of messages in pending that belong to the current batch
-	whole   bool // pending holds the whole backlog; valid only while exists is false
+	sub      *Subscription
+	filter   filter
+	source   *consumer   // the consumer at the old broker
+	to       *connection // the connection to the new broker, with the subscription's client id
+	exists   bool        // the subscription exists at the new broker
+	spelling string      // of the topic list at the new broker, if known; ActiveMQ takes another order for a change
+	removed  bool        // removeIfEmpty has removed the subscription at the new broker
+	pending  []*wire.MessageDispatch
+	taken    int  // the number of messages in pending that belong to the current batch
+	whole    bool // pending holds the whole backlog; valid only while exists is false
 
 	// buffered holds the messages of pending by key. A message that was sent to several topics can
 	// have several copies.
@@ -62,6 +64,7 @@ func (s *stream) removeIfEmpty(ctx context.Context, existing *Subscription) erro
 	if err := s.sub.checkSameDefinition(existing); err != nil { // the application would discard the moved messages when it reconnects
 		return err
 	}
+	s.spelling = existing.Topic
 	r, err := existing.open(ctx, s.to)
 	if err != nil {
 		return err
@@ -83,7 +86,9 @@ func (s *stream) create(ctx context.Context) error {
 	if s.exists {
 		return nil
 	}
-	r, err := s.sub.open(ctx, s.to)
+	sub := *s.sub
+	sub.Topic = cmp.Or(s.spelling, sub.Topic)
+	r, err := sub.open(ctx, s.to)
 	if err != nil {
 		return err
 	}

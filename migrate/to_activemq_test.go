@@ -326,9 +326,8 @@ func TestRollbackRefusesABacklogForAChangedSubscription(t *testing.T) {
 	from.expectPending("c", "s", "a", "old")
 }
 
-func TestOnlyQuorateSortsAListOfTopics(t *testing.T) {
-	sorted, other := &Subscription{Topic: "a,b"}, &Subscription{Topic: "b, a"}
-	if forward, back := other.checkSameDefinition(sorted), sorted.checkSameDefinition(other); forward != nil || back == nil {
-		t.Errorf("to Quorate: %v; to ActiveMQ: %v", forward, back)
+func TestSpellingOfATopicListIsNoChange(t *testing.T) {
+	if err := (&Subscription{Topic: "b, topic://a"}).checkSameDefinition(&Subscription{Topic: "a,b"}); err != nil {
+		t.Error(err)
 	}
 }
