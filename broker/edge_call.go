@@ -17,8 +17,16 @@ func (c *edgeLine) MaySend(d message.Destination) error { return callMaySend.che
 
 func (c *edgeLine) MayProduce(to message.Destination) error { return callMayProduce.check(c, to) }
 
+// CountRefused may be called from a callback, so it omits the count instead of waiting for the window.
 func (c *edgeLine) CountRefused(m *message.Message) {
-	callCountRefused.start(c, relaywire.NewMessage(m), nil)
+	q, e := callCountRefused.request(c, relaywire.NewMessage(m)), c.ec.e
+	q.bytes = m.Size() + sendOverhead
+	e.mu.Lock()
+	if c.windowFull(q.bytes) != nil {
+		e.mu.Unlock()
+		return
+	}
+	e.submit(q)
 }
 
 func (c *edgeLine) MayRead(d message.Destination, durable bool) error {

@@ -494,3 +494,21 @@ func TestTransactionLimitCountsWhatTheEdgeKeeps(t *testing.T) {
 		wantKind(t, await(t, start(tx.Commit)), broker.KindTxRolledBack)
 	})
 }
+
+func TestRefusedMessagesCountTowardTheWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c, m := k.connect(k.a, ""), volatile(q, "1")
+		m.Body = make([]byte, 1<<20)
+		k.EndTerm()
+		for range 200 {
+			c.CountRefused(m)
+		}
+		k.BeginTerm()
+		k.OpenGate()
+		synctest.Wait()
+		if n := k.Broker.Totals().Count(broker.ReasonRefused); n == 0 || n == 200 {
+			t.Errorf("the edge has kept %d of 200 messages", n)
+		}
+	})
+}
