@@ -231,6 +231,12 @@ func (b *mailbox) subscribesTo(topic string) bool {
 	return reaches(b.durable.Topic, topic)
 }
 
+// subscribesToAny is subscribesTo for a list of topics. A wildcard must not match across a comma.
+func (b *mailbox) subscribesToAny(topics message.Destination) bool {
+	all, _ := topics.Split() // a malformed list has no parts
+	return slices.ContainsFunc(all, func(one message.Destination) bool { return b.subscribesTo(one.Name) })
+}
+
 // has reports whether a queue or topic exists.
 func (d *registry) has(to message.Destination) bool {
 	d.mu.RLock()

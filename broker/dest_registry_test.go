@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 func TestPathSeparator(t *testing.T) {
@@ -35,9 +36,16 @@ func TestPathSeparator(t *testing.T) {
 // A list has the kind of its first part.
 func TestPathSeparatorInAListBehindATemporaryQueue(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Virtual.PathSeparators = "/" })
-	for name, want := range map[string]string{"t/x": "t/x", "t/x,queue://a/b": "t/x,queue://a.b"} {
+	for name, want := range map[string]string{"t/x": "t/x", "t/x,queue://a/b": "t/x,queue://a.b", "t,temp-queue://queue://a/b": "t,temp-queue://queue://a/b"} {
 		if got := r.b.current().dotted(message.Destination{Kind: message.TempQueue, Name: name}); got != (message.Destination{Kind: message.TempQueue, Name: want}) {
 			t.Errorf("%s became %v", name, got)
 		}
+	}
+}
+
+func TestWildcardDoesNotMatchAcrossAComma(t *testing.T) {
+	box := &mailbox{durable: &store.Subscription{Topic: "a.*.secret"}}
+	if box.subscribesToAny(topicNamed("a.x,a.secret")) || !box.subscribesToAny(topicNamed("b,a.x.secret")) {
+		t.Error("the parts of the list are not matched one by one")
 	}
 }

@@ -211,11 +211,15 @@ func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.C
 }
 
 // unroutableLetter returns the dead letter of a scheduled message that cannot reach its
-// destination. It returns nil if the policy of that destination discards such a message.
+// destination. It returns nil if the policies of all its parts discard such a message.
 func (r *master) unroutableLetter(m *message.Message, cause error) *message.Message {
-	from := &mailbox{dest: message.Destination{Kind: message.Queue, Name: m.Destination.Name}}
-	from.policyCache.Store(&boundPolicy{Policy: *r.policy(m.Destination)})
-	if from.discards(!m.Persistent || onlyTemporary(m.Destination), queue.Rejected) {
+	var from *mailbox
+	parts, _ := m.Destination.Split() // the send has checked the list
+	if !slices.ContainsFunc(parts, func(one message.Destination) bool {
+		from = &mailbox{dest: message.Destination{Kind: message.Queue, Name: one.Name}}
+		from.policyCache.Store(&boundPolicy{Policy: *r.policy(one)})
+		return !from.discards(!m.Persistent || one.Kind.IsTemp(), queue.Rejected)
+	}) {
 		return nil
 	}
 	from.dest = m.Destination

@@ -354,7 +354,7 @@ func (r *master) subscriptionNamed(m *message.Message) *mailbox {
 	reg := &r.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	if b := reg.subs[subscriberOf(name)]; b != nil && b.subscribesTo(m.Original.Name) && !slices.Contains(reg.backfilling, b) {
+	if b := reg.subs[subscriberOf(name)]; b != nil && b.subscribesToAny(m.Original) && !slices.Contains(reg.backfilling, b) {
 		return b
 	}
 	return nil

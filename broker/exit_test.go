@@ -462,13 +462,15 @@ func TestUnroutableScheduledMessageIsDeadLettered(t *testing.T) {
 	})
 }
 
-// A list has the kind of its first part.
-func TestScheduledMessageToAListWithATemporaryQueueIsDeadLettered(t *testing.T) {
+func TestFirstPartOfAListDiscardsNoScheduledMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, nil)
-		list := message.Destination{Kind: message.TempQueue, Name: "gone,queue://orders"}
-		if letter := r.b.current().unroutableLetter(persistent(list, "1"), ErrUnknown); letter == nil || !retryable(letter) {
-			t.Errorf("the dead letter is %+v", letter)
+		r := newRig(t, func(c *Config) {
+			c.Policies.Entries = []Entry{{Pattern: "metrics.>", Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard })}}
+		})
+		for _, list := range []message.Destination{{Kind: message.TempQueue, Name: "gone,queue://orders"}, queueNamed("metrics.cpu,orders")} {
+			if letter := r.b.current().unroutableLetter(persistent(list, "1"), ErrUnknown); letter == nil || !retryable(letter) {
+				t.Errorf("the dead letter for %s is %+v", list, letter)
+			}
 		}
 	})
 }
