@@ -120,7 +120,7 @@ func checkTarget(op string, d message.Destination) error {
 		return errorf(KindInvalidArgument, op, "%s %s", d, internalQueue)
 	}
 	if (op == "move" || op == "retry") && len(all) > 1 && slices.ContainsFunc(all, func(one message.Destination) bool { return one.Kind == message.TempQueue }) {
-		return errorf(KindInvalidArgument, op, "%s is a list with a temporary queue: name that queue alone", d)
+		return errorf(KindInvalidArgument, op, "%s is a list with a temporary queue: move the messages to one of its destinations", d)
 	}
 	return checkNames(op, d)
 }

@@ -599,6 +599,9 @@ func (r *master) dotted(d message.Destination) message.Destination {
 		if !one.Kind.IsTemp() && strings.ContainsAny(one.Name, separators) && !r.registry.stores(one) {
 			all[i].Name = joinWithDots(one.Name, separators)
 		}
+		if len(all) > 1 && one.Kind == all[0].Kind && strings.Contains(all[i].Name, "://") {
+			all[i].Name = all[i].String() // Join omits this prefix, and the next Split would read the name as another destination
+		}
 	}
 	return message.Join(all)
 }

@@ -128,7 +128,7 @@ func Join(all []Destination) Destination {
 	}
 	names := make([]string, len(all))
 	for i, d := range all {
-		if names[i] = d.Name; d.Kind != all[0].Kind || len(all) > 1 && strings.Contains(d.Name, "://") {
+		if names[i] = d.Name; d.Kind != all[0].Kind {
 			names[i] = d.String()
 		}
 	}
