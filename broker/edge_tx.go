@@ -211,7 +211,7 @@ func (c *edgeLine) Branch(x store.Xid, again bool) (tx *Tx, err error) {
 	return tx, err
 }
 
-// SyncBranches reports that no bytes were written. The master answers that request in order, and it cannot block.
+// SyncBranches makes a round trip with a request that has no effect. Unlike After, it does not wait for blocked sends.
 func (c *edgeLine) SyncBranches() error {
 	return c.newRequest(relaywire.RequestWritten, 0).roundTrip().err
 }

@@ -34,7 +34,7 @@ type Tx struct {
 	sends []outgoing
 	acks  []*ackSet
 	bytes int64 // size of sends
-	held  int64 // bytes charged for acks, and for what only an edge keeps
+	held  int64 // bytes charged for acks, and for removed properties that an edge still stores
 
 	abandoned bool     // the connection that began the transaction has closed
 	onEnd     []func() // see afterEnd
@@ -178,7 +178,7 @@ type txWork struct {
 	sends []outgoing
 	acks  []*ackSet
 	bytes int64 // size of sends
-	held  int64 // bytes charged for acks, and for what only an edge keeps
+	held  int64 // bytes charged for acks, and for removed properties that an edge still stores
 	err   error // set by Fail
 
 	admitted // set by admit

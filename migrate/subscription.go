@@ -75,7 +75,7 @@ func (m *mover) hasMoved(ctx context.Context, s *Subscription) (bool, error) {
 }
 
 func (m *mover) warnOfDefinition(s *Subscription) {
-	m.warnOnce("the subscription %s has another topic, selector or noLocal at the new broker, and stays so: if that definition is outdated, delete it there, and run this again", s)
+	m.warnOnce("the subscription %s has another topic, selector or noLocal at the new broker, and is left unchanged: if that definition is outdated, delete it there, and run this again", s)
 }
 
 // errRedefined is returned for a subscription that the new broker would empty when it is opened.

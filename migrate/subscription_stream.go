@@ -15,7 +15,7 @@ type stream struct {
 	source   *consumer   // the consumer at the old broker
 	to       *connection // the connection to the new broker, with the subscription's client id
 	exists   bool        // the subscription exists at the new broker
-	spelling string      // of the topic list at the new broker, if known; ActiveMQ takes another order for a change
+	spelling string      // the topic list as the new broker had it; ActiveMQ treats another order as a new subscription
 	removed  bool        // removeIfEmpty has removed the subscription at the new broker
 	pending  []*wire.MessageDispatch
 	taken    int  // the number of messages in pending that belong to the current batch
