@@ -251,8 +251,15 @@ type Policies struct {
 
 // For returns the policy of d. It uses only the one matching entry that ActiveMQ would choose. Of
 // two entries with the same pattern, the later wins. The Redelivery is chosen separately, by the
-// same rules.
+// same rules. A list has the policy of its first part, but drops only what all parts would drop.
 func (ps *Policies) For(d message.Destination) Policy {
+	if parts := partsOf(d); parts != nil {
+		p := ps.For(parts[0])
+		for _, part := range parts[1:] {
+			p.keepLike(new(ps.For(part)))
+		}
+		return p
+	}
 	p := DefaultPolicy()
 	if e := ps.entry(d); e != nil {
 		p = e.Policy
@@ -278,6 +285,9 @@ func (ps *Policies) uniform() bool {
 
 // entry returns the entry that applies to d, or nil.
 func (ps *Policies) entry(d message.Destination) *Entry {
+	if parts := partsOf(d); parts != nil {
+		d = parts[0]
+	}
 	if IsMigrationQueue(d) {
 		return nil
 	}
@@ -328,6 +338,42 @@ var redeliveryNames = []string{"maximumRedeliveries", "initialRedeliveryDelay", 
 // RedeliveryNames returns the attributes that a Redelivery overrides, as spelled in the attr tags
 // of Policy.
 func RedeliveryNames() []string { return slices.Clone(redeliveryNames) }
+
+// partsOf returns the parts of a valid list, or nil for any other name.
+func partsOf(d message.Destination) []message.Destination {
+	if !d.Composite() {
+		return nil
+	}
+	all, _ := d.Split() // a malformed list has no parts
+	return all
+}
+
+// keepLike changes p so that it drops no message that other would keep.
+func (p *Policy) keepLike(other *Policy) {
+	looser := func(a, b int64) int64 { // 0 means no limit
+		if a <= 0 || b <= 0 {
+			return 0
+		}
+		return max(a, b)
+	}
+	switch own, dl := &p.DeadLetter, &other.DeadLetter; {
+	case own.Kind == DeadLetterDiscard:
+		*own = *dl
+	case dl.Kind != DeadLetterDiscard:
+		own.ProcessFailed = own.ProcessFailed || dl.ProcessFailed
+		own.ProcessExpired = own.ProcessExpired || dl.ProcessExpired
+		own.ProcessNonPersistent = own.ProcessNonPersistent || dl.ProcessNonPersistent
+		own.TopicForTopics = own.TopicForTopics && dl.TopicForTopics && dl.Kind == DeadLetterIndividual
+		own.Expiration = time.Duration(looser(int64(own.Expiration), int64(dl.Expiration)))
+	}
+	switch {
+	case p.Overflow != OverflowDropOldest:
+	case other.Overflow == OverflowDropOldest:
+		p.QueueMessages, p.QueueBytes = looser(p.QueueMessages, other.QueueMessages), looser(p.QueueBytes, other.QueueBytes)
+	default:
+		p.QueueMessages, p.QueueBytes = 0, 0
+	}
+}
 
 // replace overrides the redelivery fields of p. It keeps the delay above 0, because a positive
 // delay makes the broker redeliver rejected messages too.

@@ -243,3 +243,34 @@ func TestExplainRoutes(t *testing.T) {
 		}
 	}
 }
+
+func TestListDropsOnlyWhatAllPartsDrop(t *testing.T) {
+	dropping := func(n int64) Policy {
+		return policyWith(func(p *Policy) {
+			p.Overflow, p.QueueMessages, p.DeadLetter.ProcessExpired, p.DeadLetter.Expiration = OverflowDropOldest, n, false, time.Duration(n)
+		})
+	}
+	ps := Policies{Entries: []Entry{
+		{Pattern: "a.>", Policy: dropping(1)}, {Pattern: "b.>", Policy: dropping(2)},
+		{Pattern: "c.>", Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard })},
+	}}
+	for list, want := range map[string]Policy{"a.1,a.2": dropping(1), "a.1,b.1": dropping(2), "a.1,z": DefaultPolicy(), "z,a.1": DefaultPolicy(), "c.1,z": DefaultPolicy()} {
+		if got := ps.For(topicNamed(list)); got.DeadLetter != want.DeadLetter || got.QueueMessages != want.QueueMessages {
+			t.Errorf("%s has the limit %d and %+v", list, got.QueueMessages, got.DeadLetter)
+		}
+	}
+}
+
+func TestListHasOnlyTheStampsOfAllParts(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		c.Policies.Entries = []Entry{{Pattern: "a.>", Policy: DefaultPolicy(), Interceptor: Interceptor{Stamps: []Stamp{{On: true, ZeroTTL: time.Hour}}}}}
+	})
+	for list, expires := range map[string]bool{"a.1,a.2": true, "a.1,b": false} {
+		m := persistent(queueNamed(list), "1")
+		m.Timestamp = 1
+		r.connect("").send(m, nil)
+		if got := r.take(queueNamed("a.1")); got.Expiration != 0 != expires {
+			t.Errorf("a message to %s has the expiration %d", list, got.Expiration)
+		}
+	}
+}

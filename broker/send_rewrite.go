@@ -58,7 +58,7 @@ func (r *master) stamp(m *message.Message) *message.Message {
 		}
 	}
 	apply(r.cfg.Stamp)
-	for _, s := range r.rules().interceptor(m.Destination).Stamps {
+	for _, s := range r.rules().stampsFor(m.Destination) {
 		apply(s)
 	}
 	return &c
@@ -106,6 +106,18 @@ func (rs *ruleSet) interceptor(d message.Destination) (x Interceptor) {
 		x.Stamps = append(slices.Clip(x.Stamps), e.Interceptor.Stamps...)
 	}
 	return x
+}
+
+// stampsFor returns the Stamps for a message to d. The copies for a list share their times, so a list has only
+// the Stamps that all its parts have.
+func (rs *ruleSet) stampsFor(d message.Destination) []Stamp {
+	parts := partsOf(d)
+	if parts == nil {
+		return rs.interceptor(d).Stamps
+	}
+	return slices.DeleteFunc(slices.Clone(rs.interceptor(parts[0]).Stamps), func(s Stamp) bool {
+		return slices.ContainsFunc(parts[1:], func(part message.Destination) bool { return !slices.Contains(rs.interceptor(part).Stamps, s) })
+	})
 }
 
 // stamps reports whether any entry changes the times of messages.
