@@ -160,7 +160,7 @@ func (c *localConn) DeleteUnused(queue string, done func(error)) {
 }
 
 func (c *localConn) deleteUnused(op, queue string) error {
-	if err := c.may(access.Delete, message.Destination{Kind: message.Queue, Name: queue}); err != nil {
+	if err := c.mayAll(access.Delete, message.Destination{Kind: message.Queue, Name: queue}); err != nil {
 		return err
 	}
 	r := c.r

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -655,30 +657,65 @@ func (c *localConn) mayRollBack(b *branch) error {
 }
 
 // mayForget checks that the user may see and forget a branch that an operator has ended. A
-// permission for one of the branch's queues is enough, because the store no longer records which
+// permission for one of the branch's destinations is enough, because the store no longer records which
 // messages were sent through a composite destination.
 func (c *localConn) mayForget(x store.Xid) error {
 	if !c.authEnabled() {
 		return nil
 	}
-	exists := false // whether any queue of the branch still exists
-	for _, u := range c.r.cfg.Store.Uses(x) {
-		box, right := c.r.boxOf(u.Queue), access.Write
-		if box == nil {
-			continue
-		}
-		if u.Takes {
-			right = access.Read
-		}
-		if c.mayAll(right, box.dest) == nil {
-			return nil
-		}
-		exists = true
+	if !c.r.retained.state.awaitLoaded() {
+		return notServing()
 	}
-	if !exists {
+	all := c.r.usesOfEnded(x)
+	if len(all) == 0 || slices.ContainsFunc(all, func(u destinationUse) bool { return c.mayAll(u.right, u.dest) == nil }) {
 		return nil
 	}
 	return c.refuseBranch(x)
+}
+
+// usesOfEnded returns the known uses of a branch that an operator has ended.
+func (r *master) usesOfEnded(x store.Xid) (all []destinationUse) {
+	for _, u := range r.cfg.Store.Uses(x) {
+		if box := r.boxOf(u.Queue); box != nil && u.Takes {
+			all = append(all, destinationUse{access.Read, box.dest})
+		} else if box != nil {
+			all = append(all, destinationUse{access.Write, box.dest})
+		}
+	}
+	var u destinationUse
+	if _, err := fmt.Sscanf(r.retained.state.get(brokerRecords, endedBranchKey(x)), useFormat, &u.right, &u.dest.Kind, &u.dest.Name); err == nil {
+		all = append(all, u)
+	}
+	return all
+}
+
+const useFormat = "%d,%d,%x"
+
+func endedBranchKey(x store.Xid) string { return "x" + x.String() }
+
+// recordUse stores one use of a claimed branch before an operator ends it. The store itself keeps only the ids of
+// queues, which miss topics and deleted queues.
+func (r *master) recordUse(op string, b *branch) error {
+	var all []destinationUse
+	for _, t := range r.cfg.Store.Touches(b.xid) {
+		if m, err := message.DecodeHeader(t.Header); err == nil {
+			all = append(all, destinationUse{access.Write, m.Destination})
+		} else if box := r.boxOf(t.Queue); box != nil {
+			all = append(all, destinationUse{access.Read, box.dest})
+		}
+	}
+	if _, prepared := r.branches.get(b); len(all) == 0 && prepared != nil {
+		all = slices.Collect(maps.Keys(prepared.touched))
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	u := all[0]
+	if parts := partsOf(u.dest); parts != nil {
+		u.dest = parts[0]
+	}
+	r.retained.state.set(brokerRecords, endedBranchKey(b.xid), fmt.Sprintf(useFormat, u.right, u.dest.Kind, u.dest.Name))
+	return r.retained.state.sync(op)
 }
 
 // A destinationUse is a destination that a branch uses, and the permission that the use needs.

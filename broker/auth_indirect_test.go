@@ -249,27 +249,33 @@ func TestTakeoverNeedsTheSameUser(t *testing.T) {
 	}
 }
 
-// A user without a permission for the branch's queues can neither list nor forget a branch that an
+// A user without a permission for the branch's destinations can neither list nor forget a branch that an
 // operator has ended.
 func TestForgetNeedsPermission(t *testing.T) {
-	r := newRig(t, withPermissions)
-	root := r.login("root")
-	x := store.Xid{Format: 1, Global: "g", Branch: "b"}
-	root.send(persistent(queueNamed("t.q"), "1"), nil)
-	root.send(persistent(queueNamed("t.q"), "2"), root.begin(x))
-	if _, err := root.prepare(x); err != nil {
-		t.Fatal(err)
-	}
-	if err := r.b.EndBranch(t.Context(), x.String(), true); err != nil {
-		t.Fatal(err)
-	}
-	r.failover()
-	for _, user := range []string{"r", "w"} {
-		o := r.login(user)
-		err := wait(t, func(done func(error)) { o.c.ForgetBranch(x, done) })
-		if seen := len(o.c.Branches()) == 0; user == "r" && (KindOf(err) != KindSecurity || !seen) || user == "w" && err != nil {
-			t.Errorf("user %s: %v", user, err)
-		}
+	for name, to := range map[string]message.Destination{"queue": queueNamed("t.q"), "topic": topicNamed("t.a b"), "deleted queue": queueNamed("t.gone")} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withPermissions)
+			root := r.login("root")
+			x := store.Xid{Format: 1, Global: "g", Branch: "b"}
+			root.send(persistent(to, "1"), root.begin(x))
+			_, err := root.prepare(x)
+			r.must(err)
+			r.must(r.b.EndBranch(t.Context(), x.String(), false))
+			if name == "deleted queue" {
+				r.must(wait(t, func(done func(error)) { root.c.Delete(to, done) }))
+			}
+			r.failover()
+			for _, user := range []string{"r", "w"} {
+				o := r.login(user)
+				err := wait(t, func(done func(error)) { o.c.ForgetBranch(x, done) })
+				if hidden := len(o.c.Branches()) == 0; user == "r" && (KindOf(err) != KindSecurity || !hidden) || user == "w" && err != nil {
+					t.Errorf("user %s: %v", user, err)
+				}
+			}
+			if left := r.b.current().retained.state.get(brokerRecords, endedBranchKey(x)); left != "" {
+				t.Errorf("the record %q remains", left)
+			}
+		})
 	}
 }
 

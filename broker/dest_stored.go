@@ -1,12 +1,10 @@
 package broker
 
 import (
-	"math"
 	"net/url"
 	"strings"
 
 	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/store"
 )
 
 // storedTopics keeps the topics across a change of master if permissions are configured. A user
@@ -22,8 +20,6 @@ type storedTopics struct {
 }
 
 const (
-	// topicRecords is the queue id of the records. No queue has it, so earlier releases delete them.
-	topicRecords   = store.QueueID(math.MaxUint64)
 	topicKeyPrefix = "t"
 
 	ordinaryTopic = "u"
@@ -69,7 +65,7 @@ func (s *storedTopics) wanted() bool {
 func (s *storedTopics) addAll() {
 	for name, t := range s.r.registry.topics {
 		switch {
-		case s.r.retained.state.get(topicRecords, topicKeyPrefix+name) != "":
+		case s.r.retained.state.get(brokerRecords, topicKeyPrefix+name) != "":
 		case t.byOperator.Load():
 			s.add(t, operatorTopic)
 		default:
@@ -81,12 +77,12 @@ func (s *storedTopics) addAll() {
 // add stores a topic without waiting for the log. The registry's lock is held.
 func (s *storedTopics) add(t *topic, kind string) {
 	if !isAdvisory(t.dest) && s.wanted() {
-		s.r.retained.state.set(topicRecords, topicKeyPrefix+t.dest.Name, kind+url.QueryEscape(t.charge.user))
+		s.r.retained.state.set(brokerRecords, topicKeyPrefix+t.dest.Name, kind+url.QueryEscape(t.charge.user))
 	}
 }
 
 func (s *storedTopics) remove(name string) {
-	s.r.retained.state.set(topicRecords, topicKeyPrefix+name, "")
+	s.r.retained.state.set(brokerRecords, topicKeyPrefix+name, "")
 }
 
 // sync waits until the log has the earlier changes.

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"sync"
@@ -35,6 +36,9 @@ type queueState struct {
 // collide with the client id of an MQTT client [MQTT 3.1.1 §1.5.3]. It starts with sharedPrefix,
 // so earlier versions never expire its notes as an abandoned session.
 const stateOwner = sharedPrefix + "\x00queue"
+
+// brokerRecords is the queue id of the records that belong to no queue. Earlier releases delete them.
+const brokerRecords = store.QueueID(math.MaxUint64)
 
 // The size of one batch of records.
 const (
@@ -84,7 +88,7 @@ func (q *queueState) load(m *message.Message, pos store.Pos) bool {
 	defer q.mu.Unlock()
 	old := q.queues[rec.queue][rec.key]
 	switch {
-	case !exists && rec.queue != topicRecords && !isSelectorKey(rec.key): // see selectorCache.queueDeleted
+	case !exists && rec.queue != brokerRecords && !isSelectorKey(rec.key): // see selectorCache.queueDeleted
 		q.obsolete = append(q.obsolete, pos)
 	case old == nil:
 		rec.pos = pos

@@ -391,6 +391,8 @@ func (c *localConn) ForgetBranch(x store.Xid, done func(error)) {
 	c.r.propose(&b, func(res store.Result, err error) {
 		if err = storeError(op, err); err == nil && res.Ops[0].Code == store.KnownBranch {
 			err = stateError(op, x, res.Ops[0].Branch)
+		} else if err == nil {
+			c.r.retained.state.set(brokerRecords, endedBranchKey(x), "")
 		}
 		done(err)
 	})
@@ -465,6 +467,10 @@ func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error 
 		}
 		claimed, err := r.branches.claim(ctx, op, known.Xid)
 		if err != nil {
+			return err
+		}
+		if err := r.recordUse(op, claimed); err != nil {
+			r.branches.release(claimed)
 			return err
 		}
 		ended := make(chan error, 1)
