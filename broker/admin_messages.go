@@ -87,7 +87,10 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 func forwardTo(r *master, op string, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		c := r.asCopy(m)
-		c.Original, c.Destination = m.Destination, to
+		isDLQ := func(d message.Destination) bool { return d.Kind == message.Queue && r.rules().Policies.isDLQ(d.Name) }
+		if c.Destination = to; !retryable(m) || !isDLQ(m.Destination) || !isDLQ(to) { // a retry needs the origin
+			c.Original = m.Destination
+		}
 		on := &outgoing{msg: c, forceStore: true}
 		return on, r.route(ctx, op, on, r.scheduler.c)
 	}
@@ -114,6 +117,9 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		}
 		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m))}
 		if sub != nil {
+			if !sub.accepts(asFirstSent(m), nil) { // its owner has replaced the selector
+				return nil, nil
+			}
 			back.boxes = []*mailbox{sub}
 			return back, nil
 		}

@@ -418,3 +418,49 @@ func TestForgedDeadLetterReachesNoSubscription(t *testing.T) {
 	r.must(errorOf(r.b.Retry(t.Context(), "ActiveMQ.DLQ")))
 	r.wantBodies("ActiveMQ.DLQ", "forged", "forged")
 }
+
+func TestRetryAppliesAReplacedSelector(t *testing.T) {
+	for selector, retried := range map[string]int{"color = 'red'": 0, "color IS NULL": 1} {
+		simulate(t, selector, func(t *testing.T) {
+			r := newRig(t, nil)
+			spec := Spec{Destination: topicNamed("t"), DurableName: "s"}
+			a := r.connect("a")
+			a.subscribe(spec)
+			a.c.Close()
+			r.connect("").sends(spec.Destination, 1, 1)
+			r.reject(spec, "a")
+			spec.Selector = selector
+			r.connect("a").subscribe(spec)
+			r.retry(dlq, retried)
+		})
+	}
+}
+
+func TestMoveBetweenDeadLetterQueuesKeepsTheOrigin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies.Entries = []Entry{{Pattern: "orders", Policy: policyWith(func(p *Policy) { p.DeadLetter.Queue = "failed" })}}
+		})
+		r.connect("").sends(queueNamed("orders"), 1, 1)
+		r.reject(Spec{Destination: queueNamed("orders")}, "")
+		_, err := r.b.Move(t.Context(), "failed", Selection{}, sharedDLQ)
+		r.must(err)
+		r.retry(dlq, 1)
+		r.wantBodies("orders", "1")
+	})
+}
+
+func TestDeadLetterOfAJobFollowsTheRules(t *testing.T) {
+	for to, want := range map[message.Destination]string{queueNamed("audit"): "audit", topicNamed("unread"): dlq} {
+		simulate(t, to.Name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.OperatorMaySend = func(string) bool { return false }
+				c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: to}}}}
+			})
+			_, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(queueNamed("q"), "1").With(propDelay, int64(1000)))
+			r.must(err)
+			advance(time.Minute)
+			r.wantBodies(want, "1")
+		})
+	}
+}

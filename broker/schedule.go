@@ -498,6 +498,9 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 		}
 		send = outgoing{msg: send.msg, size: int64(m.Size())}
 		if send.only, err = r.queue(r.ctx, createDLQOp, send.msg.Destination); err == nil {
+			if trial := (outgoing{msg: send.msg}); r.route(r.ctx, createDLQOp, &trial, o.s.c) == nil && trial.stored > 0 {
+				send.only = nil // the rules apply, unless nothing would store the dead letter
+			}
 			err = o.admit(createDLQOp, &send)
 		}
 	}
