@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -71,7 +72,8 @@ type connection struct {
 	opened    atomic.Uint64     // counts how often space became available in the byte budget
 	stats     counters
 	label     *traceLabel
-	formerIDs []string // its keys in conns.salvaged, whose lock guards them
+
+	formerID, formerClient string // the ids that a salvaged connection has given up
 
 	bridgeUser  string // see clientKey
 	scheduledBy string // the propOwner of an internal connection without permissions
@@ -341,18 +343,22 @@ func (c *localConn) awaitPredecessor() error {
 }
 
 // precede makes a salvaged connection the predecessor of the logins with the ids that it has given up.
-func (c *localConn) precede(ids ...string) {
+func (c *localConn) precede(formerID, formerClient string) {
 	conns := &c.r.conns
 	conns.Lock()
 	defer conns.Unlock()
-	for _, id := range ids {
+	c.formerID, c.formerClient = formerID, formerClient
+	for _, id := range []string{formerID, formerClient} {
 		if _, open := conns.all[c]; open && id != "" {
 			c.departing.Store(true) // only the first master gets the call of stopDeliveries
-			c.formerIDs = append(c.formerIDs, id)
 			put(&conns.salvaged, id, c)
 		}
 	}
 }
+
+// localID and localClient return the ids that noLocal compares.
+func (c *localConn) localID() string     { return cmp.Or(c.formerID, c.info.ID) }
+func (c *localConn) localClient() string { return cmp.Or(c.formerClient, c.info.ClientID) }
 
 // predecessor returns the departing connection that has c's ID or client id, or nil.
 func (c *localConn) predecessor() *localConn {

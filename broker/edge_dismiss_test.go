@@ -447,6 +447,30 @@ func TestLoginWaitsForSalvagedConnection(t *testing.T) {
 	}
 }
 
+func TestSalvagedSendRespectsNoLocal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		topic := message.Destination{Kind: message.Topic, Name: "t"}
+		for _, id := range []string{"other", "app"} {
+			c := connectDeparting(t, k.b, broker.ConnInfo{ClientID: id})
+			_, err := c.Subscribe(broker.Spec{Destination: topic, DurableName: "s", NoLocal: true, Pull: true})
+			check(t, err)
+			c.Conn.Close()
+			synctest.Wait()
+		}
+		old := connectDeparting(t, k.a, broker.ConnInfo{ClientID: "app"})
+		old.send(topic, "confirmed")
+		k.a.Detach()
+		synctest.Wait()
+		check(t, old.Send(stored(topic, "held"), nil, nil))
+		await(t, k.a.Attach())
+		synctest.Wait()
+		if n := k.Broker.Usage().Stored; n != 2 {
+			t.Errorf("the store has %d messages, want the two of the other client", n)
+		}
+	})
+}
+
 func TestLoginWaitsForSalvagedConnectionAtTheNextMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, info := newCluster(t, broker.Config{}), broker.ConnInfo{ClientID: "app"}

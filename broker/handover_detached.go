@@ -89,7 +89,7 @@ func (c *localConn) resumable() bool { return (c.info.Resumes || c.relayed()) &&
 
 // sameClient reports whether o, which may be nil, has the connection id of c. A client keeps that id
 // when it reconnects, and so does the connection that holds its detached objects.
-func (c *localConn) sameClient(o *localConn) bool { return o != nil && c.info.ID == o.info.ID }
+func (c *localConn) sameClient(o *localConn) bool { return o != nil && c.localID() == o.localID() }
 
 // resumable reports whether a client can take over the subscription's pending topic messages.
 // Advisory subscriptions start again, with the advisories of the existing objects.

@@ -290,7 +290,7 @@ func (r *master) disconnect(c *localConn) {
 	if r.conns.ids[c.info.ID] == c {
 		delete(r.conns.ids, c.info.ID)
 	}
-	for _, id := range c.formerIDs {
+	for _, id := range []string{c.formerID, c.formerClient} {
 		if r.conns.salvaged[id] == c {
 			delete(r.conns.salvaged, id)
 		}

@@ -299,8 +299,7 @@ func (e *routeEpoch) publish(t *topic, m *message.Message, boxes []*mailbox, fro
 		if box == nil || e.onlyRetained && (len(boxes) == 0 || boxes[0].retained == nil || !box.accepts(t.r.publishedIn(t.dest, m), from)) {
 			continue
 		}
-		own := from != nil && box.durable != nil && box.noLocal() && box.durable.Client == from.info.ClientID
-		if t.owner == nil && !isAdvisory(t.dest) && reaches(e.pattern, t.dest.Name) && !slices.Contains(boxes, box) && !own && box.fromOthers(m, from) {
+		if t.owner == nil && !isAdvisory(t.dest) && reaches(e.pattern, t.dest.Name) && !slices.Contains(boxes, box) && box.fromOthers(m, from) {
 			if e.onlyRetained && audit.has(box) {
 				continue
 			}

@@ -261,13 +261,7 @@ func (rs *ruleSet) deadLetterTargets(topic string) []*mailbox {
 // accepts reports whether a message passes the selector and the noLocal flag of a durable
 // subscription. A queue accepts every message.
 func (b *mailbox) accepts(m *message.Message, from *localConn) bool {
-	if b.durable == nil {
-		return true
-	}
-	if b.noLocal() && from != nil && b.durable.Client == from.info.ClientID {
-		return false
-	}
-	return selects(b.selector, m)
+	return b.durable == nil || b.fromOthers(m, from) && selects(b.selector, m)
 }
 
 // selected reports whether one of a queue's consumers selects a message.

@@ -268,10 +268,13 @@ func (s localSub) setNoLocal(on bool) {
 	}
 }
 
-// fromOthers is the condition of a queue that omits the messages of one client.
+// fromOthers is the condition of a queue or durable subscription that omits the messages of one client.
 func (b *mailbox) fromOthers(_ *message.Message, from *localConn) bool {
 	client := b.omitsClient.Load()
-	return client == nil || from == nil || *client != from.info.ClientID
+	if b.durable != nil && b.noLocal() {
+		client = &b.durable.Client
+	}
+	return client == nil || from == nil || *client != from.localClient()
 }
 
 // noLocal reports whether a durable subscription leaves out the messages of its own client.

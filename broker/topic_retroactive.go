@@ -37,7 +37,7 @@ type retroactiveBuffer struct {
 
 type bufferedMessage struct {
 	msg  *message.Message
-	from uint64 // id of the sender's connection; 0: none
+	from string // localID of the sender's connection; empty: none
 	at   time.Time
 }
 
@@ -98,7 +98,7 @@ func (t *topic) resizeRetroactive() {
 func (v *retroactiveBuffer) add(m *message.Message, from *localConn) {
 	k := bufferedMessage{msg: m}
 	if from != nil {
-		k.from = from.id
+		k.from = from.localID()
 	}
 	if v.maxAge > 0 {
 		k.at = v.now()
@@ -153,7 +153,7 @@ func (v *retroactiveBuffer) replay(s *Subscription, topic string, deliver func(m
 	}
 	delete(s.buffered, topic)
 	for _, k := range v.kept {
-		if !s.spec.NoLocal || s.conn.id != k.from {
+		if !s.spec.NoLocal || s.conn.localID() != k.from {
 			deliver(k.msg, 0)
 		}
 	}
