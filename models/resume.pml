@@ -23,7 +23,8 @@
  *
  * Not modelled: steps of a deposed master (it has no lease and commits nothing, but an edge may still read what it sent
  * earlier), two streams of one edge at one master, and the tags of requests. See tags.pml for all three. The edge's
- * lease is not modelled either: a consumer may receive a delivery that the master has already released.
+ * lease is not modelled either: a consumer may receive a delivery that the master has already released. Deliveries have
+ * no counts, so two weak claims always close both connections.
  *
  * Properties: at most one consumer can commit the acknowledgement of a message. The acknowledgement is committed at
  * most once, and removes the message that the consumer received. No master adopts a delivery that an earlier master
@@ -281,7 +282,11 @@ end:	do
 #endif
 	/* Restore */
 	:: d_step { gate == SHUT -> printf("the master restores the sessions\n"); gate = RESTORED;
-		if :: conflict -> assert(revoked); revoke(0); revoke(1) :: else fi;
+		if
+		:: conflict -> assert(revoked); revoke(0); revoke(1)
+		:: valid(0) && valid(1) && claim[0] == RETURNING && claim[1] == RETURNING -> revoked = true; revoke(0); revoke(1)
+		:: else
+		fi;
 		for (k : 0 .. 1) {
 			if :: link[k] == WAITING -> link[k] = LISTED; listed[k] = linked[k]; adopt(k) :: else fi
 		}
