@@ -117,9 +117,6 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		}
 		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m))}
 		if sub != nil {
-			if !sub.accepts(asFirstSent(m), nil) { // its owner has replaced the selector
-				return nil, nil
-			}
 			back.boxes = []*mailbox{sub}
 			return back, nil
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -656,9 +655,9 @@ func (c *localConn) mayRollBack(b *branch) error {
 	return nil
 }
 
-// mayForget checks that the user may see and forget a branch that an operator has ended. A
-// permission for one of the branch's destinations is enough, because the store no longer records which
-// messages were sent through a composite destination.
+// mayForget checks that the user may see and forget a branch that an operator has ended. The user needs the
+// permissions for its recorded uses. An earlier release has recorded only the queues. A permission for one of
+// them is then enough, because the others may be the targets of a composite destination.
 func (c *localConn) mayForget(x store.Xid) error {
 	if !c.authEnabled() {
 		return nil
@@ -666,55 +665,62 @@ func (c *localConn) mayForget(x store.Xid) error {
 	if !c.r.retained.state.awaitLoaded() {
 		return notServing()
 	}
-	all := c.r.usesOfEnded(x)
-	if len(all) == 0 || slices.ContainsFunc(all, func(u destinationUse) bool { return c.mayAll(u.right, u.dest) == nil }) {
+	permitted := func(u destinationUse) bool { return c.mayAll(u.right, u.dest) == nil }
+	if record := c.r.retained.state.get(brokerRecords, endedBranchKey(x)); record != "" {
+		for text := range strings.SplitSeq(record, ";") {
+			var u destinationUse
+			if _, err := fmt.Sscanf(text, useFormat, &u.dest.Kind, &u.right, &u.dest.Name); err != nil || !permitted(u) {
+				return c.refuseBranch(x)
+			}
+		}
 		return nil
 	}
-	return c.refuseBranch(x)
-}
-
-// usesOfEnded returns the known uses of a branch that an operator has ended.
-func (r *master) usesOfEnded(x store.Xid) (all []destinationUse) {
-	for _, u := range r.cfg.Store.Uses(x) {
-		if box := r.boxOf(u.Queue); box != nil && u.Takes {
-			all = append(all, destinationUse{access.Read, box.dest})
+	var queues []destinationUse
+	for _, u := range c.r.cfg.Store.Uses(x) {
+		if box := c.r.boxOf(u.Queue); box != nil && u.Takes {
+			queues = append(queues, destinationUse{access.Read, box.dest})
 		} else if box != nil {
-			all = append(all, destinationUse{access.Write, box.dest})
+			queues = append(queues, destinationUse{access.Write, box.dest})
 		}
 	}
-	var u destinationUse
-	if _, err := fmt.Sscanf(r.retained.state.get(brokerRecords, endedBranchKey(x)), useFormat, &u.right, &u.dest.Kind, &u.dest.Name); err == nil {
-		all = append(all, u)
+	if len(queues) > 0 && !slices.ContainsFunc(queues, permitted) {
+		return c.refuseBranch(x)
 	}
-	return all
+	return nil
 }
 
-const useFormat = "%d,%d,%x"
+const (
+	useFormat       = "%d,%d,%x"
+	maxRecordedUses = 6 // with the longest names, the record still fits into a header
+)
 
 func endedBranchKey(x store.Xid) string { return "x" + x.String() }
 
-// recordUse stores one use of a claimed branch before an operator ends it. The store itself keeps only the ids of
+// recordUses stores the uses of a claimed branch before an operator ends it. The store itself keeps only the ids of
 // queues, which miss topics and deleted queues.
-func (r *master) recordUse(op string, b *branch) error {
-	var all []destinationUse
-	for _, t := range r.cfg.Store.Touches(b.xid) {
-		if m, err := message.DecodeHeader(t.Header); err == nil {
-			all = append(all, destinationUse{access.Write, m.Destination})
-		} else if box := r.boxOf(t.Queue); box != nil {
-			all = append(all, destinationUse{access.Read, box.dest})
+func (r *master) recordUses(op string, b *branch) error {
+	var all []string
+	add := func(u destinationUse) {
+		parts, _ := u.dest.Split() // the send or the subscription has checked the list
+		for _, d := range parts {
+			all = append(all, fmt.Sprintf(useFormat, d.Kind, u.right, d.Name))
 		}
 	}
-	if _, prepared := r.branches.get(b); len(all) == 0 && prepared != nil {
-		all = slices.Collect(maps.Keys(prepared.touched))
+	for _, t := range r.cfg.Store.Touches(b.xid) {
+		if m, err := message.DecodeHeader(t.Header); err == nil {
+			add(destinationUse{access.Write, m.Destination})
+		} else if box := r.boxOf(t.Queue); box != nil {
+			add(destinationUse{access.Read, box.dest})
+		}
 	}
-	if len(all) == 0 {
-		return nil
+	if _, prepared := r.branches.get(b); prepared != nil {
+		for u := range prepared.touched {
+			add(u)
+		}
 	}
-	u := all[0]
-	if parts := partsOf(u.dest); parts != nil {
-		u.dest = parts[0]
-	}
-	r.retained.state.set(brokerRecords, endedBranchKey(b.xid), fmt.Sprintf(useFormat, u.right, u.dest.Kind, u.dest.Name))
+	slices.Sort(all) // temporary destinations, which every user may use by default, come last
+	all = slices.Compact(all)
+	r.retained.state.set(brokerRecords, endedBranchKey(b.xid), strings.Join(all[:min(len(all), maxRecordedUses)], ";"))
 	return r.retained.state.sync(op)
 }
 

@@ -254,11 +254,18 @@ func TestTakeoverNeedsTheSameUser(t *testing.T) {
 func TestForgetNeedsPermission(t *testing.T) {
 	for name, to := range map[string]message.Destination{"queue": queueNamed("t.q"), "topic": topicNamed("t.a b"), "deleted queue": queueNamed("t.gone")} {
 		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, withPermissions)
+			r := newRig(t, func(c *Config) {
+				withPermissions(c)
+				c.Access().Permissions.Temp = nil
+			})
 			root := r.login("root")
 			x := store.Xid{Format: 1, Global: "g", Branch: "b"}
-			root.send(persistent(to, "1"), root.begin(x))
-			_, err := root.prepare(x)
+			tx := root.begin(x)
+			reply, err := root.c.TempDestination(message.TempQueue, "reply")
+			r.must(err)
+			root.send(persistent(reply, "1"), tx)
+			root.send(persistent(to, "2"), tx)
+			_, err = root.prepare(x)
 			r.must(err)
 			r.must(r.b.EndBranch(t.Context(), x.String(), false))
 			if name == "deleted queue" {

@@ -214,18 +214,20 @@ func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.C
 // destination. It returns nil if the policies of all its parts discard such a message.
 func (r *master) unroutableLetter(m *message.Message, cause error) *message.Message {
 	var from *mailbox
+	rt, err := r.plannedRoute(m.Destination)
+	persistent := m.Persistent || err == nil && rt.persistent
 	parts, _ := m.Destination.Split() // the send has checked the list
 	if !slices.ContainsFunc(parts, func(one message.Destination) bool {
 		from = &mailbox{dest: message.Destination{Kind: message.Queue, Name: one.Name}}
 		from.policyCache.Store(&boundPolicy{Policy: *r.policy(one)})
-		return !from.discards(!m.Persistent || one.Kind.IsTemp(), queue.Rejected)
+		return !from.discards(!persistent && !r.rules().forcesPersistent(one) || one.Kind.IsTemp(), queue.Rejected)
 	}) {
 		return nil
 	}
 	from.dest = m.Destination
 	p := from.policy().DeadLetter
 	p.TopicForQueues, p.TopicForTopics = false, false // always use a queue, because a topic without a subscriber would drop the message
-	letter := deadLetter(m, from, p.destination(from, m), cause.Error(), r.now()).With(propUnrouted, true)
+	letter := deadLetter(m, from, r.confined(p.destination(from, m)), cause.Error(), r.now()).With(propUnrouted, true)
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
 		return minimalDeadLetter(letter)
 	}

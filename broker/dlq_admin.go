@@ -326,15 +326,6 @@ func withoutDeadLetterFields(m *message.Message) *message.Message {
 	return &c
 }
 
-// asFirstSent is withoutDeadLetterFields with the original delivery mode and expiration, which a selector can test.
-func asFirstSent(m *message.Message) *message.Message {
-	c := withoutDeadLetterFields(m)
-	expiration, _ := m.Property(propExpiration)
-	c.Expiration, _ = expiration.(int64)
-	c.Persistent = textProperty(m, propMode) == ""
-	return c
-}
-
 // originalTopic returns the topic in propTopic, or the zero Destination.
 func originalTopic(m *message.Message) message.Destination {
 	if name := textProperty(m, propTopic); name != "" {

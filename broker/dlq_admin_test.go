@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/message"
 )
@@ -419,23 +421,6 @@ func TestForgedDeadLetterReachesNoSubscription(t *testing.T) {
 	r.wantBodies("ActiveMQ.DLQ", "forged", "forged")
 }
 
-func TestRetryAppliesAReplacedSelector(t *testing.T) {
-	for selector, retried := range map[string]int{"color = 'red'": 0, "color IS NULL": 1} {
-		simulate(t, selector, func(t *testing.T) {
-			r := newRig(t, nil)
-			spec := Spec{Destination: topicNamed("t"), DurableName: "s"}
-			a := r.connect("a")
-			a.subscribe(spec)
-			a.c.Close()
-			r.connect("").sends(spec.Destination, 1, 1)
-			r.reject(spec, "a")
-			spec.Selector = selector
-			r.connect("a").subscribe(spec)
-			r.retry(dlq, retried)
-		})
-	}
-}
-
 func TestMoveBetweenDeadLetterQueuesKeepsTheOrigin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
@@ -463,4 +448,39 @@ func TestDeadLetterOfAJobFollowsTheRules(t *testing.T) {
 			r.wantBodies(want, "1")
 		})
 	}
+}
+
+// The wildcard in the name of the dead letter queue must not lead to the rules of other queues.
+func TestRefusedJobStaysOutOfItsTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var guard atomic.Pointer[access.Guard]
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			guard.Store(c.Access())
+			c.Access = guard.Load
+			deadLetters(func(p *DeadLetter) { p.Kind, p.QueuePrefix, p.QueueSuffix = DeadLetterIndividual, "", ".DLQ" })(c)
+			c.Virtual.Composites = []Composite{{Destination: queueNamed("t.a.in"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("t.work")}}}}
+		})
+		r.login("rwa").send(persistent(queueNamed("t.a.>"), "refused").With(propDelay, int64(1000)), nil)
+		r.login("root").send(persistent(queueNamed("t.work"), "allowed"), nil)
+		guard.Store(guard.Load().WithoutPermissions())
+		advance(time.Minute)
+		r.wantBodies("t.work", "allowed")
+	})
+}
+
+// The interceptor makes the messages of the queue persistent, so their failures are kept.
+func TestRefusedJobHasForcedPersistence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.OperatorMaySend = func(string) bool { return false }
+			c.Policies.Entries = []Entry{{Pattern: "q", Policy: DefaultPolicy(), Interceptor: Interceptor{ForcePersistent: true}}}
+		})
+		_, err := r.b.Post(WithOperator(t.Context(), "user"), volatileMessage(queueNamed("q"), "1").With(propDelay, int64(1000)))
+		r.must(err)
+		advance(time.Minute)
+		if n := r.depth(sharedDLQ); n != 1 {
+			t.Errorf("%d dead letters", n)
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -251,7 +252,8 @@ type Policies struct {
 
 // For returns the policy of d. It uses only the one matching entry that ActiveMQ would choose. Of
 // two entries with the same pattern, the later wins. The Redelivery is chosen separately, by the
-// same rules. A list has the policy of its first part, but drops only what all parts would drop.
+// same rules. A list has the policy of its first part. A list, or a topic with wildcards, destroys a
+// message only if the policies of all its destinations would.
 func (ps *Policies) For(d message.Destination) Policy {
 	if parts := partsOf(d); parts != nil {
 		p := ps.For(parts[0])
@@ -260,8 +262,31 @@ func (ps *Policies) For(d message.Destination) Policy {
 		}
 		return p
 	}
+	own := ps.entry(d)
+	p := ps.policyOf(own, d)
+	if d.Kind != message.Topic || !hasWildcard(d.Name) || isAdvisory(d) {
+		return p
+	}
+	var rest *Entry // for the topics that no narrower entry matches
+	for i := range ps.Entries {
+		switch e := &ps.Entries[i]; {
+		case e.Kind != 0 && e.Kind != d.Kind:
+		case reachesPart(e.Pattern, d.Name):
+			p.keepLike(new(ps.policyOf(e, d)))
+		case reaches(e.Pattern, d.Name) && (rest == nil || wildcard.PolicyOverrides(e.Pattern, rest.Pattern, d.Name)):
+			rest = e
+		}
+	}
+	if rest = cmp.Or(rest, ps.Default); rest != own {
+		p.keepLike(new(ps.policyOf(rest, d)))
+	}
+	return p
+}
+
+// policyOf returns the policy that an entry and the plugins give d. e may be nil.
+func (ps *Policies) policyOf(e *Entry, d message.Destination) Policy {
 	p := DefaultPolicy()
-	if e := ps.entry(d); e != nil {
+	if e != nil {
 		p = e.Policy
 	}
 	r := ps.redelivery(d)
@@ -348,7 +373,7 @@ func partsOf(d message.Destination) []message.Destination {
 	return all
 }
 
-// keepLike changes p so that it drops no message that other would keep.
+// keepLike changes p so that it destroys no message that other would keep.
 func (p *Policy) keepLike(other *Policy) {
 	looser := func(a, b int64) int64 { // 0 means no limit
 		if a <= 0 || b <= 0 {
@@ -357,9 +382,10 @@ func (p *Policy) keepLike(other *Policy) {
 		return max(a, b)
 	}
 	switch own, dl := &p.DeadLetter, &other.DeadLetter; {
+	case dl.Kind == DeadLetterDiscard:
 	case own.Kind == DeadLetterDiscard:
 		*own = *dl
-	case dl.Kind != DeadLetterDiscard:
+	default:
 		own.ProcessFailed = own.ProcessFailed || dl.ProcessFailed
 		own.ProcessExpired = own.ProcessExpired || dl.ProcessExpired
 		own.ProcessNonPersistent = own.ProcessNonPersistent || dl.ProcessNonPersistent
@@ -370,7 +396,7 @@ func (p *Policy) keepLike(other *Policy) {
 	case p.Overflow != OverflowDropOldest:
 	case other.Overflow == OverflowDropOldest:
 		p.QueueMessages, p.QueueBytes = looser(p.QueueMessages, other.QueueMessages), looser(p.QueueBytes, other.QueueBytes)
-	default:
+	case p.DeadLetter.Kind == DeadLetterDiscard || !p.DeadLetter.ProcessFailed: // otherwise the overflow is dead-lettered
 		p.QueueMessages, p.QueueBytes = 0, 0
 	}
 }

@@ -498,8 +498,8 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 		}
 		send = outgoing{msg: send.msg, size: int64(m.Size())}
 		if send.only, err = r.queue(r.ctx, createDLQOp, send.msg.Destination); err == nil {
-			if trial := (outgoing{msg: send.msg}); r.route(r.ctx, createDLQOp, &trial, o.s.c) == nil && trial.stored > 0 {
-				send.only = nil // the rules apply, unless nothing would store the dead letter
+			if o.routesLetter(send.msg, refused) {
+				send.only = nil
 			}
 			err = o.admit(createDLQOp, &send)
 		}
@@ -510,6 +510,16 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	o.send = send
 	o.fire.Header, o.fire.Targets = send.msg.AppendHeader(nil), send.targets(nil)
 	return nil
+}
+
+// routesLetter reports whether the rules apply to the job's dead letter. They must lead to a stored copy. The
+// name of an individual queue could also match the rules of the destination that the user was refused.
+func (o *occurrence) routesLetter(letter *message.Message, refused error) bool {
+	r, trial := o.s.r, outgoing{msg: letter}
+	if refused != nil && letter.Destination != r.policy(letter.Original).DeadLetter.shared() {
+		return false
+	}
+	return r.route(r.ctx, createDLQOp, &trial, o.s.c) == nil && trial.stored > 0
 }
 
 // admit routes a message and reserves its in-flight bytes and its space, which may block.

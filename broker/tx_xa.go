@@ -469,7 +469,7 @@ func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error 
 		if err != nil {
 			return err
 		}
-		if err := r.recordUse(op, claimed); err != nil {
+		if err := r.recordUses(op, claimed); err != nil {
 			r.branches.release(claimed)
 			return err
 		}
