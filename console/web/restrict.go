@@ -92,9 +92,11 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		if like, ok := map[string]string{http.MethodPut: http.MethodPost, http.MethodDelete: http.MethodGet}[own.method]; ok {
 			equivalents = []target{{like, path}}
 		}
-		if spec := patternForName(p, nameInPath(r)); spec != "" && !spec.Matches(path) {
-			for _, t := range append(equivalents, own) {
-				alsoRestricted = append(alsoRestricted, target{t.method, string(spec)})
+		for _, group := range p.Below(messagesPath) {
+			if spec, spelling := patternForName(group, nameInPath(r)); spec != "" && !spec.Matches(path) {
+				for _, t := range append(equivalents, own) {
+					alsoRestricted = append(alsoRestricted, target{t.method, spelling})
+				}
 			}
 		}
 	case strings.HasPrefix(path, jolokiaPath):
@@ -137,17 +139,20 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 	return re
 }
 
-// patternForName returns the most specific pattern below /api/message that covers a destination, or "". Both dots and
-// slashes separate the elements of a name.
-func patternForName(p *webaccess.Policy, name string) (best webaccess.PathSpec) {
+// patternForName returns the most specific pattern of a group that covers a destination, or "", and a path that it
+// matches. Both dots and slashes separate the elements of a name.
+func patternForName(group []webaccess.PathSpec, name string) (best webaccess.PathSpec, path string) {
 	length := func(s webaccess.PathSpec) int { return len(strings.TrimSuffix(string(s), "/*")) }
-	for _, spec := range p.Below(messagesPath) {
+	for _, spec := range group {
+		if dotted := messagesPath + "/" + name; strings.HasPrefix(string(spec), "*.") && spec.Matches(dotted) {
+			return spec, dotted
+		}
 		slashed := webaccess.PathSpec(strings.ReplaceAll(string(spec), ".", "/"))
 		if slashed.Matches(messagesPath+"/"+strings.ReplaceAll(name, ".", "/")) && (length(spec) > length(best) || length(spec) == length(best) && len(spec) < len(best)) {
 			best = spec
 		}
 	}
-	return best
+	return best, string(best)
 }
 
 // restrictsDestinations reports whether jetty.xml has rules for single destinations of /api/message.

@@ -327,3 +327,24 @@ func TestJSONValuesAreLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestIndependentRestrictionsCoverEverySpelling(t *testing.T) {
+	const now = "type=queue&readTimeout=0"
+	t.Run("suffix pattern", func(t *testing.T) {
+		restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("*.secret", "admin", "true", ""), "").expect(
+			by("viewer", "GET /api/message/pay.secret?"+now, 403),
+			by("viewer", "GET /api/message/pay/secret?"+now, 403),
+			by("viewer", "GET /api/message?destination=pay.secret&"+now, 403))
+	})
+	t.Run("address list beside a constraint", func(t *testing.T) {
+		const list = `<bean class="org.eclipse.jetty.server.handler.InetAccessHandler" id="list"/>
+			<bean class="org.springframework.beans.factory.config.MethodInvokingFactoryBean"><property name="targetObject" ref="list"/>
+			<property name="targetMethod" value="exclude"/><property name="arguments"><list><value>127.0.0.1|/api/message/pay/*</value></list></property></bean>`
+		refused := []exchange{by("viewer", "GET /api/message/pay/out?"+now, 403), by("viewer", "GET /api/message/pay.out?"+now, 403)}
+		all := mapping("/", "user,admin", "true", "")
+		t.Run("alone", func(t *testing.T) { restrictedBy(t, all+list, "").expect(refused...) })
+		t.Run("both", func(t *testing.T) {
+			restrictedBy(t, all+mapping("/api/message/pay.out", "user", "true", "")+list, "").expect(refused...)
+		})
+	})
+}

@@ -72,19 +72,35 @@ func (p *Policy) AdmitsBelow(method, directory string, meets func(Requirement) b
 }
 
 // Below returns the patterns of the constraints and address lists that cover only some paths below a directory.
-func (p *Policy) Below(directory string) (all []PathSpec) {
-	for _, c := range slices.Concat(p.Constraints...) {
-		all = append(all, c.Paths...)
+// Only the most specific pattern of each group applies to a path.
+func (p *Policy) Below(directory string) (groups [][]PathSpec) {
+	add := func(all ...PathSpec) {
+		hidesSuffixes := slices.ContainsFunc(all, func(s PathSpec) bool { return strings.HasSuffix(string(s), "/*") && s.Matches(directory+"/") })
+		var group []PathSpec
+		for _, s := range all {
+			if rest, below := strings.CutPrefix(string(s), directory+"/"); below && rest != "" && rest != "*" {
+				group = append(group, s)
+			} else if strings.HasPrefix(string(s), "*.") && !hidesSuffixes {
+				groups = append(groups, []PathSpec{s})
+			}
+		}
+		if group != nil {
+			groups = append(groups, group)
+		}
+	}
+	for _, set := range p.Constraints {
+		var all []PathSpec
+		for _, c := range set {
+			all = append(all, c.Paths...)
+		}
+		add(all...)
 	}
 	for _, l := range p.AddressLists {
 		for _, rule := range slices.Concat(l.Include, l.Exclude) {
-			all = append(all, rule.Path)
+			add(rule.Path)
 		}
 	}
-	return slices.DeleteFunc(all, func(s PathSpec) bool {
-		rest, below := strings.CutPrefix(string(s), directory+"/")
-		return !below || rest == "" || rest == "*"
-	})
+	return groups
 }
 
 // NeedsRole reports whether the request requires a role, and therefore a user of Jetty's login
