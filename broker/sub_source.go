@@ -225,8 +225,7 @@ func (w watchers) candidates(name string) iter.Seq[*Subscription] {
 	}
 }
 
-// withSingleTail replaces several ">" at the end of a pattern with one, as ActiveMQ does. It must be
-// applied before the permission check.
+// withSingleTail applies wildcard.SingleTail to each part of d. It must precede the permission check.
 func withSingleTail(d message.Destination) message.Destination {
 	if d.Kind.IsTemp() || !strings.Contains(d.Name, ">.>") {
 		return d
@@ -236,9 +235,7 @@ func withSingleTail(d message.Destination) message.Destination {
 		return d // the request reports the error
 	}
 	for i := range all {
-		for name := &all[i].Name; *name == ">.>" || strings.HasSuffix(*name, ".>.>"); {
-			*name = strings.TrimSuffix(*name, ".>")
-		}
+		all[i].Name = wildcard.SingleTail(all[i].Name)
 	}
 	return message.Join(all)
 }

@@ -94,16 +94,16 @@ func (w *writer) renewIdentity(m *wire.Message) {
 	w.conn.assignID(m).MessageID.TextView = shown
 }
 
-// mayBeDuplicate reports whether ActiveMQ's duplicate detection may still have the identity of a
-// message, and would therefore discard it. The duplicate detection of a queue forgets a message
-// that a bridge or a migration has consumed. The duplicate detection of a topic does not.
+// mayBeDuplicate reports whether a broker's duplicate detection may still have the identity of a
+// message, and would therefore discard it. An ActiveMQ queue forgets a message that a bridge or a
+// migration has consumed. An ActiveMQ topic does not, and neither does Quorate.
 func (w *writer) mayBeDuplicate(m *wire.Message) bool {
 	bridged, tagged := pathContains(m.BrokerPath, w.conn), m.MessageID.Untagged() != m.MessageID
 	if len(w.copies) > 0 && (bridged || tagged || w.unmarked) { // the queues that receive copies had the message and may still have its identity
 		return true
 	}
 	if w.queue != nil {
-		return w.unmarked && !tagged || bridged && m.OriginalDestination != nil // the message left ActiveMQ as a copy for another destination
+		return w.unmarked && !tagged || len(m.BrokerPath) > 0 // a bridge may forward it again, to a broker that remembers it
 	}
 	return w.subscribed && (bridged || w.unmarked || tagged)
 }

@@ -198,3 +198,16 @@ func moveMessageToTwoTopics(t *testing.T, batch int) {
 		}
 	}
 }
+
+// A bridge can forward a returned message again, and the cluster would drop its old identity as a resend.
+func TestReverseMoveRenewsAForwardedMessage(t *testing.T) {
+	cluster, old, o := startBrokers(t)
+	o.To = old.asActiveMQ("old")
+	forwarded := text(queue("q"), "1")
+	forwarded.BrokerPath = []*wire.BrokerID{{Value: "hub"}}
+	cluster.send(forwarded)
+	move(t, o)
+	if got := old.ids("q"); len(got) != 1 || got[0].Identity() == forwarded.MessageID.Identity() {
+		t.Errorf("%s arrived as %v", forwarded.MessageID, got)
+	}
+}

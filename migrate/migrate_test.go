@@ -354,3 +354,52 @@ func checkChangedSubscriptionStays(t *testing.T, asActiveMQ bool) {
 		t.Errorf("received %q, and the run has left %v", got, left)
 	}
 }
+
+func TestSubscriptionChangedDuringAPass(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.pending("a", "s", "big")
+	from.pending("z", "s", "t")
+	move(t, o)
+	from.send(text(topic("big"), "1"))
+	done := false
+	o.interrupt = func(string) error {
+		if !done {
+			done = true
+			to.pending("z", "s", "t.v2")
+			to.send(text(topic("t.v2"), "new"))
+		}
+		return nil
+	}
+	move(t, o)
+	to.expectPending("z", "s", "t.v2", "new")
+}
+
+func TestResumedRollbackDeletesItsRecord(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.asActiveMQ = true
+	from.pending("c", "s", "t")
+	from.send(text(topic("t"), "1"))
+	runUntilKilled(t, o, "committed", 1)
+	if _, err := to.client("c").subscribe(testContext(t), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"}); err != nil {
+		t.Fatal(err)
+	}
+	p := move(t, o)
+	_, err := Survey(testContext(t), Options{From: to.Broker})
+	if len(p.Left) == 0 && err != nil {
+		t.Error(err)
+	}
+}
+
+func TestDefinitionIsComparedAsStored(t *testing.T) {
+	for _, name := range []string{"t.>.>", "b,a,"} {
+		_, to, _ := startBrokers(t)
+		to.pending("c", "s", name)
+		all, err := (&Options{From: to.Broker}).listDurables(testContext(t), &brokerState{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := (&Subscription{Topic: name}).checkSameDefinition(&all[0]); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -16,6 +18,10 @@ import (
 func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, error) {
 	return conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, SubscriptionName: s.Name,
 		BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: true})
+}
+
+func (s *Subscription) remove(ctx context.Context, conn *connection) error {
+	return conn.Ask(ctx, &wire.RemoveSubscriptionInfo{ConnectionID: conn.ID(), ClientID: s.Client, SubscriptionName: s.Name})
 }
 
 // moveSubscription moves the pending messages of a durable subscription, and creates the
@@ -62,8 +68,13 @@ func (m *mover) hasMoved(ctx context.Context, s *Subscription) (bool, error) {
 	if !differs && !m.busy[key] {
 		return false, nil
 	}
-	if err := m.records.refresh(ctx); err != nil || len(m.records.filter(func(place string) bool { return place == s.place() })) > 0 {
-		return false, err // a move was interrupted
+	if err := m.records.refresh(ctx); err != nil {
+		return false, err
+	}
+	for _, r := range m.records.byName {
+		if r.place == s.place() || strings.HasPrefix(r.place, groupPrefix) && r.mayConcern(s) {
+			return false, nil // a move was interrupted
+		}
 	}
 	if pending, err := m.hasBacklog(ctx, s); err != nil || pending {
 		return false, err
@@ -92,15 +103,17 @@ func (s *Subscription) checkSameDefinition(existing *Subscription) error {
 
 // topics returns the parts of s.Topic in the form in which Quorate stores them.
 func (s *Subscription) topics() []string {
-	names := strings.Split(s.Topic, ",")
-	for i := range names {
-		names[i] = strings.TrimPrefix(strings.TrimSpace(names[i]), "topic://")
+	parts, _ := message.Destination{Kind: message.Topic, Name: s.Topic}.Split() // a broker has accepted the list
+	var names []string
+	for _, d := range parts {
+		names = append(names, wildcard.SingleTail(d.Name))
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// checkDefinition returns errRedefined if opening a subscription at the new broker would discard messages there.
+// checkDefinition deletes an empty subscription that has another definition at the new broker. It returns errRedefined
+// if that subscription has messages.
 func (m *mover) checkDefinition(ctx context.Context, s *Subscription, to *connection) error {
 	existing := m.defined[[2]string{s.Client, s.Name}]
 	if existing == nil || s.checkSameDefinition(existing) == nil {
@@ -118,7 +131,7 @@ func (m *mover) checkDefinition(ctx context.Context, s *Subscription, to *connec
 		return s.checkSameDefinition(existing)
 	}
 	m.warnOnce("the subscription %s gets the topic, selector and noLocal of its imported messages: an application that subscribes with others discards them", s)
-	return nil
+	return s.remove(ctx, to)
 }
 
 // isShared reports whether several MQTT or AMQP consumers share the subscription. Only Quorate has

@@ -38,6 +38,14 @@ func Includes(patterns, name string) bool {
 	return false
 }
 
+// SingleTail replaces several ">" at the end of a pattern with one, as ActiveMQ does.
+func SingleTail(name string) string {
+	for name == ">.>" || strings.HasSuffix(name, ".>.>") {
+		name = strings.TrimSuffix(name, ".>")
+	}
+	return name
+}
+
 // Literal replaces each wildcard of a name by "_".
 func Literal(name string) string {
 	elements := strings.Split(name, ".")
