@@ -73,7 +73,7 @@ type connection struct {
 	stats     counters
 	label     *traceLabel
 
-	formerID, formerClient string // the ids that a salvaged connection has given up
+	formerID, formerClient string // see precede
 
 	bridgeUser  string // see clientKey
 	scheduledBy string // the propOwner of an internal connection without permissions
@@ -342,14 +342,15 @@ func (c *localConn) awaitPredecessor() error {
 	}
 }
 
-// precede makes a salvaged connection the predecessor of the logins with the ids that it has given up.
+// precede records the ids that a connection has given up. A salvaged connection, which has given up both, becomes
+// the predecessor of the logins with those ids.
 func (c *localConn) precede(formerID, formerClient string) {
 	conns := &c.r.conns
 	conns.Lock()
 	defer conns.Unlock()
 	c.formerID, c.formerClient = formerID, formerClient
 	for _, id := range []string{formerID, formerClient} {
-		if _, open := conns.all[c]; open && id != "" {
+		if _, open := conns.all[c]; open && id != "" && formerID != "" {
 			c.departing.Store(true) // only the first master gets the call of stopDeliveries
 			put(&conns.salvaged, id, c)
 		}

@@ -77,8 +77,6 @@ func (c *edgeLine) QueuesWith(prefix string) (all []string) { return callQueuesW
 
 func (c *edgeLine) CheckTemp(d message.Destination) error { return callCheckTemp.check(c, d) }
 
-func (c *edgeLine) RepeatBranch(x store.Xid) error { return callRepeatBranch.check(c, x) }
-
 func (c *edgeLine) Branches() []store.Branch { return callBranches.query(c, none{}) }
 
 func (c *edgeLine) MayStoreSession() error { return callMayStoreSession.check(c, none{}) }

@@ -7,7 +7,6 @@ import (
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/relaywire"
 	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/store"
 )
 
 // releaseTimeout limits how long Close and Leave wait until the master has released the client id.
@@ -34,8 +33,8 @@ type edgeConn struct {
 	outOfSpace  bool // a limit has refused a forwarded message
 	exposed     bool // a temporary queue or non-durable subscription may have got a persistent message
 
-	salvage      *edgeSalvage // nil unless the connection has outlasted its session
-	tornBranches []store.Xid  // see abandonBranches
+	salvage      *edgeSalvage    // nil unless the connection has outlasted its session
+	tornBranches rollbackOnlySet // only the master that has marked them knows them, so each resume repeats them
 
 	lastLine, lastSub, lastTx uint64
 	lastMasterSub             uint64 // highest number that a master has given to a subscription

@@ -106,7 +106,7 @@ func (ec *edgeConn) abandonBranches() (found bool) {
 	for number, t := range ec.txs {
 		if t.tx.xid != nil {
 			found, t.ended, t.void, t.acks = true, true, true, nil
-			ec.tornBranches = append(ec.tornBranches, *t.tx.xid)
+			ec.tornBranches.add(*t.tx.xid)
 			delete(ec.txs, number)
 		}
 	}

@@ -214,7 +214,7 @@ func (ec *edgeConn) repeatState() {
 	if ec.expected {
 		callExpectReconnect.report(ec, 0, none{})
 	}
-	for _, x := range ec.tornBranches {
+	for x := range ec.tornBranches.all {
 		callRepeatBranch.report(ec, 0, x)
 	}
 	for _, t := range ec.txs {
@@ -389,7 +389,7 @@ func (ec *edgeConn) save(requests []*edgeRequest) savedConn {
 		Temps: slices.Collect(maps.Keys(ec.temps)), Producers: ec.producers,
 	}
 	if ec.released {
-		saved.Login.ClientID = ""
+		saved.Login.ClientID, saved.Login.FormerClientID = "", ec.login.ClientID
 	}
 	p := pendingSettlements(requests)
 	saved.Weak, saved.Will = p.connClosed, ec.willToResume(p.connClosed)

@@ -512,3 +512,52 @@ func TestRefusedMessagesCountTowardTheWindow(t *testing.T) {
 		}
 	})
 }
+
+// Blocked sends outlive Close. The next master resumes their connection without its client id.
+func TestBlockedSendRespectsNoLocalAtTheNextMaster(t *testing.T) {
+	for name, change := range map[string]func(*cluster){"no change": func(*cluster) {}, "transfer": (*cluster).Transfer, "failover": (*cluster).Crash} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, withPolicy(func(p *broker.Policy) { p.QueueMessages = 1 }))
+			c, spec := k.connect(k.a, "app"), broker.Spec{Destination: topic("t"), DurableName: "s", NoLocal: true}
+			c.subscribe(spec)
+			c.send(nil, stored(topic("t"), "early"), stored(q, "1"))
+			c.post(stored(q, "blocked"), nil)
+			last := c.post(stored(topic("t"), "own"), nil)
+			c.Conn.Close()
+			synctest.Wait()
+			change(k)
+			other := k.connect(k.b, "")
+			other.consume("q")
+			other.ack(nil, other.expect("1")...)
+			other.ack(nil, other.expect("blocked")...)
+			check(t, await(t, last))
+			synctest.Wait()
+			c = k.connect(k.b, "app")
+			c.subscribe(spec)
+			if synctest.Wait(); len(c.got) > 0 {
+				t.Errorf("the No Local subscription has received %q", (<-c.got).Message.ID)
+			}
+		})
+	}
+}
+
+// A failover client returns with its connection id and client id, while its previous connection still has a blocked send.
+func TestClientReturnsToItsReleasedConnectionAtTheNextMaster(t *testing.T) {
+	for name, change := range map[string]func(*cluster){"no change": func(*cluster) {}, "transfer": (*cluster).Transfer, "failover": (*cluster).Crash} {
+		simulate(t, name, func(t *testing.T) {
+			k, _ := withFullQueue(t)
+			info := broker.ConnInfo{ID: "ID:c", ClientID: "app", Resumes: true}
+			c, err := dial(t, k.a.Broker(), info)
+			check(t, err)
+			c.send(nil, stored(queue("other"), "1"))
+			go c.post(stored(q, "blocked"), nil)
+			synctest.Wait()
+			c.Leave()
+			c.Conn.Close()
+			synctest.Wait()
+			change(k)
+			_, err = dial(t, k.b.Broker(), info)
+			check(t, err)
+		})
+	}
+}

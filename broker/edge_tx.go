@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
 	"github.com/quorate/quorate/internal/relaywire"
@@ -198,17 +199,34 @@ func (ec *edgeConn) branchEnded(number uint64) {
 
 func (c *edgeLine) Branch(x store.Xid, again bool) (tx *Tx, err error) {
 	ec := c.ec
-	_, err = callBranch.askAndRecord(c, pairOf(x, again), func(numbers branchNumbers) {
+	q := callBranch.request(c, pairOf(x, again))
+	q.update = func(a *answer) {
+		numbers, err := callBranch.result(a)
+		if err != nil {
+			if errors.Is(err, ErrTorn) {
+				ec.tornBranches.add(x)
+			}
+			return
+		}
 		for _, number := range numbers.Ended {
-			delete(ec.txs, number)
+			if t := ec.txs[number]; t != nil { // no notice has reported its end, so it was abandoned
+				ec.tornBranches.add(*t.tx.xid)
+				delete(ec.txs, number)
+			}
 		}
 		if t := ec.txs[numbers.Number]; t != nil {
 			tx = t.tx
 		} else {
 			tx = c.newEdgeTx(numbers.Number, &x)
 		}
-	})
+	}
+	_, err = callBranch.result(q.roundTrip())
 	return tx, err
+}
+
+func (c *edgeLine) RepeatBranch(x store.Xid) error {
+	_, err := callRepeatBranch.askAndRecord(c, x, func(none) { c.ec.tornBranches.add(x) })
+	return err
 }
 
 // SyncBranches makes a round trip with a request that has no effect. Unlike After, it does not wait for blocked sends.
@@ -224,6 +242,7 @@ func (q *edgeRequest) endBranch(x store.Xid, result func(*answer)) {
 		if a.err != nil && KindOf(a.err) != KindTxRolledBack {
 			return // the branch may still be open
 		}
+		delete(ec.tornBranches.all, x)
 		for number, t := range ec.txs {
 			if t.tx.xid != nil && *t.tx.xid == x {
 				delete(ec.txs, number)

@@ -290,3 +290,33 @@ func TestNextMasterCompletesARejection(t *testing.T) {
 		}
 	}
 }
+
+// The connection that began a shared branch closes. Only the master knows that the branch is rollback-only.
+func TestAbandonedBranchStaysRollbackOnly(t *testing.T) {
+	for _, name := range []string{"no other branch", "another branch in between"} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			first, second := k.connect(k.a, ""), k.connect(k.b, "")
+			first.send(first.branch(), stored(q, "1"))
+			second.send(second.branch(), stored(q, "2"))
+			first.Conn.Close()
+			synctest.Wait()
+			if name != "no other branch" {
+				other := store.Xid{Format: 1, Global: "other"}
+				check(t, errorOf(second.Branch(other, false)))
+				check(t, finish(t, func(done func(error)) { second.CommitBranch(other, true, done) }))
+			}
+			k.Transfer()
+			synctest.Wait()
+			tx, err := second.Branch(branchID, false)
+			if err != nil {
+				return
+			}
+			second.send(tx, stored(q, "3"))
+			if finish(t, func(done func(error)) { second.CommitBranch(branchID, true, done) }) == nil {
+				synctest.Wait()
+				t.Errorf("the branch has committed with %d of its 3 messages", k.pending("q"))
+			}
+		})
+	}
+}

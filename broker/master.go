@@ -226,7 +226,7 @@ func (r *master) admit(c *localConn) (replaces *localConn, err error) {
 	}
 	info := &c.info
 	if o := r.conns.ids[info.ID]; o != nil {
-		if o.info.User == info.User && o.info.ClientID == info.ClientID && c.mayReplace(o) {
+		if o.info.User == info.User && o.localClient() == info.ClientID && c.mayReplace(o) {
 			return o, nil
 		}
 		return nil, errorf(KindInvalidClientID, "connect", "broker %s: connection id %s is in use by another user or client, from %s", r.cfg.Name, info.ID, o.info.Remote)

@@ -1,7 +1,9 @@
 package openwire
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -210,6 +212,47 @@ func TestReplayedTransactionMayLackAcksOfAConnectionConsumer(t *testing.T) {
 			if _, refused := p.request(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}).(*wire.ExceptionResponse); refused != wantRefusal {
 				t.Errorf("the commit was refused: %v, want %v", refused, wantRefusal)
 			}
+		})
+	}
+}
+
+// A client reconnects with an open branch, for example in a drain. The master then changes while the new connection stays open.
+func TestReplayedBranchStaysRollbackOnly(t *testing.T) {
+	for name, change := range map[string]func(*solo.Node){"no change": func(*solo.Node) {}, "transfer": (*solo.Node).Transfer, "failover": (*solo.Node).Crash} {
+		t.Run(name, func(t *testing.T) {
+			n := solo.Start(t, broker.Config{})
+			slave := n.AddEdge("slave")
+			address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, slave.Broker(), Options{}) })
+			x := branchID("x")
+			inBranch := func(p *peer, text string) *wire.Message {
+				m := p.message("out", text)
+				m.TransactionID = x
+				return m
+			}
+			p := login(t, address, "c")
+			p.steps(x, wire.Begin, "done")
+			p.mustSucceed(inBranch(p, "first"))
+			p.conn.Close()
+			p = login(t, address, "c", func(i *wire.ConnectionInfo) { i.FailoverReconnect = true })
+			p.steps(x, wire.Begin, "done")
+			p.mustSucceed(inBranch(p, "first")) // the replay
+			change(n)
+			p.write(inBranch(p, "second"),
+				&wire.TransactionInfo{TransactionID: x, Step: wire.End},
+				&wire.TransactionInfo{Head: wire.Head{ResponseRequired: true}, TransactionID: x, Step: wire.CommitOnePhase})
+			for { // a fix may refuse the commit or close the connection
+				d, err := p.read()
+				if err != nil || d.Type() == wire.TypeExceptionResponse {
+					return
+				}
+				if d.Type() == wire.TypeResponse {
+					break
+				}
+			}
+			t.Log("the commit has succeeded")
+			reader := login(t, address, "reader")
+			reader.consume("out", 1, 10)
+			reader.receive("first", "second")
 		})
 	}
 }

@@ -11,7 +11,7 @@ type Login struct {
 	ID, Protocol, ClientID, User, Remote, Via string
 	Record                                    string // see access.Identity.Record; empty if the edge has no access control
 	DuplexName, DuplexURL                     string `cbor:",omitempty"`
-	FormerID, FormerClientID                  string `cbor:",omitempty"` // of a connection whose sends are salvaged
+	FormerID, FormerClientID                  string `cbor:",omitempty"` // of a connection whose sends outlive it
 	Steal, Resumes                            bool
 	StopsAtLimit                              bool
 	Drainer                                   bool // the Outlet is a Drainer
