@@ -99,6 +99,8 @@ type writer struct {
 	path   []*wire.BrokerID  // the messages' broker path, which keeps bridges from forwarding them
 	resent bool              // the messages get the redelivered flag
 
+	keepsPath bool // the messages are a bridge's backlog, and keep their own broker path
+
 	kept               []*record // the records of the published batches that have not been deleted yet
 	otherSubscriptions []filter  // the new broker's subscriptions that are on the same topics but are not part of the move
 	recheckedID        string    // the key of the message that last failed checkRecipients
@@ -123,7 +125,10 @@ func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 	if m.RedeliveryCounter = max(m.RedeliveryCounter, d.RedeliveryCounter); w.resent {
 		m.RedeliveryCounter = max(m.RedeliveryCounter, 1)
 	}
-	m.BrokerPath, m.Cluster, m.OriginalTransactionID, m.TargetConsumerID = w.path, nil, nil, nil
+	if !w.keepsPath {
+		m.BrokerPath = w.path
+	}
+	m.Cluster, m.OriginalTransactionID, m.TargetConsumerID = nil, nil, nil
 	m.Arrival, m.BrokerInTime, m.BrokerOutTime, m.FirstForConsumer = 0, 0, 0, false
 	if w.target != nil {
 		m.TargetConsumerID = w.target.info.ConsumerID

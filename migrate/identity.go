@@ -92,6 +92,10 @@ func (w *writer) setMessageID(m *wire.Message) error {
 func (w *writer) renewIdentity(m *wire.Message) {
 	shown := m.MessageID.String()
 	w.conn.assignID(m).MessageID.TextView = shown
+	if w.history != nil { // only the new broker can return this identity
+		w.history.add(w.queue, m)
+		w.history.markMoved(w.queue, m)
+	}
 }
 
 // mayBeDuplicate reports whether a broker's duplicate detection may still have the identity of a

@@ -211,3 +211,40 @@ func TestReverseMoveRenewsAForwardedMessage(t *testing.T) {
 		t.Errorf("%s arrived as %v", forwarded.MessageID, got)
 	}
 }
+
+// A bridge that the advisories do not show returns each moved message. The test plays that bridge.
+func TestRollbackNoticesAReturnedMessage(t *testing.T) {
+	for name, path := range map[string][]*wire.BrokerID{"local": nil, "forwarded": {{Value: "hub"}}} {
+		t.Run(name, func(t *testing.T) {
+			cluster, old, o := startBrokers(t)
+			o.To = old.asActiveMQ("old")
+			probe, err := o.To.connectAs(testContext(t), "probe")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer probe.disconnect()
+			m := text(queue("q"), "1")
+			m.BrokerPath = path
+			cluster.send(m)
+			rounds := 0
+			o.interrupt = func(step string) error {
+				if step != "committed" || rounds == 20 {
+					return nil
+				}
+				rounds++
+				bridge := cluster.client("")
+				for _, d := range old.consumeAll(old.client(""), &wire.ConsumerInfo{Destination: queue("q")}) {
+					back := *d.Message
+					back.ProducerID, back.BrokerPath, back.MessageID = bridge.producer, probe.brokerPath(), back.MessageID.Untagged()
+					if err := bridge.Ask(testContext(t), &back); err != nil {
+						t.Fatal(err)
+					}
+				}
+				return nil
+			}
+			if p := move(t, o); rounds > 2 {
+				t.Errorf("the message has circled %d times; left: %v", rounds, p.Left)
+			}
+		})
+	}
+}

@@ -213,12 +213,13 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 		return nil, err
 	}
 	s := &Subscription{Client: t.Client, Name: t.Name, Topic: t.Topic, Selector: t.Selector, NoLocal: t.NoLocal}
-	if err := im.checkDefinition(ctx, s, conn); err != nil {
+	if err := im.checkDefinition(s); err != nil {
 		return nil, err
 	}
 	im.defined[[2]string{s.Client, s.Name}] = s
 	target, err := s.open(ctx, conn)
-	return &writer{conn: conn, target: target}, err
+	// Copies in several backlogs of a bridge get different identities, so its target cannot drop a duplicate.
+	return &writer{conn: conn, target: target, resent: s.isBridge(), keepsPath: s.isBridge()}, err
 }
 
 // listDefinitions loads the definitions of the broker's durable subscriptions into im.defined, once. They

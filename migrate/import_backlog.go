@@ -178,7 +178,7 @@ func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, e
 		return false, err
 	}
 	s := &Subscription{Client: b.Client, Name: b.Name, Topic: b.Topic, Selector: b.Selector, NoLocal: b.NoLocal}
-	if existing := im.defined[[2]string{s.Client, s.Name}]; existing == nil || s.checkSameDefinition(existing) == nil {
+	if im.checkDefinition(s) == nil {
 		return false, nil
 	}
 	hasJobs := func(s *content.Store) bool { return len(s.Jobs) > 0 }

@@ -177,3 +177,18 @@ func TestJobsAreImportedAfterAllSubscriptions(t *testing.T) {
 		app.disconnect()
 	}
 }
+
+func TestImportKeepsThePathOfABridgeBacklog(t *testing.T) {
+	to := start(t, broker.Config{})
+	m := text(topic("t"), "1")
+	m.BrokerPath = []*wire.BrokerID{{Value: "east"}}
+	store := &content.Store{Reader: listStore{m}, Backlogs: []*content.Backlog{
+		{Target: content.Target{Client: "NC_west", Name: "NC-DS_west_t", Topic: "t"}, Messages: []content.Ref{{}}}}}
+	if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}}); err != nil {
+		t.Fatal(err)
+	}
+	got := to.consumeAll(to.client("NC_west"), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "NC-DS_west_t"})
+	if len(got) != 1 || len(got[0].Message.BrokerPath) != 1 || got[0].RedeliveryCounter == 0 {
+		t.Errorf("the backlog is %+v, want one flagged message with its path", got)
+	}
+}

@@ -215,6 +215,8 @@ func TestImportLeavesSubscriptionsOfApplicationsAlone(t *testing.T) {
 	if got := drain(t, o.To.URL, "app", other); got != "9" {
 		t.Errorf("the application's subscription has %q", got)
 	}
+	refused("another topic, selector") // even if it is empty, because the application would discard the imported messages
+	drain(t, o.To.URL, "app", wire.ConsumerInfo{Destination: &newsTopic, SubscriptionName: "audit"})
 	mustImport(t, o)
 	if got := drain(t, o.To.URL, "app", wire.ConsumerInfo{Destination: &newsTopic, SubscriptionName: "audit"}); got != "1 2" {
 		t.Errorf("the imported subscription has %q", got)

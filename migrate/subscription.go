@@ -20,10 +20,6 @@ func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, e
 		BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: true})
 }
 
-func (s *Subscription) remove(ctx context.Context, conn *connection) error {
-	return conn.Ask(ctx, &wire.RemoveSubscriptionInfo{ConnectionID: conn.ID(), ClientID: s.Client, SubscriptionName: s.Name})
-}
-
 // moveSubscription moves the pending messages of a durable subscription, and creates the
 // subscription at the new broker if necessary. It needs no XA branch, because the subscription has
 // no other consumer during the move. After an interruption, a record of the message ids is enough
@@ -38,10 +34,8 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	}
 	defer from.disconnect()
 	defer to.disconnect()
-	if existing := m.defined[[2]string{s.Client, s.Name}]; existing != nil {
-		if err := s.checkSameDefinition(existing); err != nil { // the application would discard the moved messages when it reconnects
-			return err
-		}
+	if err := m.checkDefinition(s); err != nil {
+		return err
 	}
 	target, err := s.open(ctx, to)
 	if err != nil {
@@ -112,26 +106,13 @@ func (s *Subscription) topics() []string {
 	return slices.Compact(names)
 }
 
-// checkDefinition deletes an empty subscription that has another definition at the new broker. It returns errRedefined
-// if that subscription has messages.
-func (m *mover) checkDefinition(ctx context.Context, s *Subscription, to *connection) error {
-	existing := m.defined[[2]string{s.Client, s.Name}]
-	if existing == nil || s.checkSameDefinition(existing) == nil {
-		return nil
-	}
-	r, err := existing.open(ctx, to)
-	if err != nil {
-		return err
-	}
-	d, err := r.pullOne(ctx)
-	if err = errors.Join(err, r.close(ctx)); err != nil {
-		return err
-	}
-	if d != nil || existing.Messages > 0 { // a delayed or locked message is not delivered
+// checkDefinition returns errRedefined if the new broker has s with another definition. Its application would discard
+// the moved messages when it reconnects.
+func (m *mover) checkDefinition(s *Subscription) error {
+	if existing := m.defined[[2]string{s.Client, s.Name}]; existing != nil {
 		return s.checkSameDefinition(existing)
 	}
-	m.warnOnce("the subscription %s gets the topic, selector and noLocal of its imported messages: an application that subscribes with others discards them", s)
-	return s.remove(ctx, to)
+	return nil
 }
 
 // isShared reports whether several MQTT or AMQP consumers share the subscription. Only Quorate has

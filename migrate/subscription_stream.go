@@ -78,7 +78,7 @@ func (s *stream) removeIfEmpty(ctx context.Context, existing *Subscription) erro
 		return err
 	}
 	s.removed = true
-	return s.sub.remove(ctx, s.to)
+	return s.to.Ask(ctx, &wire.RemoveSubscriptionInfo{ConnectionID: s.to.ID(), ClientID: s.sub.Client, SubscriptionName: s.sub.Name})
 }
 
 // create creates the subscription at the new broker unless it exists.
