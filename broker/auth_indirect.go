@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -655,8 +656,8 @@ func (c *localConn) mayRollBack(b *branch) error {
 	return nil
 }
 
-// mayForget checks that the user may see and forget a branch that an operator has ended. The user needs the
-// permissions for its recorded uses. An earlier release has recorded only the queues. A permission for one of
+// mayForget checks that the user may see and forget a branch that an operator has ended. Any user but its
+// owner needs the permissions for its recorded uses. An earlier release has recorded only the queues. A permission for one of
 // them is then enough, because the others may be the targets of a composite destination.
 func (c *localConn) mayForget(x store.Xid) error {
 	if !c.authEnabled() {
@@ -667,7 +668,11 @@ func (c *localConn) mayForget(x store.Xid) error {
 	}
 	permitted := func(u destinationUse) bool { return c.mayAll(u.right, u.dest) == nil }
 	if record := c.r.retained.state.get(brokerRecords, endedBranchKey(x)); record != "" {
-		for text := range strings.SplitSeq(record, ";") {
+		fields := strings.Split(record, ";")
+		if fields[0] == hex.EncodeToString([]byte(c.Sender())) {
+			return nil
+		}
+		for _, text := range fields[1:] {
 			var u destinationUse
 			if _, err := fmt.Sscanf(text, useFormat, &u.dest.Kind, &u.right, &u.dest.Name); err != nil || !permitted(u) {
 				return c.refuseBranch(x)
@@ -696,9 +701,12 @@ const (
 
 func endedBranchKey(x store.Xid) string { return "x" + x.String() }
 
-// recordUses stores the uses of a claimed branch before an operator ends it. The store itself keeps only the ids of
+// recordUses stores the owner and the uses of a claimed branch before an operator ends it. The store itself keeps only the ids of
 // queues, which miss topics and deleted queues.
 func (r *master) recordUses(op string, b *branch) error {
+	if r.cfg.Store.Branch(b.xid).State != store.BranchPrepared {
+		return nil // another decision was first
+	}
 	var all []string
 	add := func(u destinationUse) {
 		parts, _ := u.dest.Split() // the send or the subscription has checked the list
@@ -713,14 +721,17 @@ func (r *master) recordUses(op string, b *branch) error {
 			add(destinationUse{access.Read, box.dest})
 		}
 	}
-	if _, prepared := r.branches.get(b); prepared != nil {
+	var owner string
+	if tx, prepared := r.branches.get(b); prepared != nil {
+		owner = tx.c.Sender()
 		for u := range prepared.touched {
 			add(u)
 		}
 	}
 	slices.Sort(all) // temporary destinations, which every user may use by default, come last
 	all = slices.Compact(all)
-	r.retained.state.set(brokerRecords, endedBranchKey(b.xid), strings.Join(all[:min(len(all), maxRecordedUses)], ";"))
+	record := append([]string{hex.EncodeToString([]byte(owner))}, all[:min(len(all), maxRecordedUses)]...)
+	r.retained.state.set(brokerRecords, endedBranchKey(b.xid), strings.Join(record, ";"))
 	return r.retained.state.sync(op)
 }
 

@@ -51,7 +51,7 @@ func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
 	// A move to a queue reuses the stored body. A topic or a composite destination needs the body
 	// in memory.
 	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.r.rules().routesDeadLetters(to) }
-	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && needsBody(box.deadLettersTo(m, box.nonPersistent(e, m), cause))) {
+	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && needsBody(box.fateOf(e, m, cause).to)) {
 		s.moveMessageToDLQ(box, e, m, e.Bare, cause)
 		return
 	}
@@ -78,14 +78,14 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 		s.moves.add(s, dlqMove{box: box, entry: e, msg: m, reason: ReasonPurged, bin: box.purgeBin})
 		return
 	}
-	nonPersistent := box.nonPersistent(e, m)
-	to := box.deadLettersTo(m, nonPersistent, cause)
-	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !box.discards(nonPersistent, cause) {
+	fate := box.fateOf(e, m, cause)
+	to := fate.to
+	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !fate.discarded {
 		s.hold(box, e, "A consumer rejected a message that has no further dead letter queue: the message stays in its queue")
 		return
 	}
 	box.adviseFailure(m, cause, !to.IsZero())
-	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause)}
+	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause), life: fate.life}
 	if to.IsZero() {
 		b.reason = deadLetterReasons[cause].discarded
 		if cause == queue.Overflow && box.binsOverflow(e, m) {
@@ -118,7 +118,7 @@ func (b *dlqMove) passOnStartExcess() {
 
 // addDeadLetter resolves the destination of a dead letter, and queues its move.
 func (s *shard) addDeadLetter(b dlqMove, to message.Destination) {
-	letter := deadLetter(s.r.asCopy(b.msg), b.box, to, b.cause, s.r.now())
+	letter := deadLetter(s.r.asCopy(b.msg), b.box, to, b.cause, s.r.now(), b.life)
 	if retryable(b.msg) && b.box.isDLQ() && !s.r.rules().Policies.isDLQ(b.msg.Original.Name) {
 		keepOrigin(letter, b.msg)
 	} else if b.box.dest.Kind == message.Queue && hasWildcard(b.box.dest.Name) {
@@ -175,11 +175,53 @@ func (b *mailbox) nonPersistent(e *queue.Entry, m *message.Message) bool {
 	return e.Volatile && (b.dest.Kind != message.TempQueue || !m.Persistent)
 }
 
-// discards reports whether the policy of the mailbox discards an undeliverable message.
-func (b *mailbox) discards(volatile bool, cause queue.Cause) bool {
-	p := &b.policy().DeadLetter
-	return p.Kind == DeadLetterDiscard || b.isTopicSubscriber() || volatile && !p.ProcessNonPersistent ||
+// discards reports whether p discards an undeliverable message.
+func (p *DeadLetter) discards(volatile bool, cause queue.Cause) bool {
+	return p.Kind == DeadLetterDiscard || volatile && !p.ProcessNonPersistent ||
 		cause == queue.Expired && !p.ProcessExpired || cause != queue.Expired && !p.ProcessFailed
+}
+
+// A letterFate is what the policies decide about an undeliverable message.
+type letterFate struct {
+	to        message.Destination // see deadLettersTo
+	life      time.Duration
+	discarded bool
+}
+
+// fateOf decides the fate of an undeliverable message. In a durable subscription to several topics, the policy of
+// the message's own topic decides, as in ActiveMQ. Only a message that both policies discard is destroyed.
+func (b *mailbox) fateOf(e *queue.Entry, m *message.Message, cause queue.Cause) letterFate {
+	volatile, p := b.nonPersistent(e, m), &b.policy().DeadLetter
+	if b.durable != nil && b.wildcard {
+		if own := b.topicDeadLetter(m, cause); !own.discards(volatile, cause) {
+			p = own
+		}
+	}
+	if b.isTopicSubscriber() || p.discards(volatile, cause) {
+		return letterFate{discarded: true}
+	}
+	return letterFate{to: b.deadLettersTo(p, m, cause), life: p.Expiration}
+}
+
+// topicDeadLetter returns the dead letter policy of the topic of m. If the limits of that topic might not have
+// removed the message, the result keeps it.
+func (b *mailbox) topicDeadLetter(m *message.Message, cause queue.Cause) *DeadLetter {
+	sub, topic := b.policy(), b.shard.r.policy(b.destination(m))
+	agrees := true
+	switch cause {
+	case queue.Overflow:
+		agrees = topic.Overflow == sub.Overflow && topic.QueueMessages == sub.QueueMessages && topic.QueueBytes == sub.QueueBytes
+	case queue.Rejected, queue.Exhausted:
+		agrees = topic.MaxRedeliveries == sub.MaxRedeliveries && (topic.RedeliveryDelay > 0) == (sub.RedeliveryDelay > 0)
+	}
+	p := topic.DeadLetter
+	if !agrees {
+		if p.Kind == DeadLetterDiscard {
+			p = DefaultPolicy().DeadLetter
+		}
+		p.ProcessFailed, p.ProcessNonPersistent, p.Expiration = true, true, 0
+	}
+	return &p
 }
 
 // deadLettersTo returns the dead letter destination for a message of the mailbox, or the zero
@@ -187,14 +229,13 @@ func (b *mailbox) discards(volatile bool, cause queue.Cause) bool {
 // letter queue, because each individual dead letter queue would otherwise create the next, without
 // end. A dead letter that is already in the shared queue, or that expires in a dead letter queue,
 // has no destination.
-func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.Cause) message.Destination {
-	p := &b.policy().DeadLetter
+func (b *mailbox) deadLettersTo(p *DeadLetter, m *message.Message, cause queue.Cause) message.Destination {
 	if cause == queue.Expired {
 		if discard, _ := m.Property(message.DiscardOnExpiry); discard == true {
 			return message.Destination{}
 		}
 	}
-	if b.discards(volatile, cause) || (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.isDLQ() && isDeadLetter(m) {
+	if (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.isDLQ() && isDeadLetter(m) {
 		return message.Destination{}
 	}
 	to := b.shard.r.confined(p.destination(b, m))
@@ -213,21 +254,19 @@ func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.C
 // unroutableLetter returns the dead letter of a scheduled message that cannot reach its
 // destination. It returns nil if the policies of all its parts discard such a message.
 func (r *master) unroutableLetter(m *message.Message, cause error) *message.Message {
-	var from *mailbox
 	rt, err := r.plannedRoute(m.Destination)
 	persistent := m.Persistent || err == nil && rt.persistent
+	var p DeadLetter
 	parts, _ := m.Destination.Split() // the send has checked the list
 	if !slices.ContainsFunc(parts, func(one message.Destination) bool {
-		from = &mailbox{dest: message.Destination{Kind: message.Queue, Name: one.Name}}
-		from.policyCache.Store(&boundPolicy{Policy: *r.policy(one)})
-		return !from.discards(!persistent && !r.rules().forcesPersistent(one) || one.Kind.IsTemp(), queue.Rejected)
+		p = r.policy(one).DeadLetter
+		return !p.discards(!persistent && !r.rules().forcesPersistent(one) || one.Kind.IsTemp(), queue.Rejected)
 	}) {
 		return nil
 	}
-	from.dest = m.Destination
-	p := from.policy().DeadLetter
+	from := &mailbox{dest: m.Destination}
 	p.TopicForQueues, p.TopicForTopics = false, false // always use a queue, because a topic without a subscriber would drop the message
-	letter := deadLetter(m, from, r.confined(p.destination(from, m)), cause.Error(), r.now()).With(propUnrouted, true)
+	letter := deadLetter(m, from, r.confined(p.destination(from, m)), cause.Error(), r.now(), p.Expiration).With(propUnrouted, true)
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
 		return minimalDeadLetter(letter)
 	}
@@ -338,17 +377,22 @@ func hasAffixes(name, prefix, suffix string) bool {
 
 // minimalDeadLetter shortens a dead letter whose header is too long. It removes the properties that
 // the broker added, except for propCause, which stays with an empty value to mark the message as a
-// dead letter.
+// dead letter. The origin stays whole or not at all, because a retry must reach only that origin.
 func minimalDeadLetter(letter *message.Message) *message.Message {
+	i := slices.IndexFunc(letter.Properties, func(p message.Property) bool { return p.Name == propCause })
 	c := *letter
-	c.Identity = ""
-	c.Properties = slices.Clone(letter.Properties)
-	for i := range c.Properties {
-		if c.Properties[i].Name == propCause {
-			c.Properties[i].Value = ""
-			c.Properties = c.Properties[:i+1] // the properties after the cause were also added by the broker
-			break
+	if c.Identity = ""; i < 0 {
+		return &c
+	}
+	short := append(slices.Clone(letter.Properties[:i]), message.Property{Name: propCause, Value: ""})
+	c.Properties = short
+	for _, p := range letter.Properties[i:] { // the properties after the cause were also added by the broker
+		if describesOrigin(p) {
+			c.Properties = append(c.Properties, p)
 		}
+	}
+	if len(c.Properties) > len(short) && len(c.AppendHeader(nil)) > store.MaxHeader {
+		c.Properties, c.Original = short, message.Destination{}
 	}
 	return &c
 }
@@ -375,7 +419,7 @@ func causeText(m *message.Message, e *queue.Entry, box *mailbox, cause queue.Cau
 
 // deadLetter returns the copy of m for the dead letter queue. As in ActiveMQ, the copy is always
 // persistent, and properties record the original delivery mode and expiration.
-func deadLetter(m *message.Message, box *mailbox, to message.Destination, cause string, now int64) *message.Message {
+func deadLetter(m *message.Message, box *mailbox, to message.Destination, cause string, now int64, life time.Duration) *message.Message {
 	c := *m
 	c.Properties = make([]message.Property, 0, len(m.Properties)+4)
 	for _, p := range m.Properties {
@@ -395,7 +439,7 @@ func deadLetter(m *message.Message, box *mailbox, to message.Destination, cause 
 		c.Properties = append(c.Properties, message.Property{Name: propSubscription, Value: box.name})
 	}
 	c.Destination, c.Persistent, c.Expiration = to, true, 0
-	if life := box.policy().DeadLetter.Expiration; life > 0 {
+	if life > 0 {
 		c.Expiration = now + life.Milliseconds()
 	}
 	return &c

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 func TestCausePattern(t *testing.T) {
@@ -481,6 +482,44 @@ func TestRefusedJobHasForcedPersistence(t *testing.T) {
 		advance(time.Minute)
 		if n := r.depth(sharedDLQ); n != 1 {
 			t.Errorf("%d dead letters", n)
+		}
+	})
+}
+
+// The cause does not fit into the header. The dead letter must still return only to its subscription.
+func TestShortenedDeadLetterKeepsItsSubscription(t *testing.T) {
+	for name, size := range map[string][2]int{"short": {0, 10}, "long header": {store.MaxHeader - 500, 1000}} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, nil)
+			spec := Spec{Destination: topicNamed("t"), DurableName: "s"}
+			a, b := r.connect("a"), r.connect("b")
+			s := a.subscribe(spec)
+			b.subscribe(spec)
+			r.connect("").send(persistent(spec.Destination, "1").With("pad", strings.Repeat("x", size[0])), nil)
+			ack(t, b.expect("1")[0], false)
+			d := a.expect("1")[0]
+			settle(t, s, d, d, Outcome{Result: Poisoned, Cause: strings.Repeat("c", size[1])}, nil)
+			r.quiet()
+			r.retry(dlq, 1)
+			a.expect("1")
+			b.nothing(r)
+		})
+	}
+}
+
+// Rules apply to dead letters. This one has no wildcard in its name, and does not lead to the refused queue.
+func TestRefusedJobFollowsIndividualRules(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.OperatorMaySend = func(string) bool { return false }
+			deadLetters(func(p *DeadLetter) { p.Kind = DeadLetterIndividual })(c)
+			c.Virtual.Composites = []Composite{{Destination: queueNamed("ActiveMQ.DLQ.Queue.>"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("failed")}}}}
+		})
+		_, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(queueNamed("q"), "1").With(propDelay, int64(1000)))
+		r.must(err)
+		advance(time.Minute)
+		if n := r.depth(queueNamed("failed")); n != 1 {
+			t.Errorf("%d dead letters are forwarded, and %d are in the queue that only forwards", n, r.depth(queueNamed("ActiveMQ.DLQ.Queue.q")))
 		}
 	})
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/feature"
@@ -42,6 +43,7 @@ type dlqMove struct {
 	reason Reason
 	actor  *traceLabel      // the operator who requested the move; may be nil
 	cause  string           // why the message is dead-lettered
+	life   time.Duration    // the dead letter's time to live; 0: unlimited
 	letter *message.Message // the message for the target; nil if the message is discarded
 	header []byte           // encoded header of letter, or of the message for the bin
 	bin    store.QueueID    // bin entry for a removed message; 0: none

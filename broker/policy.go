@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -252,41 +251,11 @@ type Policies struct {
 
 // For returns the policy of d. It uses only the one matching entry that ActiveMQ would choose. Of
 // two entries with the same pattern, the later wins. The Redelivery is chosen separately, by the
-// same rules. A list has the policy of its first part. A list, or a topic with wildcards, destroys a
-// message only if the policies of all its destinations would.
+// same rules. A list has the policy of its first part.
 func (ps *Policies) For(d message.Destination) Policy {
-	if parts := partsOf(d); parts != nil {
-		p := ps.For(parts[0])
-		for _, part := range parts[1:] {
-			p.keepLike(new(ps.For(part)))
-		}
-		return p
-	}
-	own := ps.entry(d)
-	p := ps.policyOf(own, d)
-	if d.Kind != message.Topic || !hasWildcard(d.Name) || isAdvisory(d) {
-		return p
-	}
-	var rest *Entry // for the topics that no narrower entry matches
-	for i := range ps.Entries {
-		switch e := &ps.Entries[i]; {
-		case e.Kind != 0 && e.Kind != d.Kind:
-		case reachesPart(e.Pattern, d.Name):
-			p.keepLike(new(ps.policyOf(e, d)))
-		case reaches(e.Pattern, d.Name) && (rest == nil || wildcard.PolicyOverrides(e.Pattern, rest.Pattern, d.Name)):
-			rest = e
-		}
-	}
-	if rest = cmp.Or(rest, ps.Default); rest != own {
-		p.keepLike(new(ps.policyOf(rest, d)))
-	}
-	return p
-}
-
-// policyOf returns the policy that an entry and the plugins give d. e may be nil.
-func (ps *Policies) policyOf(e *Entry, d message.Destination) Policy {
+	d = firstPart(d)
 	p := DefaultPolicy()
-	if e != nil {
+	if e := ps.entry(d); e != nil {
 		p = e.Policy
 	}
 	r := ps.redelivery(d)
@@ -310,10 +279,7 @@ func (ps *Policies) uniform() bool {
 
 // entry returns the entry that applies to d, or nil.
 func (ps *Policies) entry(d message.Destination) *Entry {
-	if parts := partsOf(d); parts != nil {
-		d = parts[0]
-	}
-	if IsMigrationQueue(d) {
+	if d = firstPart(d); IsMigrationQueue(d) {
 		return nil
 	}
 	var best *Entry
@@ -364,41 +330,14 @@ var redeliveryNames = []string{"maximumRedeliveries", "initialRedeliveryDelay", 
 // of Policy.
 func RedeliveryNames() []string { return slices.Clone(redeliveryNames) }
 
-// partsOf returns the parts of a valid list, or nil for any other name.
-func partsOf(d message.Destination) []message.Destination {
-	if !d.Composite() {
-		return nil
-	}
-	all, _ := d.Split() // a malformed list has no parts
-	return all
-}
-
-// keepLike changes p so that it destroys no message that other would keep.
-func (p *Policy) keepLike(other *Policy) {
-	looser := func(a, b int64) int64 { // 0 means no limit
-		if a <= 0 || b <= 0 {
-			return 0
+// firstPart returns the first part of a valid list, or else d.
+func firstPart(d message.Destination) message.Destination {
+	if d.Composite() {
+		if all, err := d.Split(); err == nil {
+			return all[0]
 		}
-		return max(a, b)
 	}
-	switch own, dl := &p.DeadLetter, &other.DeadLetter; {
-	case dl.Kind == DeadLetterDiscard:
-	case own.Kind == DeadLetterDiscard:
-		*own = *dl
-	default:
-		own.ProcessFailed = own.ProcessFailed || dl.ProcessFailed
-		own.ProcessExpired = own.ProcessExpired || dl.ProcessExpired
-		own.ProcessNonPersistent = own.ProcessNonPersistent || dl.ProcessNonPersistent
-		own.TopicForTopics = own.TopicForTopics && dl.TopicForTopics && dl.Kind == DeadLetterIndividual
-		own.Expiration = time.Duration(looser(int64(own.Expiration), int64(dl.Expiration)))
-	}
-	switch {
-	case p.Overflow != OverflowDropOldest:
-	case other.Overflow == OverflowDropOldest:
-		p.QueueMessages, p.QueueBytes = looser(p.QueueMessages, other.QueueMessages), looser(p.QueueBytes, other.QueueBytes)
-	case p.DeadLetter.Kind == DeadLetterDiscard || !p.DeadLetter.ProcessFailed: // otherwise the overflow is dead-lettered
-		p.QueueMessages, p.QueueBytes = 0, 0
-	}
+	return d
 }
 
 // replace overrides the redelivery fields of p. It keeps the delay above 0, because a positive

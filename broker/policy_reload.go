@@ -510,7 +510,7 @@ func (b *mailbox) droppable(excess volume) volume {
 	if b.binReady || start.messages <= 0 && start.bytes <= 0 || b.shard.r.cfg.Bin.Keep <= 0 {
 		return excess
 	}
-	destroys := b.policy().destroysOverflow(b.dest) || b.stats.volatile.Load() > 0 && b.discards(true, queue.Overflow)
+	destroys := b.policy().destroysOverflow(b.dest) || b.stats.volatile.Load() > 0 && b.policy().DeadLetter.discards(true, queue.Overflow)
 	if b.binReady = b.shard.r.checkFeature(feature.Bin) == nil; b.binReady || !destroys {
 		return excess
 	}

@@ -244,30 +244,6 @@ func TestExplainRoutes(t *testing.T) {
 	}
 }
 
-func TestSeveralTopicsDestroyOnlyWhatAllWould(t *testing.T) {
-	dropping := func(n int64) Policy {
-		return policyWith(func(p *Policy) {
-			p.Overflow, p.QueueMessages, p.DeadLetter.ProcessExpired, p.DeadLetter.Expiration = OverflowDropOldest, n, false, time.Duration(n)
-		})
-	}
-	keeping := DefaultPolicy()
-	discarding := policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard })
-	limited := func(p Policy) Policy { p.Overflow, p.QueueMessages = OverflowDropOldest, 1; return p }
-	ps := Policies{Entries: []Entry{
-		{Pattern: "a.>", Policy: dropping(1)}, {Pattern: "b.>", Policy: dropping(2)},
-		{Pattern: "c.>", Policy: discarding}, {Pattern: "c.orders.eu", Policy: keeping},
-		{Pattern: "d.*", Policy: discarding}, {Pattern: "e", Policy: limited(discarding)},
-	}}
-	for name, want := range map[string]Policy{
-		"a.1,a.2": dropping(1), "a.1,b.1": dropping(2), "a.1,z": limited(keeping), "z,a.1": keeping, "c.1,z": keeping, "e,c.1": discarding,
-		"a.>": dropping(1), "c.>": keeping, "c.*": discarding, "d.*": discarding, "d.>": keeping,
-	} {
-		if got := ps.For(topicNamed(name)); got.DeadLetter != want.DeadLetter || got.QueueMessages != want.QueueMessages {
-			t.Errorf("%s has the limit %d and %+v", name, got.QueueMessages, got.DeadLetter)
-		}
-	}
-}
-
 func TestListHasOnlyTheStampsOfAllParts(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Policies.Entries = []Entry{{Pattern: "a.>", Policy: DefaultPolicy(), Interceptor: Interceptor{Stamps: []Stamp{{On: true, ZeroTTL: time.Hour}}}}}

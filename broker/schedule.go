@@ -498,7 +498,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 		}
 		send = outgoing{msg: send.msg, size: int64(m.Size())}
 		if send.only, err = r.queue(r.ctx, createDLQOp, send.msg.Destination); err == nil {
-			if o.routesLetter(send.msg, refused) {
+			if o.routesLetter(send.msg) {
 				send.only = nil
 			}
 			err = o.admit(createDLQOp, &send)
@@ -512,11 +512,12 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	return nil
 }
 
-// routesLetter reports whether the rules apply to the job's dead letter. They must lead to a stored copy. The
-// name of an individual queue could also match the rules of the destination that the user was refused.
-func (o *occurrence) routesLetter(letter *message.Message, refused error) bool {
+// routesLetter reports whether the rules apply to the job's dead letter. They must lead to a stored copy. No rule
+// may also cover the job's own destination, which its user may have been refused.
+func (o *occurrence) routesLetter(letter *message.Message) bool {
 	r, trial := o.s.r, outgoing{msg: letter}
-	if refused != nil && letter.Destination != r.policy(letter.Original).DeadLetter.shared() {
+	parts, _ := o.unroutable.Destination.Split() // the send has checked the list
+	if slices.ContainsFunc(r.rules().Virtual.Composites, func(c Composite) bool { return c.covers(letter.Destination) && slices.ContainsFunc(parts, c.covers) }) {
 		return false
 	}
 	return r.route(r.ctx, createDLQOp, &trial, o.s.c) == nil && trial.stored > 0

@@ -111,9 +111,12 @@ func (rs *ruleSet) interceptor(d message.Destination) (x Interceptor) {
 // stampsFor returns the Stamps for a message to d. The copies for a list share their times, so a list has only
 // the Stamps that all its parts have.
 func (rs *ruleSet) stampsFor(d message.Destination) []Stamp {
-	parts := partsOf(d)
-	if parts == nil {
+	if !d.Composite() {
 		return rs.interceptor(d).Stamps
+	}
+	parts, err := d.Split()
+	if err != nil {
+		return nil // the router reports the error
 	}
 	return slices.DeleteFunc(slices.Clone(rs.interceptor(parts[0]).Stamps), func(s Stamp) bool {
 		return slices.ContainsFunc(parts[1:], func(part message.Destination) bool { return !slices.Contains(rs.interceptor(part).Stamps, s) })

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -651,6 +652,53 @@ func TestPreparedAcknowledgementsOfNonPersistentMessagesAreCharged(t *testing.T)
 		charged := r.b.current().branches.memory.Load()
 		if r.must(a.commit(x, false)); charged == 0 || r.b.current().branches.memory.Load() != 0 {
 			t.Errorf("%d bytes are charged before the commit, and %d after it", charged, r.b.current().branches.memory.Load())
+		}
+	})
+}
+
+// The user who has prepared a branch must learn of an operator's decision, and be able to forget it.
+func TestOwnerForgetsBranchOfWildcardSubscriber(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			p, w := c.Access().Permissions, []string{"w"}
+			p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "news.eu", Read: w, Write: w, Admin: w})
+		})
+		o, x := r.login("w"), store.Xid{Format: 1, Global: "g", Branch: "b"}
+		r.must(r.login("root").c.Create(queueNamed("t.q")))
+		o.subscribe(Spec{Destination: topicNamed("news.*")})
+		o.send(persistent(topicNamed("news.eu"), "1"), nil)
+		d, tx := o.expect("1")[0], o.begin(x)
+		r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
+		o.send(persistent(queueNamed("t.q"), "2"), tx)
+		_, err := o.prepare(x)
+		r.must(err)
+		r.must(r.b.EndBranch(t.Context(), x.String(), false))
+		if len(o.c.Branches()) != 1 {
+			t.Error("recover omits the user's own branch")
+		}
+		if err := wait(t, func(done func(error)) { o.c.ForgetBranch(x, done) }); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// An operator repeats the command while the log is slow.
+func TestRepeatedDecisionKeepsTheUses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withPermissions)
+		root, x := r.login("root"), store.Xid{Format: 1, Global: "g", Branch: "b"}
+		root.send(persistent(topicNamed("t.a"), "1"), root.begin(x))
+		_, err := root.prepare(x)
+		r.must(err)
+		end := func() { _ = r.b.EndBranch(t.Context(), x.String(), false) }
+		r.whilePaused(time.Millisecond, end, end)
+		o := r.login("r")
+		if len(o.c.Branches()) != 0 {
+			t.Error("a user without the permission sees the branch")
+		}
+		if err := wait(t, func(done func(error)) { o.c.ForgetBranch(x, done) }); KindOf(err) != KindSecurity {
+			t.Errorf("a user without the permission forgets the branch: %v", err)
 		}
 	})
 }

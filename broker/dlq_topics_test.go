@@ -1,0 +1,102 @@
+package broker
+
+import (
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/message"
+)
+
+// The policy of the message's topic keeps its dead letters.
+func TestSeveralTopicsKeepWhatTheTopicKeeps(t *testing.T) {
+	discard := policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard })
+	for name, c := range map[string]struct {
+		entries []Entry
+		from    string
+	}{
+		"list":           {[]Entry{{Pattern: "a.>", Policy: discard}, {Pattern: "a.orders.eu", Policy: DefaultPolicy()}}, "a.cpu,a.orders.eu"},
+		"specific entry": {[]Entry{{Pattern: "a.>", Policy: discard}, {Pattern: "a.orders.eu", Policy: DefaultPolicy()}}, "a.>"},
+		"narrower entry": {[]Entry{{Pattern: "a.*", Policy: discard}}, "a.>"},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(cfg *Config) { cfg.Policies.Entries = c.entries })
+			spec := Spec{Destination: topicNamed(c.from), DurableName: "s"}
+			a := r.connect("a")
+			a.subscribe(spec)
+			a.c.Close()
+			r.connect("").sends(topicNamed("a.orders.eu"), 1, 1)
+			r.reject(spec, "a")
+			if n := r.depth(sharedDLQ); n != 1 {
+				t.Errorf("%d dead letters and %d bin entries", n, len(r.b.InBin()))
+			}
+		})
+	}
+}
+
+// The plugins keep the failed messages of orders.eu.big, so a wildcard subscription must keep them too.
+func TestWildcardSubscriptionAndPlugins(t *testing.T) {
+	for name, ps := range map[string]Policies{
+		"fallbackToDeadLetter": {DropUnmatched: "line 1", Redelivery: []Redelivery{{Kind: message.Topic, Pattern: "orders.eu.>"}}},
+		"dropOnly":             {Drop: Drop{Only: []*regexp.Regexp{regexp.MustCompile(`^(?:orders\.[^.]+)$`)}}},
+	} {
+		for _, topics := range []string{"orders.eu.big", "orders.>"} {
+			simulate(t, name+" "+topics, func(t *testing.T) {
+				r := newRig(t, func(c *Config) { c.Policies = ps })
+				a := r.connect("a")
+				s := a.subscribe(Spec{Destination: topicNamed(topics), DurableName: "s"})
+				r.connect("").send(persistent(topicNamed("orders.eu.big"), "1"), nil)
+				d := a.expect("1")[0]
+				settle(t, s, d, d, Outcome{Result: Poisoned}, nil)
+				advance(time.Minute)
+				if n := r.depth(sharedDLQ); n != 1 {
+					t.Errorf("%d dead letters, want 1", n)
+				}
+			})
+		}
+	}
+}
+
+// The policy of shop.orders has no limit, so it destroys no non-persistent message.
+func TestSeveralTopicsKeepNonPersistentOverflow(t *testing.T) {
+	for _, topics := range []string{"shop.orders", "shop.clicks,shop.orders", "shop.>"} {
+		simulate(t, topics, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{
+					{Pattern: "shop.>", Policy: policyWith(func(p *Policy) { p.Overflow, p.QueueMessages = OverflowDropOldest, 2 })},
+					{Pattern: "shop.orders", Policy: DefaultPolicy()},
+				}
+			})
+			a := r.connect("a")
+			a.subscribe(Spec{Destination: topicNamed(topics), DurableName: "s", Prefetch: 1})
+			r.connect("").sendVolatile(topicNamed("shop.orders"), "1", "2", "3", "4", "5", "6")
+			advance(time.Minute)
+			pending, _ := a.c.Backlogs()
+			if kept := pending[[2]string{"a", "s"}] + r.depth(sharedDLQ); kept != 6 {
+				t.Errorf("%d of 6 messages are pending or dead-lettered", kept)
+			}
+		})
+	}
+}
+
+// The policy of shop.orders redelivers without a limit, so a failure destroys nothing.
+func TestSeveralTopicsKeepUnlimitedRedelivery(t *testing.T) {
+	for _, topics := range []string{"shop.orders", "shop.clicks,shop.orders", "shop.>"} {
+		simulate(t, topics, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies.DropExceeded = "line 1"
+				c.Policies.Redelivery = []Redelivery{{Pattern: "shop.>", Max: 0}, {Pattern: "shop.orders", Max: -1}}
+			})
+			a := r.connect("a")
+			s := a.subscribe(Spec{Destination: topicNamed(topics), DurableName: "s"})
+			r.connect("").send(persistent(topicNamed("shop.orders"), "1"), nil)
+			d := a.expect("1")[0]
+			settle(t, s, d, d, Outcome{Result: Rejected}, nil)
+			advance(time.Minute)
+			pending, _ := a.c.Backlogs()
+			if kept := pending[[2]string{"a", "s"}] + r.depth(sharedDLQ); kept != 1 {
+				t.Error("the message was destroyed")
+			}
+		})
+	}
+}
