@@ -696,7 +696,7 @@ func (c *localConn) mayForget(x store.Xid) error {
 
 const (
 	useFormat       = "%d,%d,%x"
-	maxRecordedUses = 6 // with the longest names, the record still fits into a header
+	maxRecordedUses = store.MaxHeader / 4 // bytes; beyond them, wildcards replace the names
 )
 
 func endedBranchKey(x store.Xid) string { return "x" + x.String() }
@@ -707,11 +707,11 @@ func (r *master) recordUses(op string, b *branch) error {
 	if r.cfg.Store.Branch(b.xid).State != store.BranchPrepared {
 		return nil // another decision was first
 	}
-	var all []string
+	uses := map[destinationUse]struct{}{}
 	add := func(u destinationUse) {
 		parts, _ := u.dest.Split() // the send or the subscription has checked the list
 		for _, d := range parts {
-			all = append(all, fmt.Sprintf(useFormat, d.Kind, u.right, d.Name))
+			uses[destinationUse{u.right, d}] = struct{}{}
 		}
 	}
 	for _, t := range r.cfg.Store.Touches(b.xid) {
@@ -728,9 +728,19 @@ func (r *master) recordUses(op string, b *branch) error {
 			add(u)
 		}
 	}
-	slices.Sort(all) // temporary destinations, which every user may use by default, come last
-	all = slices.Compact(all)
-	record := append([]string{hex.EncodeToString([]byte(owner))}, all[:min(len(all), maxRecordedUses)]...)
+	var all []string
+	size := 0
+	for u := range uses {
+		size += len(u.dest.Name) + len(useFormat)
+	}
+	for u := range uses {
+		if size > maxRecordedUses {
+			u.dest.Name = ">"
+		}
+		all = append(all, fmt.Sprintf(useFormat, u.dest.Kind, u.right, u.dest.Name))
+	}
+	slices.Sort(all)
+	record := slices.Insert(slices.Compact(all), 0, hex.EncodeToString([]byte(owner)))
 	r.retained.state.set(brokerRecords, endedBranchKey(b.xid), strings.Join(record, ";"))
 	return r.retained.state.sync(op)
 }
@@ -750,9 +760,15 @@ func (g *txWork) destinations() map[destinationUse]struct{} {
 		all[destinationUse{access.Write, g.sends[i].msg.Destination}] = struct{}{}
 	}
 	for _, a := range g.acks {
-		all[destinationUse{access.Read, a.source.box.dest}] = struct{}{}
-		for _, other := range a.more {
-			all[destinationUse{access.Read, other.source.box.dest}] = struct{}{}
+		for _, d := range a.held {
+			if d.source == nil {
+				continue
+			}
+			from := d.source.box.dest
+			if d.source.box.isTopicSubscriber() { // its wildcard may cover topics that the user may not read
+				from = d.Destination
+			}
+			all[destinationUse{access.Read, from}] = struct{}{}
 		}
 	}
 	return all

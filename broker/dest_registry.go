@@ -583,6 +583,9 @@ func (x *nameIndex) overlapping(pattern string) iter.Seq[string] {
 	}
 }
 
+// PathSeparators returns Virtual.PathSeparators, which no reload changes.
+func (b *Broker) PathSeparators() string { return b.cfg.Virtual.PathSeparators }
+
 // dotted replaces Virtual.PathSeparators in a destination's name with dots, as ActiveMQ's
 // destinationPathSeparatorPlugin does. Every request of a client converts its destination before
 // the permission check.

@@ -702,3 +702,49 @@ func TestRepeatedDecisionKeepsTheUses(t *testing.T) {
 		}
 	})
 }
+
+// A transaction manager that reconnects as a guest, or recovers as another user with the same permissions, must find
+// and commit a branch that has consumed from a wildcard subscription.
+func TestRecoveryOfBranchOfWildcardSubscriber(t *testing.T) {
+	r := newRig(t, withPermissions)
+	root, app := r.login("root"), r.login("rw")
+	r.must(root.c.Create(queueNamed("t.out")))
+	s := app.subscribe(Spec{Destination: topicNamed("*.prices"), Prefetch: 10})
+	root.send(persistent(topicNamed("t.prices"), "1"), nil)
+	d, tx := app.expect("1")[0], app.begin(branchName)
+	r.must(wait(t, func(done func(error)) { s.Ack(d, false, tx, done) }))
+	app.send(persistent(queueNamed("t.out"), "2"), tx)
+	_, err := app.prepare(branchName)
+	r.must(err)
+	app.c.Close()
+	recovery := r.login("rwa") // has every permission of rw
+	if n := len(recovery.c.Branches()); n != 1 {
+		t.Errorf("recover lists %d branches, want 1", n)
+	}
+	if err := recovery.commit(branchName, false); err != nil {
+		t.Errorf("commit: %v", err)
+	}
+}
+
+// A user who may not end a branch must not forget it, however many destinations it has used.
+func TestForgetChecksEveryDestination(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		withPermissions(c)
+		p, root := c.Access().Permissions, []string{"root"}
+		p.Entries = append(p.Entries, access.Entry{Kind: access.Queue, Pattern: "vault", Read: root, Write: root, Admin: root})
+	})
+	root, other := r.login("root"), r.login("w")
+	x := store.Xid{Format: 1, Global: "g", Branch: "b"}
+	tx := root.begin(x)
+	for i := range 6 {
+		root.send(persistent(queueNamed(fmt.Sprint("t.q", i)), "x"), tx)
+	}
+	root.send(persistent(queueNamed("vault"), "x"), tx)
+	_, err := root.prepare(x)
+	r.must(err)
+	wantSecurity(t, other.commit(x, false))
+	r.must(r.b.EndBranch(t.Context(), x.String(), false))
+	if err := wait(t, func(done func(error)) { other.c.ForgetBranch(x, done) }); KindOf(err) != KindSecurity {
+		t.Errorf("forget by a user without a permission for vault: %v; the owner's commit now returns: %v", err, root.commit(x, false))
+	}
+}

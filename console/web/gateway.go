@@ -83,11 +83,15 @@ func nameInPath(r *http.Request) string {
 	return strings.TrimSpace(strings.ReplaceAll(strings.Trim(strings.TrimPrefix(r.URL.Path, messagesPath), "/"), "/", "."))
 }
 
-// destination parses the destination of a request. A name without a type is a topic.
-func (g *gateway) destination(r *http.Request) (message.Destination, error) {
+// destination parses the destination of a request. A name without a type is a topic. b may be nil.
+func (g *gateway) destination(r *http.Request, b *broker.Broker) (message.Destination, error) {
 	name := cmp.Or(r.FormValue("destination"), nameInPath(r))
-	if (name != nameInPath(r) || strings.ContainsAny(name, ",*>")) && g.pathOnly() {
-		return message.Destination{}, fmt.Errorf("%w: jetty.xml restricts single destinations, so use %s/NAME, without a list, a wildcard or the parameter destination", model.ErrForbidden, messagesPath)
+	special := ",*>"
+	if b != nil {
+		special += strings.ReplaceAll(b.PathSeparators(), ".", "")
+	}
+	if (name != nameInPath(r) || strings.ContainsAny(name, special)) && g.pathOnly() {
+		return message.Destination{}, fmt.Errorf("%w: jetty.xml restricts single destinations, so use %s/NAME, without a list, a wildcard, the broker's pathSeparator or the parameter destination", model.ErrForbidden, messagesPath)
 	}
 	prefix, rest, typed := strings.Cut(name, "://")
 	d := message.Destination{Kind: message.Topic, Name: name}
@@ -124,7 +128,7 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 		g.readers.unsubscribe(keyOf(s, r.FormValue("clientId")))
 		return nil
 	}
-	to, err := g.destination(r)
+	to, err := g.destination(r, b)
 	if err != nil {
 		return err
 	}
@@ -232,9 +236,12 @@ func setHeaders(m *message.Message, r *http.Request) error {
 
 // get receives one message. It acknowledges the message only after writing it to the client.
 func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) error {
-	from, err := g.destination(r)
+	b, elsewhere := s.Serving()
+	from, err := g.destination(r, b)
 	if err != nil {
 		return err
+	} else if elsewhere != nil {
+		return s.Elsewhere(elsewhere)
 	}
 	wait := maxReadTimeout
 	if text := r.FormValue("readTimeout"); text != "" {

@@ -348,3 +348,26 @@ func TestIndependentRestrictionsCoverEverySpelling(t *testing.T) {
 		})
 	})
 }
+
+// With <destinationPathSeparatorPlugin pathSeparator=":"/>, pay:out is another spelling of pay.out.
+func TestConstraintCoversThePathSeparator(t *testing.T) {
+	s := restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("/api/message/pay/*", "admin", "true", ""), "")
+	s.Station = station.New(t, broker.Config{Name: "localhost", Virtual: broker.Virtual{PathSeparators: ":"}})
+	s.Send(t, "pay.out", "secret")
+	server := web.New(web.Config{Model: s.Model, Scheme: "http", Logger: slog.New(slog.DiscardHandler), Policy: s.slaveConfig.Policy,
+		Realm: s.slaveConfig.Realm, Guard: func() *access.Guard { return nil }})
+	s.servers[0] = server
+	var running sync.WaitGroup
+	running.Go(func() { server.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	for _, request := range []string{
+		"GET /api/message/pay.out?type=queue&readTimeout=500",
+		"GET /api/message/pay:out?type=queue&readTimeout=500",
+		"POST /api/message/pay:out?type=queue",
+		"POST /api/message/ActiveMQ:Scheduler:Management?AMQ_SCHEDULER_ACTION=BROWSE&JMSReplyTo=queue://pay.out",
+	} {
+		if got, body := s.send(by("viewer", request, 0)); got != 403 {
+			t.Errorf("%s: got %d %q, want 403", request, got, body)
+		}
+	}
+}
