@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/internal/relaywire"
@@ -179,6 +180,9 @@ func (rc *relayConn) open(l relaywire.Login, isNew bool) error {
 	if err != nil {
 		return err
 	}
+	if l.FormerID != "" && r.hasSuccessor(l, rc.rl.node) {
+		return &Error{Kind: KindUnknown, Op: "connect", Detail: "the client has continued on another connection, which its held sends must not follow"}
+	}
 	info := ConnInfo{
 		ID: l.ID, Protocol: l.Protocol, ClientID: l.ClientID, Steal: l.Steal && isNew, User: l.User, Remote: l.Remote, Via: l.Via,
 		MaxConsumers: l.MaxConsumers, MaxProducers: l.MaxProducers, Node: rc.rl.node, Resumes: l.Resumes, StopsAtLimit: l.StopsAtLimit, DuplexName: l.DuplexName, DuplexURL: l.DuplexURL,
@@ -195,6 +199,19 @@ func (rc *relayConn) open(l relaywire.Login, isNew bool) error {
 	c.refreshPrincipal() // a concurrent AccessChanged may have missed the new connection
 	r.observe(Event{Kind: ConnectionStarted, Conn: c.public()})
 	return nil
+}
+
+// hasSuccessor reports whether a connection on another node has taken over from a salvaged one.
+func (r *master) hasSuccessor(l relaywire.Login, node string) bool {
+	r.conns.Lock()
+	all := []*localConn{r.conns.ids[l.FormerID]}
+	if l.Steal && l.FormerClientID != "" {
+		all = append(all, r.conns.clients[clientKey{id: l.FormerClientID}])
+	}
+	r.conns.Unlock()
+	return slices.ContainsFunc(all, func(c *localConn) bool {
+		return c != nil && c.info.Node != node && c.info.User == l.User && !c.edgeLost()
+	})
 }
 
 // relayedPrincipal returns this master's permissions for a user whom an edge has authenticated.
