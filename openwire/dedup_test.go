@@ -1,10 +1,14 @@
 package openwire
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"strconv"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/seed"
@@ -187,6 +191,42 @@ func TestResendOfUnloggedMessage(t *testing.T) {
 			p.mustSucceed(m)
 			p.mustSucceed(last)
 			d.receive("last")
+		})
+	}
+}
+
+// A slave loses the master for two seconds. Its failover client continues on another node, and resends its message there.
+func TestNoSalvageAfterTheClientHasReconnected(t *testing.T) {
+	for _, name := range []string{"the slave sees the close", "the old socket stays open"} {
+		solo.Run(t, name, func(t *testing.T) {
+			n := solo.Start(t, broker.Config{})
+			a, b := n.AddEdge("a"), n.AddEdge("b")
+			at := func(e *solo.Edge) (address string) {
+				return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e.Broker(), Options{}) })
+			}
+			addressA, addressB := at(a), at(b)
+			old := login(t, addressA, "c", failover(false))
+			old.send("q", "1")
+			a.Detach()
+			synctest.Wait()
+			held := old.message("q", "2")
+			held.Head = wire.Head{CommandID: 99, ResponseRequired: true}
+			old.write(held)
+			synctest.Wait()
+			if name == "the slave sees the close" {
+				old.conn.Close()
+			}
+			time.Sleep(time.Second)
+			p := login(t, addressB, "c", failover(true))
+			p.sent = old.sent
+			p.mustSucceed(held)
+			p.send("q", "3")
+			time.Sleep(time.Second)
+			<-a.Attach()
+			time.Sleep(time.Second)
+			p.send("q", "4")
+			p.consume("q", 1, 10)
+			p.receive("1", "2", "3", "4")
 		})
 	}
 }
