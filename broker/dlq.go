@@ -189,39 +189,44 @@ type letterFate struct {
 }
 
 // fateOf decides the fate of an undeliverable message. In a durable subscription to several topics, the policy of
-// the message's own topic decides, as in ActiveMQ. Only a message that both policies discard is destroyed.
+// the message's own topic decides, as in ActiveMQ. Only a message that the subscription's policy also discards is destroyed.
 func (b *mailbox) fateOf(e *queue.Entry, m *message.Message, cause queue.Cause) letterFate {
-	volatile, p := b.nonPersistent(e, m), &b.policy().DeadLetter
-	if b.durable != nil && b.wildcard {
-		if own := b.topicDeadLetter(m, cause); !own.discards(volatile, cause) {
-			p = own
+	volatile, p := b.nonPersistent(e, m), b.policy().DeadLetter
+	if b.durable != nil && b.wildcard && !b.shard.r.rules().Policies.Drop.All {
+		names := b.topicsOf(m)
+		if len(names) == 0 && p.discards(volatile, cause) { // the rules have changed, so the topic is unknown
+			p = DefaultPolicy().DeadLetter
+		}
+		for _, name := range names {
+			if own := b.topicDeadLetter(name, cause); !own.discards(volatile, cause) {
+				p = own
+				break
+			}
 		}
 	}
 	if b.isTopicSubscriber() || p.discards(volatile, cause) {
 		return letterFate{discarded: true}
 	}
-	return letterFate{to: b.deadLettersTo(p, m, cause), life: p.Expiration}
+	return letterFate{to: b.deadLettersTo(&p, m, cause), life: p.Expiration}
 }
 
-// topicDeadLetter returns the dead letter policy of the topic of m. If the limits of that topic might not have
-// removed the message, the result keeps it.
-func (b *mailbox) topicDeadLetter(m *message.Message, cause queue.Cause) *DeadLetter {
-	sub, topic := b.policy(), b.shard.r.policy(b.destination(m))
-	agrees := true
-	switch cause {
-	case queue.Overflow:
-		agrees = topic.Overflow == sub.Overflow && topic.QueueMessages == sub.QueueMessages && topic.QueueBytes == sub.QueueBytes
-	case queue.Rejected, queue.Exhausted:
-		agrees = topic.MaxRedeliveries == sub.MaxRedeliveries && (topic.RedeliveryDelay > 0) == (sub.RedeliveryDelay > 0)
-	}
+// topicDeadLetter returns the dead letter policy of one topic of a subscription. If the limits of that topic might not
+// have removed the message, the result keeps it.
+func (b *mailbox) topicDeadLetter(name string, cause queue.Cause) DeadLetter {
+	sub, topic := b.policy(), b.shard.r.policy(message.Destination{Kind: message.Topic, Name: name})
+	asStrict := func(limit, other int64) bool { return other <= 0 || limit > 0 && limit <= other }
 	p := topic.DeadLetter
-	if !agrees {
+	switch {
+	case cause == queue.Expired, cause == queue.Rejected && topic.RedeliveryDelay <= 0:
+	case cause == queue.Overflow && topic.Overflow == OverflowDropOldest && asStrict(topic.QueueMessages, sub.QueueMessages) && asStrict(topic.QueueBytes, sub.QueueBytes):
+	case (cause == queue.Exhausted || cause == queue.Rejected && sub.RedeliveryDelay > 0) && asStrict(int64(topic.MaxRedeliveries)+1, int64(sub.MaxRedeliveries)+1):
+	default:
 		if p.Kind == DeadLetterDiscard {
 			p = DefaultPolicy().DeadLetter
 		}
-		p.ProcessFailed, p.ProcessNonPersistent, p.Expiration = true, true, 0
+		p.ProcessFailed, p.ProcessNonPersistent, p.TopicForTopics, p.Expiration = true, true, false, 0
 	}
-	return &p
+	return p
 }
 
 // deadLettersTo returns the dead letter destination for a message of the mailbox, or the zero

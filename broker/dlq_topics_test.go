@@ -100,3 +100,129 @@ func TestSeveralTopicsKeepUnlimitedRedelivery(t *testing.T) {
 		})
 	}
 }
+
+// Both policies discard their overflow, and the topic has the lower limit.
+func TestStricterTopicAgreesToDiscard(t *testing.T) {
+	bounded := func(n int64) Policy {
+		return policyWith(func(p *Policy) {
+			p.Overflow, p.QueueMessages, p.DeadLetter.Kind = OverflowDropOldest, n, DeadLetterDiscard
+		})
+	}
+	for _, topic := range []string{"prices.other", "prices.fx"} {
+		simulate(t, topic, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{
+					{Kind: message.Topic, Pattern: "prices.>", Policy: bounded(10)},
+					{Kind: message.Topic, Pattern: "prices.fx", Policy: bounded(2)},
+				}
+			})
+			a := r.connect("a")
+			a.subscribe(Spec{Destination: topicNamed("prices.>"), DurableName: "s"})
+			a.c.Close()
+			r.connect("").sends(topicNamed(topic), 1, 200)
+			advance(time.Minute)
+			if n := r.depth(sharedDLQ); n != 0 {
+				t.Errorf("%d dead letters, although both policies discard them", n)
+			}
+		})
+	}
+}
+
+// Without a redelivery delay, both policies discard a rejected message at once.
+func TestDropAllCoversSeveralTopics(t *testing.T) {
+	simulate(t, "rejected", func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies.Drop.All = true
+			c.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "prices.fx", Policy: policyWith(func(p *Policy) { p.MaxRedeliveries = 1 })}}
+		})
+		a := r.connect("a")
+		s := a.subscribe(Spec{Destination: topicNamed("prices.>"), DurableName: "s"})
+		r.connect("").send(persistent(topicNamed("prices.fx"), "1"), nil)
+		d := a.expect("1")[0]
+		settle(t, s, d, d, Outcome{Result: Poisoned}, nil)
+		advance(time.Minute)
+		if n := r.depth(sharedDLQ); n != 0 {
+			t.Errorf("%d dead letters despite dropAll", n)
+		}
+	})
+}
+
+// The wildcard's policy keeps its overflow in a queue, and the topic's policy has no limit.
+func TestTwoKeepingPoliciesKeep(t *testing.T) {
+	for name, topics := range map[string][2]string{
+		"own topic": {"shop.orders", "shop.orders"}, "other topic": {"shop.>", "shop.clicks"}, "both": {"shop.>", "shop.orders"},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{
+					{Kind: message.Topic, Pattern: "shop.>", Policy: policyWith(func(p *Policy) { p.Overflow, p.QueueMessages = OverflowDropOldest, 2 })},
+					{Kind: message.Topic, Pattern: "shop.orders", Policy: policyWith(func(p *Policy) {
+						p.DeadLetter.Kind, p.DeadLetter.TopicForTopics = DeadLetterIndividual, true
+					})},
+				}
+			})
+			a := r.connect("a")
+			a.subscribe(Spec{Destination: topicNamed(topics[0]), DurableName: "s"})
+			a.c.Close()
+			r.connect("").sends(topicNamed(topics[1]), 1, 6)
+			advance(time.Minute)
+			pending, _ := r.connect("a").c.Backlogs()
+			if kept := pending[[2]string{"a", "s"}] + r.depth(sharedDLQ) + r.depth(queueNamed("ActiveMQ.DLQ.Topic.shop.orders")); kept != 6 {
+				t.Errorf("%d of 6 messages are pending or dead-lettered; bin: %+v", kept, r.b.InBin())
+			}
+		})
+	}
+}
+
+// The subscription has one copy for both topics, and the policy of a.orders keeps it.
+func TestMessageOfTwoTopicsIsKeptByEither(t *testing.T) {
+	for _, to := range []string{"a.orders,a.cpu", "a.cpu,a.orders", "a.in"} {
+		simulate(t, to, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{
+					{Kind: message.Topic, Pattern: "a.>", Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard })},
+					{Kind: message.Topic, Pattern: "a.orders", Policy: DefaultPolicy()},
+				}
+				c.Virtual.Composites = []Composite{{Destination: topicNamed("a.in"), ForwardOnly: true, Forward: []Forward{{topicNamed("a.cpu"), ""}, {topicNamed("a.orders"), ""}}}}
+			})
+			spec := Spec{Destination: topicNamed("a.>"), DurableName: "s"}
+			a := r.connect("a")
+			a.subscribe(spec)
+			a.c.Close()
+			r.connect("").sends(topicNamed(to), 1, 1)
+			r.reject(spec, "a")
+			advance(time.Minute)
+			if n := r.depth(sharedDLQ); n != 1 {
+				t.Errorf("%d dead letters and %d bin entries", n, len(r.b.InBin()))
+			}
+		})
+	}
+}
+
+// The message has reached the subscription through a.orders. A reload then removes the rule.
+func TestMessageOfAnUnknownTopicIsKept(t *testing.T) {
+	simulate(t, "reload", func(t *testing.T) {
+		ps := Policies{
+			Default: &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard })},
+			Entries: []Entry{{Kind: message.Topic, Pattern: "a.orders", Policy: DefaultPolicy()}},
+		}
+		r := newRig(t, func(c *Config) {
+			c.Policies = ps
+			c.Virtual.Composites = []Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []Forward{{topicNamed("a.orders"), ""}}}}
+		})
+		spec := Spec{Destination: topicNamed("a.>"), DurableName: "s"}
+		a := r.connect("a")
+		a.subscribe(spec)
+		a.c.Close()
+		r.connect("").sends(queueNamed("in"), 1, 2)
+		r.makeDeadLetters(spec, "a", 1)
+		if err := r.b.Reload(Rules{Policies: ps}); err != nil {
+			t.Fatal(err)
+		}
+		r.reject(spec, "a")
+		advance(time.Minute)
+		if n := r.depth(sharedDLQ); n != 2 {
+			t.Errorf("%d dead letters and %d bin entries, want 2 dead letters", n, len(r.b.InBin()))
+		}
+	})
+}

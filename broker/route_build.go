@@ -514,6 +514,18 @@ func (r *master) asDelivered(d message.Destination, m *message.Message) *message
 // bridgePrefix begins the name of a durable subscription that a network bridge owns.
 const bridgePrefix = "NC-DS_"
 
+// topicsOf returns the topics through which the current rules lead a message to a durable subscription.
+func (b *mailbox) topicsOf(m *message.Message) (names []string) {
+	if rt, err := b.shard.r.plannedRoute(m.Destination); err == nil {
+		for _, l := range rt.toTopics {
+			if b.subscribesTo(l.to.Name) && l.takes(m) && !slices.Contains(names, l.to.Name) {
+				names = append(names, l.to.Name)
+			}
+		}
+	}
+	return names
+}
+
 // subscribedTopic returns the topic through which a message reached a durable subscription. If the
 // message arrived through several topics, the subscription of a bridge gets a list of all of them,
 // because the bridge forwards a single message for all these topics.
@@ -524,12 +536,8 @@ func (b *mailbox) subscribedTopic(m *message.Message) message.Destination {
 		if b.wildcard || b.subscribesTo(sent.Name) {
 			return sent
 		}
-	} else if rt, err := r.plannedRoute(sent); err == nil {
-		for _, l := range rt.toTopics {
-			if b.subscribesTo(l.to.Name) && l.takes(m) && !slices.Contains(names, l.to.Name) {
-				names = append(names, l.to.Name)
-			}
-		}
+	} else {
+		names = b.topicsOf(m)
 	}
 	switch {
 	case !b.wildcard && (len(names) == 0 || slices.Contains(names, b.dest.Name)):
