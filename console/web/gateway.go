@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/payload"
+	"github.com/quorate/quorate/internal/webaccess"
 	"github.com/quorate/quorate/message"
 )
 
@@ -37,11 +38,11 @@ func isGatewayRequest(r *http.Request) bool {
 // A gateway sends and receives messages over HTTP, like ActiveMQ's MessageServlet.
 type gateway struct {
 	readers  readers
-	pathOnly func() bool // reports whether a request must name one destination, in its path
+	patterns func() []webaccess.PathSpec // if there are any, a request must name one destination, in its path
 }
 
-func newGateway(pathOnly func() bool) http.Handler {
-	return &gateway{pathOnly: pathOnly, readers: readers{all: map[readerKey]*reader{}}}
+func newGateway(patterns func() []webaccess.PathSpec) http.Handler {
+	return &gateway{patterns: patterns, readers: readers{all: map[readerKey]*reader{}}}
 }
 
 // ServeHTTP implements http.Handler.
@@ -86,11 +87,16 @@ func nameInPath(r *http.Request) string {
 // destination parses the destination of a request. A name without a type is a topic. b may be nil.
 func (g *gateway) destination(r *http.Request, b *broker.Broker) (message.Destination, error) {
 	name := cmp.Or(r.FormValue("destination"), nameInPath(r))
-	special := ",*>"
+	patterns, separators := g.patterns(), ""
 	if b != nil {
-		special += strings.ReplaceAll(b.PathSeparators(), ".", "")
+		separators = strings.NewReplacer(".", "", "/", "").Replace(b.PathSeparators())
 	}
-	if (name != nameInPath(r) || strings.ContainsAny(name, special)) && g.pathOnly() {
+	for _, p := range patterns {
+		if strings.ContainsAny(strings.TrimPrefix(string(p), messagesPath), separators) {
+			return message.Destination{}, fmt.Errorf("%w: the pattern %s in jetty.xml contains the broker's pathSeparator: write it with dots", model.ErrForbidden, p)
+		}
+	}
+	if len(patterns) > 0 && (name != nameInPath(r) || strings.ContainsAny(name, ",*>"+separators)) {
 		return message.Destination{}, fmt.Errorf("%w: jetty.xml restricts single destinations, so use %s/NAME, without a list, a wildcard, the broker's pathSeparator or the parameter destination", model.ErrForbidden, messagesPath)
 	}
 	prefix, rest, typed := strings.Cut(name, "://")
@@ -136,7 +142,7 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 	if err := setHeaders(m, r); err != nil {
 		return err
 	}
-	if broker.IsRequest(to) && !m.ReplyTo.IsZero() && g.pathOnly() { // the answer could reach any destination
+	if broker.IsRequest(to) && !m.ReplyTo.IsZero() && len(g.patterns()) > 0 { // the answer could reach any destination
 		if err := s.May(model.Admin, "request a reply while jetty.xml restricts single destinations"); err != nil {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/testkit/station"
+	"github.com/quorate/quorate/internal/webaccess"
 )
 
 // TestSlowLogin checks that a login that hangs on an LDAP server does not block other clients.
@@ -38,7 +39,7 @@ func TestSlowLogin(t *testing.T) {
 
 func TestReaderEndsWithItsToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		st, g := station.New(t, broker.Config{}), newGateway(func() bool { return false }).(*gateway)
+		st, g := station.New(t, broker.Config{}), newGateway(func() []webaccess.PathSpec { return nil }).(*gateway)
 		get := func(query string) int {
 			w, ctx := httptest.NewRecorder(), st.Model.With(model.User{Name: "ann", Client: true}).Into(t.Context())
 			g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, messagesPath+"/news?"+query, nil))
@@ -63,7 +64,7 @@ func TestResetOfStatisticsNeedsAnOperator(t *testing.T) {
 	for role, want := range map[model.Role]int{model.Monitor: http.StatusForbidden, model.Operator: http.StatusOK} {
 		w, ctx := httptest.NewRecorder(), st.Model.With(model.User{Name: "ann", Role: role, Client: true, OfBroker: true}).Into(t.Context())
 		const request = messagesPath + "/ActiveMQ.Statistics.Broker?JMSReplyTo=queue://r&ActiveMQ.Statistics.Broker.Reset=true"
-		if newGateway(func() bool { return false }).ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, request, nil)); w.Code != want {
+		if newGateway(func() []webaccess.PathSpec { return nil }).ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, request, nil)); w.Code != want {
 			t.Errorf("%v: status %d, want %d", role, w.Code, want)
 		}
 	}

@@ -155,10 +155,13 @@ func patternForName(group []webaccess.PathSpec, name string) (best webaccess.Pat
 	return best, string(best)
 }
 
-// restrictsDestinations reports whether jetty.xml has rules for single destinations of /api/message.
-func (s *Server) restrictsDestinations() bool {
-	latest := s.cfg.LatestPolicy()
-	return len(s.cfg.Policy.Below(messagesPath)) > 0 || latest != nil && len(latest.Below(messagesPath)) > 0
+// destinationPatterns returns the patterns of jetty.xml for single destinations of /api/message.
+func (s *Server) destinationPatterns() []webaccess.PathSpec {
+	groups := s.cfg.Policy.Below(messagesPath)
+	if latest := s.cfg.LatestPolicy(); latest != nil {
+		groups = append(groups, latest.Below(messagesPath)...)
+	}
+	return slices.Concat(groups...)
 }
 
 func messageAction(r *http.Request) string {

@@ -371,3 +371,42 @@ func TestConstraintCoversThePathSeparator(t *testing.T) {
 		}
 	}
 }
+
+// The suffix patterns of a stock jetty.xml protect pages. They must not disable the parameter destination.
+func TestStockSuffixPatternsKeepTheDestinationParameter(t *testing.T) {
+	for name, pages := range map[string]string{"with /api/*": "/*,/api/*,/admin/*,*.jsp", "pages only": "*.jsp", "default": "/"} {
+		t.Run(name, func(t *testing.T) {
+			s := restrictedBy(t, mapping("*.action", "admin", "true", "")+mapping(pages, "user,admin", "true", ""), "")
+			for _, request := range []string{
+				"POST /api/message?destination=queue://orders",
+				"GET /api/message?destination=queue://orders&readTimeout=500",
+			} {
+				if got, body := s.send(by("root", request, 0)); got != 200 {
+					t.Errorf("%s: got %d %q, want 200", request, got, body)
+				}
+			}
+		})
+	}
+}
+
+// With pathSeparator="_", a constraint on pay_out protects the queue pay.out.
+func TestConstraintWrittenWithThePathSeparator(t *testing.T) {
+	s := restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("/api/message/pay_out", "admin", "true", ""), "")
+	s.Station = station.New(t, broker.Config{Name: "localhost", Virtual: broker.Virtual{PathSeparators: "_"}})
+	s.Send(t, "pay_out", "secret")
+	server := web.New(web.Config{Model: s.Model, Scheme: "http", Logger: slog.New(slog.DiscardHandler), Policy: s.slaveConfig.Policy,
+		Realm: s.slaveConfig.Realm, Guard: func() *access.Guard { return nil }})
+	s.servers[0] = server
+	var running sync.WaitGroup
+	running.Go(func() { server.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+	for _, request := range []string{
+		"GET /api/message/pay_out?type=queue&readTimeout=500",
+		"GET /api/message/pay.out?type=queue&readTimeout=500",
+		"POST /api/message/pay/out?type=queue",
+	} {
+		if got, body := s.send(by("viewer", request, 0)); got != 403 {
+			t.Errorf("%s: got %d %q, want 403", request, got, body)
+		}
+	}
+}

@@ -155,7 +155,7 @@ func (s *Server) routes() http.Handler {
 	})
 	protected.Handle(jolokiaPath, agent)
 	protected.Handle(jolokiaPath+"/", agent)
-	gateway := newGateway(s.restrictsDestinations)
+	gateway := newGateway(s.destinationPatterns)
 	protected.Handle("/api/message", gateway)
 	protected.Handle("/api/message/", gateway)
 	protected.Handle("/api/v1/", api.Handler())

@@ -71,6 +71,9 @@ func (p *Policy) AdmitsBelow(method, directory string, meets func(Requirement) b
 	})
 }
 
+// pageSuffixes are the patterns for the files of ActiveMQ's console.
+var pageSuffixes = []PathSpec{"*.jsp", "*.action", "*.html", "*.css", "*.js", "*.png", "*.gif", "*.jpg", "*.ico"}
+
 // Below returns the patterns of the constraints and address lists that cover only some paths below a directory.
 // Only the most specific pattern of each group applies to a path.
 func (p *Policy) Below(directory string) (groups [][]PathSpec) {
@@ -80,7 +83,7 @@ func (p *Policy) Below(directory string) (groups [][]PathSpec) {
 		for _, s := range all {
 			if rest, below := strings.CutPrefix(string(s), directory+"/"); below && rest != "" && rest != "*" {
 				group = append(group, s)
-			} else if strings.HasPrefix(string(s), "*.") && !hidesSuffixes {
+			} else if strings.HasPrefix(string(s), "*.") && !hidesSuffixes && !slices.Contains(pageSuffixes, s) {
 				groups = append(groups, []PathSpec{s})
 			}
 		}
