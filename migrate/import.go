@@ -111,6 +111,9 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 	if !im.to.isQuorate() {
 		return fmt.Errorf("%s is not a Quorate broker", im.to)
 	}
+	if err := im.awaitClients(ctx); err != nil {
+		return err
+	}
 	if im.ledger, err = readLedger(ctx, im.to); err != nil {
 		return err
 	}
@@ -184,13 +187,34 @@ func (im *importer) importPlace(name string, messages int, run func(*Imported) e
 	if err != nil {
 		r.Problem = err.Error()
 	}
-	// Closing a connection also rolls back the open transaction of a refused batch.
+	im.closeClients() // this also rolls back the open transaction of a refused batch
+	return nil
+}
+
+// awaitClients waits until no connection of an interrupted import has the client id of a subscription, because
+// its last commit must precede the reading of the ledger. An id that stays in use is refused for the whole run.
+func (im *importer) awaitClients(ctx context.Context) error {
+	for _, s := range im.options.Stores {
+		for _, b := range s.Backlogs {
+			if b.Queue != "" || len(b.Messages) == 0 {
+				continue
+			}
+			_, err := im.client(ctx, b.Client)
+			if _, refused := errors.AsType[*peer.Refused](err); err != nil && !refused && !errors.Is(err, errInUse) {
+				return err
+			}
+			im.closeClients()
+		}
+	}
+	return nil
+}
+
+func (im *importer) closeClients() {
 	for client, conn := range im.clients {
 		conn.disconnect()
 		im.conns = slices.DeleteFunc(im.conns, func(other *connection) bool { return other == conn })
 		delete(im.clients, client)
 	}
-	return nil
 }
 
 // openTarget creates a queue or subscription, and returns a writer that sends only to it.
@@ -240,8 +264,7 @@ func (im *importer) listDefinitions(ctx context.Context) error {
 }
 
 // client returns a connection with the client id of a subscription. If the id is in use, client
-// retries only briefly. A long wait for a dead connection is unnecessary: this import holds
-// importClientID, so the broker has already detected the end of any earlier import.
+// retries only briefly.
 func (im *importer) client(ctx context.Context, id string) (*connection, error) {
 	const attempts = 10
 	for i := 1; im.clients[id] == nil; i++ {

@@ -146,7 +146,7 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		}
 		if err != nil && b.Queue != "" && !isConsumerQueue(b.Queue) {
 			im.missing.queues = append(im.missing.queues, b.Queue)
-		} else if err != nil {
+		} else if err != nil && !(im.options.Merge && errors.Is(err, errRedefined)) {
 			im.missing.unplanned = true // its refusal may be permanent
 		}
 	}()

@@ -53,6 +53,9 @@ const clientID = "quorate-migrate"
 
 // A mover holds the connections and the state of one attempt of a migration.
 type mover struct {
+	current      []Subscription // see checkUnchanged
+	currentUntil time.Time
+
 	opt        *Options
 	conns      []*connection // all connections that were opened
 	from, to   *connection
@@ -232,7 +235,7 @@ func (m *mover) run(ctx context.Context) error {
 			return err
 		}
 		dueSoon := m.dueSoon // the old broker may since have delivered these scheduled messages to a queue that the plan does not list
-		m.plan, m.moved = plan, 0
+		m.plan, m.moved, m.current = plan, 0, nil
 		switch err := m.pass(ctx); {
 		case err != nil:
 			return err
@@ -301,6 +304,9 @@ func (m *mover) hasBacklog(ctx context.Context, s *Subscription) (bool, error) {
 		return false, err
 	}
 	defer conn.disconnect()
+	if err := m.checkUnchanged(ctx, s); err != nil {
+		return false, err
+	}
 	r, err := s.open(ctx, conn)
 	if err != nil {
 		return false, err

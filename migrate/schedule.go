@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/sleep"
@@ -102,6 +103,10 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 	m.dueSoon, m.listedJobs = 0, map[string]bool{}
 	shared, excluded, stays := false, map[string]bool{}, map[string]bool{}
 	bytes := 0
+	moves := func(j *job) bool { // a temporary destination stays with its connection
+		to := j.listed.OriginalDestination
+		return m.opt.includes(to) && (to == nil || to.Kind == wire.TypeQueue || to.Kind == wire.TypeTopic || strings.Contains(to.Name, ","))
+	}
 	choose := func(j *job) {
 		jobs, bytes = append(jobs, j), bytes+approxSize(j.listed)
 		for len(jobs) > maxPrefetch/2 || len(jobs) > 1 && bytes > cmp.Or(m.batchLimit, batchBytes) {
@@ -111,7 +116,7 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 	err = list(func(j *job) {
 		shared, m.listedJobs[j.id] = shared || m.listedJobs[j.id], true
 		switch {
-		case !m.opt.includes(j.listed.OriginalDestination):
+		case !moves(j):
 			excluded[j.id] = true
 		case m.missing.mayReceive(j.listed.OriginalDestination):
 			if stays[j.id] = true; !slices.Contains(m.plan.Left, m.missing.left()) {
@@ -136,7 +141,7 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 	held := Left{"scheduled messages", "some have the same job id as a message for a destination that is not part of the move: include all consumer queues of their virtual topic"}
 	err = list(func(j *job) {
 		switch {
-		case !m.opt.includes(j.listed.OriginalDestination) || stays[j.id]:
+		case !moves(j) || stays[j.id]:
 		case !excluded[j.id]:
 			choose(j)
 		case !slices.Contains(m.plan.Left, held):

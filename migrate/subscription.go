@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/wildcard"
@@ -25,16 +26,19 @@ func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, e
 // no other consumer during the move. After an interruption, a record of the message ids is enough
 // to determine which messages have arrived.
 func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
-	if err := m.records.refresh(ctx); err != nil {
-		return err
-	}
 	from, to, err := m.connectBoth(ctx, s)
 	if err != nil {
 		return err
 	}
 	defer from.disconnect()
 	defer to.disconnect()
+	if err := m.records.refresh(ctx); err != nil { // only now has the connection of an interrupted run ended
+		return err
+	}
 	if err := m.checkDefinition(s); err != nil {
+		return err
+	}
+	if err := m.checkUnchanged(ctx, s); err != nil {
 		return err
 	}
 	target, err := s.open(ctx, to)
@@ -111,6 +115,26 @@ func (s *Subscription) topics() []string {
 func (m *mover) checkDefinition(s *Subscription) error {
 	if existing := m.defined[[2]string{s.Client, s.Name}]; existing != nil {
 		return s.checkSameDefinition(existing)
+	}
+	return nil
+}
+
+// longList is the number of subscriptions above which checkUnchanged reuses a recent list.
+const longList = 200
+
+// checkUnchanged returns errInUse if the application has changed or deleted s at the old broker since the survey.
+// Opening s would undo that. The caller holds the client id. A long list is read for at most a fifth of the time.
+func (m *mover) checkUnchanged(ctx context.Context, s *Subscription) (err error) {
+	if began := time.Now(); len(m.current) <= longList || began.After(m.currentUntil) {
+		if m.current, err = m.opt.listDurables(ctx, &brokerState{}); err != nil {
+			return err
+		}
+		m.currentUntil = time.Now().Add(4 * time.Since(began))
+	}
+	if !slices.ContainsFunc(m.current, func(o Subscription) bool {
+		return o.Client == s.Client && o.Name == s.Name && s.checkSameDefinition(&o) == nil
+	}) {
+		return fmt.Errorf("%w: its application has just changed it at the old broker, so run this again", errInUse)
 	}
 	return nil
 }

@@ -184,6 +184,9 @@ func (m *mover) openStream(ctx context.Context, sub *Subscription, clients map[s
 		conns = [2]*connection{from, to}
 		clients[sub.Client] = conns
 	}
+	if err := m.checkUnchanged(ctx, sub); err != nil {
+		return nil, err
+	}
 	r, err := sub.open(ctx, conns[0])
 	s := newStream(sub)
 	s.source, s.to = r, conns[1]
