@@ -101,8 +101,23 @@ func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) 
 			waiting = append(waiting, l)
 		}
 	}
+	if id := d.answeringHalf(); id != "" {
+		waiting = append(waiting, leftover{client: id, inward: true})
+		problems = append(problems, "ActiveMQ's duplex connector has left the subscriptions of client id "+id+" at the other broker: "+
+			"forward their backlog with a temporary connector of the same name there, and delete them")
+	}
 	d.b.reportLeftovers(strings.Join(problems, "; "))
 	return waiting
+}
+
+// answeringHalf returns the client ID with which the remote broker has answered this duplex connector while ActiveMQ
+// ran it, if subscriptions remain. They are not drained, because a connector of that broker can have the same ID.
+func (d *drainer) answeringHalf() string {
+	id := d.b.terms.Name + "_" + d.b.near.Name + inbound + "_" + d.flows[0].remote.Broker().BrokerName
+	if d.b.terms.Duplex && slices.ContainsFunc(d.remote, func(s *wire.ConsumerInfo) bool { return s != nil && s.ClientID == id }) {
+		return id
+	}
+	return ""
 }
 
 // reportLeftovers records the problem of the drainer for the status, and logs a new one.

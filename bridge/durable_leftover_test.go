@@ -1,6 +1,8 @@
 package bridge
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -128,4 +130,13 @@ func TestSplitConnectorKeepsItsBacklog(t *testing.T) {
 	a.awaitTrouble("restore the old name")
 	a.network.Update([]Connector{connector(b)})
 	b.receive(sub, "1")
+}
+
+func TestSubscriptionOfAReplacedDuplexConnectorIsReported(t *testing.T) {
+	east, hub := start(t, "east"), start(t, "hub")
+	hub.subscribe("NC_east_inbound_hub", "t", wire.ConsumerInfo{SubscriptionName: "NC-DS_hub_t"})
+	east.network.Update([]Connector{connector(hub, duplex)})
+	east.await("the report", func() bool {
+		return slices.ContainsFunc(east.network.Bridges(), func(s State) bool { return strings.Contains(s.Trouble, "NC_east_inbound_hub") })
+	})
 }
