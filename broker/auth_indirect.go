@@ -714,14 +714,15 @@ func (r *master) recordUses(op string, b *branch) error {
 			uses[destinationUse{u.right, d}] = struct{}{}
 		}
 	}
+	var owner string
 	for _, t := range r.cfg.Store.Touches(b.xid) {
 		if m, err := message.DecodeHeader(t.Header); err == nil {
+			owner = cmp.Or(owner, wireOf(m).Sender)
 			add(destinationUse{access.Write, m.Destination})
 		} else if box := r.boxOf(t.Queue); box != nil {
 			add(destinationUse{access.Read, box.dest})
 		}
 	}
-	var owner string
 	if tx, prepared := r.branches.get(b); prepared != nil {
 		owner = tx.c.Sender()
 		for u := range prepared.touched {
@@ -765,8 +766,10 @@ func (g *txWork) destinations() map[destinationUse]struct{} {
 				continue
 			}
 			from := d.source.box.dest
-			if d.source.box.isTopicSubscriber() { // its wildcard may cover topics that the user may not read
-				from = d.Destination
+			if d.source.box.isTopicSubscriber() && (hasWildcard(from.Name) || from.Composite()) {
+				if from = d.Destination; hasWildcard(from.Name) {
+					continue // each wildcard may cover topics that the user may not read
+				}
 			}
 			all[destinationUse{access.Read, from}] = struct{}{}
 		}

@@ -204,7 +204,7 @@ func (e *Edge) notified(n *relaywire.Notice) {
 	case n.Kind == relaywire.NoticeClosed:
 		e.later(func() { ec.main.fail(cmp.Or(fromWireError(n.Err), error(errConnectionClosed))) })
 	case n.Kind == relaywire.NoticeNotResumed:
-		e.abandon([]*edgeConn{ec}, fmt.Sprintf("the new master cannot resume it: %v", fromWireError(n.Err)))
+		e.abandon([]*edgeConn{ec}, fmt.Sprintf("the master cannot resume it: %v", fromWireError(n.Err)))
 	case n.Kind == relaywire.NoticeTempLost:
 		ec.backlogLost(nil)
 	case n.Kind == relaywire.NoticeDrain:

@@ -296,7 +296,6 @@ func (s *edgeSalvage) filter(q *edgeRequest) {
 	switch {
 	case q.isOpenSend():
 		if s.gap = s.gap || !q.isSalvageable() || s.uncommitted[q.from]; !s.gap {
-			q.Producer.New = false // the client may have resent it through another node
 			return
 		}
 	case q.outcome != nil, q.isPlainSend(), q.Calls(callStopDeliveries.name, callLeave.name, callClose.name):

@@ -561,3 +561,38 @@ func TestClientReturnsToItsReleasedConnectionAtTheNextMaster(t *testing.T) {
 		})
 	}
 }
+
+// A login cancels the blocked sends of the connection that it replaces. Those of a salvaged connection follow its own sends.
+func TestSuccessorCancelsBlockedSalvagedSends(t *testing.T) {
+	for _, name := range []string{"control", "salvaged"} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, withPolicy(func(p *broker.Policy) { p.QueueMessages = 1 }))
+			info := broker.ConnInfo{ClientID: "device", Steal: true}
+			watcher := k.connect(k.b, "")
+			watcher.subscribe(broker.Spec{Destination: topic("status")})
+			old := connectDeparting(t, k.a, info)
+			old.send(q, "fills the queue")
+			old.send(topic("status"), "idle")
+			watcher.expect("idle")
+			if name == "salvaged" {
+				k.a.Detach()
+				synctest.Wait()
+			}
+			check(t, old.Send(stored(q, "blocked"), nil, nil))
+			check(t, old.Send(stored(topic("status"), "busy"), nil, nil))
+			if name == "salvaged" {
+				await(t, k.a.Attach())
+			}
+			synctest.Wait()
+			next, err := dial(t, k.b.Broker(), info)
+			check(t, err)
+			next.send(nil, stored(topic("status"), "done"))
+			watcher.expect("done")
+			next.consume("q")
+			next.ack(nil, next.expect("fills the queue")...)
+			if synctest.Wait(); len(watcher.got) > 0 {
+				t.Errorf("%q of the previous connection follows \"done\" of its successor", (<-watcher.got).Message.ID)
+			}
+		})
+	}
+}

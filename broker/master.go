@@ -61,6 +61,8 @@ type master struct {
 	accepted    atomic.Uint64 // number of accepted connections
 	stopping    atomic.Bool   // clients are being disconnected so that the next master can serve them
 
+	lastLogins lastLogins
+
 	conns struct {
 		sync.Mutex
 		closed      bool
@@ -225,6 +227,12 @@ func (r *master) admit(c *localConn) (replaces *localConn, err error) {
 		return nil, &Error{Kind: KindNotMaster, Op: "connect", Detail: "the broker is stopping"}
 	}
 	info := &c.info
+	if o := r.conns.salvaged[info.ID]; o != nil && c.mayReplace(o) { // its blocked sends have outlasted awaitPredecessor
+		return o, nil
+	}
+	if o := r.conns.salvaged[info.ClientID]; o != nil && info.Steal && c.mayReplace(o) {
+		return o, nil
+	}
 	if o := r.conns.ids[info.ID]; o != nil {
 		if o.info.User == info.User && o.localClient() == info.ClientID && c.mayReplace(o) {
 			return o, nil

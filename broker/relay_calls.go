@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/internal/relaywire"
@@ -163,7 +162,9 @@ func (rc *relayConn) connect(l relaywire.Login) (id string, err error) {
 		return "", relaywire.ErrBadFrame
 	}
 	if err = rc.open(l, true); err != nil {
-		rc.forget()
+		if rc.forget(); l.FormerID != "" && !endsConnection(err) { // nothing waits for the answer to the login of a salvage
+			rc.rl.notify(relaywire.Notice{Kind: relaywire.NoticeNotResumed, Conn: rc.number, Err: toWireError(err)})
+		}
 		return "", err
 	}
 	c := rc.conn.Load()
@@ -180,8 +181,8 @@ func (rc *relayConn) open(l relaywire.Login, isNew bool) error {
 	if err != nil {
 		return err
 	}
-	if l.FormerID != "" && r.hasSuccessor(l, rc.rl.node) {
-		return &Error{Kind: KindUnknown, Op: "connect", Detail: "the client has continued on another connection, which its held sends must not follow"}
+	if l.FormerID != "" && r.lastLogins.elsewhere(p, rc.rl.node, l.FormerID, l.FormerClientID) {
+		return errorf(KindInUse, "connect", "the client has continued on another node, and its held sends must not follow that connection")
 	}
 	info := ConnInfo{
 		ID: l.ID, Protocol: l.Protocol, ClientID: l.ClientID, Steal: l.Steal && isNew, User: l.User, Remote: l.Remote, Via: l.Via,
@@ -195,23 +196,14 @@ func (rc *relayConn) open(l relaywire.Login, isNew bool) error {
 		return err
 	}
 	c.precede(l.FormerID, l.FormerClientID)
+	if l.Resumes {
+		r.lastLogins.add(p, rc.rl.node, l.ID)
+	}
+	r.lastLogins.add(p, rc.rl.node, l.ClientID)
 	rc.conn.Store(c)
 	c.refreshPrincipal() // a concurrent AccessChanged may have missed the new connection
 	r.observe(Event{Kind: ConnectionStarted, Conn: c.public()})
 	return nil
-}
-
-// hasSuccessor reports whether a connection on another node has taken over from a salvaged one.
-func (r *master) hasSuccessor(l relaywire.Login, node string) bool {
-	r.conns.Lock()
-	all := []*localConn{r.conns.ids[l.FormerID]}
-	if l.Steal && l.FormerClientID != "" {
-		all = append(all, r.conns.clients[clientKey{id: l.FormerClientID}])
-	}
-	r.conns.Unlock()
-	return slices.ContainsFunc(all, func(c *localConn) bool {
-		return c != nil && c.info.Node != node && c.info.User == l.User && !c.edgeLost()
-	})
 }
 
 // relayedPrincipal returns this master's permissions for a user whom an edge has authenticated.

@@ -748,3 +748,71 @@ func TestForgetChecksEveryDestination(t *testing.T) {
 		t.Errorf("forget by a user without a permission for vault: %v; the owner's commit now returns: %v", err, root.commit(x, false))
 	}
 }
+
+// A subscriber of t.prices gets a message that was sent to a wider name. The recovery needs only the permission
+// that the subscriber needed.
+func TestRecoveryAfterSendToWiderName(t *testing.T) {
+	for _, to := range []string{"t.prices", "*.prices", "x.composite"} {
+		simulate(t, to, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withPermissions(c)
+				c.Virtual.Composites = append(c.Virtual.Composites, Composite{Destination: topicNamed("x.composite"), ForwardOnly: true,
+					Forward: []Forward{{Destination: topicNamed("t.prices")}}})
+				p := c.Access().Permissions
+				all := p.Entries[3] // root's entry
+				all.Kind, all.Pattern = p.Entries[1].Kind, ">"
+				p.Entries = append(p.Entries, all)
+			})
+			root, app := r.login("root"), r.login("rw")
+			for _, d := range []message.Destination{queueNamed("t.out"), topicNamed("t.prices")} {
+				r.must(root.c.Create(d))
+			}
+			s := app.subscribe(Spec{Destination: topicNamed("t.prices"), Prefetch: 10})
+			root.send(persistent(topicNamed(to), "1"), nil)
+			d, tx := app.expect("1")[0], app.begin(branchName)
+			r.must(wait(t, func(done func(error)) { s.Ack(d, false, tx, done) }))
+			app.send(persistent(queueNamed("t.out"), "2"), tx)
+			_, err := app.prepare(branchName)
+			r.must(err)
+			app.c.Close()
+			recovery := r.login("rwa") // has every permission of rw
+			if n := len(recovery.c.Branches()); n != 1 {
+				t.Errorf("recover lists %d branches, want 1 (delivered from %s)", n, d.Destination)
+			}
+			if err := recovery.commit(branchName, false); err != nil {
+				t.Errorf("commit: %v", err)
+			}
+		})
+	}
+}
+
+// The sequence of docs/access.md: the user loses write after the prepare, the master changes, and an operator completes the branch.
+func TestOwnerForgetsBranchAfterFailover(t *testing.T) {
+	for name, failover := range map[string]bool{"same master": false, "failover": true} {
+		simulate(t, name, func(t *testing.T) {
+			r, revoke := rigWithRevocation(t, func(*Config) {})
+			r.must(r.login("root").c.Create(queueNamed("t.q")))
+			o := r.login("w")
+			m := persistent(queueNamed("t.q"), "1")
+			o.send(withWire(m, message.Wire{Sender: o.c.Sender()}), o.begin(branchName)) // as OpenWire does
+			_, err := o.prepare(branchName)
+			r.must(err)
+			revoke()
+			if failover {
+				r.failover()
+			}
+			all, err := r.b.Branches()
+			r.must(err)
+			x := all[0].Xid
+			r.must(r.b.EndBranch(t.Context(), x.String(), true))
+			o = r.loginAgain("w")
+			t.Log("commit:", o.commit(branchName, false))
+			if len(o.c.Branches()) != 1 {
+				t.Error("recover omits the user's own branch")
+			}
+			if err := wait(t, func(done func(error)) { o.c.ForgetBranch(x, done) }); err != nil {
+				t.Error("forget:", err)
+			}
+		})
+	}
+}

@@ -540,31 +540,39 @@ func TestEndedConnectionDoesNotJoinSharedSubscription(t *testing.T) {
 	}
 }
 
-// A slave loses the master for two seconds. Its client closes the socket, continues its session on another node, and publishes a newer status.
-func TestSalvageKeepsANewerRetainedMessage(t *testing.T) {
-	inCluster(t, "closed socket", broker.Config{}, func(c *cluster) {
-		status := func(id uint16, text string) *wire.Publish {
-			return &wire.Publish{Topic: "status", QoS: 1, ID: id, Retain: true, Payload: []byte(text)}
-		}
-		old := c.login(c.a, "device", keepSession)
-		old.send(status(1, "idle"))
-		old.wantAck(wire.TypePuback)
-		c.a.Detach()
-		pass(time.Millisecond)
-		old.send(status(2, "busy"))
-		pass(time.Millisecond)
-		old.Close()
-		pass(time.Second)
-		p := c.login(c.b, "device", keepSession)
-		p.send(status(2, "busy"))
-		p.wantAck(wire.TypePuback)
-		p.send(status(3, "done"))
-		p.wantAck(wire.TypePuback)
-		pass(time.Second)
-		<-c.a.Attach()
-		pass(time.Second)
-		reader := c.login(c.b, "reader")
-		reader.subscribe(1, "status")
-		reader.receive("status", "done")
-	})
+func retainedStatus(id uint16, text string) *wire.Publish {
+	return &wire.Publish{Topic: "status", QoS: 1, ID: id, Retain: true, Payload: []byte(text)}
+}
+
+// A slave loses the master for two seconds. Its client continues its session on another node, and publishes a newer status.
+func TestSalvageYieldsToAnySuccessor(t *testing.T) {
+	for _, name := range []string{"control", "no link stealing", "another user name without logins"} {
+		inCluster(t, name, broker.Config{}, func(c *cluster) {
+			c.refuse = name == "no link stealing"
+			old := c.login(c.a, "device", keepSession)
+			old.send(retainedStatus(1, "idle"))
+			old.wantAck(wire.TypePuback)
+			c.a.Detach()
+			pass(time.Millisecond)
+			old.send(retainedStatus(2, "busy"))
+			pass(time.Millisecond)
+			old.Close()
+			pass(time.Second)
+			p := c.login(c.b, "device", keepSession, func(p *wire.Connect) {
+				if name == "another user name without logins" {
+					p.User, p.HasUser = "device?t=2", true
+				}
+			})
+			p.send(retainedStatus(2, "busy"))
+			p.wantAck(wire.TypePuback)
+			p.send(retainedStatus(3, "done"))
+			p.wantAck(wire.TypePuback)
+			pass(time.Second)
+			<-c.a.Attach()
+			pass(time.Second)
+			reader := c.login(c.b, "reader")
+			reader.subscribe(1, "status")
+			reader.receive("status", "done")
+		})
+	}
 }

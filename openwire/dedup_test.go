@@ -230,3 +230,54 @@ func TestNoSalvageAfterTheClientHasReconnected(t *testing.T) {
 		})
 	}
 }
+
+// A new client reuses the message IDs of an earlier one, as in TestUsedIdentifiers, and never reconnects.
+func TestSalvagedSendWithUsedIdentifierIsStored(t *testing.T) {
+	for name, fault := range map[string]func(*solo.Node, *solo.Edge){
+		"failover": func(n *solo.Node, e *solo.Edge) {
+			n.EndTerm()
+			n.BeginTerm()
+			e.Attach()
+			synctest.Wait()
+			n.OpenGate()
+		},
+		"lost stream": func(_ *solo.Node, e *solo.Edge) { <-e.Attach() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			solo.Test(t, func(t *testing.T) {
+				n := solo.Start(t, broker.Config{})
+				slave := n.AddEdge("slave")
+				address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, slave.Broker(), Options{}) })
+				p := login(t, address, "c", failover(false))
+				p.send("q", "old 1", "old 2")
+				p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
+				p.conn.Close()
+				p = login(t, address, "c", failover(false))
+				p.send("q", "new 1")
+				if name == "failover" {
+					n.EndTerm()
+				}
+				slave.Detach()
+				m := p.message("q", "new 2")
+				m.ResponseRequired = true
+				p.write(m)
+				<-time.After(10 * time.Millisecond)
+				fault(n, slave)
+				for { // a fix may close the connection instead
+					d, err := p.read()
+					if err != nil || d.Type() == wire.TypeExceptionResponse {
+						t.Log("not confirmed")
+						return
+					}
+					if d.Type() == wire.TypeResponse {
+						break
+					}
+				}
+				t.Log("the send is confirmed")
+				if got := n.Broker.Usage().Stored; got != 4 {
+					t.Errorf("the store has %d of the 4 confirmed messages", got)
+				}
+			})
+		})
+	}
+}
