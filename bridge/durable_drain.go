@@ -103,8 +103,8 @@ func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) 
 	}
 	if id := d.answeringHalf(); id != "" {
 		waiting = append(waiting, leftover{client: id, inward: true})
-		problems = append(problems, "ActiveMQ's duplex connector has left the subscriptions of client id "+id+" at the other broker: "+
-			"forward their backlog with a temporary connector of the same name there, and delete them")
+		problems = append(problems, "the other broker has subscriptions of client id "+id+" for this connector's topics: unless that broker has a connector "+
+			"of the same name, ActiveMQ has left them, so forward their backlog with such a connector and then delete them")
 	}
 	d.b.reportLeftovers(strings.Join(problems, "; "))
 	return waiting
@@ -114,7 +114,10 @@ func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) 
 // ran it, if subscriptions remain. They are not drained, because a connector of that broker can have the same ID.
 func (d *drainer) answeringHalf() string {
 	id := d.b.terms.Name + "_" + d.b.near.Name + inbound + "_" + d.flows[0].remote.Broker().BrokerName
-	if d.b.terms.Duplex && slices.ContainsFunc(d.remote, func(s *wire.ConsumerInfo) bool { return s != nil && s.ClientID == id }) {
+	replaced := func(s *wire.ConsumerInfo) bool {
+		return s != nil && s.ClientID == id && s.Destination != nil && d.b.terms.forwards(destination(s.Destination), true)
+	}
+	if slices.ContainsFunc(d.remote, replaced) {
 		return id
 	}
 	return ""

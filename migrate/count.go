@@ -54,7 +54,7 @@ func (conn *connection) countSelected(ctx context.Context, queue *wire.Destinati
 // returned.
 func (o *Options) countSubscription(ctx context.Context, s *Subscription) (err error) {
 	defer func() {
-		if _, refused := errors.AsType[*peer.Refused](err); refused {
+		if _, refused := errors.AsType[*peer.Refused](err); refused || errors.Is(err, errInUse) {
 			err = nil
 		}
 	}()
@@ -63,6 +63,9 @@ func (o *Options) countSubscription(ctx context.Context, s *Subscription) (err e
 		return err
 	}
 	defer conn.disconnect()
+	if err := o.checkUnchanged(ctx, s); err != nil {
+		return err
+	}
 	r, err := s.open(ctx, conn)
 	if err != nil {
 		return err

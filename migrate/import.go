@@ -194,17 +194,30 @@ func (im *importer) importPlace(name string, messages int, run func(*Imported) e
 // awaitClients waits until no connection of an interrupted import has the client id of a subscription, because
 // its last commit must precede the reading of the ledger. An id that stays in use is refused for the whole run.
 func (im *importer) awaitClients(ctx context.Context) error {
+	var targets []content.Target
 	for _, s := range im.options.Stores {
 		for _, b := range s.Backlogs {
-			if b.Queue != "" || len(b.Messages) == 0 {
-				continue
+			if len(b.Messages) > 0 {
+				targets = append(targets, b.Target)
 			}
-			_, err := im.client(ctx, b.Client)
-			if _, refused := errors.AsType[*peer.Refused](err); err != nil && !refused && !errors.Is(err, errInUse) {
-				return err
-			}
-			im.closeClients()
 		}
+		for _, b := range s.Branches {
+			for _, op := range b.Acks {
+				targets = append(targets, op.Target)
+			}
+		}
+	}
+	ids := map[string]bool{"": true} // a queue has none
+	for _, t := range targets {
+		if ids[t.Client] {
+			continue
+		}
+		ids[t.Client] = true
+		_, err := im.client(ctx, t.Client)
+		if _, refused := errors.AsType[*peer.Refused](err); err != nil && !refused && !errors.Is(err, errInUse) {
+			return err
+		}
+		im.closeClients()
 	}
 	return nil
 }

@@ -88,11 +88,12 @@ func (im *importer) prepareOnce(ctx context.Context, b *content.Branch, key cont
 		}
 		return false, &peer.Refused{Message: "the broker has another prepared branch with this XA id: commit or roll back that branch, and run this again"}
 	}
+	resent := im.ledger.has(begun) // the earlier attempt may have been committed since
 	keys := []content.Key{begun, attemptKey(&b.ID, attempts+1, ""), attemptKey(&b.ID, attempts+1, string(key[:]))}
 	if err := im.ledger.write(ctx, &writer{conn: im.to}, place, nil, keys); err != nil {
 		return false, err
 	}
-	return true, im.prepareBranch(ctx, b)
+	return true, im.prepareBranch(ctx, b, resent)
 }
 
 // attemptKey returns the ledger key of the nth attempt to prepare a branch with the given XA id.
@@ -106,13 +107,14 @@ func attemptKey(id *wire.XATransactionID, n int, owner string) content.Key {
 type branchReplay struct {
 	*importer
 	id        *wire.XATransactionID
+	resent    bool // see writer.resent
 	writers   map[content.Target]*writer
 	consumers []*consumer
 	joined    []*connection
 }
 
-func (im *importer) prepareBranch(ctx context.Context, b *content.Branch) error {
-	w := &branchReplay{importer: im, id: &b.ID, writers: map[content.Target]*writer{}}
+func (im *importer) prepareBranch(ctx context.Context, b *content.Branch, resent bool) error {
+	w := &branchReplay{importer: im, id: &b.ID, resent: resent, writers: map[content.Target]*writer{}}
 	err := w.replay(ctx, b)
 	for _, conn := range w.joined {
 		if err == nil {
@@ -166,6 +168,7 @@ func (w *branchReplay) writer(ctx context.Context, t content.Target) (*writer, e
 	if err != nil {
 		return nil, err
 	}
+	to.resent = to.resent || w.resent
 	w.writers[t], w.consumers = to, append(w.consumers, to.target)
 	if !slices.Contains(w.joined, to.conn) {
 		if err := to.conn.step(ctx, w.id, wire.Begin); err != nil {

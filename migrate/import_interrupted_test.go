@@ -192,3 +192,19 @@ func TestImportKeepsThePathOfABridgeBacklog(t *testing.T) {
 		t.Errorf("the backlog is %+v, want one flagged message with its path", got)
 	}
 }
+
+// An operator commits the branch that an interrupted import has prepared.
+func TestBranchEndedBetweenTwoImports(t *testing.T) {
+	to := start(t, broker.Config{Name: "new"})
+	xid := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
+	o := ImportOptions{To: to.Broker, Stores: []*content.Store{{Reader: listStore{text(queue("q"), "m")},
+		Branches: []*content.Branch{{ID: xid, Sends: []content.Operation{{Target: content.Target{Queue: "q"}}}}}}}}
+	for _, o.interrupt = range []func(string) error{func(string) error { return errKilled }, nil} {
+		_, _ = Import(testContext(t), o)
+		_ = to.client("").step(testContext(t), &xid, wire.CommitTwoPhase)
+	}
+	got := to.consumeAll(to.client(""), &wire.ConsumerInfo{Destination: queue("q")})
+	if len(got) == 0 || len(got) > 1 && got[1].RedeliveryCounter == 0 {
+		t.Errorf("the queue has %d messages, and no copy has the redelivered flag", len(got))
+	}
+}

@@ -35,6 +35,9 @@ type Options struct {
 	interrupt  func(step string) error
 	asActiveMQ bool
 	timeSlice  time.Duration // for tests; 0 means queueTimeSlice
+
+	current      []Subscription // see checkUnchanged
+	currentUntil time.Time
 }
 
 func (o *Options) includes(d *wire.Destination) bool {
@@ -53,9 +56,6 @@ const clientID = "quorate-migrate"
 
 // A mover holds the connections and the state of one attempt of a migration.
 type mover struct {
-	current      []Subscription // see checkUnchanged
-	currentUntil time.Time
-
 	opt        *Options
 	conns      []*connection // all connections that were opened
 	from, to   *connection
@@ -235,7 +235,7 @@ func (m *mover) run(ctx context.Context) error {
 			return err
 		}
 		dueSoon := m.dueSoon // the old broker may since have delivered these scheduled messages to a queue that the plan does not list
-		m.plan, m.moved, m.current = plan, 0, nil
+		m.plan, m.moved, m.opt.current = plan, 0, nil
 		switch err := m.pass(ctx); {
 		case err != nil:
 			return err
@@ -304,7 +304,7 @@ func (m *mover) hasBacklog(ctx context.Context, s *Subscription) (bool, error) {
 		return false, err
 	}
 	defer conn.disconnect()
-	if err := m.checkUnchanged(ctx, s); err != nil {
+	if err := m.opt.checkUnchanged(ctx, s); err != nil {
 		return false, err
 	}
 	r, err := s.open(ctx, conn)

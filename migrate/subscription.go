@@ -38,7 +38,7 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	if err := m.checkDefinition(s); err != nil {
 		return err
 	}
-	if err := m.checkUnchanged(ctx, s); err != nil {
+	if err := m.opt.checkUnchanged(ctx, s); err != nil {
 		return err
 	}
 	target, err := s.open(ctx, to)
@@ -124,16 +124,15 @@ const longList = 200
 
 // checkUnchanged returns errInUse if the application has changed or deleted s at the old broker since the survey.
 // Opening s would undo that. The caller holds the client id. A long list is read for at most a fifth of the time.
-func (m *mover) checkUnchanged(ctx context.Context, s *Subscription) (err error) {
-	if began := time.Now(); len(m.current) <= longList || began.After(m.currentUntil) {
-		if m.current, err = m.opt.listDurables(ctx, &brokerState{}); err != nil {
+func (o *Options) checkUnchanged(ctx context.Context, s *Subscription) (err error) {
+	if began := time.Now(); len(o.current) <= longList || began.After(o.currentUntil) {
+		if o.current, err = o.listDurables(ctx, &brokerState{}); err != nil {
 			return err
 		}
-		m.currentUntil = time.Now().Add(4 * time.Since(began))
+		o.currentUntil = time.Now().Add(4 * time.Since(began))
 	}
-	if !slices.ContainsFunc(m.current, func(o Subscription) bool {
-		return o.Client == s.Client && o.Name == s.Name && s.checkSameDefinition(&o) == nil
-	}) {
+	i := slices.IndexFunc(o.current, func(k Subscription) bool { return k.Client == s.Client && k.Name == s.Name })
+	if i < 0 || s.checkSameDefinition(&o.current[i]) != nil {
 		return fmt.Errorf("%w: its application has just changed it at the old broker, so run this again", errInUse)
 	}
 	return nil

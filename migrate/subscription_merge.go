@@ -184,7 +184,7 @@ func (m *mover) openStream(ctx context.Context, sub *Subscription, clients map[s
 		conns = [2]*connection{from, to}
 		clients[sub.Client] = conns
 	}
-	if err := m.checkUnchanged(ctx, sub); err != nil {
+	if err := m.opt.checkUnchanged(ctx, sub); err != nil {
 		return nil, err
 	}
 	r, err := sub.open(ctx, conns[0])

@@ -124,3 +124,37 @@ func TestJobOfATemporaryQueueStays(t *testing.T) {
 		t.Errorf("the old broker has %d jobs, and the new one %d; left: %v", len(from.jobs()), len(to.jobs()), left)
 	}
 }
+
+// dryRunWith runs a dry run against a broker that acts as ActiveMQ, and calls meanwhile between the listing and the counts.
+func dryRunWith(t *testing.T, from *testBroker, meanwhile func()) {
+	once := sync.OnceFunc(meanwhile)
+	foreign := &testBroker{t, from.asActiveMQ("old"), from.node}
+	if _, err := Survey(testContext(t), Options{From: foreign.unaware(), CountSubscriptions: true, Say: func(string) { once() }}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestDryRunKeepsAChangedSubscription(t *testing.T) {
+	from := start(t, broker.Config{Name: "old"})
+	from.pending("z", "s", "t")
+	dryRunWith(t, from, func() {
+		from.pending("z", "s", "t.v2")
+		from.send(text(topic("t.v2"), "new"))
+	})
+	from.expectPending("z", "s", "t.v2", "new")
+}
+
+func TestDryRunCreatesNoSubscription(t *testing.T) {
+	from := start(t, broker.Config{Name: "old"})
+	from.pending("z", "s", "t")
+	dryRunWith(t, from, func() {
+		app := from.client("z")
+		defer app.disconnect()
+		if err := app.Ask(testContext(t), &wire.RemoveSubscriptionInfo{ConnectionID: app.ID(), ClientID: "z", SubscriptionName: "s"}); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if all, err := (&Options{From: from.Broker}).listDurables(testContext(t), &brokerState{}); err != nil || len(all) != 0 {
+		t.Errorf("after the dry run the broker has %+v; %v", all, err)
+	}
+}
