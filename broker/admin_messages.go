@@ -88,7 +88,7 @@ func forwardTo(r *master, op string, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		c := r.asCopy(m)
 		isDLQ := func(d message.Destination) bool { return d.Kind == message.Queue && r.rules().Policies.isDLQ(d.Name) }
-		if c.Destination = to; !retryable(m) || !isDLQ(m.Destination) || !isDLQ(to) { // a retry needs the origin
+		if c.Destination = to; !retryable(m) || isDLQ(m.Original) || !isDLQ(to) { // a retry needs the origin
 			c.Original = m.Destination
 		}
 		on := &outgoing{msg: c, forceStore: true}

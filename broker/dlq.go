@@ -85,7 +85,7 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 		return
 	}
 	box.adviseFailure(m, cause, !to.IsZero())
-	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause), life: fate.life}
+	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause), fate: fate}
 	if to.IsZero() {
 		b.reason = deadLetterReasons[cause].discarded
 		if cause == queue.Overflow && box.binsOverflow(e, m) {
@@ -98,7 +98,7 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 	if start := &box.startExcess; cause == queue.Overflow && (start.messages > 0 || start.bytes > 0) {
 		*start, b.startExcess = start.minus(pendingVolume(e, m)), true
 	}
-	s.addDeadLetter(b, to)
+	s.addDeadLetter(b)
 }
 
 // passOnStartExcess adds a dead letter to the start excess of its targets, so that the bin keeps the
@@ -117,8 +117,8 @@ func (b *dlqMove) passOnStartExcess() {
 }
 
 // addDeadLetter resolves the destination of a dead letter, and queues its move.
-func (s *shard) addDeadLetter(b dlqMove, to message.Destination) {
-	letter := deadLetter(s.r.asCopy(b.msg), b.box, to, b.cause, s.r.now(), b.life)
+func (s *shard) addDeadLetter(b dlqMove) {
+	letter := deadLetter(s.r.asCopy(b.msg), b.box, b.fate, b.cause, s.r.now())
 	if retryable(b.msg) && b.box.isDLQ() && !s.r.rules().Policies.isDLQ(b.msg.Original.Name) {
 		keepOrigin(letter, b.msg)
 	} else if b.box.dest.Kind == message.Queue && hasWildcard(b.box.dest.Name) {
@@ -151,7 +151,7 @@ func (s *shard) addResolved(b dlqMove, g dlqTarget) {
 	if b.bare && (g.topic != nil || g.route != nil) { // a reload has changed the destination since moveToDLQ
 		s.loadForMove(b.box, b.entry, func(m *message.Message) {
 			b.msg, b.bare = m, false
-			s.addDeadLetter(b, b.letter.Destination)
+			s.addDeadLetter(b)
 		})
 		return
 	}
@@ -183,7 +183,7 @@ func (p *DeadLetter) discards(volatile bool, cause queue.Cause) bool {
 
 // A letterFate is what the policies decide about an undeliverable message.
 type letterFate struct {
-	to        message.Destination // see deadLettersTo
+	from, to  message.Destination // see deadLettersTo
 	life      time.Duration
 	discarded bool
 }
@@ -191,23 +191,37 @@ type letterFate struct {
 // fateOf decides the fate of an undeliverable message. In a durable subscription to several topics, the policy of
 // the message's own topic decides, as in ActiveMQ. Only a message that the subscription's policy also discards is destroyed.
 func (b *mailbox) fateOf(e *queue.Entry, m *message.Message, cause queue.Cause) letterFate {
-	volatile, p := b.nonPersistent(e, m), b.policy().DeadLetter
+	if b.isTopicSubscriber() {
+		return letterFate{discarded: true}
+	}
+	volatile, p, from := b.nonPersistent(e, m), b.policy().DeadLetter, b.destination(m)
 	if b.durable != nil && b.wildcard && !b.shard.r.rules().Policies.Drop.All {
-		names := b.topicsOf(m)
+		names, found := b.topicsOf(m), false
 		if len(names) == 0 && p.discards(volatile, cause) { // the rules have changed, so the topic is unknown
 			p = DefaultPolicy().DeadLetter
 		}
 		for _, name := range names {
-			if own := b.topicDeadLetter(name, cause); !own.discards(volatile, cause) {
-				p = own
-				break
+			if own := b.topicDeadLetter(name, cause); !own.discards(volatile, cause) && (!found || own.keepsLonger(&p)) {
+				if p, found = own, true; !from.Composite() { // the list of a bridge's subscription stays whole
+					from = message.Destination{Kind: message.Topic, Name: name}
+				}
 			}
 		}
 	}
-	if b.isTopicSubscriber() || p.discards(volatile, cause) {
+	if p.discards(volatile, cause) {
 		return letterFate{discarded: true}
 	}
-	return letterFate{to: b.deadLettersTo(&p, m, cause), life: p.Expiration}
+	return letterFate{from: from, to: b.deadLettersTo(&p, m, from, cause), life: p.Expiration}
+}
+
+// keepsLonger reports whether p keeps the dead letter of a topic longer than other does. A dead letter topic may have
+// no subscriber.
+func (p *DeadLetter) keepsLonger(other *DeadLetter) bool {
+	toTopic := func(p *DeadLetter) bool { return p.Kind == DeadLetterIndividual && p.TopicForTopics }
+	if toTopic(p) != toTopic(other) {
+		return toTopic(other)
+	}
+	return other.Expiration > 0 && (p.Expiration <= 0 || p.Expiration > other.Expiration)
 }
 
 // topicDeadLetter returns the dead letter policy of one topic of a subscription. If the limits of that topic might not
@@ -234,7 +248,7 @@ func (b *mailbox) topicDeadLetter(name string, cause queue.Cause) DeadLetter {
 // letter queue, because each individual dead letter queue would otherwise create the next, without
 // end. A dead letter that is already in the shared queue, or that expires in a dead letter queue,
 // has no destination.
-func (b *mailbox) deadLettersTo(p *DeadLetter, m *message.Message, cause queue.Cause) message.Destination {
+func (b *mailbox) deadLettersTo(p *DeadLetter, m *message.Message, from message.Destination, cause queue.Cause) message.Destination {
 	if cause == queue.Expired {
 		if discard, _ := m.Property(message.DiscardOnExpiry); discard == true {
 			return message.Destination{}
@@ -243,7 +257,7 @@ func (b *mailbox) deadLettersTo(p *DeadLetter, m *message.Message, cause queue.C
 	if (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.isDLQ() && isDeadLetter(m) {
 		return message.Destination{}
 	}
-	to := b.shard.r.confined(p.destination(b, m))
+	to := b.shard.r.confined(p.destinationFor(b, from.Name))
 	if p.PerDurable && b.durable != nil && b.shard.r.registry.resources.halfOfDestinations() && !b.shard.r.registry.has(to) {
 		to = p.shared() // clients choose these names, and no limit refuses a dead letter queue
 	}
@@ -271,7 +285,8 @@ func (r *master) unroutableLetter(m *message.Message, cause error) *message.Mess
 	}
 	from := &mailbox{dest: m.Destination}
 	p.TopicForQueues, p.TopicForTopics = false, false // always use a queue, because a topic without a subscriber would drop the message
-	letter := deadLetter(m, from, r.confined(p.destination(from, m)), cause.Error(), r.now(), p.Expiration).With(propUnrouted, true)
+	fate := letterFate{from: m.Destination, to: r.confined(p.destinationFor(from, m.Destination.Name)), life: p.Expiration}
+	letter := deadLetter(m, from, fate, cause.Error(), r.now()).With(propUnrouted, true)
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
 		return minimalDeadLetter(letter)
 	}
@@ -294,17 +309,9 @@ func (p *DeadLetter) shared() message.Destination {
 	return message.Destination{Kind: message.Queue, Name: p.Queue}
 }
 
-// destination returns the dead letter destination for a message of a mailbox. As in ActiveMQ, an
+// destinationFor returns the dead letter destination for a message of a mailbox. As in ActiveMQ, an
 // individual name consists of the prefix, the source name, ".client:name" for a durable
 // subscription if PerDurable is set, and the suffix.
-func (p *DeadLetter) destination(b *mailbox, m *message.Message) message.Destination {
-	if p.Kind != DeadLetterIndividual {
-		return p.shared()
-	}
-	return p.destinationFor(b, b.destination(m).Name)
-}
-
-// destinationFor is like destination, but takes the source name.
 func (p *DeadLetter) destinationFor(b *mailbox, source string) message.Destination {
 	shared := p.shared()
 	if p.Kind != DeadLetterIndividual || b.dest.Kind.IsTemp() { // any client can choose any temporary name
@@ -424,7 +431,7 @@ func causeText(m *message.Message, e *queue.Entry, box *mailbox, cause queue.Cau
 
 // deadLetter returns the copy of m for the dead letter queue. As in ActiveMQ, the copy is always
 // persistent, and properties record the original delivery mode and expiration.
-func deadLetter(m *message.Message, box *mailbox, to message.Destination, cause string, now int64, life time.Duration) *message.Message {
+func deadLetter(m *message.Message, box *mailbox, fate letterFate, cause string, now int64) *message.Message {
 	c := *m
 	c.Properties = make([]message.Property, 0, len(m.Properties)+4)
 	for _, p := range m.Properties {
@@ -439,13 +446,12 @@ func deadLetter(m *message.Message, box *mailbox, to message.Destination, cause 
 	if !m.Persistent {
 		c.Properties = append(c.Properties, message.Property{Name: propMode, Value: "NON_PERSISTENT"})
 	}
-	if c.Original = box.dest; box.durable != nil {
-		c.Original = box.destination(m)
+	if c.Original = fate.from; box.durable != nil {
 		c.Properties = append(c.Properties, message.Property{Name: propSubscription, Value: box.name})
 	}
-	c.Destination, c.Persistent, c.Expiration = to, true, 0
-	if life > 0 {
-		c.Expiration = now + life.Milliseconds()
+	c.Destination, c.Persistent, c.Expiration = fate.to, true, 0
+	if fate.life > 0 {
+		c.Expiration = now + fate.life.Milliseconds()
 	}
 	return &c
 }

@@ -523,3 +523,32 @@ func TestRefusedJobFollowsIndividualRules(t *testing.T) {
 		}
 	})
 }
+
+// An operator renames the dead letter queue, and moves the old dead letters to the new one.
+func TestMoveFromFormerDeadLetterQueue(t *testing.T) {
+	for name, spec := range map[string]Spec{
+		"queue":   {Destination: queueNamed("orders")},
+		"durable": {Destination: topicNamed("orders"), DurableName: "s"},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, nil)
+			a := r.connect("a")
+			a.subscribe(spec)
+			a.c.Close()
+			r.connect("").sends(spec.Destination, 1, 1)
+			r.makeDeadLetters(spec, "a", 1)
+			r.reload(Rules{Policies: Policies{Default: &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Queue = "failed" })}}})
+			_, err := r.b.Move(t.Context(), dlq, Selection{}, queueNamed("failed"))
+			r.must(err)
+			c, err := r.b.SendBack(t.Context(), "failed", Selection{})
+			r.must(err)
+			r.quiet()
+			a = r.connect("a")
+			a.subscribe(spec)
+			advance(time.Second)
+			if len(a.got) != 1 {
+				t.Errorf("the retry (%+v) has not reached the consumer; the former queue has %d messages, and the new one %d", c, r.depth(sharedDLQ), r.depth(queueNamed("failed")))
+			}
+		})
+	}
+}

@@ -3,7 +3,6 @@ package broker
 import (
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/feature"
@@ -41,9 +40,9 @@ type dlqMove struct {
 	msg    *message.Message // the message as it is in box
 	bare   bool             // msg and letter lack their body
 	reason Reason
-	actor  *traceLabel      // the operator who requested the move; may be nil
-	cause  string           // why the message is dead-lettered
-	life   time.Duration    // the dead letter's time to live; 0: unlimited
+	actor  *traceLabel // the operator who requested the move; may be nil
+	cause  string      // why the message is dead-lettered
+	fate   letterFate
 	letter *message.Message // the message for the target; nil if the message is discarded
 	header []byte           // encoded header of letter, or of the message for the bin
 	bin    store.QueueID    // bin entry for a removed message; 0: none
@@ -480,7 +479,7 @@ func (s *shard) retryMove(b dlqMove) {
 		return
 	}
 	if b.bare {
-		s.addDeadLetter(b, b.letter.Destination)
+		s.addDeadLetter(b)
 		return
 	}
 	s.resolveDLQ(b)

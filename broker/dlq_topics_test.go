@@ -226,3 +226,56 @@ func TestMessageOfAnUnknownTopicIsKept(t *testing.T) {
 		}
 	})
 }
+
+func TestRetriedMessageOfTwoTopicsIsKept(t *testing.T) {
+	for _, to := range []string{"a.orders,a.cpu", "a.cpu,a.orders", "a.in"} {
+		simulate(t, to, func(t *testing.T) {
+			rules := []Composite{{Destination: topicNamed("a.in"), ForwardOnly: true, Forward: []Forward{{topicNamed("a.cpu"), ""}, {topicNamed("a.orders"), ""}}}}
+			r, _, spec := failInWildcardSubscription(t, policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }), rules, to)
+			r.makeDeadLetters(spec, "a", 1)
+			r.retry(dlq, 1)
+			r.reject(spec, "a")
+			advance(time.Minute)
+			if n := r.depth(sharedDLQ); n != 1 {
+				t.Errorf("%d dead letters and %d bin entries after the second failure, want 1 dead letter", n, len(r.b.InBin()))
+			}
+		})
+	}
+}
+
+func TestLongestKeepingTopicWins(t *testing.T) {
+	for name, other := range map[string]Policy{
+		"expiration": policyWith(func(p *Policy) { p.DeadLetter.Expiration = time.Second }),
+		"topic":      policyWith(func(p *Policy) { p.DeadLetter.Kind, p.DeadLetter.TopicForTopics = DeadLetterIndividual, true }),
+	} {
+		for _, to := range []string{"a.orders,a.cpu", "a.cpu,a.orders"} {
+			simulate(t, name+" "+to, func(t *testing.T) {
+				r, _, spec := failInWildcardSubscription(t, other, nil, to)
+				r.reject(spec, "a")
+				advance(5 * time.Minute)
+				if n := r.depth(sharedDLQ); n != 1 {
+					t.Errorf("%d dead letters and %d bin entries, want 1 dead letter", n, len(r.b.InBin()))
+				}
+			})
+		}
+	}
+}
+
+// failInWildcardSubscription sends one message to a durable subscription to a.>. The policy of a.orders keeps
+// its dead letters without a limit, and other applies to all other topics.
+func failInWildcardSubscription(t *testing.T, other Policy, rules []Composite, to string) (*rig, Policies, Spec) {
+	ps := Policies{Entries: []Entry{
+		{Kind: message.Topic, Pattern: "a.>", Policy: other},
+		{Kind: message.Topic, Pattern: "a.orders", Policy: DefaultPolicy()},
+	}}
+	r := newRig(t, func(c *Config) {
+		withBin(c)
+		c.Policies, c.Virtual.Composites = ps, rules
+	})
+	spec := Spec{Destination: topicNamed("a.>"), DurableName: "s"}
+	a := r.connect("a")
+	a.subscribe(spec)
+	a.c.Close()
+	r.connect("").sends(topicNamed(to), 1, 1)
+	return r, ps, spec
+}
