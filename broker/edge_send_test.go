@@ -596,3 +596,51 @@ func TestSuccessorCancelsBlockedSalvagedSends(t *testing.T) {
 		})
 	}
 }
+
+// The client returns to the same slave while the master admits that slave.
+// The two logins race at the master, so the test repeats the sequence.
+func TestSalvageNeverFollowsASuccessorOnItsNode(t *testing.T) {
+	const rounds = 40
+	late := 0
+	for range rounds {
+		synctest.Test(t, func(t *testing.T) {
+			k := newCluster(t, withPolicy(func(p *broker.Policy) { p.QueueMessages = 1 }))
+			info := broker.ConnInfo{ClientID: "device", Steal: true}
+			watcher := k.connect(k.b, "")
+			watcher.subscribe(broker.Spec{Destination: topic("status")})
+			old := connectDeparting(t, k.a, info)
+			old.send(q, "fills the queue")
+			old.send(topic("status"), "idle")
+			watcher.expect("idle")
+			k.a.Detach()
+			synctest.Wait()
+			check(t, old.Send(stored(q, "blocked"), nil, nil))
+			check(t, old.Send(stored(topic("status"), "busy"), nil, nil))
+			k.Hold(true, false) // the admission takes a round trip through the log
+			k.a.Attach()
+			synctest.Wait()
+			returned := make(chan *client, 1)
+			go func() {
+				c, err := dial(t, k.a.Broker(), info)
+				if err != nil {
+					t.Error(err)
+				}
+				returned <- c
+			}()
+			time.Sleep(20 * time.Millisecond)
+			k.CommitHeld(k.Held())
+			k.Hold(false, false)
+			next := await(t, returned)
+			next.send(nil, stored(topic("status"), "done"))
+			watcher.expect("done")
+			next.consume("q")
+			next.ack(nil, next.expect("fills the queue")...)
+			if synctest.Wait(); len(watcher.got) > 0 {
+				late++
+			}
+		})
+	}
+	if late > 0 {
+		t.Errorf(`in %d of %d rounds, "busy" of the previous connection follows "done" of its successor`, late, rounds)
+	}
+}

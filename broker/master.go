@@ -61,8 +61,6 @@ type master struct {
 	accepted    atomic.Uint64 // number of accepted connections
 	stopping    atomic.Bool   // clients are being disconnected so that the next master can serve them
 
-	lastLogins lastLogins
-
 	conns struct {
 		sync.Mutex
 		closed      bool
@@ -70,6 +68,7 @@ type master struct {
 		clients     map[clientKey]*localConn
 		ids         map[string]*localConn // by ConnInfo.ID
 		salvaged    map[string]*localConn // see precede
+		last        lastLogins
 		closedStats map[string]ProtocolStats
 		connected   map[string]bool // see RecentClients; nil until its first call
 	}
@@ -257,6 +256,7 @@ func (r *master) admit(c *localConn) (replaces *localConn, err error) {
 		}
 	}
 	r.conns.ids[info.ID] = c
+	r.conns.last.add(c)
 	r.conns.all[c] = struct{}{}
 	return nil, nil
 }

@@ -181,9 +181,6 @@ func (rc *relayConn) open(l relaywire.Login, isNew bool) error {
 	if err != nil {
 		return err
 	}
-	if l.FormerID != "" && r.lastLogins.elsewhere(p, rc.rl.node, l.FormerID, l.FormerClientID) {
-		return errorf(KindInUse, "connect", "the client has continued on another node, and its held sends must not follow that connection")
-	}
 	info := ConnInfo{
 		ID: l.ID, Protocol: l.Protocol, ClientID: l.ClientID, Steal: l.Steal && isNew, User: l.User, Remote: l.Remote, Via: l.Via,
 		MaxConsumers: l.MaxConsumers, MaxProducers: l.MaxProducers, Node: rc.rl.node, Resumes: l.Resumes, StopsAtLimit: l.StopsAtLimit, DuplexName: l.DuplexName, DuplexURL: l.DuplexURL,
@@ -195,11 +192,10 @@ func (rc *relayConn) open(l relaywire.Login, isNew bool) error {
 	if err != nil {
 		return err
 	}
-	c.precede(l.FormerID, l.FormerClientID)
-	if l.Resumes {
-		r.lastLogins.add(p, rc.rl.node, l.ID)
+	if c.precede(l.FormerID, l.FormerClientID); l.FormerID != "" && c.hasSuccessor() { // admit handles a later successor
+		c.Close()
+		return errorf(KindInUse, "connect", "the client has continued on another connection, which its held sends must not follow")
 	}
-	r.lastLogins.add(p, rc.rl.node, l.ClientID)
 	rc.conn.Store(c)
 	c.refreshPrincipal() // a concurrent AccessChanged may have missed the new connection
 	r.observe(Event{Kind: ConnectionStarted, Conn: c.public()})

@@ -3,50 +3,53 @@ package broker
 import (
 	"cmp"
 	"hash/maphash"
-	"sync"
 )
 
 // maxLastLogins is the number of ids that lastLogins remembers at least.
 const maxLastLogins = 1 << 15
 
-// lastLogins remembers the node through which each connection id and client id has last logged in. An edge that was
+// lastLogins remembers the last relayed connection of each connection id and client id. An edge that was
 // cut off cannot know whether its client has continued elsewhere, and the later connection may already have ended.
-type lastLogins struct {
-	mu           sync.Mutex
-	newer, older map[uint64]string
+// The lock of master.conns guards it.
+type lastLogins struct{ newer, older map[uint64]edgeConnID }
+
+type edgeConnID struct {
+	node   string
+	number uint64
 }
 
 var loginSeed = maphash.MakeSeed()
 
-// loginKey includes the user, so that nobody can displace the sends of another. p may be nil.
-func loginKey(p *principal, id string) uint64 {
-	user := ""
-	if p != nil {
-		user = keyOfUser(p.user, "")
-	}
-	return maphash.Comparable(loginSeed, [2]string{user, id})
+// loginKey includes the user, so that nobody can displace the sends of another.
+func (c *localConn) loginKey(id string) uint64 {
+	return maphash.Comparable(loginSeed, [2]string{c.Sender(), id})
 }
 
-func (l *lastLogins) add(p *principal, node, id string) {
-	if id == "" {
+func (l *lastLogins) add(c *localConn) {
+	rc, relayed := c.out.(*relayConn)
+	if !relayed {
 		return
 	}
-	key := loginKey(p, id)
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	if len(l.newer) >= maxLastLogins {
 		l.older, l.newer = l.newer, nil
 	}
-	put(&l.newer, key, node)
+	if c.info.Resumes {
+		put(&l.newer, c.loginKey(c.info.ID), edgeConnID{c.info.Node, rc.number})
+	}
+	if c.info.ClientID != "" {
+		put(&l.newer, c.loginKey(c.info.ClientID), edgeConnID{c.info.Node, rc.number})
+	}
 }
 
-// elsewhere reports whether one of the ids has last logged in through another node.
-func (l *lastLogins) elsewhere(p *principal, node string, ids ...string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, id := range ids {
-		key := loginKey(p, id)
-		if last := cmp.Or(l.newer[key], l.older[key]); last != "" && last != node {
+// hasSuccessor reports whether another connection was the last to log in with a former id of a salvaged one.
+func (c *localConn) hasSuccessor() bool {
+	conns := &c.r.conns
+	conns.Lock()
+	defer conns.Unlock()
+	own := edgeConnID{c.info.Node, c.out.(*relayConn).number}
+	for _, id := range []string{c.formerID, c.formerClient} {
+		key := c.loginKey(id)
+		if last := cmp.Or(conns.last.newer[key], conns.last.older[key], own); last.node != own.node || last.number > own.number {
 			return true
 		}
 	}
