@@ -92,11 +92,9 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		if like, ok := map[string]string{http.MethodPut: http.MethodPost, http.MethodDelete: http.MethodGet}[own.method]; ok {
 			equivalents = []target{{like, path}}
 		}
-		for _, group := range p.Below(messagesPath) {
-			if spec, spelling := patternForName(group, nameInPath(r)); spec != "" && !spec.Matches(path) {
-				for _, t := range append(equivalents, own) {
-					alsoRestricted = append(alsoRestricted, target{t.method, spelling})
-				}
+		for _, other := range otherPaths(p, r) {
+			for _, t := range append(equivalents, own) {
+				alsoRestricted = append(alsoRestricted, target{t.method, other})
 			}
 		}
 	case strings.HasPrefix(path, jolokiaPath):
@@ -139,6 +137,19 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 	return re
 }
 
+// otherPaths returns the further paths whose restrictions apply to a request for /api/message.
+func otherPaths(p *webaccess.Policy, r *http.Request) (all []string) {
+	for _, group := range p.Below(messagesPath) {
+		if spec, spelling := patternForName(group, nameInPath(r)); spec != "" && !spec.Matches(r.URL.Path) {
+			all = append(all, spelling)
+		}
+	}
+	if webaccess.IsPage(r.URL.Path) { // a list or the parameter destination could name any destination
+		all = append(all, r.URL.Path+"/")
+	}
+	return all
+}
+
 // patternForName returns the most specific pattern of a group that covers a destination, or "", and a path that it
 // matches. Both dots and slashes separate the elements of a name.
 func patternForName(group []webaccess.PathSpec, name string) (best webaccess.PathSpec, path string) {
@@ -147,7 +158,7 @@ func patternForName(group []webaccess.PathSpec, name string) (best webaccess.Pat
 		if dotted := messagesPath + "/" + name; strings.HasPrefix(string(spec), "*.") && spec.Matches(dotted) {
 			return spec, dotted
 		}
-		slashed := webaccess.PathSpec(strings.ReplaceAll(string(spec), ".", "/"))
+		slashed := webaccess.PathSpec(strings.ReplaceAll(strings.TrimRight(string(spec), "/"), ".", "/"))
 		if slashed.Matches(messagesPath+"/"+strings.ReplaceAll(name, ".", "/")) && (length(spec) > length(best) || length(spec) == length(best) && len(spec) < len(best)) {
 			best = spec
 		}
@@ -238,6 +249,9 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 		case re.open && ofBroker && !given:
 			k.user = model.User{Client: true, OfBroker: true}
 		case re.open && !ofBroker && caller.Record == "":
+			if isGatewayRequest(r) && len(s.destinationPatterns()) > 0 { // a request to the scheduler could reach any destination
+				k.user.Role = model.Nobody
+			}
 		case caller.Via != "":
 			k, err = s.resumeLogin(caller)
 			k.user.Role = min(k.user.Role, model.Role(caller.Role))

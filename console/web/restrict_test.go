@@ -410,3 +410,81 @@ func TestConstraintWrittenWithThePathSeparator(t *testing.T) {
 		}
 	}
 }
+
+func TestRequestWithoutLoginReachesNoConstrainedDestination(t *testing.T) {
+	const browse = "POST /api/message/ActiveMQ.Scheduler.Management?AMQ_SCHEDULER_ACTION=BROWSE&JMSReplyTo=queue://"
+	site := func(t *testing.T) *restricted {
+		s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("/api/message/*", "", "false", "")+mapping("/api/message/pay", "admin", "true", ""), "").withoutBrokerLogins()
+		s.mustGet(by("", "POST /api/message/pay?type=queue&body=x", 401))
+		s.mustGet(by("", "GET /api/message/pay?type=queue&readTimeout=0", 401))
+		return s
+	}
+	t.Run("write", func(t *testing.T) {
+		s := site(t)
+		s.mustGet(by("", "POST /api/message/mine?type=queue&AMQ_SCHEDULED_DELAY=3600000&body=unwanted", 200))
+		s.send(by("", browse+"pay", 0))
+		if got, body := s.send(by("root", "GET /api/message/pay?type=queue&readTimeout=500", 0)); got != 204 {
+			t.Errorf("a client without a login has written to pay: %d %q", got, body)
+		}
+	})
+	t.Run("read", func(t *testing.T) {
+		s := site(t)
+		s.mustGet(by("root", "POST /api/message/pay?type=queue&AMQ_SCHEDULED_DELAY=3600000&body=salary", 200))
+		s.send(by("", browse+"mine", 0))
+		if got, body := s.send(by("", "GET /api/message/mine?type=queue&readTimeout=500", 0)); got != 204 {
+			t.Errorf("a client without a login has read a message for pay: %d %q", got, body)
+		}
+	})
+	t.Run("remove", func(t *testing.T) {
+		s := site(t)
+		s.mustGet(by("root", "POST /api/message/pay?type=queue&AMQ_SCHEDULED_DELAY=3600000&body=salary", 200))
+		if _, body := s.send(by("root", "GET /api/v1/scheduled", 0)); !strings.Contains(body, "pay") {
+			t.Fatalf("the job is not listed: %s", body)
+		}
+		s.send(by("", "POST /api/message/ActiveMQ.Scheduler.Management?AMQ_SCHEDULER_ACTION=REMOVEALL", 0))
+		if _, body := s.send(by("root", "GET /api/v1/scheduled", 0)); !strings.Contains(body, "pay") {
+			t.Errorf("a client without a login has removed the job for pay: %s", body)
+		}
+	})
+}
+
+func TestOpenPageSuffixOpensNoOtherDestination(t *testing.T) {
+	for name, request := range map[string]string{
+		"parameter": "GET /api/message/x.css?destination=queue://orders&readTimeout=500",
+		"list":      "GET /api/message/orders,x.css?type=queue&readTimeout=500",
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("*.css", "", "false", ""), "").withoutBrokerLogins()
+			s.mustGet(by("", "GET /api/message/orders?type=queue&readTimeout=0", 401))
+			if got, body := s.send(by("", request, 0)); got != 401 && got != 403 {
+				t.Errorf("%s without a login: got %d %q", request, got, body)
+			}
+		})
+	}
+}
+
+func TestConstraintWithTrailingSlash(t *testing.T) {
+	s := restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("/api/message/orders/", "admin", "true", ""), "")
+	s.mustGet(by("viewer", "GET /api/message/orders/?type=queue&readTimeout=500", 403))
+	if got, body := s.send(by("viewer", "GET /api/message/orders?type=queue&readTimeout=500", 0)); got != 403 {
+		t.Errorf("got %d %q, want 403", got, body)
+	}
+}
+
+// withoutBrokerLogins replaces the master's console with that of a broker that has no authentication plugin.
+func (s *restricted) withoutBrokerLogins() *restricted {
+	server := web.New(web.Config{Model: s.Model, Scheme: "http", Logger: slog.New(slog.DiscardHandler), Policy: s.slaveConfig.Policy,
+		Realm: s.slaveConfig.Realm, Guard: func() *access.Guard { return nil }})
+	s.servers[0] = server
+	var running sync.WaitGroup
+	running.Go(func() { server.Run(s.t.Context()) })
+	s.t.Cleanup(running.Wait)
+	return s
+}
+
+func (s *restricted) mustGet(e exchange) {
+	s.t.Helper()
+	if got, body := s.send(e); got != e.want {
+		s.t.Fatalf("%s: got %d %q, want %d", e.request, got, body, e.want)
+	}
+}

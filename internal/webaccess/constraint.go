@@ -74,6 +74,11 @@ func (p *Policy) AdmitsBelow(method, directory string, meets func(Requirement) b
 // pageSuffixes are the patterns for the files of ActiveMQ's console.
 var pageSuffixes = []PathSpec{"*.jsp", "*.action", "*.html", "*.css", "*.js", "*.png", "*.gif", "*.jpg", "*.ico"}
 
+// IsPage reports whether a path ends like a file of the console.
+func IsPage(path string) bool {
+	return slices.ContainsFunc(pageSuffixes, func(s PathSpec) bool { return s.Matches(path) })
+}
+
 // Below returns the patterns of the constraints and address lists that cover only some paths below a directory.
 // Only the most specific pattern of each group applies to a path.
 func (p *Policy) Below(directory string) (groups [][]PathSpec) {
