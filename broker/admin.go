@@ -245,7 +245,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 		err = transferError(op)
 	}
 	if err == nil {
-		err = r.checkBulkOp(ctx, op, &s, &bulkOp{box: box, copies: true, to: forwardTo(r, op, to)})
+		err = r.checkBulkOp(ctx, op, &s, &bulkOp{box: box, copies: true, to: forwardTo(r, op, box.dest, to)})
 	}
 	if err != nil {
 		return 0, err

@@ -81,15 +81,17 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	if err != nil {
 		return Change{}, err
 	}
-	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: forwardTo(r, op, to)})
+	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: forwardTo(r, op, box.dest, to)})
 }
 
-func forwardTo(r *master, op string, to message.Destination) forwarder {
+func forwardTo(r *master, op string, from, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		c := r.asCopy(m)
-		isDLQ := func(d message.Destination) bool { return d.Kind == message.Queue && r.rules().Policies.isDLQ(d.Name) }
-		if c.Destination = to; !retryable(m) || isDLQ(m.Original) || !isDLQ(to) { // a retry needs the origin
+		switch c.Destination = to; {
+		case !isDeadLetter(m) || !r.isDLQ(to):
 			c.Original = m.Destination
+		case m.Original.IsZero() || r.isDLQ(m.Original): // a retry returns it to the queue in which an operator had put it
+			c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
 		}
 		on := &outgoing{msg: c, forceStore: true}
 		return on, r.route(ctx, op, on, r.scheduler.c)

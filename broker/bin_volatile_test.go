@@ -365,7 +365,7 @@ func (r *rig) blockedMove(name string, to message.Destination) (routed func()) {
 	m, wait := r.b.current(), make(chan struct{})
 	z := &bulkOp{box: r.queueBox(name), reason: ReasonMoved, to: func(ctx context.Context, msg *message.Message) (*outgoing, error) {
 		<-wait
-		return forwardTo(m, "move", to)(ctx, msg)
+		return forwardTo(m, "move", message.Destination{}, to)(ctx, msg)
 	}}
 	go func() { _, _ = m.runMove(r.t.Context(), "move", Selection{}, z) }()
 	synctest.Wait()

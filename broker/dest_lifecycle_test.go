@@ -499,7 +499,7 @@ func TestSendToAListDuringADeletion(t *testing.T) {
 		change, err := m.runMove(t.Context(), "move", Selection{}, &bulkOp{box: r.queueBox("src"), reason: ReasonMoved,
 			to: func(ctx context.Context, msg *message.Message) (*outgoing, error) {
 				defer r.sweep()
-				return forwardTo(m, "move", queueNamed("a,b"))(ctx, msg)
+				return forwardTo(m, "move", message.Destination{}, queueNamed("a,b"))(ctx, msg)
 			}})
 		if r.must(err); change != (Change{Left: 1}) || r.depth(queueNamed("a")) != 1 {
 			t.Errorf("got %+v, and a has %d messages", change, r.depth(queueNamed("a")))

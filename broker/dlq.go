@@ -119,7 +119,7 @@ func (b *dlqMove) passOnStartExcess() {
 // addDeadLetter resolves the destination of a dead letter, and queues its move.
 func (s *shard) addDeadLetter(b dlqMove) {
 	letter := deadLetter(s.r.asCopy(b.msg), b.box, b.fate, b.cause, s.r.now())
-	if retryable(b.msg) && b.box.isDLQ() && !s.r.rules().Policies.isDLQ(b.msg.Original.Name) {
+	if retryable(b.msg) && b.box.receivedAsDeadLetter(b.msg) && !s.r.isDLQ(b.msg.Original) {
 		keepOrigin(letter, b.msg)
 	} else if b.box.dest.Kind == message.Queue && hasWildcard(b.box.dest.Name) {
 		if from := s.r.asDelivered(b.box.dest, b.msg).Original; from.Kind == message.Topic {
@@ -128,6 +128,11 @@ func (s *shard) addDeadLetter(b dlqMove) {
 	}
 	b.letter = b.box.withDelay(letter, b.entry)
 	s.resolveDLQ(b)
+}
+
+// receivedAsDeadLetter reports whether the mailbox is a dead letter queue, or has m from one through a rule.
+func (b *mailbox) receivedAsDeadLetter(m *message.Message) bool {
+	return b.isDLQ() || b.durable == nil && (b.shard.r.isDLQ(m.Destination) || b.dest == b.policy().DeadLetter.shared())
 }
 
 // keepOrigin gives letter the origin of the earlier dead letter that has failed in its dead letter queue.
@@ -275,16 +280,19 @@ func (b *mailbox) deadLettersTo(p *DeadLetter, m *message.Message, from message.
 func (r *master) unroutableLetter(m *message.Message, cause error) *message.Message {
 	rt, err := r.plannedRoute(m.Destination)
 	persistent := m.Persistent || err == nil && rt.persistent
-	var p DeadLetter
+	var p *DeadLetter
 	parts, _ := m.Destination.Split() // the send has checked the list
-	if !slices.ContainsFunc(parts, func(one message.Destination) bool {
-		p = r.policy(one).DeadLetter
-		return !p.discards(!persistent && !r.rules().forcesPersistent(one) || one.Kind.IsTemp(), queue.Rejected)
-	}) {
+	for _, one := range parts {
+		own := r.policy(one).DeadLetter
+		own.TopicForQueues, own.TopicForTopics = false, false // a topic without a subscriber would drop the message
+		if !own.discards(!persistent && !r.rules().forcesPersistent(one) || one.Kind.IsTemp(), queue.Rejected) && (p == nil || own.keepsLonger(p)) {
+			p = &own
+		}
+	}
+	if p == nil {
 		return nil
 	}
 	from := &mailbox{dest: m.Destination}
-	p.TopicForQueues, p.TopicForTopics = false, false // always use a queue, because a topic without a subscriber would drop the message
 	fate := letterFate{from: m.Destination, to: r.confined(p.destinationFor(from, m.Destination.Name)), life: p.Expiration}
 	letter := deadLetter(m, from, fate, cause.Error(), r.now()).With(propUnrouted, true)
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
@@ -349,6 +357,10 @@ func (b *mailbox) isDLQ() bool {
 		b.dlqCache.Store(known)
 	}
 	return known&1 == 1
+}
+
+func (r *master) isDLQ(d message.Destination) bool {
+	return d.Kind == message.Queue && r.rules().Policies.isDLQ(d.Name)
 }
 
 // isDLQ reports whether any policy sends dead letters to the named queue.

@@ -552,3 +552,135 @@ func TestMoveFromFormerDeadLetterQueue(t *testing.T) {
 		})
 	}
 }
+
+// The policy of orders keeps its dead letters without a limit, whatever the order of the list.
+func TestRefusedJobOfListKeepsLongest(t *testing.T) {
+	for _, to := range []string{"orders,metrics", "metrics,orders"} {
+		simulate(t, to, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withBin(c)
+				c.OperatorMaySend = func(string) bool { return false }
+				c.Policies.Entries = []Entry{{Kind: message.Queue, Pattern: "metrics", Policy: policyWith(func(p *Policy) { p.DeadLetter.Expiration = time.Minute })}}
+			})
+			_, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(queueNamed(to), "1").With(propDelay, int64(1000)))
+			r.must(err)
+			advance(5 * time.Minute)
+			if n := r.depth(sharedDLQ); n != 1 {
+				t.Errorf("%d dead letters and %d bin entries, want 1 dead letter", n, len(r.b.InBin()))
+			}
+		})
+	}
+}
+
+// A dead letter that fails again where the broker has put it must keep its first origin.
+func TestSecondFailureKeepsOrigin(t *testing.T) {
+	individual := deadLetters(func(p *DeadLetter) { p.Kind = DeadLetterIndividual })
+	orders, sub := Spec{Destination: queueNamed("orders")}, Spec{Destination: topicNamed("a,b"), DurableName: "s"}
+	for name, c := range map[string]struct {
+		config func(*Config)
+		spec   Spec
+		first  string
+		second string
+	}{
+		"control": {spec: orders, first: "ActiveMQ.DLQ.Queue.orders", second: dlq, config: func(c *Config) {
+			c.Policies.Entries = []Entry{{Kind: message.Queue, Pattern: "orders", Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })}}
+		}},
+		"forwarded": {spec: orders, first: "failed", second: "ActiveMQ.DLQ.Queue.failed", config: func(c *Config) {
+			individual(c)
+			c.Virtual = forwardOnly(queueNamed("ActiveMQ.DLQ.Queue.>"), queueNamed("failed"))
+		}},
+		"fallback": {spec: Spec{Destination: sub.Destination, DurableName: "s,1"}, first: dlq, second: "ActiveMQ.DLQ.Queue." + dlq,
+			config: deadLetters(func(p *DeadLetter) { p.Kind, p.PerDurable = DeadLetterIndividual, true })},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, c.config)
+			a := r.connect("a")
+			a.subscribe(c.spec)
+			a.c.Close()
+			r.connect("").sends(firstPart(c.spec.Destination), 1, 1)
+			r.reject(c.spec, "a")
+			advance(time.Second)
+			r.reject(Spec{Destination: queueNamed(c.first)}, "handler")
+			advance(time.Minute)
+			r.retryAll(t, c.second, c.first)
+			a = r.connect("a")
+			a.subscribe(c.spec)
+			advance(time.Second)
+			if len(a.got) != 1 {
+				t.Errorf("the retries have not reached the consumer; %s has %d messages, and %s has %d", c.first, r.depth(queueNamed(c.first)), c.second, r.depth(queueNamed(c.second)))
+			}
+		})
+	}
+}
+
+// A reload makes the original queue forward all its messages. The retry must follow that rule.
+func TestRetryToForwardingConsumerQueue(t *testing.T) {
+	for _, name := range []string{"orders", "Consumer.A.VirtualTopic.orders"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, nil)
+			from := queueNamed(name)
+			r.connect("").sends(from, 1, 1)
+			r.makeDeadLetters(Spec{Destination: from}, "a", 1)
+			r.reload(Rules{Virtual: forwardOnly(from, queueNamed("work"))})
+			r.retry(dlq, 1)
+			r.quiet()
+			if n := r.depth(queueNamed("work")); n != 1 {
+				t.Errorf("work has %d messages, and the queue that only forwards has %d", n, r.depth(from))
+			}
+		})
+	}
+}
+
+// An operator replays a dead letter by a move, and later moves one of its copies back to the dead letter queue.
+func TestMovedCopyReturnsToItsQueue(t *testing.T) {
+	simulate(t, "composite", func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Virtual.Composites = []Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []Forward{{queueNamed("billing"), ""}, {queueNamed("shipping"), ""}}}}
+		})
+		r.connect("").sends(queueNamed("old"), 1, 1)
+		r.makeDeadLetters(Spec{Destination: queueNamed("old")}, "a", 1)
+		_, err := r.b.Move(t.Context(), dlq, Selection{}, queueNamed("in"))
+		r.must(err)
+		_, err = r.b.Move(t.Context(), "billing", Selection{}, sharedDLQ)
+		r.must(err)
+		r.retry(dlq, 1)
+		r.quiet()
+		if b, s := r.depth(queueNamed("billing")), r.depth(queueNamed("shipping")); b != 1 || s != 1 {
+			t.Errorf("billing has %d messages and shipping %d, want 1 each", b, s)
+		}
+	})
+}
+
+// An operator parks the dead letter of a durable subscription in another queue, and later moves it back.
+func TestParkedDeadLetterCanBeRetried(t *testing.T) {
+	simulate(t, "durable", func(t *testing.T) {
+		r := newRig(t, nil)
+		spec := Spec{Destination: topicNamed("orders"), DurableName: "s"}
+		a := r.connect("a")
+		a.subscribe(spec)
+		a.c.Close()
+		r.connect("").sends(spec.Destination, 1, 1)
+		r.makeDeadLetters(spec, "a", 1)
+		_, err := r.b.Move(t.Context(), dlq, Selection{}, queueNamed("parked"))
+		r.must(err)
+		_, err = r.b.Move(t.Context(), "parked", Selection{}, sharedDLQ)
+		r.must(err)
+		c, err := r.b.SendBack(t.Context(), dlq, Selection{})
+		if r.must(err); c.Done != 1 {
+			t.Errorf("the retry returns the message neither to the subscription nor to the other queue: %+v", c)
+		}
+	})
+}
+
+func (r *rig) retryAll(t *testing.T, queues ...string) {
+	for range 2 {
+		for _, name := range queues {
+			if r.depth(queueNamed(name)) > 0 {
+				c, err := r.b.SendBack(t.Context(), name, Selection{})
+				r.must(err)
+				t.Logf("retry %s: %+v", name, c)
+				r.quiet()
+			}
+		}
+	}
+}

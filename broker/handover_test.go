@@ -390,7 +390,7 @@ func TestHandoverDuringMove(t *testing.T) {
 		master := r.b.current()
 		change, moveErr = master.runMove(context.Background(), "move", Selection{}, &bulkOp{box: r.queueBox("q"), reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 			pause()
-			return forwardTo(master, "move", target)(ctx, m)
+			return forwardTo(master, "move", message.Destination{}, target)(ctx, m)
 		}})
 	})
 	await(t, running)

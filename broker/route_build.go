@@ -222,6 +222,8 @@ type leg struct {
 	matched   string              // if the name of box has wildcards: the pattern of the topic's consumer queues, whose rules apply
 	served    string              // the pattern of the consumer queues of the first virtual topic that the leg passes
 	mirrored  bool                // the leg passes a mirror, so the broker creates its destination, as in ActiveMQ
+
+	keepsNothing bool // to is a consumer queue that only forwards
 }
 
 // next returns the leg that forwards the messages of l that satisfy c.
@@ -325,7 +327,7 @@ func (p *planner) visit(l leg) error {
 				return nil
 			}
 			// The queue keeps nothing, but it must exist to receive the messages of its virtual topic.
-			l.condition = func(*message.Message, *localConn) bool { return false }
+			l.condition, l.keepsNothing = func(*message.Message, *localConn) bool { return false }, true
 			break
 		}
 	}
