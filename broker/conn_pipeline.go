@@ -96,7 +96,9 @@ func (o *op) outcome(res store.Result, err error) {
 	} else {
 		err = storeError(o.name, err)
 	}
-	if err == errNumberUsed {
+	if err == errNumberUsed && o.c.formerID != "" { // the client of a salvaged connection may have resent the message
+		err = &Error{Kind: KindUnknown, Op: o.name, Err: err}
+	} else if err == errNumberUsed {
 		o.sendUnchecked()
 		return
 	}

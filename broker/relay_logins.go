@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"hash/maphash"
+	"math"
 )
 
 // maxLastLogins is the number of ids that lastLogins remembers at least.
@@ -30,15 +31,27 @@ func (l *lastLogins) add(c *localConn) {
 	if !relayed {
 		return
 	}
+	if c.info.Resumes {
+		l.set(c, c.info.ID, edgeConnID{c.info.Node, rc.number})
+	}
+	l.set(c, c.info.ClientID, edgeConnID{c.info.Node, rc.number})
+}
+
+func (l *lastLogins) set(c *localConn, id string, last edgeConnID) {
+	if id == "" {
+		return
+	}
 	if len(l.newer) >= maxLastLogins {
 		l.older, l.newer = l.newer, nil
 	}
-	if c.info.Resumes {
-		put(&l.newer, c.loginKey(c.info.ID), edgeConnID{c.info.Node, rc.number})
-	}
-	if c.info.ClientID != "" {
-		put(&l.newer, c.loginKey(c.info.ClientID), edgeConnID{c.info.Node, rc.number})
-	}
+	put(&l.newer, c.loginKey(id), last)
+}
+
+// supersede keeps the held sends of a lost connection from following its will.
+func (c *localConn) supersede() {
+	c.r.conns.Lock()
+	defer c.r.conns.Unlock()
+	c.r.conns.last.set(c, c.info.ClientID, edgeConnID{number: math.MaxUint64})
 }
 
 // hasSuccessor reports whether another connection was the last to log in with a former id of a salvaged one.
@@ -47,6 +60,11 @@ func (c *localConn) hasSuccessor() bool {
 	conns.Lock()
 	defer conns.Unlock()
 	own := edgeConnID{c.info.Node, c.out.(*relayConn).number}
+	for _, open := range []*localConn{conns.ids[c.formerID], conns.clients[clientKey{id: c.formerClient}]} {
+		if open != nil && !open.edgeLost() && open.info.Node != own.node && c.mayReplace(open) { // it may have left the table
+			return true
+		}
+	}
 	for _, id := range []string{c.formerID, c.formerClient} {
 		key := c.loginKey(id)
 		if last := cmp.Or(conns.last.newer[key], conns.last.older[key], own); last.node != own.node || last.number > own.number {

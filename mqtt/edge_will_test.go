@@ -295,3 +295,31 @@ func TestBlockedWill(t *testing.T) {
 		c.t.Error("no client is refused")
 	})
 }
+
+// A slave loses the master, which publishes the will of a device. The device's held message must not replace that will.
+func TestSalvageNeverFollowsTheWill(t *testing.T) {
+	for _, name := range []string{"control", "silent socket", "closed socket"} {
+		inCluster(t, name, broker.Config{}, func(c *cluster) {
+			old := c.login(c.a, "device", func(p *wire.Connect) {
+				p.KeepAlive, p.Will = 30, &wire.Publish{Topic: "status", QoS: 1, Retain: true, Payload: []byte("offline")}
+			})
+			old.send(retainedStatus(1, "idle"))
+			old.wantAck(wire.TypePuback)
+			c.a.Detach()
+			pass(time.Millisecond)
+			old.send(retainedStatus(2, "busy"))
+			pass(time.Millisecond)
+			if name != "silent socket" {
+				old.Close()
+			}
+			if pass(2 * time.Second); name != "control" {
+				pass(10 * time.Second) // the grace period of wills; holdClients must be above its default
+			}
+			<-c.a.Attach()
+			pass(2 * time.Minute)
+			reader := c.login(c.b, "reader")
+			reader.subscribe(1, "status")
+			reader.receive("status", "offline")
+		})
+	}
+}

@@ -232,7 +232,7 @@ func TestNoSalvageAfterTheClientHasReconnected(t *testing.T) {
 }
 
 // A new client reuses the message IDs of an earlier one, as in TestUsedIdentifiers, and never reconnects.
-func TestSalvagedSendWithUsedIdentifierIsStored(t *testing.T) {
+func TestUsedIdentifierIsConfirmedOnlyIfStored(t *testing.T) {
 	for name, fault := range map[string]func(*solo.Node, *solo.Edge){
 		"failover": func(n *solo.Node, e *solo.Edge) {
 			n.EndTerm()
@@ -263,7 +263,7 @@ func TestSalvagedSendWithUsedIdentifierIsStored(t *testing.T) {
 				p.write(m)
 				<-time.After(10 * time.Millisecond)
 				fault(n, slave)
-				for { // a fix may close the connection instead
+				for { // a salvage closes the connection instead
 					d, err := p.read()
 					if err != nil || d.Type() == wire.TypeExceptionResponse {
 						t.Log("not confirmed")
@@ -278,6 +278,45 @@ func TestSalvagedSendWithUsedIdentifierIsStored(t *testing.T) {
 					t.Errorf("the store has %d of the 4 confirmed messages", got)
 				}
 			})
+		})
+	}
+}
+
+// A slave loses the master. Its failover client continues on another node, and resends its message there.
+// The slave then returns, and must not store that message again.
+func TestSalvageStoresNoResentMessage(t *testing.T) {
+	for _, name := range []string{"same master", "failover"} {
+		solo.Run(t, name, func(t *testing.T) {
+			n := solo.Start(t, broker.Config{NoAdvisories: true})
+			a, b := n.AddEdge("a"), n.AddEdge("b")
+			at := func(e *solo.Edge) (address string) {
+				return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e.Broker(), Options{}) })
+			}
+			addressA, addressB := at(a), at(b)
+			old := login(t, addressA, "c", failover(false))
+			old.send("q", "1")
+			a.Detach()
+			synctest.Wait()
+			held := old.message("q", "2")
+			held.Head = wire.Head{CommandID: 99, ResponseRequired: true}
+			old.write(held)
+			time.Sleep(time.Second)
+			p := login(t, addressB, "c", failover(true))
+			p.sent = old.sent
+			p.mustSucceed(held)
+			p.send("q", "3")
+			if name == "failover" { // the successor is on the node of the master, which crashes
+				n.EndTerm()
+				b.Detach()
+				b.CloseClients("the node has crashed")
+				n.BeginTerm()
+				n.OpenGate()
+			}
+			<-a.Attach()
+			time.Sleep(time.Second)
+			if got := n.Broker.Usage().Stored; got != 3 {
+				t.Errorf("the store has %d messages after the client has sent 3", got)
+			}
 		})
 	}
 }
