@@ -136,6 +136,10 @@ func (c *localConn) Close() {
 }
 
 func (c *localConn) Leave() {
+	if c.migrates() { // its next connection takes a free client id as proof that no commit is pending
+		c.cancel()
+		return
+	}
 	c.left.Store(true)
 	c.endSubscriptions()
 	c.ReleaseClientID() // last, so that the next connection with this client id finds the durable subscriptions inactive

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/relaywire"
@@ -134,6 +135,8 @@ func (ec *edgeConn) backlogLost(es *edgeSub) {
 		ec.e.mu.Lock()
 		defer ec.e.mu.Unlock()
 		switch {
+		case es == nil && strings.HasPrefix(ec.login.ID, migrationConnPrefix): // it would take a lost list of jobs for an empty one
+			ec.dismiss(whyTempBacklog)
 		case !watches && !ec.exposed:
 		case es == nil:
 			ec.dismiss(whyTempBacklog)

@@ -644,3 +644,23 @@ func TestSalvageNeverFollowsASuccessorOnItsNode(t *testing.T) {
 		t.Errorf(`in %d of %d rounds, "busy" of the previous connection follows "done" of its successor`, late, rounds)
 	}
 }
+
+// The next connection of a migration would not find the record of a blocked send, and would repeat it.
+func TestMigrationLeavesNoBlockedSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, _ := withFullQueue(t)
+		c, err := dial(t, k.a.Broker(), broker.ConnInfo{ID: "ID:quorate-migrate-", ClientID: "tool"})
+		check(t, err)
+		go func() { _ = c.Send(stored(q, "blocked"), nil, nil) }() // the send is cancelled
+		synctest.Wait()
+		c.Leave()
+		c.Conn.Close()
+		synctest.Wait()
+		reader := k.connect(k.b, "")
+		reader.consume("q")
+		reader.ack(nil, await(t, reader.got))
+		if synctest.Wait(); len(reader.got) > 0 {
+			t.Errorf("%s has arrived after its connection has ended", (<-reader.got).Message.ID)
+		}
+	})
+}

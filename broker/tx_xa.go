@@ -638,7 +638,7 @@ func (r *master) applyDecision(b *branch, v xaDecision, touches []store.Touch, s
 		// The error is ignored: a message for a durable subscription that was deleted in the
 		// meantime is correctly dropped. A queue cannot be deleted while a branch sends to it.
 		_ = tx.applyCommit(&txWork{sends: sends, acks: g.acks}, store.Result{Ops: outs})
-	case v.operator:
+	case v.operator, tx.c.migrates(): // no consumer has failed
 		g.giveBack()
 	default:
 		g.undo(queue.Failed)

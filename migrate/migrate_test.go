@@ -403,3 +403,30 @@ func TestDefinitionIsComparedAsStored(t *testing.T) {
 		}
 	}
 }
+
+// The new broker refuses one message. The other messages of its batch must stay as they are, however many passes follow.
+func TestRefusedQueueKeepsItsDeliveryCounts(t *testing.T) {
+	cfg := broker.Config{Name: "new"}
+	cfg.Limits.MessageSize = 16 << 10
+	from, to := start(t, broker.Config{Name: "old"}), start(t, cfg)
+	from.fill(queue("orders"), 5)
+	from.send(text(queue("orders"), strings.Repeat(" ", 20<<10)))
+	from.fill(queue("traffic"), 1)
+	passes := 0
+	o := Options{From: from.Broker, To: to.Broker, timeSlice: 1, Moved: func(place string, _, _ int) {
+		if place == "queue://traffic" && passes < 8 { // a producer still uses the old broker
+			passes++
+			from.fill(queue("traffic"), 1)
+		}
+	}}
+	left := move(t, o).Left
+	var counts []int32
+	for _, b := range []*testBroker{from, to} {
+		for _, d := range b.consumeAll(b.client(""), &wire.ConsumerInfo{Destination: queue("orders")}) {
+			counts = append(counts, d.RedeliveryCounter)
+		}
+	}
+	if len(counts) != 6 || slices.Max(counts) > 2 {
+		t.Errorf("orders has messages with the redelivery counts %v; dead letters: %d old, %d new; left: %v", counts, len(from.drain("ActiveMQ.DLQ")), len(to.drain("ActiveMQ.DLQ")), left)
+	}
+}

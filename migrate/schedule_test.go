@@ -1,15 +1,23 @@
 package migrate
 
 import (
+	"bytes"
+	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -142,6 +150,47 @@ func TestJobsOfATopicWaitForADoubtfulRecipient(t *testing.T) {
 		left, jobs := move(t, o).Left, 0
 		if err := to.client("").eachJob(testContext(t), func(*job) { jobs++ }); err != nil || jobs != c.jobs {
 			t.Errorf("%s: %d jobs have moved, want %d; left %v; %v", name, jobs, c.jobs, left, err)
+		}
+	}
+}
+
+// The old broker keeps its clients at a failover, but loses the replies to a request for its jobs.
+func TestFailoverDuringTheListOfJobs(t *testing.T) {
+	for nth := int32(1); nth <= 4; nth++ {
+		n := solo.Start(t, broker.Config{Name: "old"})
+		edge := n.AddEdge("edge")
+		from := &testBroker{t, Broker{URL: "tcp://" + n.Serve(func(ctx context.Context, conn net.Conn) {
+			_ = openwire.Serve(ctx, conn, edge.Broker(), openwire.Options{BrokerName: "old"}) // the client reports any error
+		})}, n}
+		to := start(t, broker.Config{Name: "new"})
+		from.pending("c", "s", "t") // the jobs wait for it until the second pass
+		from.sendScheduled(3)
+		var lists atomic.Int32
+		url := proxy(from, func(near, far net.Conn) {
+			go func() {
+				defer near.Close()
+				io.Copy(near, far)
+			}()
+			for crash := false; ; {
+				frame := make([]byte, 4)
+				if _, err := io.ReadFull(near, frame); err != nil {
+					return
+				}
+				frame = append(frame, make([]byte, binary.BigEndian.Uint32(frame))...)
+				if _, err := io.ReadFull(near, frame[4:]); err != nil {
+					return
+				}
+				if crash {
+					n.Crash()
+				}
+				crash = bytes.Contains(frame, []byte("BROWSE")) && lists.Add(1) == nth
+				far.Write(frame)
+			}
+		})
+		plan, err := Run(testContext(t), Options{From: Broker{URL: url}, To: to.Broker})
+		lists.Store(1 << 30)
+		if stayed := len(from.jobs()); err == nil && len(plan.Left) == 0 && stayed > 0 {
+			t.Errorf("failover in list %d: the run reports that nothing is left, but the old broker has %d jobs", nth, stayed)
 		}
 	}
 }
