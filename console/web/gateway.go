@@ -80,13 +80,13 @@ func (g *gateway) serve(w *budget.Exchange, r *http.Request, s *model.Session) e
 	return err
 }
 
-func nameInPath(r *http.Request) string {
-	return strings.TrimSpace(strings.ReplaceAll(strings.Trim(strings.TrimPrefix(r.URL.Path, messagesPath), "/"), "/", "."))
+func nameInPath(path string) string {
+	return strings.TrimSpace(strings.ReplaceAll(strings.Trim(strings.TrimPrefix(path, messagesPath), "/"), "/", "."))
 }
 
 // destination parses the destination of a request. A name without a type is a topic. b may be nil.
 func (g *gateway) destination(r *http.Request, b *broker.Broker) (message.Destination, error) {
-	name := cmp.Or(r.FormValue("destination"), nameInPath(r))
+	name := cmp.Or(r.FormValue("destination"), nameInPath(r.URL.Path))
 	patterns, separators := g.patterns(), ""
 	if b != nil {
 		separators = strings.NewReplacer(".", "", "/", "").Replace(b.PathSeparators())
@@ -96,7 +96,7 @@ func (g *gateway) destination(r *http.Request, b *broker.Broker) (message.Destin
 			return message.Destination{}, fmt.Errorf("%w: the pattern %s in jetty.xml contains the broker's pathSeparator: write it with dots", model.ErrForbidden, p)
 		}
 	}
-	if len(patterns) > 0 && (name != nameInPath(r) || strings.ContainsAny(name, ",*>"+separators)) {
+	if len(patterns) > 0 && (name != nameInPath(r.URL.Path) || strings.ContainsAny(name, ",*>"+separators)) {
 		return message.Destination{}, fmt.Errorf("%w: jetty.xml restricts single destinations, so use %s/NAME, without a list, a wildcard, the broker's pathSeparator or the parameter destination", model.ErrForbidden, messagesPath)
 	}
 	prefix, rest, typed := strings.Cut(name, "://")

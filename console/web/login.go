@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -228,7 +229,12 @@ func MaySend(record string, guard, realm *access.Guard, p *webaccess.Policy) boo
 		return guard == nil && realm == nil
 	case name == anonymous.Name:
 		exec := p != nil && p.AdmitsBelow(http.MethodGet, jolokiaPath+"/exec", func(need webaccess.Requirement) bool { return need.Open })
-		return exec || open(jolokiaPath) || open(jolokiaPath+"/") || path != "" && guard == nil && open(path)
+		refused := func(other string) bool {
+			need := p.Require(http.MethodPost, other)
+			return need.NeedsRole() || need.Forbidden
+		}
+		gateway := path != "" && guard == nil && open(path) && !slices.ContainsFunc(otherPaths(p, path), refused) && !(webaccess.IsPage(path) && refused(path+"/"))
+		return exec || open(jolokiaPath) || open(jolokiaPath+"/") || gateway
 	}
 	k := cachedLogin{guard: guard, realm: realm}
 	if !k.resume(record) {

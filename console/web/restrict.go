@@ -92,7 +92,7 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		if like, ok := map[string]string{http.MethodPut: http.MethodPost, http.MethodDelete: http.MethodGet}[own.method]; ok {
 			equivalents = []target{{like, path}}
 		}
-		for _, other := range otherPaths(p, r) {
+		for _, other := range otherPaths(p, path) {
 			for _, t := range append(equivalents, own) {
 				alsoRestricted = append(alsoRestricted, target{t.method, other})
 			}
@@ -105,6 +105,16 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		}
 		if r.Method == http.MethodPost || r.URL.Query().Has("p") || strings.Contains(path, "/exec/") || strings.Contains(path, "/write/") {
 			re.do, re.on = "jolokia request", path
+		}
+		if own.method == http.MethodPost { // the agent ignores the path of these requests
+			alsoRestricted = []target{{own.method, jolokiaPath + "/"}}
+		} else if p := r.URL.Query().Get("p"); p != "" {
+			alsoRestricted = []target{{own.method, jolokiaPath + "/" + strings.TrimLeft(p, "/")}}
+		}
+	}
+	for _, t := range slices.Concat([]target{own}, equivalents, alsoRestricted) {
+		if strings.HasPrefix(t.path, "/api/") && webaccess.IsPage(t.path) { // the client chooses the suffix, which must open nothing
+			alsoRestricted = append(alsoRestricted, target{t.method, t.path + "/"})
 		}
 	}
 
@@ -137,15 +147,12 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 	return re
 }
 
-// otherPaths returns the further paths whose restrictions apply to a request for /api/message.
-func otherPaths(p *webaccess.Policy, r *http.Request) (all []string) {
+// otherPaths returns the further paths whose restrictions apply to a path below /api/message.
+func otherPaths(p *webaccess.Policy, path string) (all []string) {
 	for _, group := range p.Below(messagesPath) {
-		if spec, spelling := patternForName(group, nameInPath(r)); spec != "" && !spec.Matches(r.URL.Path) {
+		if spec, spelling := patternForName(group, nameInPath(path)); spec != "" && !spec.Matches(path) {
 			all = append(all, spelling)
 		}
-	}
-	if webaccess.IsPage(r.URL.Path) { // a list or the parameter destination could name any destination
-		all = append(all, r.URL.Path+"/")
 	}
 	return all
 }

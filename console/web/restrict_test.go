@@ -488,3 +488,77 @@ func (s *restricted) mustGet(e exchange) {
 		s.t.Fatalf("%s: got %d %q, want %d", e.request, got, body, e.want)
 	}
 }
+
+// postWithoutLogin is send for a Jolokia request with a path of its own.
+func (s *restricted) postWithoutLogin(node int, path, content string) string {
+	client, server := net.Pipe()
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer client.Close()
+	running.Go(func() { s.servers[node].Serve(s.t.Context(), pipeFrom{server, "127.0.0.1"}) })
+	running.Go(func() {
+		fmt.Fprintf(client, "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", path, len(content), content)
+	})
+	response, err := http.ReadResponse(bufio.NewReader(client), nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer response.Body.Close()
+	text, _ := io.ReadAll(response.Body)
+	return string(text)
+}
+
+func TestOpenPathOpensNoOtherJolokiaRequest(t *testing.T) {
+	for _, c := range []struct{ open, path string }{
+		{"*.css", "/api/jolokia/x.css"},
+		{"/api/jolokia/version", "/api/jolokia/version"},
+		{"/api/jolokia/read/*", "/api/jolokia/read/x"},
+	} {
+		for node, name := range []string{"master", "slave"} {
+			for _, how := range []string{"body", "parameter"} {
+				t.Run(c.open+" "+name+" "+how, func(t *testing.T) {
+					s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping(c.open, "", "false", ""), "")
+					s.mustGet(by("", exec("purge"), 401))
+					s.mustGet(by("", "GET /api/jolokia/exec/"+queueMBean+"/purge", 401))
+					if how == "body" {
+						s.postWithoutLogin(node, c.path, exec("purge"))
+					} else {
+						s.send(exchange{request: "GET " + c.path + "?p=exec/" + queueMBean + "/purge", node: node})
+					}
+					if _, body := s.send(by("root", "GET /api/jolokia/read/"+queueMBean+"/QueueSize", 0)); !strings.Contains(body, `"value":1`) {
+						t.Errorf("a client without a login has purged the queue: %s", body[strings.Index(body, `"value"`):])
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestJobStopsWhenItsSenderIsRefused(t *testing.T) {
+	const post = "POST /api/message/orders?type=queue&body=x"
+	t.Run("user, with an open page suffix", func(t *testing.T) {
+		s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("*.css", "", "false", ""), "")
+		s.mustGet(by("viewer", post, 403))
+		s.mustGet(by("viewer", "POST /api/message/x.css?type=queue&body=x", 403))
+		realm := s.slaveConfig.Realm()
+		id, err := realm.Enter(access.Attempt{User: "viewer", Password: "pw"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if web.MaySend("realm "+id.Record(), s.slaveConfig.Guard(), realm, s.slaveConfig.Policy) {
+			t.Error("the jobs of a user who can send nowhere continue")
+		}
+	})
+	for _, c := range []struct{ name, beans, path string }{
+		{"open page suffix", mapping("/", "admin", "true", "") + mapping("*.css", "", "false", ""), "/api/message/orders"},
+		{"other spelling", mapping("/api/message/*", "", "false", "") + mapping("/api/message/pay.out", "admin", "true", ""), "/api/message/pay/out"},
+	} {
+		t.Run("no login, "+c.name, func(t *testing.T) {
+			s := restrictedBy(t, c.beans, "").withoutBrokerLogins()
+			s.mustGet(by("", "POST "+c.path+"?type=queue&body=x", 401))
+			if web.MaySend("anonymous "+c.path, nil, s.slaveConfig.Realm(), s.slaveConfig.Policy) {
+				t.Errorf("a job from %s continues, although that request now needs a login", c.path)
+			}
+		})
+	}
+}

@@ -60,7 +60,7 @@ func (p *Policy) AdmitsBelow(method, directory string, meets func(Requirement) b
 		for _, spec := range c.Paths {
 			if text := string(spec); strings.HasPrefix(text, directory) {
 				paths = append(paths, text)
-			} else if strings.HasPrefix(text, "*.") {
+			} else if strings.HasPrefix(text, "*.") && !slices.Contains(pageSuffixes, spec) {
 				paths = append(paths, directory+"/"+text)
 			}
 		}
