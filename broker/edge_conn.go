@@ -34,6 +34,7 @@ type edgeConn struct {
 	exposed     bool // a temporary queue or non-durable subscription may have got a persistent message
 
 	salvage      *edgeSalvage    // nil unless the connection has outlasted its session
+	hadWill      bool            // see canSalvage
 	tornBranches rollbackOnlySet // only the master that has marked them knows them, so each resume repeats them
 
 	lastLine, lastSub, lastTx uint64
@@ -298,7 +299,7 @@ func (c *edgeLine) SetWill(w *Will, continues bool) error {
 	}
 	ec := c.ec
 	_, err := callSetWill.askAndRecord(c, pairOf(wire, continues), func(none) {
-		if !ec.will.revoked {
+		if ec.hadWill = ec.hadWill || wire != nil; !ec.will.revoked {
 			ec.will.saved = wire
 		}
 	})

@@ -252,10 +252,10 @@ func (e *Edge) salvage(reason string) (others []*edgeConn) {
 // canSalvage reports whether the held sends may still be executed. A bridge resends its messages
 // itself. A client that has disconnected may have exited, but its sends must not follow those of a
 // connection that continues it. An open socket must not receive further deliveries, because other
-// consumers may have them by now.
+// consumers may have them by now. No send may follow a will, which any master may have published.
 func (ec *edgeConn) canSalvage() bool {
 	switch {
-	case !ec.established || ec.ended || ec.login.Via != "":
+	case !ec.established || ec.ended || ec.login.Via != "" || ec.hadWill:
 		return false
 	case ec.closing:
 		return !ec.dismissed && !ec.login.Resumes && !(ec.login.Steal && ec.login.ClientID != "")

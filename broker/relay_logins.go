@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"hash/maphash"
-	"math"
 )
 
 // maxLastLogins is the number of ids that lastLogins remembers at least.
@@ -31,27 +30,15 @@ func (l *lastLogins) add(c *localConn) {
 	if !relayed {
 		return
 	}
-	if c.info.Resumes {
-		l.set(c, c.info.ID, edgeConnID{c.info.Node, rc.number})
-	}
-	l.set(c, c.info.ClientID, edgeConnID{c.info.Node, rc.number})
-}
-
-func (l *lastLogins) set(c *localConn, id string, last edgeConnID) {
-	if id == "" {
-		return
-	}
 	if len(l.newer) >= maxLastLogins {
 		l.older, l.newer = l.newer, nil
 	}
-	put(&l.newer, c.loginKey(id), last)
-}
-
-// supersede keeps the held sends of a lost connection from following its will.
-func (c *localConn) supersede() {
-	c.r.conns.Lock()
-	defer c.r.conns.Unlock()
-	c.r.conns.last.set(c, c.info.ClientID, edgeConnID{number: math.MaxUint64})
+	if c.info.Resumes {
+		put(&l.newer, c.loginKey(c.info.ID), edgeConnID{c.info.Node, rc.number})
+	}
+	if c.info.ClientID != "" {
+		put(&l.newer, c.loginKey(c.info.ClientID), edgeConnID{c.info.Node, rc.number})
+	}
 }
 
 // hasSuccessor reports whether another connection was the last to log in with a former id of a salvaged one.

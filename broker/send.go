@@ -462,6 +462,9 @@ func (o *op) sendUnchecked() {
 // has the positions that the store assigned, and is nil if the message was not logged. For an
 // unlogged message, the last shard that receives it releases its in-flight bytes.
 func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
+	if out == nil && c.formerID != "" { // the client of a salvaged connection may have resent the message
+		s.producer.New = false
+	}
 	if out == nil && c.r.resent(s) {
 		c.duplicate(s)
 		c.r.admission.release(s.size)

@@ -312,9 +312,6 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 	r.edgeGate.await(ctx)
 	if c := w.from; c != nil {
 		_ = c.await(ctx, func(done func(error)) error { c.After(done); return nil }) // the will does not depend on the outcome of these messages
-		if c.edgeLost() {
-			c.supersede()
-		}
 	}
 	record := ws.awaitRecord(ctx, w)
 	now := r.now()

@@ -320,3 +320,54 @@ func TestSalvageStoresNoResentMessage(t *testing.T) {
 		})
 	}
 }
+
+// A slave loses the master. Its failover client resends its message on another node, and exits. After a
+// planned transfer, which keeps the keys of messages that are not stored, the slave returns.
+func TestSalvagePublishesNoResentMessage(t *testing.T) {
+	for name, c := range map[string]struct {
+		to         wire.Destination
+		persistent bool
+	}{
+		"control persistent queue": {wire.Destination{Kind: wire.TypeQueue, Name: "q"}, true},
+		"persistent topic":         {wire.Destination{Kind: wire.TypeTopic, Name: "t"}, true},
+		"persistent temp queue":    {wire.Destination{Kind: wire.TypeTempQueue, Name: "d:1"}, true},
+		"non-persistent queue":     {wire.Destination{Kind: wire.TypeQueue, Name: "q"}, false},
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			checkUnstoredResend(t, c.to, c.persistent)
+		})
+	}
+}
+
+func checkUnstoredResend(t *testing.T, to wire.Destination, persistent bool) {
+	n := solo.Start(t, broker.Config{NoAdvisories: true})
+	a, b := n.AddEdge("a"), n.AddEdge("b")
+	at := func(e *solo.Edge) (address string) {
+		return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e.Broker(), Options{}) })
+	}
+	addressA, addressB := at(a), at(b)
+	d, old := login(t, addressB, "d"), login(t, addressA, "c", failover(false))
+	if to.Kind == wire.TypeTempQueue {
+		d.mustSucceed(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: "d"}, Destination: &to})
+	}
+	d.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "d", SessionID: 1, Value: 1}, Destination: &to, PrefetchSize: 10})
+	a.Detach()
+	synctest.Wait()
+	held := old.message("", "once")
+	held.Destination, held.Persistent, held.Head = &to, persistent, wire.Head{CommandID: 99, ResponseRequired: true}
+	old.write(held)
+	time.Sleep(time.Second)
+	p := login(t, addressB, "c", failover(true))
+	p.mustSucceed(held)
+	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
+	p.conn.Close()
+	d.mustSucceed(ack(wire.AckStandard, d.receive("once")...))
+	synctest.Wait()
+	n.Transfer()
+	<-a.Attach()
+	time.Sleep(time.Second)
+	last := d.message("", "last")
+	last.Destination, last.Persistent = &to, persistent
+	d.write(last)
+	d.receive("last")
+}
