@@ -254,9 +254,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 	err = r.eachSelected(ctx, op, &s, &bulkOp{box: box, copies: true}, false, func(page []Seen) error {
 		var copies []*message.Message
 		for _, seen := range page {
-			c := *seen.Message
-			c.Original, c.Destination = c.Destination, to
-			copies = append(copies, &c)
+			copies = append(copies, r.readdressed(seen.Message, box.dest, to))
 		}
 		n, err := b.postAll(ctx, copies)
 		done += n

@@ -84,15 +84,21 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: forwardTo(r, op, box.dest, to)})
 }
 
+// readdressed returns m as an operator moves or copies it. A dead letter keeps its origin in another dead letter queue.
+func (r *master) readdressed(m *message.Message, from, to message.Destination) *message.Message {
+	c := *m
+	switch c.Destination = to; {
+	case !isDeadLetter(m):
+		c.Original = m.Destination
+	case !r.isDLQ(to) || m.Original.IsZero() || r.isDLQ(m.Original):
+		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
+	}
+	return &c
+}
+
 func forwardTo(r *master, op string, from, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
-		c := r.asCopy(m)
-		switch c.Destination = to; {
-		case !isDeadLetter(m) || !r.isDLQ(to):
-			c.Original = m.Destination
-		case m.Original.IsZero() || r.isDLQ(m.Original): // a retry returns it to the queue in which an operator had put it
-			c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
-		}
+		c := r.readdressed(r.asCopy(m), from, to)
 		on := &outgoing{msg: c, forceStore: true}
 		return on, r.route(ctx, op, on, r.scheduler.c)
 	}

@@ -130,9 +130,15 @@ func (s *shard) addDeadLetter(b dlqMove) {
 	s.resolveDLQ(b)
 }
 
-// receivedAsDeadLetter reports whether the mailbox is a dead letter queue, or has m from one through a rule.
+// receivedAsDeadLetter reports whether the mailbox is a dead letter queue, or has the only copy that one has forwarded.
 func (b *mailbox) receivedAsDeadLetter(m *message.Message) bool {
-	return b.isDLQ() || b.durable == nil && (b.shard.r.isDLQ(m.Destination) || b.dest == b.policy().DeadLetter.shared())
+	if r := b.shard.r; b.isDLQ() || b.dest == b.policy().DeadLetter.shared() {
+		return true
+	} else if b.durable != nil || !r.isDLQ(m.Destination) {
+		return false
+	}
+	rt, err := b.shard.r.plannedRoute(m.Destination)
+	return err == nil && !slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to != b.dest && l.takes(m) })
 }
 
 // keepOrigin gives letter the origin of the earlier dead letter that has failed in its dead letter queue.

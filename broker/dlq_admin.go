@@ -292,7 +292,7 @@ func (r *master) canRetry(m *message.Message) bool {
 // Those are the origin of a scheduled message that an earlier release could not route.
 func (r *master) isTarget(d message.Destination) bool {
 	rt, err := r.plannedRoute(d)
-	return !d.Composite() && (err != nil || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == d && !l.keepsNothing }))
+	return !d.Composite() && (err != nil || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == d && (!l.keepsNothing || hasWildcard(d.Name)) }))
 }
 
 // retryable reports whether a message is a dead letter whose original destination is known and not

@@ -684,3 +684,80 @@ func (r *rig) retryAll(t *testing.T, queues ...string) {
 		}
 	}
 }
+
+// A rule gives a second queue a copy of each dead letter. The retry of a failed copy must not reach the first origin again.
+func TestFailedCopyOfADeadLetterReturnsToItsQueue(t *testing.T) {
+	const audit = "Consumer.audit.VirtualTopic.Mirror." + dlq
+	for name, c := range map[string]struct {
+		copies  string
+		virtual func(*Virtual)
+	}{
+		"composite": {"alerts", func(v *Virtual) {
+			v.Composites = []Composite{{Destination: sharedDLQ, Forward: []Forward{{Destination: queueNamed("alerts")}}}}
+		}},
+		"mirror": {audit, func(v *Virtual) { v.Mirror = &Mirror{Prefix: "VirtualTopic.Mirror."} }},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r, orders := newRig(t, func(cfg *Config) { c.virtual(&cfg.Virtual) }), queueNamed("orders")
+			r.must(r.b.Create(t.Context(), queueNamed(c.copies)))
+			r.connect("").sends(orders, 1, 1)
+			r.makeDeadLetters(Spec{Destination: orders}, "a", 1)
+			r.makeDeadLetters(Spec{Destination: queueNamed(c.copies)}, "b", 1)
+			r.retry(dlq, 2)
+			if o, a := r.depth(orders), r.depth(queueNamed(c.copies)); o != 1 || a != 1 {
+				t.Errorf("orders has %d messages and %s has %d, want 1 each", o, c.copies, a)
+			}
+		})
+	}
+}
+
+// The rule covers one topic of a consumer queue with wildcards. A dead letter of another topic must return to that queue.
+func TestRetryIgnoresTheRuleOfAnotherTopic(t *testing.T) {
+	simulate(t, "wildcard", func(t *testing.T) {
+		all, refunds := queueNamed("Consumer.A.VirtualTopic.>"), queueNamed("refunds")
+		r := newRig(t, func(c *Config) { c.Virtual = forwardOnly(queueNamed("Consumer.A.VirtualTopic.refunds"), refunds) })
+		a := r.connect("")
+		a.subscribe(Spec{Destination: all})
+		a.c.Close()
+		r.connect("").sends(topicNamed("VirtualTopic.orders"), 1, 1)
+		if r.quiet(); r.depth(all) != 1 || r.depth(refunds) != 0 {
+			t.Fatalf("setup: %d and %d messages", r.depth(all), r.depth(refunds))
+		}
+		r.makeDeadLetters(Spec{Destination: all}, "a", 1)
+		r.retry(dlq, 1)
+		if own, other := r.depth(all), r.depth(refunds); own != 1 || other != 0 {
+			t.Errorf("the consumer's queue has %d messages and refunds has %d, want 1 and 0", own, other)
+		}
+	})
+}
+
+// An operator brings the dead letter of a durable subscription to a dead letter queue in other ways than by one move.
+func TestCopiedOrParkedDeadLetterCanBeRetried(t *testing.T) {
+	const second = "ActiveMQ.DLQ.Queue.other"
+	for _, name := range []string{"control", "copy", "parked twice"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{{Kind: message.Queue, Pattern: "other", Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })}}
+			})
+			spec := Spec{Destination: topicNamed("orders"), DurableName: "s"}
+			a := r.connect("a")
+			a.subscribe(spec)
+			a.c.Close()
+			r.connect("").sends(spec.Destination, 1, 1)
+			r.makeDeadLetters(spec, "a", 1)
+			path := map[string][]string{"control": {dlq, second}, "parked twice": {dlq, "parked", "checked", second}}[name]
+			for i := 1; i < len(path); i++ {
+				_, err := r.b.Move(t.Context(), path[i-1], Selection{}, queueNamed(path[i]))
+				r.must(err)
+			}
+			if path == nil {
+				_, err := r.b.Copy(t.Context(), dlq, Selection{}, queueNamed(second))
+				r.must(err)
+			}
+			c, err := r.b.SendBack(t.Context(), second, Selection{})
+			if r.must(err); c.Done != 1 {
+				t.Errorf("the retry returns the message nowhere: %+v", c)
+			}
+		})
+	}
+}
