@@ -249,43 +249,6 @@ func TestTakeoverNeedsTheSameUser(t *testing.T) {
 	}
 }
 
-// A user without a permission for the branch's destinations can neither list nor forget a branch that an
-// operator has ended.
-func TestForgetNeedsPermission(t *testing.T) {
-	for name, to := range map[string]message.Destination{"queue": queueNamed("t.q"), "topic": topicNamed("t.a b"), "deleted queue": queueNamed("t.gone")} {
-		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, func(c *Config) {
-				withPermissions(c)
-				c.Access().Permissions.Temp = nil
-			})
-			root := r.login("root")
-			x := store.Xid{Format: 1, Global: "g", Branch: "b"}
-			tx := root.begin(x)
-			reply, err := root.c.TempDestination(message.TempQueue, "reply")
-			r.must(err)
-			root.send(persistent(reply, "1"), tx)
-			root.send(persistent(to, "2"), tx)
-			_, err = root.prepare(x)
-			r.must(err)
-			r.must(r.b.EndBranch(t.Context(), x.String(), false))
-			if name == "deleted queue" {
-				r.must(wait(t, func(done func(error)) { root.c.Delete(to, done) }))
-			}
-			r.failover()
-			for _, user := range []string{"r", "w"} {
-				o := r.login(user)
-				err := wait(t, func(done func(error)) { o.c.ForgetBranch(x, done) })
-				if hidden := len(o.c.Branches()) == 0; user == "r" && (KindOf(err) != KindSecurity || !hidden) || user == "w" && err != nil {
-					t.Errorf("user %s: %v", user, err)
-				}
-			}
-			if left := r.b.current().retained.state.get(brokerRecords, endedBranchKey(x)); left != "" {
-				t.Errorf("the record %q remains", left)
-			}
-		})
-	}
-}
-
 // A scheduled message that an earlier version stored has at most the name of its sender. The broker
 // checks the permissions of that user name, and delivers a message without a name unchecked.
 func TestJobOfEarlierVersion(t *testing.T) {

@@ -1,0 +1,212 @@
+package broker
+
+import (
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// Permissions for XA branches, which a user other than their owner may recover.
+
+// mayEnd checks that the user may join and end an existing branch. The user who began the branch
+// may do so on any connection. If that user is no longer known, or if another user recovers a
+// prepared branch, the user needs the permissions for all operations of the branch.
+func (c *localConn) mayEnd(b *branch) error {
+	if !c.authEnabled() {
+		return nil
+	}
+	tx, prepared := c.r.branches.get(b)
+	began := tx != nil && (tx.c.is(c) || tx.c.authEnabled() && c.principal.Load().user.Is(tx.c.principal.Load().user))
+	if began || (tx == nil || prepared != nil) && c.mayPerform(c.r.cfg.Store.Touches(b.xid)) && c.mayUseDestinations(prepared) {
+		return nil
+	}
+	return c.refuseBranch(b.xid)
+}
+
+func (c *localConn) refuseBranch(x store.Xid) error {
+	return errorf(KindSecurity, "", "User %s is not authorized to end: transaction %s", c.principal.Load().user.User, x)
+}
+
+// mayRollBack adds a check to mayEnd: a rollback destroys the prepared messages, so the user must have sent them, or
+// be permitted to remove them. Release 0.3 recorded no sender.
+func (c *localConn) mayRollBack(b *branch) error {
+	tx, _ := c.r.branches.get(b)
+	if !c.authEnabled() || tx != nil && tx.c.Sender() == c.Sender() {
+		return nil
+	}
+	own := []string{"", c.Sender()}
+	protected := func(to store.Target) bool { // the rules may have changed since the prepare
+		box := c.r.boxOf(to.Queue)
+		return box != nil && box.durable == nil && !c.mayDiscardAt(box.dest)
+	}
+	for _, t := range c.r.cfg.Store.Touches(b.xid) {
+		m, err := message.DecodeHeader(t.Header)
+		if err != nil || tx == nil && slices.Contains(own, wireOf(m).Sender) {
+			continue // a removal has no header
+		}
+		if d := m.Destination; !c.mayDiscardCopies(d) || d.Kind.IsTemp() && c.mayInspect(access.Read, d) != nil || slices.ContainsFunc(t.Targets, protected) {
+			return c.refuseBranch(b.xid)
+		}
+	}
+	return nil
+}
+
+// mayForget checks that the user may see and forget a branch that an operator has ended. Any user but its
+// owner needs the permissions for its recorded uses. An earlier release has recorded only the queues. A permission for one of
+// them is then enough, because the others may be the targets of a composite destination.
+func (c *localConn) mayForget(x store.Xid) error {
+	if !c.authEnabled() {
+		return nil
+	}
+	if !c.r.retained.state.awaitLoaded() {
+		return notServing()
+	}
+	permitted := func(u destinationUse) bool { return c.mayAll(u.right, u.dest) == nil }
+	if record := c.r.retained.state.get(brokerRecords, endedBranchKey(x)); record != "" {
+		fields := strings.Split(record, ";")
+		if fields[0] == hex.EncodeToString([]byte(c.Sender())) {
+			return nil
+		}
+		for _, text := range fields[1:] {
+			var u destinationUse
+			if _, err := fmt.Sscanf(text, useFormat, &u.dest.Kind, &u.right, &u.dest.Name); err != nil || !permitted(u) {
+				return c.refuseBranch(x)
+			}
+		}
+		return nil
+	}
+	var queues []destinationUse
+	for _, u := range c.r.cfg.Store.Uses(x) {
+		if box := c.r.boxOf(u.Queue); box != nil && u.Takes {
+			queues = append(queues, destinationUse{access.Read, box.dest})
+		} else if box != nil {
+			queues = append(queues, destinationUse{access.Write, box.dest})
+		}
+	}
+	if len(queues) > 0 && !slices.ContainsFunc(queues, permitted) {
+		return c.refuseBranch(x)
+	}
+	return nil
+}
+
+const (
+	useFormat       = "%d,%d,%x"
+	maxRecordedUses = store.MaxHeader / 4 // bytes; beyond them, wildcards replace the names
+)
+
+func endedBranchKey(x store.Xid) string { return "x" + x.String() }
+
+// recordUses stores the owner and the uses of a claimed branch before an operator ends it. The store itself keeps only the ids of
+// queues, which miss topics and deleted queues.
+func (r *master) recordUses(op string, b *branch) error {
+	if r.cfg.Store.Branch(b.xid).State != store.BranchPrepared {
+		return nil // another decision was first
+	}
+	uses := map[destinationUse]struct{}{}
+	add := func(u destinationUse) {
+		parts, _ := u.dest.Split() // the send or the subscription has checked the list
+		for _, d := range parts {
+			uses[destinationUse{u.right, d}] = struct{}{}
+		}
+	}
+	var owner string
+	for _, t := range r.cfg.Store.Touches(b.xid) {
+		if m, err := message.DecodeHeader(t.Header); err == nil {
+			owner = cmp.Or(owner, wireOf(m).Sender)
+			add(destinationUse{access.Write, m.Destination})
+		} else if box := r.boxOf(t.Queue); box != nil {
+			add(destinationUse{access.Read, box.dest})
+		}
+	}
+	if tx, prepared := r.branches.get(b); prepared != nil {
+		owner = tx.c.Sender()
+		for u := range prepared.touched {
+			add(u)
+		}
+	}
+	var all []string
+	size := 0
+	for u := range uses {
+		size += len(u.dest.Name) + len(useFormat)
+	}
+	for u := range uses {
+		if size > maxRecordedUses {
+			u.dest.Name = ">"
+		}
+		all = append(all, fmt.Sprintf(useFormat, u.dest.Kind, u.right, u.dest.Name))
+	}
+	slices.Sort(all)
+	record := slices.Insert(slices.Compact(all), 0, hex.EncodeToString([]byte(owner)))
+	r.retained.state.set(brokerRecords, endedBranchKey(b.xid), strings.Join(record, ";"))
+	return r.retained.state.sync(op)
+}
+
+// A destinationUse is a destination that a branch uses, and the permission that the use needs.
+type destinationUse struct {
+	right access.Right
+	dest  message.Destination
+}
+
+// destinations returns all destinations that an XA branch uses. The store's record of the branch is
+// not enough, because it omits destinations that exist only in memory: topics without durable
+// subscriptions, and temporary destinations.
+func (g *txWork) destinations() map[destinationUse]struct{} {
+	all := map[destinationUse]struct{}{}
+	for i := range g.sends {
+		all[destinationUse{access.Write, g.sends[i].msg.Destination}] = struct{}{}
+	}
+	for _, a := range g.acks {
+		for _, d := range a.held {
+			if d.source == nil {
+				continue
+			}
+			from := d.source.box.dest
+			if d.source.box.isTopicSubscriber() && (hasWildcard(from.Name) || from.Composite()) {
+				if from = d.Destination; hasWildcard(from.Name) {
+					continue // each wildcard may cover topics that the user may not read
+				}
+			}
+			all[destinationUse{access.Read, from}] = struct{}{}
+		}
+	}
+	return all
+}
+
+// mayUseDestinations reports whether the user has the permissions for all destinations of a
+// prepared branch. prepared may be nil.
+func (c *localConn) mayUseDestinations(prepared *txWork) bool {
+	if prepared == nil {
+		return true
+	}
+	for t := range prepared.touched {
+		if c.mayAll(t.right, t.dest) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// mayPerform reports whether the user has the permissions for the stored operations of a prepared
+// branch.
+func (c *localConn) mayPerform(touches []store.Touch) bool {
+	for _, t := range touches {
+		if t.Header != nil {
+			m, err := message.DecodeHeader(t.Header)
+			if err != nil || c.mayAll(access.Write, m.Destination) != nil {
+				return false
+			}
+		}
+		if t.Queue != 0 {
+			if box := c.r.boxOf(t.Queue); box != nil && c.mayAll(access.Read, box.dest) != nil {
+				return false
+			}
+		}
+	}
+	return true
+}
