@@ -88,6 +88,11 @@ func (im *importer) prepareOnce(ctx context.Context, b *content.Branch, key cont
 		}
 		return false, &peer.Refused{Message: "the broker has another prepared branch with this XA id: commit or roll back that branch, and run this again"}
 	}
+	if attempts > 0 { // an interrupted attempt leaves the id rollback-only; a refusal means that it has not
+		if err := im.to.step(ctx, &b.ID, wire.Rollback); err != nil && im.connectionLost() {
+			return false, err
+		}
+	}
 	resent := im.ledger.has(begun) // the earlier attempt may have been committed since
 	keys := []content.Key{begun, attemptKey(&b.ID, attempts+1, ""), attemptKey(&b.ID, attempts+1, string(key[:]))}
 	if err := im.ledger.write(ctx, &writer{conn: im.to}, place, nil, keys); err != nil {

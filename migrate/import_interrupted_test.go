@@ -208,3 +208,34 @@ func TestBranchEndedBetweenTwoImports(t *testing.T) {
 		t.Errorf("the queue has %d messages, and no copy has the redelivered flag", len(got))
 	}
 }
+
+// A connection breaks while the import replays a prepared branch.
+func TestImportRepeatsAnInterruptedBranch(t *testing.T) {
+	to := start(t, broker.Config{Name: "new"})
+	w, x := content.Target{Queue: "w"}, wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
+	store := &content.Store{Reader: &cuttingStore{listStore: listStore{text(queue("w"), "acked"), text(queue("w"), "sent")}, cut: to.node.Cut},
+		Branches: []*content.Branch{{ID: x, Acks: []content.Operation{{Target: w}}, Sends: []content.Operation{{Target: w, Message: content.Ref{Position: 1}}}}}}
+	results, err := Import(testContext(t), ImportOptions{To: Broker{URL: "failover:(" + to.URL + ")"}, Stores: []*content.Store{store}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !results[0].Complete() {
+		t.Errorf("%s; an application can receive %q", results[0].Problem, to.drain("w"))
+	}
+}
+
+// A cuttingStore breaks the connections when the replay reads the message that the branch sends.
+type cuttingStore struct {
+	listStore
+	cut   func()
+	reads int
+}
+
+func (s *cuttingStore) Read(r content.Ref) (*wire.Message, error) {
+	if r.Position == 1 {
+		if s.reads++; s.reads == 2 {
+			s.cut()
+		}
+	}
+	return s.listStore.Read(r)
+}
