@@ -233,7 +233,7 @@ func MaySend(record string, guard, realm *access.Guard, p *webaccess.Policy) boo
 			need := p.Require(http.MethodPost, other)
 			return need.NeedsRole() || need.Forbidden
 		}
-		gateway := path != "" && guard == nil && open(path) && !slices.ContainsFunc(otherPaths(p, path), refused) && !(webaccess.IsPage(path) && refused(path+"/"))
+		gateway := path != "" && guard == nil && open(path) && !slices.ContainsFunc(otherPaths(p, path), refused)
 		return exec || open(jolokiaPath) || open(jolokiaPath+"/") || gateway
 	}
 	k := cachedLogin{guard: guard, realm: realm}

@@ -106,15 +106,10 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		if r.Method == http.MethodPost || r.URL.Query().Has("p") || strings.Contains(path, "/exec/") || strings.Contains(path, "/write/") {
 			re.do, re.on = "jolokia request", path
 		}
-		if own.method == http.MethodPost { // the agent ignores the path of these requests
+		if own.method == http.MethodPost && path != jolokiaPath { // the agent ignores the path of these requests
 			alsoRestricted = []target{{own.method, jolokiaPath + "/"}}
 		} else if p := r.URL.Query().Get("p"); p != "" {
 			alsoRestricted = []target{{own.method, jolokiaPath + "/" + strings.TrimLeft(p, "/")}}
-		}
-	}
-	for _, t := range slices.Concat([]target{own}, equivalents, alsoRestricted) {
-		if strings.HasPrefix(t.path, "/api/") && webaccess.IsPage(t.path) { // the client chooses the suffix, which must open nothing
-			alsoRestricted = append(alsoRestricted, target{t.method, t.path + "/"})
 		}
 	}
 

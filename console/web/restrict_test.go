@@ -562,3 +562,51 @@ func TestJobStopsWhenItsSenderIsRefused(t *testing.T) {
 		})
 	}
 }
+
+// An open pattern for images or fonts must not open Jolokia's operations.
+func TestOpenSuffixOpensNoOperation(t *testing.T) {
+	for _, suffix := range []string{".css", ".svg", ".woff2"} {
+		for node, name := range []string{"master", "slave"} {
+			t.Run(suffix+" "+name, func(t *testing.T) {
+				s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("*"+suffix, "", "false", ""), "")
+				move := "GET /api/jolokia/exec/" + queueMBean + "/moveMatchingMessagesTo/1=1/x"
+				s.mustGet(by("", move, 401))
+				s.send(exchange{request: move + suffix, node: node})
+				if _, body := s.send(by("root", "GET /api/jolokia/read/"+queueMBean+"/QueueSize", 0)); !strings.Contains(body, `"value":1`) {
+					t.Errorf("a client without a login has emptied the queue: %s", body[strings.Index(body, `"value"`):])
+				}
+			})
+		}
+	}
+}
+
+// PUT and DELETE need a login wherever POST and GET do.
+func TestPutAndDeleteNeedTheSameLogin(t *testing.T) {
+	for like, method := range map[string]string{"GET": "DELETE", "POST": "PUT"} {
+		t.Run(method, func(t *testing.T) {
+			s := restrictedBy(t, mapping("/admin/*", "admin", "true", "")+mapping("*.css", "", "false", ""), "").withoutBrokerLogins()
+			const path = " /api/message/x.css?destination=queue://orders&readTimeout=500"
+			s.mustGet(by("", method+" /api/message/orders?type=queue&readTimeout=0", 401))
+			s.mustGet(by("", like+path, 401))
+			if got, body := s.send(by("", method+path, 0)); got != 401 && got != 403 {
+				t.Errorf("%s without a login: got %d %q", method, got, body)
+			}
+		})
+	}
+}
+
+// A constraint for the exact path of the agent decides about a POST to that path, as in Jetty.
+func TestExactJolokiaPath(t *testing.T) {
+	t.Run("role", func(t *testing.T) {
+		s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("/api/jolokia", "monitor,admin", "true", ""), "")
+		s.mustGet(by("mon", "GET /api/jolokia", 200))
+		s.expect(by("mon", `{"type":"version"}`, 200))
+	})
+	t.Run("job", func(t *testing.T) {
+		s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("/api/jolokia", "", "false", ""), "")
+		status, _ := s.send(by("", `{"type":"version"}`, 0))
+		if may := web.MaySend("anonymous", nil, s.slaveConfig.Realm(), s.slaveConfig.Policy); may != (status == 200) {
+			t.Errorf("a request without a login gets %d, but MaySend reports %v for its jobs", status, may)
+		}
+	})
+}

@@ -28,18 +28,28 @@ type Requirement struct {
 	roles [][]string // the user needs one role of each list
 }
 
-// Require returns the requirement for a method and a path.
+// Require returns the requirement for a method and a path. Below /api, the client chooses the end of the path. A suffix
+// pattern can therefore only add to the requirement there.
 func (p *Policy) Require(method, path string) Requirement {
 	all := Requirement{Open: len(p.Constraints) > 0}
+	all.add(p, method, path, true)
+	if strings.HasPrefix(path, "/api/") {
+		all.add(p, method, path, false)
+	}
+	return all
+}
+
+// add adds the constraints of every handler.
+func (r *Requirement) add(p *Policy, method, path string, suffixes bool) {
 	for _, set := range p.Constraints {
-		applicable := set.applicable(method, path)
-		all.Open = all.Open && len(applicable) > 0
+		applicable := set.applicable(method, path, suffixes)
+		r.Open = r.Open && len(applicable) > 0
 		var roles []string
 		for _, c := range applicable {
-			all.RequireTLS = all.RequireTLS || c.RequireTLS
+			r.RequireTLS = r.RequireTLS || c.RequireTLS
 			if c.Authenticate {
-				all.Open = false
-				all.Forbidden = all.Forbidden || len(c.Roles) == 0
+				r.Open = false
+				r.Forbidden = r.Forbidden || len(c.Roles) == 0
 				roles = append(roles, c.Roles...)
 			}
 		}
@@ -47,10 +57,9 @@ func (p *Policy) Require(method, path string) Requirement {
 			roles = set.declaredRoles(roles)
 		}
 		if len(roles) > 0 {
-			all.roles = append(all.roles, roles)
+			r.roles = append(r.roles, roles)
 		}
 	}
-	return all
 }
 
 // AdmitsBelow reports whether a user who meets some requirements may request some path below a directory.
@@ -60,8 +69,6 @@ func (p *Policy) AdmitsBelow(method, directory string, meets func(Requirement) b
 		for _, spec := range c.Paths {
 			if text := string(spec); strings.HasPrefix(text, directory) {
 				paths = append(paths, text)
-			} else if strings.HasPrefix(text, "*.") && !slices.Contains(pageSuffixes, spec) {
-				paths = append(paths, directory+"/"+text)
 			}
 		}
 	}
@@ -73,11 +80,6 @@ func (p *Policy) AdmitsBelow(method, directory string, meets func(Requirement) b
 
 // pageSuffixes are the patterns for the files of ActiveMQ's console.
 var pageSuffixes = []PathSpec{"*.jsp", "*.action", "*.html", "*.css", "*.js", "*.png", "*.gif", "*.jpg", "*.ico"}
-
-// IsPage reports whether a path ends like a file of the console.
-func IsPage(path string) bool {
-	return slices.ContainsFunc(pageSuffixes, func(s PathSpec) bool { return s.Matches(path) })
-}
 
 // Below returns the patterns of the constraints and address lists that cover only some paths below a directory.
 // Only the most specific pattern of each group applies to a path.
@@ -130,12 +132,12 @@ func (r *Requirement) MissingRoles(has []string) []string {
 // pattern that matches the path counts. If that pattern has no constraint for the method, less
 // specific patterns are not consulted. If two different lists of patterns contain that pattern, the
 // later list replaces the earlier one.
-func (set Constraints) applicable(method, path string) []*Constraint {
+func (set Constraints) applicable(method, path string, suffixes bool) []*Constraint {
 	var paths []PathSpec
 	best := 1
 	for i := range set {
 		for _, spec := range set[i].Paths {
-			if rank := spec.rank(path); rank >= best {
+			if rank := spec.rank(path); rank >= best && (suffixes || !strings.HasPrefix(string(spec), "*.")) {
 				paths, best = set[i].Paths, rank
 			}
 		}
