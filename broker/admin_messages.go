@@ -90,7 +90,7 @@ func (r *master) readdressed(m *message.Message, from, to message.Destination) *
 	switch c.Destination = to; {
 	case !isDeadLetter(m):
 		c.Original = m.Destination
-	case !r.isDLQ(to) || m.Original.IsZero() || r.isDLQ(m.Original):
+	case !r.keepsOriginIn(to, from, m):
 		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
 	}
 	return &c

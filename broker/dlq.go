@@ -119,7 +119,7 @@ func (b *dlqMove) passOnStartExcess() {
 // addDeadLetter resolves the destination of a dead letter, and queues its move.
 func (s *shard) addDeadLetter(b dlqMove) {
 	letter := deadLetter(s.r.asCopy(b.msg), b.box, b.fate, b.cause, s.r.now())
-	if retryable(b.msg) && b.box.receivedAsDeadLetter(b.msg) && !s.r.isDLQ(b.msg.Original) {
+	if retryable(b.msg) && s.r.keepsOriginIn(b.box.dest, b.box.dest, b.msg) {
 		keepOrigin(letter, b.msg)
 	} else if b.box.dest.Kind == message.Queue && hasWildcard(b.box.dest.Name) {
 		if from := s.r.asDelivered(b.box.dest, b.msg).Original; from.Kind == message.Topic {
@@ -130,15 +130,21 @@ func (s *shard) addDeadLetter(b dlqMove) {
 	s.resolveDLQ(b)
 }
 
-// receivedAsDeadLetter reports whether the mailbox is a dead letter queue, or has the only copy that one has forwarded.
-func (b *mailbox) receivedAsDeadLetter(m *message.Message) bool {
-	if r := b.shard.r; b.isDLQ() || b.dest == b.policy().DeadLetter.shared() {
-		return true
-	} else if b.durable != nil || !r.isDLQ(m.Destination) {
+// keepsOriginIn reports whether a dead letter keeps its first origin when it fails in d, or is moved there from the
+// queue from. Of several copies, only the one at the letter's destination does, or a retry would duplicate the message.
+func (r *master) keepsOriginIn(d, from message.Destination, m *message.Message) bool {
+	if !isDeadLetter(m) || m.Original.IsZero() || r.isDLQ(m.Original) || from != m.Destination && !r.onlyCopy(from, m) {
 		return false
 	}
-	rt, err := b.shard.r.plannedRoute(m.Destination)
-	return err == nil && !slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to != b.dest && l.takes(m) })
+	return r.isDLQ(d) || d == r.policy(d).DeadLetter.shared() || r.isDLQ(m.Destination) && r.onlyCopy(d, m)
+}
+
+// onlyCopy reports whether the rules store m nowhere but in the queue d.
+func (r *master) onlyCopy(d message.Destination, m *message.Message) bool {
+	rt, err := r.plannedRoute(m.Destination)
+	return err == nil && d.Kind == message.Queue && !slices.ContainsFunc(rt.legs, func(l leg) bool {
+		return l.to != d && l.takes(m) && (l.to.Kind == message.Queue || len(r.registry.durablesOf(l.to.Name)) > 0)
+	})
 }
 
 // keepOrigin gives letter the origin of the earlier dead letter that has failed in its dead letter queue.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -292,7 +293,10 @@ func (r *master) canRetry(m *message.Message) bool {
 // Those are the origin of a scheduled message that an earlier release could not route.
 func (r *master) isTarget(d message.Destination) bool {
 	rt, err := r.plannedRoute(d)
-	return !d.Composite() && (err != nil || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == d && (!l.keepsNothing || hasWildcard(d.Name)) }))
+	diverted := slices.ContainsFunc(r.rules().Virtual.Composites, func(c Composite) bool { // not only a part of a wildcard
+		return c.ForwardOnly && c.covers(d) && wildcard.Includes(c.Destination.Name, d.Name)
+	})
+	return !d.Composite() && (err != nil || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == d && !(l.keepsNothing && diverted) }))
 }
 
 // retryable reports whether a message is a dead letter whose original destination is known and not

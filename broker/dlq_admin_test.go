@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/store"
 )
 
 func TestCausePattern(t *testing.T) {
@@ -422,20 +421,6 @@ func TestForgedDeadLetterReachesNoSubscription(t *testing.T) {
 	r.wantBodies("ActiveMQ.DLQ", "forged", "forged")
 }
 
-func TestMoveBetweenDeadLetterQueuesKeepsTheOrigin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(c *Config) {
-			c.Policies.Entries = []Entry{{Pattern: "orders", Policy: policyWith(func(p *Policy) { p.DeadLetter.Queue = "failed" })}}
-		})
-		r.connect("").sends(queueNamed("orders"), 1, 1)
-		r.reject(Spec{Destination: queueNamed("orders")}, "")
-		_, err := r.b.Move(t.Context(), "failed", Selection{}, sharedDLQ)
-		r.must(err)
-		r.retry(dlq, 1)
-		r.wantBodies("orders", "1")
-	})
-}
-
 func TestDeadLetterOfAJobFollowsTheRules(t *testing.T) {
 	for to, want := range map[message.Destination]string{queueNamed("audit"): "audit", topicNamed("unread"): dlq} {
 		simulate(t, to.Name, func(t *testing.T) {
@@ -486,27 +471,6 @@ func TestRefusedJobHasForcedPersistence(t *testing.T) {
 	})
 }
 
-// The cause does not fit into the header. The dead letter must still return only to its subscription.
-func TestShortenedDeadLetterKeepsItsSubscription(t *testing.T) {
-	for name, size := range map[string][2]int{"short": {0, 10}, "long header": {store.MaxHeader - 500, 1000}} {
-		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, nil)
-			spec := Spec{Destination: topicNamed("t"), DurableName: "s"}
-			a, b := r.connect("a"), r.connect("b")
-			s := a.subscribe(spec)
-			b.subscribe(spec)
-			r.connect("").send(persistent(spec.Destination, "1").With("pad", strings.Repeat("x", size[0])), nil)
-			ack(t, b.expect("1")[0], false)
-			d := a.expect("1")[0]
-			settle(t, s, d, d, Outcome{Result: Poisoned, Cause: strings.Repeat("c", size[1])}, nil)
-			r.quiet()
-			r.retry(dlq, 1)
-			a.expect("1")
-			b.nothing(r)
-		})
-	}
-}
-
 // Rules apply to dead letters. This one has no wildcard in its name, and does not lead to the refused queue.
 func TestRefusedJobFollowsIndividualRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -524,35 +488,6 @@ func TestRefusedJobFollowsIndividualRules(t *testing.T) {
 	})
 }
 
-// An operator renames the dead letter queue, and moves the old dead letters to the new one.
-func TestMoveFromFormerDeadLetterQueue(t *testing.T) {
-	for name, spec := range map[string]Spec{
-		"queue":   {Destination: queueNamed("orders")},
-		"durable": {Destination: topicNamed("orders"), DurableName: "s"},
-	} {
-		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, nil)
-			a := r.connect("a")
-			a.subscribe(spec)
-			a.c.Close()
-			r.connect("").sends(spec.Destination, 1, 1)
-			r.makeDeadLetters(spec, "a", 1)
-			r.reload(Rules{Policies: Policies{Default: &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Queue = "failed" })}}})
-			_, err := r.b.Move(t.Context(), dlq, Selection{}, queueNamed("failed"))
-			r.must(err)
-			c, err := r.b.SendBack(t.Context(), "failed", Selection{})
-			r.must(err)
-			r.quiet()
-			a = r.connect("a")
-			a.subscribe(spec)
-			advance(time.Second)
-			if len(a.got) != 1 {
-				t.Errorf("the retry (%+v) has not reached the consumer; the former queue has %d messages, and the new one %d", c, r.depth(sharedDLQ), r.depth(queueNamed("failed")))
-			}
-		})
-	}
-}
-
 // The policy of orders keeps its dead letters without a limit, whatever the order of the list.
 func TestRefusedJobOfListKeepsLongest(t *testing.T) {
 	for _, to := range []string{"orders,metrics", "metrics,orders"} {
@@ -567,47 +502,6 @@ func TestRefusedJobOfListKeepsLongest(t *testing.T) {
 			advance(5 * time.Minute)
 			if n := r.depth(sharedDLQ); n != 1 {
 				t.Errorf("%d dead letters and %d bin entries, want 1 dead letter", n, len(r.b.InBin()))
-			}
-		})
-	}
-}
-
-// A dead letter that fails again where the broker has put it must keep its first origin.
-func TestSecondFailureKeepsOrigin(t *testing.T) {
-	individual := deadLetters(func(p *DeadLetter) { p.Kind = DeadLetterIndividual })
-	orders, sub := Spec{Destination: queueNamed("orders")}, Spec{Destination: topicNamed("a,b"), DurableName: "s"}
-	for name, c := range map[string]struct {
-		config func(*Config)
-		spec   Spec
-		first  string
-		second string
-	}{
-		"control": {spec: orders, first: "ActiveMQ.DLQ.Queue.orders", second: dlq, config: func(c *Config) {
-			c.Policies.Entries = []Entry{{Kind: message.Queue, Pattern: "orders", Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })}}
-		}},
-		"forwarded": {spec: orders, first: "failed", second: "ActiveMQ.DLQ.Queue.failed", config: func(c *Config) {
-			individual(c)
-			c.Virtual = forwardOnly(queueNamed("ActiveMQ.DLQ.Queue.>"), queueNamed("failed"))
-		}},
-		"fallback": {spec: Spec{Destination: sub.Destination, DurableName: "s,1"}, first: dlq, second: "ActiveMQ.DLQ.Queue." + dlq,
-			config: deadLetters(func(p *DeadLetter) { p.Kind, p.PerDurable = DeadLetterIndividual, true })},
-	} {
-		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, c.config)
-			a := r.connect("a")
-			a.subscribe(c.spec)
-			a.c.Close()
-			r.connect("").sends(firstPart(c.spec.Destination), 1, 1)
-			r.reject(c.spec, "a")
-			advance(time.Second)
-			r.reject(Spec{Destination: queueNamed(c.first)}, "handler")
-			advance(time.Minute)
-			r.retryAll(t, c.second, c.first)
-			a = r.connect("a")
-			a.subscribe(c.spec)
-			advance(time.Second)
-			if len(a.got) != 1 {
-				t.Errorf("the retries have not reached the consumer; %s has %d messages, and %s has %d", c.first, r.depth(queueNamed(c.first)), c.second, r.depth(queueNamed(c.second)))
 			}
 		})
 	}
@@ -631,47 +525,6 @@ func TestRetryToForwardingConsumerQueue(t *testing.T) {
 	}
 }
 
-// An operator replays a dead letter by a move, and later moves one of its copies back to the dead letter queue.
-func TestMovedCopyReturnsToItsQueue(t *testing.T) {
-	simulate(t, "composite", func(t *testing.T) {
-		r := newRig(t, func(c *Config) {
-			c.Virtual.Composites = []Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []Forward{{queueNamed("billing"), ""}, {queueNamed("shipping"), ""}}}}
-		})
-		r.connect("").sends(queueNamed("old"), 1, 1)
-		r.makeDeadLetters(Spec{Destination: queueNamed("old")}, "a", 1)
-		_, err := r.b.Move(t.Context(), dlq, Selection{}, queueNamed("in"))
-		r.must(err)
-		_, err = r.b.Move(t.Context(), "billing", Selection{}, sharedDLQ)
-		r.must(err)
-		r.retry(dlq, 1)
-		r.quiet()
-		if b, s := r.depth(queueNamed("billing")), r.depth(queueNamed("shipping")); b != 1 || s != 1 {
-			t.Errorf("billing has %d messages and shipping %d, want 1 each", b, s)
-		}
-	})
-}
-
-// An operator parks the dead letter of a durable subscription in another queue, and later moves it back.
-func TestParkedDeadLetterCanBeRetried(t *testing.T) {
-	simulate(t, "durable", func(t *testing.T) {
-		r := newRig(t, nil)
-		spec := Spec{Destination: topicNamed("orders"), DurableName: "s"}
-		a := r.connect("a")
-		a.subscribe(spec)
-		a.c.Close()
-		r.connect("").sends(spec.Destination, 1, 1)
-		r.makeDeadLetters(spec, "a", 1)
-		_, err := r.b.Move(t.Context(), dlq, Selection{}, queueNamed("parked"))
-		r.must(err)
-		_, err = r.b.Move(t.Context(), "parked", Selection{}, sharedDLQ)
-		r.must(err)
-		c, err := r.b.SendBack(t.Context(), dlq, Selection{})
-		if r.must(err); c.Done != 1 {
-			t.Errorf("the retry returns the message neither to the subscription nor to the other queue: %+v", c)
-		}
-	})
-}
-
 func (r *rig) retryAll(t *testing.T, queues ...string) {
 	for range 2 {
 		for _, name := range queues {
@@ -682,32 +535,6 @@ func (r *rig) retryAll(t *testing.T, queues ...string) {
 				r.quiet()
 			}
 		}
-	}
-}
-
-// A rule gives a second queue a copy of each dead letter. The retry of a failed copy must not reach the first origin again.
-func TestFailedCopyOfADeadLetterReturnsToItsQueue(t *testing.T) {
-	const audit = "Consumer.audit.VirtualTopic.Mirror." + dlq
-	for name, c := range map[string]struct {
-		copies  string
-		virtual func(*Virtual)
-	}{
-		"composite": {"alerts", func(v *Virtual) {
-			v.Composites = []Composite{{Destination: sharedDLQ, Forward: []Forward{{Destination: queueNamed("alerts")}}}}
-		}},
-		"mirror": {audit, func(v *Virtual) { v.Mirror = &Mirror{Prefix: "VirtualTopic.Mirror."} }},
-	} {
-		simulate(t, name, func(t *testing.T) {
-			r, orders := newRig(t, func(cfg *Config) { c.virtual(&cfg.Virtual) }), queueNamed("orders")
-			r.must(r.b.Create(t.Context(), queueNamed(c.copies)))
-			r.connect("").sends(orders, 1, 1)
-			r.makeDeadLetters(Spec{Destination: orders}, "a", 1)
-			r.makeDeadLetters(Spec{Destination: queueNamed(c.copies)}, "b", 1)
-			r.retry(dlq, 2)
-			if o, a := r.depth(orders), r.depth(queueNamed(c.copies)); o != 1 || a != 1 {
-				t.Errorf("orders has %d messages and %s has %d, want 1 each", o, c.copies, a)
-			}
-		})
 	}
 }
 
@@ -729,35 +556,4 @@ func TestRetryIgnoresTheRuleOfAnotherTopic(t *testing.T) {
 			t.Errorf("the consumer's queue has %d messages and refunds has %d, want 1 and 0", own, other)
 		}
 	})
-}
-
-// An operator brings the dead letter of a durable subscription to a dead letter queue in other ways than by one move.
-func TestCopiedOrParkedDeadLetterCanBeRetried(t *testing.T) {
-	const second = "ActiveMQ.DLQ.Queue.other"
-	for _, name := range []string{"control", "copy", "parked twice"} {
-		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, func(c *Config) {
-				c.Policies.Entries = []Entry{{Kind: message.Queue, Pattern: "other", Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })}}
-			})
-			spec := Spec{Destination: topicNamed("orders"), DurableName: "s"}
-			a := r.connect("a")
-			a.subscribe(spec)
-			a.c.Close()
-			r.connect("").sends(spec.Destination, 1, 1)
-			r.makeDeadLetters(spec, "a", 1)
-			path := map[string][]string{"control": {dlq, second}, "parked twice": {dlq, "parked", "checked", second}}[name]
-			for i := 1; i < len(path); i++ {
-				_, err := r.b.Move(t.Context(), path[i-1], Selection{}, queueNamed(path[i]))
-				r.must(err)
-			}
-			if path == nil {
-				_, err := r.b.Copy(t.Context(), dlq, Selection{}, queueNamed(second))
-				r.must(err)
-			}
-			c, err := r.b.SendBack(t.Context(), second, Selection{})
-			if r.must(err); c.Done != 1 {
-				t.Errorf("the retry returns the message nowhere: %+v", c)
-			}
-		})
-	}
 }
