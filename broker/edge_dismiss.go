@@ -258,7 +258,7 @@ func (ec *edgeConn) canSalvage() bool {
 	case !ec.established || ec.ended || ec.login.Via != "" || ec.hadWill:
 		return false
 	case ec.closing:
-		return !ec.dismissed && !ec.login.Resumes && !(ec.login.Steal && ec.login.ClientID != "")
+		return !ec.departing && !ec.login.Resumes && !(ec.login.Steal && ec.login.ClientID != "")
 	}
 	for _, es := range ec.subs {
 		if es.suspended > 0 {

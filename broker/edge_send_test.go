@@ -664,3 +664,24 @@ func TestMigrationLeavesNoBlockedSend(t *testing.T) {
 		}
 	})
 }
+
+// A slave loses the master during a drain. A client without a client id follows the request to use another node.
+func TestNoSalvageBehindADrainedClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		old := k.connect(k.a, "")
+		old.send(nil, stored(q, "1"))
+		k.a.Detach()
+		synctest.Wait()
+		old.post(stored(q, "2"), nil)
+		old.PrepareDisconnect(t.Context())
+		old.Conn.Close()
+		next := k.connect(k.b, "")
+		next.send(nil, stored(q, "2"), stored(q, "3")) // it resends its unconfirmed message first
+		await(t, k.a.Attach())
+		synctest.Wait()
+		next.send(nil, stored(q, "4"))
+		next.consume("q")
+		next.expect("1", "2", "3", "4")
+	})
+}

@@ -60,3 +60,18 @@ func (c *localConn) hasSuccessor() bool {
 	}
 	return false
 }
+
+// checkSalvaged closes a salvaged connection at an unstored message whose id is known. Its client may have resent it
+// through another node, or may reuse ids. op.outcome does the same for a stored message.
+func (c *localConn) checkSalvaged(s *outgoing) error {
+	if c.formerID == "" || !s.producer.New {
+		return nil
+	}
+	resend := *s
+	if resend.producer.New = false; !c.r.clientKeys.has(&resend) {
+		return nil
+	}
+	err := &Error{Kind: KindUnknown, Op: "send", Err: errNumberUsed}
+	c.fail(err)
+	return err
+}

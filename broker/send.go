@@ -124,6 +124,9 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 		s.shared = nil                                     // a commit does not merge routes
 		return tx.send(*s, max(journaled-s.size, 0), done) // the commit continues with route
 	}
+	if err := c.checkSalvaged(s); err != nil {
+		return err
+	}
 	a, err := c.admit("send", one[:], nil)
 	if err != nil {
 		return err
@@ -462,9 +465,6 @@ func (o *op) sendUnchecked() {
 // has the positions that the store assigned, and is nil if the message was not logged. For an
 // unlogged message, the last shard that receives it releases its in-flight bytes.
 func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
-	if out == nil && c.formerID != "" { // the client of a salvaged connection may have resent the message
-		s.producer.New = false
-	}
 	if out == nil && c.r.resent(s) {
 		c.duplicate(s)
 		c.r.admission.release(s.size)

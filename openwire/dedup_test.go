@@ -371,3 +371,62 @@ func checkUnstoredResend(t *testing.T, to wire.Destination, persistent bool) {
 	d.write(last)
 	d.receive("last")
 }
+
+// A new client reuses the message IDs of an earlier one, and never reconnects. Its slave salvages a message that is not stored.
+func TestSalvageConfirmsNoDroppedMessage(t *testing.T) {
+	for name, c := range map[string]struct {
+		to                  wire.Destination
+		persistent, salvage bool
+	}{
+		"control":               {wire.Destination{Kind: wire.TypeTopic, Name: "t"}, true, false},
+		"persistent topic":      {wire.Destination{Kind: wire.TypeTopic, Name: "t"}, true, true},
+		"persistent temp queue": {wire.Destination{Kind: wire.TypeTempQueue, Name: "d:1"}, true, true},
+		"non-persistent queue":  {wire.Destination{Kind: wire.TypeQueue, Name: "q"}, false, true},
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			n := solo.Start(t, broker.Config{NoAdvisories: true})
+			a, b := n.AddEdge("a"), n.AddEdge("b")
+			at := func(e *solo.Edge) (address string) {
+				return n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, e.Broker(), Options{}) })
+			}
+			addressA, d := at(a), login(t, at(b), "d")
+			if c.to.Kind == wire.TypeTempQueue {
+				d.mustSucceed(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: "d"}, Destination: &c.to})
+			}
+			d.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "d", SessionID: 1, Value: 1}, Destination: &c.to, PrefetchSize: 10})
+			aimed := func(m *wire.Message) *wire.Message {
+				m.Destination, m.Persistent = &c.to, c.persistent
+				return m
+			}
+			p := login(t, addressA, "c", failover(false))
+			p.mustSucceed(aimed(p.message("", "old")))
+			p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
+			p.conn.Close()
+			d.receive("old")
+
+			p = login(t, addressA, "c", failover(false))
+			if c.salvage {
+				a.Detach()
+				synctest.Wait()
+			}
+			m := aimed(p.message("", "new"))
+			m.Head = wire.Head{CommandID: 99, ResponseRequired: true}
+			p.write(m)
+			if time.Sleep(10 * time.Millisecond); c.salvage {
+				<-a.Attach()
+			}
+			for {
+				r, err := p.read()
+				if err != nil || r.Type() == wire.TypeExceptionResponse {
+					return // not confirmed
+				}
+				if r.Type() == wire.TypeResponse {
+					break
+				}
+			}
+			t.Log("the send is confirmed")
+			d.write(aimed(d.message("", "last")))
+			d.receive("new", "last")
+		})
+	}
+}
