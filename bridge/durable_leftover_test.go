@@ -140,3 +140,29 @@ func TestSubscriptionOfAReplacedDuplexConnectorIsReported(t *testing.T) {
 		return slices.ContainsFunc(east.network.Bridges(), func(s State) bool { return strings.Contains(s.Trouble, "NC_east_inbound_hub") })
 	})
 }
+
+// A message that waits for a redelivery or for space cannot be pulled, but its subscription is not empty.
+func TestExcludedBacklogIsDeadLetteredBeforeTheDeletion(t *testing.T) {
+	limited := broker.DefaultPolicy()
+	limited.QueueMessages = 1
+	for name, policies := range map[string]broker.Policies{
+		"redelivery delay":       {DefaultRedelivery: &broker.Redelivery{Max: 1, Delay: time.Hour}},
+		"full dead letter queue": {Entries: []broker.Entry{{Pattern: "ActiveMQ.DLQ", Policy: limited}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := startWith(t, broker.Config{Name: "a", Policies: policies}, 0), start(t, "b")
+			b.resume("s", "t")
+			a.network.Update([]Connector{connector(b)})
+			a.awaitBridgeTopics("t")
+			a.network.Update(nil)
+			a.send(a.client(), "/topic/t", "1", "2", "3")
+			a.network.Update([]Connector{connector(b, func(t *Terms) { t.Excluded = topics("t") })})
+			a.await("the deletion or its refusal", func() bool {
+				return len(a.durables()) == 0 || strings.Contains(a.network.Bridges()[0].Trouble, "wait for their dead letter queue")
+			})
+			if n := a.Broker.Usage().Stored; n < 3 {
+				t.Errorf("%d of 3 messages remain", n)
+			}
+		})
+	}
+}

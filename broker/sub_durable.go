@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/access"
@@ -295,6 +296,9 @@ func (c *localConn) RemoveDurable(client, name string, done func(error)) {
 	if box != nil {
 		err = c.mayAll(access.Read, box.dest)
 	}
+	if err == nil && box != nil && c.info.Via != "" {
+		err = box.checkNoDeadLetters(c.ctx, op)
+	}
 	if err != nil {
 	} else if box == nil {
 		err = activeMQError(KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
@@ -302,6 +306,19 @@ func (c *localConn) RemoveDurable(client, name string, done func(error)) {
 		err = c.dropDurable(op, box, ReasonUnsubscribed)
 	}
 	c.submit(failedOp(op, done, err))
+}
+
+// checkNoDeadLetters refuses a bridge's deletion while messages wait for their dead letter queue. They cannot be
+// delivered, so the bridge takes the subscription for empty.
+func (b *mailbox) checkNoDeadLetters(ctx context.Context, op string) error {
+	var waiting atomic.Int64
+	if err := b.shard.runAndWait(ctx, func() { waiting.Store(int64(b.pendingMoves + len(b.held.entries) + b.held.atClose)) }); err != nil {
+		return err
+	}
+	if n := waiting.Load(); n > 0 {
+		return errorf(KindInUse, op, "%d messages of subscription %s wait for their dead letter queue", n, clip(b.durable.Name))
+	}
+	return nil
 }
 
 // sharedConsumers counts the consumers of a shared subscription, as defined by MQTT 5 and JMS 2.0.

@@ -51,6 +51,9 @@ func (c *connection) outcome(k *consumer, a *wire.MessageAck, result broker.Resu
 	case rejectsDuplicate(a):
 		return c.handleDuplicate(k, a)
 	case result == broker.Rejected:
+		if c.bridge != "" { // a bridge would take a subscription with only delayed messages for empty, and delete it
+			result = broker.Poisoned
+		}
 		return broker.Outcome{Result: result, Cause: poisonCause(a.PoisonCause)}
 	case result == broker.Consumed:
 		c.noteProgress(k, a, tx != nil)
