@@ -476,8 +476,11 @@ func (t localTx) rollback(done func(error)) {
 		return
 	}
 	disown(t.c, &t.c.mu.txs, t.Tx)
-	t.forgetBranch()
-	g.undo(queue.Failed)
+	if t.forgetBranch(); t.c.migrates() { // no consumer has failed
+		g.giveBack()
+	} else {
+		g.undo(queue.Failed)
+	}
 	t.c.submit(&op{name: "rollback", done: done})
 }
 

@@ -32,6 +32,9 @@ func (im *importer) importBranch(ctx context.Context, b *content.Branch, r *Impo
 		count = &r.Outdated
 	default:
 		prepared, err := im.prepareOnce(ctx, b, keys[0], r.Place)
+		if why, refused := errors.AsType[*peer.Refused](err); refused && strings.Contains(why.Message, tornText) {
+			prepared, err = im.prepareOnce(ctx, b, keys[0], r.Place)
+		}
 		if prepared {
 			count = &r.Imported
 		}
@@ -46,6 +49,9 @@ func (im *importer) importBranch(ctx context.Context, b *content.Branch, r *Impo
 	im.progress(r.Place, r.Messages)
 	return nil
 }
+
+// tornText is in the refusal of a branch that a change of master has interrupted.
+const tornText = "part of the XA branch was lost"
 
 // branchKeys returns the ledger keys of an XA branch; there is always at least one. The keys are
 // computed from the branch's messages as well as its id, because branches in different stores can

@@ -239,3 +239,36 @@ func (s *cuttingStore) Read(r content.Ref) (*wire.Message, error) {
 	}
 	return s.listStore.Read(r)
 }
+
+// ackAndSend returns a store with a branch that acknowledges a message of the queue w, and sends one to a subscription.
+func ackAndSend(x wire.XATransactionID) []*content.Store {
+	return []*content.Store{{Reader: listStore{text(queue("w"), "acked"), text(topic("t"), "sent")},
+		Branches: []*content.Branch{{ID: x, Acks: []content.Operation{{Target: content.Target{Queue: "w"}}},
+			Sends: []content.Operation{{Target: content.Target{Client: "app", Name: "s", Topic: "t"}, Message: content.Ref{Position: 1}}}}}}}
+}
+
+// Each import that cannot complete a branch rolls its acknowledgement back. No consumer has failed.
+func TestRefusedBranchCountsNoFailedDelivery(t *testing.T) {
+	to, x := start(t, broker.Config{Name: "new"}), wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
+	o := ImportOptions{To: to.Broker, Stores: ackAndSend(x)}
+	app := to.client("app")
+	for range 7 {
+		if results, err := Import(testContext(t), o); err != nil || results[0].Complete() {
+			t.Fatal(results, err)
+		}
+	}
+	app.disconnect()
+	if results, err := Import(testContext(t), o); err != nil || !results[0].Complete() {
+		t.Fatalf("%+v, %v; dead letters: %q", results[0], err, to.drain("ActiveMQ.DLQ"))
+	}
+	if err := to.client("").step(testContext(t), &x, wire.Rollback); err != nil {
+		t.Fatal(err)
+	}
+	got := to.consumeAll(to.client(""), &wire.ConsumerInfo{Destination: queue("w")})
+	if len(got) != 1 {
+		t.Fatalf("the queue has %d messages", len(got))
+	}
+	if n := got[0].RedeliveryCounter; n > 2 {
+		t.Errorf("the redelivery count is %d; above 6, a Java client rejects the message unread", n)
+	}
+}
