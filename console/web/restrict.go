@@ -108,8 +108,8 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		}
 		if own.method == http.MethodPost && path != jolokiaPath { // the agent ignores the path of these requests
 			alsoRestricted = []target{{own.method, jolokiaPath + "/"}}
-		} else if p := r.URL.Query().Get("p"); p != "" {
-			alsoRestricted = []target{{own.method, jolokiaPath + "/" + strings.TrimLeft(p, "/")}}
+		} else if rest := cmp.Or(r.URL.Query().Get("p"), strings.TrimPrefix(path, jolokiaPath)); rest != "" { // as the agent reads it
+			alsoRestricted = []target{{own.method, jolokiaPath + "/" + strings.ReplaceAll(strings.TrimLeft(rest, "/"), "!", "")}}
 		}
 	}
 
@@ -157,7 +157,7 @@ func otherPaths(p *webaccess.Policy, path string) (all []string) {
 func patternForName(group []webaccess.PathSpec, name string) (best webaccess.PathSpec, path string) {
 	length := func(s webaccess.PathSpec) int { return len(strings.TrimSuffix(string(s), "/*")) }
 	for _, spec := range group {
-		if dotted := messagesPath + "/" + name; strings.HasPrefix(string(spec), "*.") && spec.Matches(dotted) {
+		if dotted := messagesPath + "/" + name; spec.IsSuffix() && spec.Matches(dotted) {
 			return spec, dotted
 		}
 		slashed := webaccess.PathSpec(strings.ReplaceAll(strings.TrimRight(string(spec), "/"), ".", "/"))

@@ -27,15 +27,16 @@ type Addresses func(netip.Addr) bool
 
 func (r AddressRule) coversPath(path string) bool { return r.Path == "" || r.Path.Matches(path) }
 
-func (l *AddressList) allows(client netip.Addr, path string) bool {
-	matches := func(r AddressRule) bool { return r.coversPath(path) && r.Addresses(client) }
+// allows ignores the inclusions with a suffix pattern unless suffixes is set.
+func (l *AddressList) allows(client netip.Addr, path string, suffixes bool) bool {
+	covers := func(r AddressRule) bool { return r.coversPath(path) && (suffixes || !r.Path.IsSuffix()) }
 	switch {
-	case !client.IsValid(), slices.ContainsFunc(l.Exclude, matches):
+	case !client.IsValid(), slices.ContainsFunc(l.Exclude, func(r AddressRule) bool { return r.coversPath(path) && r.Addresses(client) }):
 		return false
-	case l.IncludeByPath && !slices.ContainsFunc(l.Include, func(r AddressRule) bool { return r.coversPath(path) }):
+	case l.IncludeByPath && !slices.ContainsFunc(l.Include, covers):
 		return true
 	}
-	return len(l.Include) == 0 || slices.ContainsFunc(l.Include, matches)
+	return len(l.Include) == 0 || slices.ContainsFunc(l.Include, func(r AddressRule) bool { return covers(r) && r.Addresses(client) })
 }
 
 // ParseClient reads the address of a client, with or without a port. It returns the zero address,

@@ -28,12 +28,11 @@ type Requirement struct {
 	roles [][]string // the user needs one role of each list
 }
 
-// Require returns the requirement for a method and a path. Below /api, the client chooses the end of the path. A suffix
-// pattern can therefore only add to the requirement there.
+// Require returns the requirement for a method and a path.
 func (p *Policy) Require(method, path string) Requirement {
 	all := Requirement{Open: len(p.Constraints) > 0}
 	all.add(p, method, path, true)
-	if strings.HasPrefix(path, "/api/") {
+	if isAPI(path) {
 		all.add(p, method, path, false)
 	}
 	return all
@@ -90,7 +89,7 @@ func (p *Policy) Below(directory string) (groups [][]PathSpec) {
 		for _, s := range all {
 			if rest, below := strings.CutPrefix(string(s), directory+"/"); below && rest != "" && rest != "*" {
 				group = append(group, s)
-			} else if strings.HasPrefix(string(s), "*.") && !hidesSuffixes && !slices.Contains(pageSuffixes, s) {
+			} else if s.IsSuffix() && !hidesSuffixes && !slices.Contains(pageSuffixes, s) {
 				groups = append(groups, []PathSpec{s})
 			}
 		}
@@ -137,7 +136,7 @@ func (set Constraints) applicable(method, path string, suffixes bool) []*Constra
 	best := 1
 	for i := range set {
 		for _, spec := range set[i].Paths {
-			if rank := spec.rank(path); rank >= best && (suffixes || !strings.HasPrefix(string(spec), "*.")) {
+			if rank := spec.rank(path); rank >= best && (suffixes || !spec.IsSuffix()) {
 				paths, best = set[i].Paths, rank
 			}
 		}

@@ -28,8 +28,13 @@ type Header struct {
 
 // AllowsAddress reports whether all address lists let a client request a path.
 func (p *Policy) AllowsAddress(client netip.Addr, path string) bool {
-	return !slices.ContainsFunc(p.AddressLists, func(l AddressList) bool { return !l.allows(client, path) })
+	return !slices.ContainsFunc(p.AddressLists, func(l AddressList) bool {
+		return !l.allows(client, path, true) || isAPI(path) && !l.allows(client, path, false)
+	})
 }
+
+// isAPI reports whether the client chooses the end of a path. A suffix pattern may restrict such a path, but admits nothing.
+func isAPI(path string) bool { return strings.HasPrefix(path, "/api/") }
 
 // IsDisabled reports whether a path belongs to a web application or servlet that is not deployed.
 func (p *Policy) IsDisabled(path string) bool {
@@ -48,16 +53,19 @@ func (s PathSpec) Valid() bool {
 	return text == "*" || strings.HasPrefix(text, "/") && !strings.Contains(strings.TrimSuffix(text, "/*"), "*")
 }
 
+// IsSuffix reports whether the pattern has the form "*.suffix".
+func (s PathSpec) IsSuffix() bool { return strings.HasPrefix(string(s), "*.") }
+
 // Matches reports whether the pattern covers a path.
 func (s PathSpec) Matches(path string) bool { return s.rank(path) > 0 }
 
 // rank returns 0 if the pattern does not match. Otherwise the more specific pattern has the higher
-// rank: an exact path, the longest prefix, a suffix, the default [Servlet 4.0 §12.1].
+// rank: an exact path, the longest prefix, the longest suffix, the default [Servlet 4.0 §12.1].
 func (s PathSpec) rank(path string) int {
 	const (
 		byDefault = 1 + iota
 		bySuffix
-		byPrefix
+		byPrefix = 1 << 20
 	)
 	text := string(s)
 	prefix, isPrefix := strings.CutSuffix(text, "/*")
@@ -69,7 +77,7 @@ func (s PathSpec) rank(path string) int {
 	case isPrefix && (path == prefix || strings.HasPrefix(path, prefix+"/")):
 		return byPrefix + len(prefix)
 	case strings.HasPrefix(text, "*.") && strings.HasSuffix(path, text[1:]):
-		return bySuffix
+		return bySuffix + len(text)
 	}
 	return 0
 }
