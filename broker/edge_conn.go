@@ -34,6 +34,7 @@ type edgeConn struct {
 	exposed     bool // a temporary queue or non-durable subscription may have got a persistent message
 
 	salvage      *edgeSalvage    // nil unless the connection has outlasted its session
+	leaving      bool            // Leave was called
 	hadWill      bool            // see canSalvage
 	tornBranches rollbackOnlySet // only the master that has marked them knows them, so each resume repeats them
 
@@ -185,6 +186,7 @@ func (c *edgeLine) Close() {
 func (c *edgeLine) Leave() {
 	ec := c.ec
 	ec.e.mu.Lock()
+	ec.leaving = true
 	q := callLeave.request(ec.main, none{})
 	q.update = func(*answer) { ec.left() }
 	ec.release(q)

@@ -257,7 +257,7 @@ func (ec *edgeConn) canSalvage() bool {
 	switch {
 	case !ec.established || ec.ended || ec.login.Via != "" || ec.hadWill:
 		return false
-	case ec.closing:
+	case ec.closing, ec.leaving && ec.departing:
 		return !ec.departing && !ec.login.Resumes && !(ec.login.Steal && ec.login.ClientID != "")
 	}
 	for _, es := range ec.subs {

@@ -685,3 +685,58 @@ func TestNoSalvageBehindADrainedClient(t *testing.T) {
 		next.expect("1", "2", "3", "4")
 	})
 }
+
+// A protocol that still owes a response reports the end of its socket with Leave, and calls Close later.
+func TestNoSalvageBehindADrainedClientThatLeft(t *testing.T) {
+	for name, end := range map[string]func(*broker.Conn){"control": (*broker.Conn).Close, "Leave": (*broker.Conn).Leave} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			old := k.connect(k.a, "")
+			old.send(nil, stored(q, "1"))
+			k.a.Detach()
+			synctest.Wait()
+			old.post(stored(q, "2"), nil)
+			old.PrepareDisconnect(t.Context())
+			end(old.Conn)
+			next := k.connect(k.b, "")
+			next.send(nil, stored(q, "2"), stored(q, "3"))
+			await(t, k.a.Attach())
+			synctest.Wait()
+			next.send(nil, stored(q, "4"))
+			next.consume("q")
+			next.expect("1", "2", "3", "4")
+		})
+	}
+}
+
+// While the nodes restart one at a time with clients="all", the master has direct clients and serves edges.
+func TestNoSalvageBehindADirectSuccessor(t *testing.T) {
+	for _, name := range []string{"control", "direct"} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			info, status := broker.ConnInfo{ClientID: "device", Steal: true}, topic("status")
+			watcher := k.connect(k.b, "")
+			watcher.subscribe(broker.Spec{Destination: status})
+			old := connectDeparting(t, k.a, info)
+			old.send(status, "idle")
+			watcher.expect("idle")
+			k.a.Detach()
+			synctest.Wait()
+			check(t, old.Send(stored(status, "busy"), nil, nil))
+			at := k.b.Broker()
+			if name == "direct" {
+				at = k.Broker
+			}
+			next, err := dial(t, at, info)
+			check(t, err)
+			next.send(nil, stored(status, "busy"), stored(status, "done"))
+			watcher.expect("busy", "done")
+			next.Conn.Close()
+			synctest.Wait()
+			await(t, k.a.Attach())
+			if time.Sleep(time.Second); len(watcher.got) > 0 {
+				t.Errorf("%q of the previous connection follows \"done\" of its successor", (<-watcher.got).Message.ID)
+			}
+		})
+	}
+}

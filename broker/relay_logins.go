@@ -8,7 +8,7 @@ import (
 // maxLastLogins is the number of ids that lastLogins remembers at least.
 const maxLastLogins = 1 << 15
 
-// lastLogins remembers the last relayed connection of each connection id and client id. An edge that was
+// lastLogins remembers the last connection of each connection id and client id. An edge that was
 // cut off cannot know whether its client has continued elsewhere, and the later connection may already have ended.
 // The lock of master.conns guards it.
 type lastLogins struct{ newer, older map[uint64]edgeConnID }
@@ -26,18 +26,20 @@ func (c *localConn) loginKey(id string) uint64 {
 }
 
 func (l *lastLogins) add(c *localConn) {
-	rc, relayed := c.out.(*relayConn)
-	if !relayed {
+	last := edgeConnID{number: c.id}
+	if rc, relayed := c.out.(*relayConn); relayed {
+		last = edgeConnID{c.info.Node, rc.number}
+	} else if c.r.cfg.MasterID == 0 || c.info.Protocol == internalProtocol { // no edge can attach, or the connection is internal
 		return
 	}
 	if len(l.newer) >= maxLastLogins {
 		l.older, l.newer = l.newer, nil
 	}
 	if c.info.Resumes {
-		put(&l.newer, c.loginKey(c.info.ID), edgeConnID{c.info.Node, rc.number})
+		put(&l.newer, c.loginKey(c.info.ID), last)
 	}
 	if c.info.ClientID != "" {
-		put(&l.newer, c.loginKey(c.info.ClientID), edgeConnID{c.info.Node, rc.number})
+		put(&l.newer, c.loginKey(c.info.ClientID), last)
 	}
 }
 
