@@ -33,6 +33,7 @@ func (im *importer) importBranch(ctx context.Context, b *content.Branch, r *Impo
 	default:
 		prepared, err := im.prepareOnce(ctx, b, keys[0], r.Place)
 		if why, refused := errors.AsType[*peer.Refused](err); refused && strings.Contains(why.Message, tornText) {
+			im.ledger.beginPlace()
 			prepared, err = im.prepareOnce(ctx, b, keys[0], r.Place)
 		}
 		if prepared {
@@ -220,6 +221,7 @@ func (w *branchReplay) acknowledge(ctx context.Context, t content.Target, refs [
 			return err
 		}
 	}
+	skipped := map[string]*wire.MessageDispatch{}
 	for _, ref := range refs {
 		m, err := w.read(ref)
 		if err != nil {
@@ -233,7 +235,7 @@ func (w *branchReplay) acknowledge(ctx context.Context, t content.Target, refs [
 				return err
 			}
 		}
-		d, err := receive(ctx, from, m.MessageID.String())
+		d, err := receive(ctx, from, m.MessageID.String(), skipped)
 		if err != nil {
 			return err
 		}
@@ -276,8 +278,12 @@ func (w *branchReplay) consumerOf(ctx context.Context, to *writer, refs []conten
 const maxBranchSelector = 8 << 10
 
 // receive waits for the message with the given JMSMessageID. Other messages return to the broker
-// when the consumer closes.
-func receive(ctx context.Context, r *consumer, id string) (*wire.MessageDispatch, error) {
+// when the consumer closes. skipped keeps them without their bodies, because a later call may want one.
+func receive(ctx context.Context, r *consumer, id string, skipped map[string]*wire.MessageDispatch) (*wire.MessageDispatch, error) {
+	if d := skipped[id]; d != nil {
+		delete(skipped, id)
+		return d, nil
+	}
 	missing := &peer.Refused{Message: fmt.Sprintf("the broker does not deliver the message %s, which the branch has acknowledged: an application may have received it", id)}
 	for {
 		wait, cancel := context.WithTimeout(ctx, responseTimeout)
@@ -297,6 +303,9 @@ func receive(ctx context.Context, r *consumer, id string) (*wire.MessageDispatch
 			return nil, err
 		case d.Message != nil && d.Message.MessageID.String() == id:
 			return d, nil
+		case d.Message != nil:
+			d.Message.Content, d.Message.Properties = nil, nil
+			skipped[d.Message.MessageID.String()] = d
 		}
 	}
 }

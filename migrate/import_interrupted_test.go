@@ -272,3 +272,66 @@ func TestRefusedBranchCountsNoFailedDelivery(t *testing.T) {
 		t.Errorf("the redelivery count is %d; above 6, a Java client rejects the message unread", n)
 	}
 }
+
+// The id is rollback-only when the import replays the branch, so importBranch repeats the replay.
+func TestTornBranchImportsItsAcknowledgedMessageOnce(t *testing.T) {
+	for _, target := range []content.Target{{Queue: "w"}, {Client: "app", Name: "s", Topic: "t"}} {
+		t.Run(target.String(), func(t *testing.T) {
+			to := start(t, broker.Config{Name: "new"})
+			x := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
+			acked, info := text(queue("w"), "acked"), &wire.ConsumerInfo{Destination: queue("w")}
+			if target.Queue == "" {
+				acked, info = text(topic("t"), "acked"), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"}
+			}
+			lost := to.client("lost") // leaves the same mark as an edge that reports the branch to a new master
+			if err := lost.step(testContext(t), &x, wire.Begin); err != nil {
+				t.Fatal(err)
+			}
+			lost.disconnect()
+			to.client("lost").disconnect()
+			store := &content.Store{Reader: listStore{acked, text(queue("out"), "sent")},
+				Branches: []*content.Branch{{ID: x, Acks: []content.Operation{{Target: target}},
+					Sends: []content.Operation{{Target: content.Target{Queue: "out"}, Message: content.Ref{Position: 1}}}}}}
+			results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}})
+			if err != nil || !results[0].Complete() {
+				t.Fatalf("%+v, %v", results[0], err)
+			}
+			if err := to.client("").step(testContext(t), &x, wire.CommitTwoPhase); err != nil {
+				t.Fatal(err)
+			}
+			for _, d := range to.consumeAll(to.client("app"), info) {
+				t.Errorf("the consumed message %s is delivered again, with the redelivery count %d", d.Message.MessageID, d.RedeliveryCounter)
+			}
+			if got := to.drain("out"); len(got) != 1 {
+				t.Errorf("the branch has sent %q", got)
+			}
+		})
+	}
+}
+
+// The first import is refused because an application is connected. The second must complete the branch.
+func TestRepeatedBranchInAPriorityQueue(t *testing.T) {
+	t.Parallel()
+	p := broker.DefaultPolicy()
+	p.Prioritized = true
+	to := start(t, broker.Config{Name: "new", Policies: broker.Policies{Entries: []broker.Entry{{Pattern: "w", Policy: p}}}})
+	high := text(queue("w"), "high")
+	high.Priority = 9
+	stores := ackAndSend(wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"})
+	stores[0].Reader = append(stores[0].Reader.(listStore), high)
+	b := stores[0].Branches[0]
+	b.Acks = append(b.Acks, content.Operation{Target: content.Target{Queue: "w"}, Message: content.Ref{Position: 2}})
+	importAfterARefusal(t, to, stores)
+}
+
+func importAfterARefusal(t *testing.T, to *testBroker, stores []*content.Store) {
+	o := ImportOptions{To: to.Broker, Stores: stores}
+	app := to.client("app")
+	if results, err := Import(testContext(t), o); err != nil || results[0].Complete() {
+		t.Fatal(results, err)
+	}
+	app.disconnect()
+	if results, err := Import(testContext(t), o); err != nil || !results[0].Complete() {
+		t.Fatalf("%+v, %v; an application can receive %q", results[0], err, to.drain("w"))
+	}
+}
