@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -158,11 +160,84 @@ func TestExcludedBacklogIsDeadLetteredBeforeTheDeletion(t *testing.T) {
 			a.send(a.client(), "/topic/t", "1", "2", "3")
 			a.network.Update([]Connector{connector(b, func(t *Terms) { t.Excluded = topics("t") })})
 			a.await("the deletion or its refusal", func() bool {
-				return len(a.durables()) == 0 || strings.Contains(a.network.Bridges()[0].Trouble, "wait for their dead letter queue")
+				return len(a.durables()) == 0 || strings.Contains(a.network.Bridges()[0].Trouble, "cannot be delivered yet")
 			})
 			if n := a.Broker.Usage().Stored; n < 3 {
 				t.Errorf("%d of 3 messages remain", n)
 			}
+		})
+	}
+}
+
+// A bridge replaces its subscription while a prepared XA branch sends to it.
+func TestPreparedSendSurvivesAReplacedSubscription(t *testing.T) {
+	for name, keep := range map[string]time.Duration{"bin": time.Hour, "no bin": 0} {
+		t.Run(name, func(t *testing.T) {
+			cfg := broker.Config{Name: "a"}
+			cfg.Bin.Keep = keep
+			a, b := startWith(t, cfg, 0), start(t, "b")
+			sub := b.resume("s", "news.x")
+			a.connect(b)
+			a.awaitBridgeTopics("news.x")
+			conn, err := net.Dial("tcp", a.address)
+			if err != nil {
+				t.Fatal(err)
+			}
+			p, err := peer.Open(a.ctx(), conn, peer.Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer p.Close()
+			x, producer := &wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}, p.Producer(1)
+			ask := func(all ...wire.Command) {
+				for _, c := range all {
+					if err := p.Ask(a.ctx(), c); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			step := func(s wire.TransactionStep) wire.Command {
+				return &wire.TransactionInfo{ConnectionID: p.ID(), TransactionID: x, Step: s}
+			}
+			ask(&wire.ProducerInfo{ProducerID: producer}, step(wire.Begin), &wire.Message{Kind: wire.TypeTextMessage, ProducerID: producer, Persistent: true, TransactionID: x,
+				MessageID:   &wire.MessageID{ProducerID: producer, ProducerSequenceID: 1},
+				Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "news.x"}, Content: wire.AppendText(nil, []byte("xa"))}, step(wire.End), step(wire.Prepare))
+			b.resume("wide", "news.>")
+			a.await("the deletion or its refusal", func() bool {
+				all := a.durables()
+				return len(all) == 1 && all[0].Topic == "news.>" || strings.Contains(a.network.Bridges()[0].Trouble, "cannot be delivered yet")
+			})
+			ask(step(wire.CommitTwoPhase))
+			a.awaitBridgeTopics("news.>")
+			a.send(a.client(), "/topic/news.x", "later")
+			b.receive(sub, "xa", "later")
+		})
+	}
+}
+
+func TestBacklogSurvivesADispatchDelay(t *testing.T) {
+	for _, change := range []string{"renamed connector", "wider subscriber"} {
+		t.Run(change, func(t *testing.T) {
+			p := broker.DefaultPolicy()
+			p.ConsumersBeforeDispatch, p.TimeBeforeDispatch = 2, 2*time.Second
+			a, b := startWith(t, broker.Config{Name: "a", Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}, 0), start(t, "b")
+			sub := b.resume("s", "news.x")
+			a.network.Update([]Connector{connector(b)})
+			a.awaitBridgeTopics("news.x")
+			a.network.Update(nil)
+			a.send(a.client(), "/topic/news.x", "1", "2", "3")
+			next := connector(b, func(t *Terms) { t.Name = "new" })
+			if change == "wider subscriber" {
+				b.resume("wide", "news.>")
+				next = connector(b)
+			}
+			a.network.Update([]Connector{next})
+			a.await("the replacement", func() bool {
+				all := a.durables()
+				return len(all) == 1 && (all[0].Topic == "news.>" || strings.HasPrefix(all[0].Client, "new_"))
+			})
+			a.send(a.client(), "/topic/news.x", "later")
+			b.receive(sub, "1", "2", "3", "later")
 		})
 	}
 }

@@ -581,7 +581,6 @@ type heldMessages struct {
 	entries []*queue.Entry
 	until   int64 // milliseconds since 1970; 0: no message is held
 
-	atClose  int             // the entries that the last consumer has released by closing
 	rejecter *queue.Consumer // the consumer that last rejected a message of the mailbox
 }
 

@@ -94,6 +94,7 @@ type mailbox struct {
 	waitingOps map[*bulkOp]struct{}    // the operators' requests that wait for the machine
 	dying      map[*queue.Entry]func() // the dead letters among the pending moves, with a callback or nil; see submitReturn
 
+	afterEmptyPull atomic.Uint64          // the first sequence number after the last empty pull; 0: none
 	noLocalChanged atomic.Bool            // see Subscription.SetNoLocal
 	omitsClient    atomic.Pointer[string] // the counterpart of noLocalChanged for a queue; see Subscription.SetNoLocal
 }
@@ -114,7 +115,7 @@ func (b *mailbox) limits() queue.Limits {
 	}
 	if b.isTopicSubscriber() {
 		b.topicLimits(&l)
-	} else {
+	} else if b.dest.Kind == message.Queue {
 		l.ConsumersBeforeDispatch, l.TimeBeforeDispatch = p.ConsumersBeforeDispatch, p.TimeBeforeDispatch.Milliseconds()
 	}
 	if b.lowMemory {

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/access"
@@ -297,7 +297,7 @@ func (c *localConn) RemoveDurable(client, name string, done func(error)) {
 		err = c.mayAll(access.Read, box.dest)
 	}
 	if err == nil && box != nil && c.info.Via != "" {
-		err = box.checkNoDeadLetters(c.ctx, op)
+		err = c.checkDrained(op, box)
 	}
 	if err != nil {
 	} else if box == nil {
@@ -308,15 +308,37 @@ func (c *localConn) RemoveDurable(client, name string, done func(error)) {
 	c.submit(failedOp(op, done, err))
 }
 
-// checkNoDeadLetters refuses a bridge's deletion while messages wait for their dead letter queue. They cannot be
-// delivered, so the bridge takes the subscription for empty.
-func (b *mailbox) checkNoDeadLetters(ctx context.Context, op string) error {
-	var waiting atomic.Int64
-	if err := b.shard.runAndWait(ctx, func() { waiting.Store(int64(b.pendingMoves + len(b.held.entries) + b.held.atClose)) }); err != nil {
+// noteEmptyPull records which messages a durable subscription had when a pull found none. Only the shard calls it.
+func (b *mailbox) noteEmptyPull() {
+	next := b.machine.Mark().Seq + 1
+	if b.hasPrepared() {
+		next = math.MaxUint64
+	}
+	b.afterEmptyPull.Store(next)
+}
+
+func (b *mailbox) hasPrepared() bool { return b.intake.prepared.Load().orZero().messages > 0 }
+
+// checkDrained refuses a bridge's deletion of a subscription that its last pull has wrongly found empty. A pull misses
+// the messages that are delayed, held back or prepared.
+func (c *localConn) checkDrained(op string, box *mailbox) error {
+	next := box.afterEmptyPull.Load()
+	if next == 0 {
+		return nil // the bridge of an ActiveMQ does not pull
+	}
+	if err := c.awaitRequests(); err != nil {
 		return err
 	}
-	if n := waiting.Load(); n > 0 {
-		return errorf(KindInUse, op, "%d messages of subscription %s wait for their dead letter queue", n, clip(b.durable.Name))
+	remains := box.hasPrepared()
+	for lane := store.Lane(0); lane <= topPriority && !remains; lane++ {
+		page, err := c.r.cfg.Store.Load(box.id, store.Pos{Lane: lane}, 1, 1)
+		if err != nil {
+			return storeError(op, err)
+		}
+		remains = len(page) > 0 && uint64(page[0].Seq) < next
+	}
+	if remains {
+		return errorf(KindInUse, op, "subscription %s has messages that cannot be delivered yet", clip(box.durable.Name))
 	}
 	return nil
 }

@@ -196,6 +196,9 @@ func (s *shard) checkPulls(box *mailbox, now int64) {
 		empty = append(empty, w)
 		return true
 	})
+	if len(empty) > 0 && box.durable != nil {
+		box.noteEmptyPull()
+	}
 	for _, w := range empty {
 		if !w.consumer.Gone() && w.consumer.Pool == nil {
 			box.machine.Flow(w.consumer, 0) // after the loop, because Dry is then false for all consumers of the view

@@ -117,7 +117,6 @@ func (l *source) detach(why queue.Reason) {
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		if box.machine != nil {
 			box.machine.Leave(l.consumer, why)
-			box.held.atClose = len(box.held.entries)
 			box.shard.releaseHeld(box)
 		}
 	}})
