@@ -58,8 +58,8 @@ func (c *localConn) mayRollBack(b *branch) error {
 }
 
 // mayForget checks that the user may see and forget a branch that an operator has ended. Any user but its
-// owner needs the permissions for its recorded uses. An earlier release has recorded only the queues. A permission for one of
-// them is then enough, because the others may be the targets of a composite destination.
+// owner needs the permissions for its recorded uses. An earlier release has recorded only the queues. A
+// permission for one of them is then enough, because the others may be the targets of a composite destination.
 func (c *localConn) mayForget(x store.Xid) error {
 	if !c.authEnabled() {
 		return nil
