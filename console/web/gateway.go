@@ -164,7 +164,11 @@ func ignoreWriteError(error) error { return nil }
 // user's permissions apply.
 func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (string, error) {
 	if !s.User.OfBroker {
-		s.User.Record = cmp.Or(s.User.Record, s.User.Name+" "+r.URL.Path) // see MaySend
+		path := r.URL.Path
+		if nameInPath(path) != m.Destination.Name { // the parameter destination has named it
+			path = messagesPath
+		}
+		s.User.Record = cmp.Or(s.User.Record, s.User.Name+" "+path) // see MaySend
 		return s.SendAsClient(r.Context(), m)
 	}
 	if b, err := s.Serving(); err == nil && b.ResetsStatistics(m) {

@@ -223,18 +223,11 @@ const ofRealm = "realm "
 // destination. guard has the broker's users and realm the console's. They and p may be nil.
 // The record of a built-in user is its name, and the path if it has used /api/message.
 func MaySend(record string, guard, realm *access.Guard, p *webaccess.Policy) bool {
-	open := func(path string) bool { return p != nil && p.Require(http.MethodPost, path).Open }
 	switch name, path, _ := strings.Cut(record, " "); {
 	case name == defaultAdmin.user.Name:
 		return guard == nil && realm == nil
 	case name == anonymous.Name:
-		exec := p != nil && p.AdmitsBelow(http.MethodGet, jolokiaPath+"/exec", func(need webaccess.Requirement) bool { return need.Open })
-		refused := func(other string) bool {
-			need := p.Require(http.MethodPost, other)
-			return need.NeedsRole() || need.Forbidden
-		}
-		gateway := path != "" && guard == nil && open(path) && !slices.ContainsFunc(otherPaths(p, path), refused)
-		return exec || open(jolokiaPath) || open(jolokiaPath+"/") || gateway
+		return p != nil && maySendWithoutLogin(p, path, guard)
 	}
 	k := cachedLogin{guard: guard, realm: realm}
 	if !k.resume(record) {
@@ -249,6 +242,23 @@ func MaySend(record string, guard, realm *access.Guard, p *webaccess.Policy) boo
 	api := !p.IsDisabled("/admin/") && k.meets(p.Require(http.MethodPost, "/admin/sendMessage.action")) == nil
 	gateway := !p.IsDisabled(messagesPath+"/") && admitted(http.MethodPost, messagesPath)
 	return operator && agent && (api || !p.IsDisabled(jolokiaPath+"/")) || !k.user.OfBroker && (operator || k.user.Client) && gateway
+}
+
+// maySendWithoutLogin is MaySend for the user anonymous. path is empty unless that user has used /api/message.
+func maySendWithoutLogin(p *webaccess.Policy, path string, guard *access.Guard) bool {
+	open := func(path string) bool { return p.Require(http.MethodPost, path).Open }
+	exec := p.AdmitsBelow(http.MethodGet, jolokiaPath+"/exec", func(need webaccess.Requirement) bool { return need.Open })
+	if (exec || open(jolokiaPath) || open(jolokiaPath+"/")) && (!p.IsDisabled(jolokiaPath+"/") || path == "" && !p.IsDisabled("/admin/")) {
+		return true
+	}
+	if name := nameInPath(path); len(p.Below(messagesPath)) > 0 && (name == "" || strings.ContainsAny(name, ",*>")) {
+		return false // as in gateway.destination
+	}
+	refused := func(other string) bool {
+		need := p.Require(http.MethodPost, other)
+		return need.NeedsRole() || need.Forbidden
+	}
+	return path != "" && guard == nil && !p.IsDisabled(path) && open(path) && !slices.ContainsFunc(otherPaths(p, path), refused)
 }
 
 // Refresher is access.Guard.Refresher for a model.User.Record. The other arguments are those of MaySend.

@@ -375,3 +375,28 @@ func TestJolokiaConstraintCoversEverySpelling(t *testing.T) {
 		}
 	}
 }
+
+// A repeating job of a client without a login must stop when a reload closes its destination to such clients.
+func TestOpenJobStopsForEverySpelling(t *testing.T) {
+	open := mapping("/", "admin", "true", "") + mapping("/api/message/*", "", "false", "")
+	before := restrictedBy(t, open, "").slaveConfig.Policy
+	after := restrictedBy(t, open+mapping("/api/message/pay", "admin", "true", ""), "").slaveConfig.Policy
+	for path, continues := range map[string]bool{"/api/message/other": true, "/api/message/pay": false, "/api/message": false, "/api/message/pay,other": false} {
+		record := "anonymous " + path
+		if was, is := web.MaySend(record, nil, nil, before), web.MaySend(record, nil, nil, after); !was || is != continues {
+			t.Errorf("%s may send: %v before the reload, %v after it", path, was, is)
+		}
+	}
+}
+
+// Removing the web application /api stops the jobs of its users. It must also stop those of clients without a login.
+func TestOpenJobStopsWithItsWebApplication(t *testing.T) {
+	const onlyPages = `<bean class="org.eclipse.jetty.webapp.WebAppContext"><property name="contextPath" value="/admin"/></bean>`
+	s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("/api/*", "", "false", "")+onlyPages, "").withoutBrokerLogins()
+	s.mustGet(by("", "POST /api/message/orders?type=queue&body=x", 403))
+	s.mustGet(by("", exec("purge"), 403))
+	realm, policy := s.slaveConfig.Realm(), s.slaveConfig.Policy
+	if web.MaySend("anonymous /api/message/orders", nil, realm, policy) {
+		t.Error("a job without a login continues, although /api is not deployed")
+	}
+}
