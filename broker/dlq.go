@@ -415,20 +415,16 @@ func hasAffixes(name, prefix, suffix string) bool {
 // the broker added, except for propCause, which stays with an empty value to mark the message as a
 // dead letter. The origin stays whole or not at all, because a retry must reach only that origin.
 func minimalDeadLetter(letter *message.Message) *message.Message {
-	i := slices.IndexFunc(letter.Properties, func(p message.Property) bool { return p.Name == propCause })
 	c := *letter
-	if c.Identity = ""; i < 0 {
+	if c.Identity = ""; !isDeadLetter(letter) {
 		return &c
 	}
-	short := append(slices.Clone(letter.Properties[:i]), message.Property{Name: propCause, Value: ""})
-	c.Properties = short
-	for _, p := range letter.Properties[i:] { // the properties after the cause were also added by the broker
-		if describesOrigin(p) {
-			c.Properties = append(c.Properties, p)
-		}
-	}
-	if len(c.Properties) > len(short) && len(c.AppendHeader(nil)) > store.MaxHeader {
-		c.Properties, c.Original = short, message.Destination{}
+	c.Properties = slices.DeleteFunc(slices.Clone(letter.Properties), func(p message.Property) bool {
+		return p.Name == propCause || p.Name == propExpiration || p.Name == propMode
+	})
+	c.Properties = append(c.Properties, message.Property{Name: propCause, Value: ""})
+	if slices.ContainsFunc(c.Properties, describesOrigin) && len(c.AppendHeader(nil)) > store.MaxHeader {
+		c.Properties, c.Original = slices.DeleteFunc(c.Properties, describesOrigin), message.Destination{}
 	}
 	return &c
 }

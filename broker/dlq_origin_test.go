@@ -335,3 +335,43 @@ func TestMovedCopyOfADeadLetterIsNoDuplicate(t *testing.T) {
 		}
 	})
 }
+
+// The broker has put a dead letter into a forwarding target. Its origin is a queue that another policy names.
+func TestRetryFromForwardingTargetToSecondTier(t *testing.T) {
+	for _, name := range []string{"control", "forwarded"} {
+		simulate(t, name, func(t *testing.T) {
+			slow, in := queueNamed("slow"), dlq
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{{Pattern: "fast", Policy: policyWith(func(p *Policy) { p.DeadLetter.Queue = "slow" })}}
+				if name == "forwarded" {
+					in, c.Virtual = "failed", forwardOnly(sharedDLQ, queueNamed("failed"))
+				}
+			})
+			r.connect("").sends(slow, 1, 1)
+			r.reject(Spec{Destination: slow}, "a")
+			advance(time.Second)
+			if r.depth(queueNamed(in)) != 1 {
+				t.Fatal("setup")
+			}
+			r.retry(in, 1)
+		})
+	}
+}
+
+// An application has resent a dead letter with its properties. A move must keep the application's properties.
+func TestMoveKeepsPropertiesAfterTheCause(t *testing.T) {
+	simulate(t, "long", func(t *testing.T) {
+		r, q, to := newRig(t, nil), queueNamed("q"), queueNamed("to")
+		m := persistent(q, "1").With(propCause, "failed")
+		m = m.With("stack", strings.Repeat("x", store.MaxHeader-len(m.AppendHeader(nil))-60)).With("order", "17")
+		r.connect("").send(m, nil)
+		c, err := r.b.Move(t.Context(), "q", Selection{}, to)
+		if r.must(err); c.Done == 0 {
+			return
+		}
+		got := r.take(to)
+		if _, ok := got.Property("order"); !ok {
+			t.Errorf("the move has left %d of 3 properties", len(got.Properties))
+		}
+	})
+}
