@@ -235,7 +235,7 @@ func (w *branchReplay) acknowledge(ctx context.Context, t content.Target, refs [
 				return err
 			}
 		}
-		d, err := receive(ctx, from, m.MessageID.String(), skipped)
+		d, err := receive(ctx, from, m, skipped)
 		if err != nil {
 			return err
 		}
@@ -259,7 +259,7 @@ func (w *branchReplay) consumerOf(ctx context.Context, to *writer, refs []conten
 		}
 		ids = append(ids, "'"+strings.ReplaceAll(m.MessageID.String(), "'", "''")+"'")
 	}
-	info := &wire.ConsumerInfo{Destination: to.queue, Priority: math.MaxInt8, PrefetchSize: int32(len(refs))}
+	info := &wire.ConsumerInfo{Destination: to.queue, Priority: math.MaxInt8, PrefetchSize: int32(len(refs)) + sameIDs}
 	if selector := "JMSMessageID IN (" + strings.Join(ids, ",") + ")"; len(selector) <= maxBranchSelector {
 		info.Selector = selector
 	} else {
@@ -272,19 +272,23 @@ func (w *branchReplay) consumerOf(ctx context.Context, to *writer, refs []conten
 	return r, err
 }
 
+// sameIDs is the prefetch for other messages that the selector matches, because applications can reuse a JMSMessageID.
+const sameIDs = 1000
+
 // maxBranchSelector is the maximum length in bytes of the selector that consumerOf builds. If a
 // branch needs a longer selector, its messages are found by reading the queue from its head
 // instead.
 const maxBranchSelector = 8 << 10
 
-// receive waits for the message with the given JMSMessageID. Other messages return to the broker
+// receive waits for the delivery of m. Other messages return to the broker
 // when the consumer closes. skipped keeps them without their bodies, because a later call may want one.
-func receive(ctx context.Context, r *consumer, id string, skipped map[string]*wire.MessageDispatch) (*wire.MessageDispatch, error) {
+func receive(ctx context.Context, r *consumer, m *wire.Message, skipped map[string]*wire.MessageDispatch) (*wire.MessageDispatch, error) {
+	id := messageKey(&wire.MessageDispatch{Message: m})
 	if d := skipped[id]; d != nil {
 		delete(skipped, id)
 		return d, nil
 	}
-	missing := &peer.Refused{Message: fmt.Sprintf("the broker does not deliver the message %s, which the branch has acknowledged: an application may have received it", id)}
+	missing := &peer.Refused{Message: fmt.Sprintf("the broker does not deliver the message %s, which the branch has acknowledged: an application may have received it", m.MessageID)}
 	for {
 		wait, cancel := context.WithTimeout(ctx, responseTimeout)
 		var err error
@@ -301,11 +305,11 @@ func receive(ctx context.Context, r *consumer, id string, skipped map[string]*wi
 			return nil, missing
 		case err != nil:
 			return nil, err
-		case d.Message != nil && d.Message.MessageID.String() == id:
+		case d.Message != nil && messageKey(d) == id:
 			return d, nil
 		case d.Message != nil:
+			skipped[messageKey(d)] = d
 			d.Message.Content, d.Message.Properties = nil, nil
-			skipped[d.Message.MessageID.String()] = d
 		}
 	}
 }

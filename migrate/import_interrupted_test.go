@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -333,5 +334,28 @@ func importAfterARefusal(t *testing.T, to *testBroker, stores []*content.Store) 
 	app.disconnect()
 	if results, err := Import(testContext(t), o); err != nil || !results[0].Complete() {
 		t.Fatalf("%+v, %v; an application can receive %q", results[0], err, to.drain("w"))
+	}
+}
+
+// An AMQP sender has given two messages one JMSMessageID. A branch has acknowledged one of them.
+func TestBranchAcknowledgesItsOwnMessage(t *testing.T) {
+	t.Parallel()
+	to := start(t, broker.Config{Name: "new"})
+	var all listStore
+	for i, body := range []string{"consumed", "pending"} {
+		m := text(queue("w"), body)
+		m.MessageID = &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:old"}, ProducerSequenceID: int64(i + 1), TextView: "ID:order-7"}
+		all = append(all, m)
+	}
+	w, x := content.Target{Queue: "w"}, wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
+	importAfterARefusal(t, to, []*content.Store{{Reader: append(all, text(topic("t"), "event")),
+		Branches: []*content.Branch{{ID: x, Acks: []content.Operation{
+			{Target: content.Target{Client: "app", Name: "s", Topic: "t"}, Message: content.Ref{Position: 2}}, {Target: w}}}},
+		Backlogs: []*content.Backlog{{Target: w, Messages: []content.Ref{{Position: 1}}}}}})
+	if err := to.client("").step(testContext(t), &x, wire.CommitTwoPhase); err != nil {
+		t.Fatal(err)
+	}
+	if got := to.drain("w"); !slices.Equal(got, []string{"pending"}) {
+		t.Errorf("the queue has %q, want the pending message", got)
 	}
 }
