@@ -25,11 +25,19 @@ func (c *localConn) loginKey(id string) uint64 {
 	return maphash.Comparable(loginSeed, [2]string{c.Sender(), id})
 }
 
+// isClient reports false for a connection that the node opens under the id of a client, for example to expire its session.
+func (c *localConn) isClient() bool {
+	return c.info.Protocol != internalProtocol && !c.info.Trusted && !c.info.AsOwner
+}
+
 func (l *lastLogins) add(c *localConn) {
+	if !c.isClient() {
+		return
+	}
 	last := edgeConnID{number: c.id}
 	if rc, relayed := c.out.(*relayConn); relayed {
 		last = edgeConnID{c.info.Node, rc.number}
-	} else if c.r.cfg.MasterID == 0 || c.info.Protocol == internalProtocol { // no edge can attach, or the connection is internal
+	} else if c.r.cfg.MasterID == 0 { // no edge can attach
 		return
 	}
 	if len(l.newer) >= maxLastLogins {
@@ -50,7 +58,7 @@ func (c *localConn) hasSuccessor() bool {
 	defer conns.Unlock()
 	own := edgeConnID{c.info.Node, c.out.(*relayConn).number}
 	for _, open := range []*localConn{conns.ids[c.formerID], conns.clients[clientKey{id: c.formerClient}]} {
-		if open != nil && !open.edgeLost() && open.info.Node != own.node && c.mayReplace(open) { // it may have left the table
+		if open != nil && open.isClient() && !open.edgeLost() && open.info.Node != own.node && c.mayReplace(open) { // it may have left the table
 			return true
 		}
 	}

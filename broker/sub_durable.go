@@ -323,7 +323,9 @@ func (b *mailbox) hasPrepared() bool { return b.intake.prepared.Load().orZero().
 // the messages that are delayed, held back or prepared.
 func (c *localConn) checkDrained(op string, box *mailbox) error {
 	next := box.afterEmptyPull.Load()
-	if next == 0 {
+	if next == 0 && c.relayed() && c.info.Gone == nil { // the connection was resumed, so the pull may have reached an earlier master
+		next = math.MaxUint64
+	} else if next == 0 {
 		return nil // the bridge of an ActiveMQ does not pull
 	}
 	if err := c.awaitRequests(); err != nil {

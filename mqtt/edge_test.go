@@ -576,3 +576,29 @@ func TestSalvageYieldsToAnySuccessor(t *testing.T) {
 		})
 	}
 }
+
+// A slave loses the master for two seconds, in which the master looks for expired sessions. The client never logs in again.
+func TestSweepIsNoSuccessor(t *testing.T) {
+	for _, name := range []string{"control", "sweep"} {
+		inCluster(t, name, broker.Config{}, func(c *cluster) {
+			watcher := c.watcher()
+			c.login(c.a, "device", mqtt5(3600)).disconnect()
+			pass(time.Second)
+			old := c.login(c.a, "device", mqtt5(0))
+			old.send(retainedStatus(1, "idle"))
+			old.wantAck(wire.TypePuback)
+			watcher.receive("status", "idle")
+			c.a.Detach()
+			pass(time.Millisecond)
+			old.send(&wire.Publish{Topic: "status", Payload: []byte("held")})
+			if pass(time.Second); name == "sweep" {
+				newSweeper(c.Broker, Options{}).sweep(c.t.Context())
+			}
+			pass(time.Second)
+			<-c.a.Attach()
+			pass(time.Second)
+			c.login(c.b, "other").publish("status", "last")
+			watcher.receive("status", "held")
+		})
+	}
+}
