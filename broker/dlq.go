@@ -198,7 +198,7 @@ func (p *DeadLetter) discards(volatile bool, cause queue.Cause) bool {
 		cause == queue.Expired && !p.ProcessExpired || cause != queue.Expired && !p.ProcessFailed
 }
 
-// A letterFate is what the policies decide about an undeliverable message.
+// A letterFate holds the origin, destination and time to live of a dead letter, or records that the message is discarded.
 type letterFate struct {
 	from, to  message.Destination // see deadLettersTo
 	life      time.Duration

@@ -20,7 +20,7 @@ type edgeConnID struct {
 
 var loginSeed = maphash.MakeSeed()
 
-// loginKey includes the user, so that nobody can displace the sends of another.
+// loginKey includes the user, so that one user's login cannot cancel the held sends of another user.
 func (c *localConn) loginKey(id string) uint64 {
 	return maphash.Comparable(loginSeed, [2]string{c.Sender(), id})
 }
