@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -548,4 +550,34 @@ func TestCommitDuringACollectionFreesItsSpace(t *testing.T) {
 		o.send(persistent(q, "fits"), nil)
 		r.must(r.b.Delete(t.Context(), "q"))
 	})
+}
+
+func TestTopicOfADurableSubscriptionIsLimited(t *testing.T) {
+	for key, limit := range map[string]func(*Config){
+		"maxDestinations of the policy": func(c *Config) { c.Policies = defaultEntry(func(p *Policy) { p.MaxDestinations = 1 }).Policies },
+		"usage.maxDestinations":         func(c *Config) { c.Limits.Quotas = &limits.Quotas{Destinations: 1} },
+		"usage.maxDestinationsPerUser":  func(c *Config) { c.Limits.Quotas = &limits.Quotas{UserDestinations: limits.PerUser{Default: 1}} },
+	} {
+		simulate(t, key, func(t *testing.T) {
+			r := newRig(t, limit)
+			a, kept, excess := r.connectAs(ConnInfo{User: "ann", ClientID: "a"}), Spec{Destination: topicNamed("t"), DurableName: "s"}, topicNamed("excess")
+			r.must(wait(t, a.subscribe(kept).Close))
+			a.sends(kept.Destination, 1, 1)
+			inSession := func(action session.Action) error {
+				return wait(t, func(done func(error)) {
+					a.c.ChangeSession(session.Change{Targets: []session.Target{{Action: action, From: excess, Durable: "session"}}},
+						func(refused []error, err error) { done(append(refused, err)[0]) })
+				})
+			}
+			for _, err := range []error{a.trySubscribe(Spec{Destination: excess, DurableName: "new"}), a.trySubscribe(Spec{Destination: excess, DurableName: "s"}), inSession(session.Create)} {
+				if wantKind(t, err, KindResourceLimit); !strings.Contains(err.Error(), key) {
+					t.Error(err)
+				}
+			}
+			r.must(inSession(session.Resume))
+			a.subscribe(Spec{Destination: topicNamed("other.>"), DurableName: "pattern"})
+			a.subscribe(kept)
+			a.expect("1")
+		})
+	}
 }

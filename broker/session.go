@@ -254,6 +254,11 @@ func (b *sessionBatch) createDurable(t *session.Target, spec *Spec, all []messag
 		return err
 	}
 	b.finally(func() { rs.release(&taken) })
+	if t.Action == session.Create {
+		if err := c.r.createTopicOf(&want, c.creator()); err != nil {
+			return err
+		}
+	}
 	b.batch.CreateQueue(store.KindSubscription, subscriptionName(subscriber{want.Client, want.Name}), &want)
 	b.then(func(out *store.Outcome) {
 		c.r.createdDurable(*out, nil, want, taken, nil)

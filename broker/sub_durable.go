@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -146,6 +147,18 @@ func (s *Subscription) admitDurable(want *store.Subscription, held, old *charge)
 		return err
 	}
 	*held, err = c.r.registry.resources.takeInPlaceOf("subscribe", durableCharge(c.account(resDurable), want, s.selector), old)
+	if err != nil {
+		return err
+	}
+	return c.r.createTopicOf(want, s.creator())
+}
+
+// createTopicOf creates the topic of a new durable subscription within the limits of its creator. addDurable cannot
+// refuse the topic, because the log already has the subscription. A pattern or a list creates no topic.
+func (r *master) createTopicOf(sub *store.Subscription, by creator) (err error) {
+	if d := (message.Destination{Kind: message.Topic, Name: sub.Topic}); !wildcard.IsPattern(d.Name) && !d.Composite() {
+		_, err = r.topicFor("subscribe", d, by)
+	}
 	return err
 }
 
