@@ -70,3 +70,24 @@ func TestRestoredTopicsCountAsUnused(t *testing.T) {
 		}
 	})
 }
+
+// The topic of a stored session is removed while its client is away, and the user may not create topics.
+func TestResumedSubscriptionAwaitsItsTopic(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r, topic := newRig(t, withPermissions), topicNamed("t.removed")
+		reader, writer, resumed := r.login("r"), r.login("w"), Spec{Destination: topic, Resumed: true, Ordered: true}
+		wantSecurity(t, reader.trySubscribe(Spec{Destination: topic}))
+		wantSecurity(t, writer.trySubscribe(resumed))
+		reader.subscribe(resumed)
+		wantSecurity(t, writer.trySend(persistent(topic, "refused"), nil))
+		r.login("root").sends(topic, 1, 1)
+		reg := &r.b.current().registry
+		time.Sleep(2 * idleTopicAge)
+		reg.mu.Lock()
+		r.b.current().evictIdleTopics()
+		reg.mu.Unlock()
+		writer.sends(topic, 2, 2)
+		reader.expect("1", "2")
+		reader.nothing(r)
+	})
+}

@@ -46,6 +46,11 @@ type Spec struct {
 
 func (s *Spec) durable() bool { return s.Durable || s.DurableName != "" }
 
+// resumesTopic reports whether the subscription resumes a non-durable one to a single topic.
+func (s *Spec) resumesTopic() bool {
+	return s.Resumed && !s.durable() && s.Destination.Kind == message.Topic && !s.Destination.Composite()
+}
+
 // adjacentBroker returns the name of the network broker that created the subscription, or "" for a
 // local consumer.
 func (s *Spec) adjacentBroker() string {
@@ -80,6 +85,10 @@ type Subscription struct {
 	box                  *mailbox      // the pending messages of a non-durable topic subscription, or the queue of a browseQuery
 
 	borrowed []*mailbox // see wildcardQueues; constant once the subscription has a source
+
+	// awaitsTopic means that the topic was removed while the client was away, and that the user may not create it. The
+	// subscription watches the name like a pattern, because a client does not subscribe again in a resumed session.
+	awaitsTopic bool
 
 	inherited   bool        // it continues a detached subscription; see ExpectReconnect
 	carriedOver bool        // and that backlog is complete
@@ -145,7 +154,9 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 		return nil, &Error{Kind: KindInvalidDestination, Op: op, Err: err}
 	}
 	by, virtual := c.principal.Load(), c.virtualTopics()
-	if err := c.maySubscribe(all, spec.durable(), virtual); err != nil {
+	err = c.maySubscribe(all, spec.durable(), virtual)
+	awaitsTopic := err != nil && spec.resumesTopic() && c.mayReadUnder(virtual, spec.Destination, false) == nil
+	if err != nil && !awaitsTopic {
 		return nil, err
 	}
 	if spec.Remotes != "" && !c.mayDiscardAt(spec.Destination) { // the claim keeps other bridges from serving those consumers
@@ -161,7 +172,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := newLocalSub(&Subscription{conn: c, number: c.lastSub.Add(1), spec: spec, virtual: virtual, charge: taken, selector: sel, replay: replay})
+	s := newLocalSub(&Subscription{conn: c, number: c.lastSub.Add(1), spec: spec, virtual: virtual, charge: taken, selector: sel, replay: replay, awaitsTopic: awaitsTopic})
 	if c.room != nil {
 		s.room = c.room.Part(maxSuspended, s.reopened)
 		s.stopIfDeparting()
@@ -367,6 +378,9 @@ func (s *Subscription) takeFrom(d message.Destination) error {
 	case s.virtual.watches(d):
 		s.watch(d)
 		return s.createWildcardQueue(d)
+	case s.awaitsTopic:
+		s.watch(d)
+		return nil
 	case d.Kind.IsTopic():
 		return s.join(d)
 	}
@@ -487,7 +501,7 @@ func (s *Subscription) listenLocked(d message.Destination, t *topic) {
 	name := fmt.Sprintf("%s#%d", d.Name, r.ids.Add(1))
 	s.box = &mailbox{name: name, dest: d, shard: r.shardOf(name)}
 	s.box.withPolicy(r, d).label = r.trace.place(d, nil)
-	if s.pool == nil { // the subscription has only this topic
+	if s.pool == nil && t != nil { // the subscription has only this topic
 		s.box.topicLedger = &t.ledger
 	}
 	s.live = s.newSource(s.box)

@@ -479,7 +479,9 @@ func (t *topic) unused() bool {
 	}
 	if a := t.subscribers.Load(); a != nil {
 		for l := range a.members() {
-			if !slices.ContainsFunc(l.sub.pattern, func(p message.Destination) bool { return p.Kind == t.dest.Kind && Match(p.Name, t.dest.Name) }) {
+			if !slices.ContainsFunc(l.sub.pattern, func(p message.Destination) bool {
+				return p.Kind == t.dest.Kind && wildcard.IsPattern(p.Name) && Match(p.Name, t.dest.Name)
+			}) {
 				return false
 			}
 		}
