@@ -645,7 +645,11 @@ func (u *usage) subscriptionLimit(s *outgoing) *limit {
 	if usage < largeFrom {
 		return nil
 	}
-	for _, box := range s.boxes[:s.stored] {
+	targets := s.boxes[:s.stored]
+	if s.scheduled != nil { // the last firing of a job ignores this limit
+		targets = u.r.plannedSubscriptions(s.msg)
+	}
+	for _, box := range targets {
 		if !box.outlivesSubscriber() {
 			continue
 		}
@@ -657,6 +661,24 @@ func (u *usage) subscriptionLimit(s *outgoing) *limit {
 		}
 	}
 	return nil
+}
+
+// plannedSubscriptions returns the durable subscriptions and consumer queues that would store m now. It does not block.
+func (r *master) plannedSubscriptions(m *message.Message) (all []*mailbox) {
+	rt, err := r.plannedRoute(m.Destination)
+	if err != nil || !m.Persistent && !rt.persistent {
+		return nil
+	}
+	for _, l := range rt.legs {
+		switch {
+		case !l.takes(m):
+		case l.box != nil:
+			all = append(all, l.box)
+		case l.to.Kind == message.Topic:
+			all = append(all, r.registry.durablesOf(l.to.Name)...)
+		}
+	}
+	return slices.DeleteFunc(all, func(b *mailbox) bool { return !b.accepts(m, nil) })
 }
 
 // volatileLimit returns the usage and the limit of the space for non-persistent messages.

@@ -584,3 +584,19 @@ func TestJobsUseTheReserveEachTimeADiskIsFull(t *testing.T) {
 		}
 	})
 }
+
+func TestDelayedSendsLeaveTheReserveOfTheStore(t *testing.T) {
+	for _, spec := range []Spec{{Destination: topicNamed("VirtualTopic.t"), DurableName: "s"}, {Destination: queueNamed("Consumer.a:AT_LEAST_ONCE.VirtualTopic.t")}} {
+		simulate(t, spec.Destination.Name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) { c.Limits.Store, c.Limits.SendTimeout = 1<<20, -1 })
+			a, m := r.connect("a"), delayed(topicNamed("VirtualTopic.t"), "large", 1)
+			a.subscribe(spec).Close(nil)
+			m.Body = make([]byte, 16<<10)
+			for i := 0; i < 100 && a.trySend(m, nil) == nil; i++ {
+				advance(usagePeriod)
+			}
+			a.send(persistent(queueNamed("q"), "1"), nil)
+			a.send(delayed(topicNamed("other"), "2", 1), nil)
+		})
+	}
+}
