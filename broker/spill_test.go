@@ -760,3 +760,25 @@ func TestJobsWaitForTheLimitsOfTheirOwnCopies(t *testing.T) {
 		a.wantSettled("stored")
 	})
 }
+
+func TestBurstToSlowSubscribersObeysTempUsage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 400_000
+		r, spill := spillRig(t, 1000, func(c *Config) {
+			c.Shards, c.Limits, c.Policies.Default.Policy.PendingLimit = 1, Limits{Temp: limit, InFlight: limit / 4, SendTimeout: -1}, -1
+		})
+		a, topic := r.connect(""), topicNamed("t")
+		for range 50 {
+			a.subscribe(Spec{Destination: topic, Prefetch: 1})
+		}
+		r.b.current().shards[0].inbox.post(event{kind: evFunc, call: func() { time.Sleep(time.Millisecond) }}) // the burst outruns the shard
+		var err error
+		for i := 0; i < 1000 && err == nil; i++ {
+			err = a.c.Send(numbered(topic, i), nil, nil)
+		}
+		wantKind(t, err, KindResourceLimit)
+		if r.quiet(); spill.Usage() > 2*limit {
+			t.Errorf("the burst has spilled %d bytes, and the limit is %d", spill.Usage(), limit)
+		}
+	})
+}
