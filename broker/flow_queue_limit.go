@@ -158,9 +158,10 @@ func (rv reservation) deduct(acks []*ackSet) (credit reservation) {
 			continue
 		}
 		for _, d := range a.held {
-			box, one := d.source.box, volume{messages: 1}
+			box := d.source.box
+			one := volume{min(rv[box].messages, 1), min(rv[box].bytes, d.queueBytes)}
 			purging := box.intake.purging.Load() > 0 // before purged, which a purge sets first
-			if rv[box].messages > 0 && (d.entry.Volatile || d.entry.Seq > box.intake.purged.Load()) {
+			if one != (volume{}) && (d.entry.Volatile || d.entry.Seq > box.intake.purged.Load()) {
 				if rv[box] = rv[box].minus(one); !purging {
 					continue
 				}
@@ -172,6 +173,13 @@ func (rv reservation) deduct(acks []*ackSet) (credit reservation) {
 		}
 	}
 	return credit
+}
+
+// measure records the bytes of m for deduct, because a delivered entry drops its message.
+func (d *Delivery) measure(m *message.Message) {
+	if d.source.box.policy().QueueBytes > 0 {
+		d.queueBytes = pendingVolume(d.entry, m).bytes
+	}
 }
 
 // storedSize returns the bytes that the store counts for a message.

@@ -686,3 +686,27 @@ func TestDeferredCopiesCountTowardTheStore(t *testing.T) {
 		})
 	}
 }
+
+func TestReplacingCommitAtTheByteLimit(t *testing.T) {
+	q := queueNamed("q")
+	for size, m := range map[int]*message.Message{storedSize(persistent(q, "1"), 1): persistent(q, "1"), volatileMessage(q, "1").Size(): volatileMessage(q, "1")} {
+		simulate(t, fmt.Sprint("persistent ", m.Persistent), func(t *testing.T) {
+			r := newRig(t, func(c *Config) { c.Policies = defaultEntry(func(p *Policy) { p.QueueBytes = int64(size) }).Policies })
+			c := r.connect("")
+			c.send(m, nil)
+			sub := c.subscribe(Spec{Destination: q})
+			replace := func(body string) error {
+				tx, err := c.c.Begin()
+				r.must(err)
+				next := *m
+				next.Body = []byte(body)
+				sub.Ack(c.expect("1")[0], false, tx, nil)
+				c.send(&next, tx)
+				return wait(t, tx.Commit)
+			}
+			wantKind(t, replace("22"), KindResourceLimit)
+			r.must(replace("2"))
+			c.expect("2")
+		})
+	}
+}

@@ -463,6 +463,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	if f.Consumer.Room != nil {
 		d.size = int64(e.Size)
 	}
+	d.measure(m)
 	advise := &box.policy().Advise
 	switch {
 	case advise.Consumed: // the advisory needs the message

@@ -46,8 +46,9 @@ type Delivery struct {
 
 	priority uint8 // copied from Message, which the Outlet may clear
 
-	attempts  uint32 // delayed redeliveries so far
-	kilobytes uint32 // size of a message that stays in memory for an advisory; see cost
+	attempts   uint32 // delayed redeliveries so far
+	kilobytes  uint32 // size of a message that stays in memory for an advisory; see cost
+	queueBytes int64  // the share of the message in maxQueueBytes; 0 if its queue had no such limit at the dispatch
 
 	at int64 // time of the dispatch, in milliseconds since 1970
 }
