@@ -28,7 +28,8 @@ const propUnrouted = "originalUnrouted"
 
 // propTopic names the topic of a dead letter from a consumer queue with wildcards, because the name of
 // that queue does not identify the topic. A retry restores it. ActiveMQ has no such property. The prefix
-// keeps the name apart from the properties of applications.
+// keeps the name apart from the properties of applications. Beside propSubscription, it names the topics of that
+// subscription if the original destination is none of them.
 const propTopic = "quorate-original-topic"
 
 // rejectedCause is recorded in a dead letter whose consumer gave no cause.
@@ -121,6 +122,8 @@ func (s *shard) addDeadLetter(b dlqMove) {
 	letter := deadLetter(s.r.asCopy(b.msg), b.box, b.fate, b.cause, s.r.now())
 	if retryable(b.msg) && s.r.keepsOriginIn(b.box.dest, b.box.dest, b.msg) {
 		keepOrigin(letter, b.msg)
+	} else if b.box.durable != nil && !b.box.isOriginOf(letter) { // the rule that led to the subscription is gone
+		letter.Properties = append(letter.Properties, message.Property{Name: propTopic, Value: b.box.dest.Name})
 	} else if b.box.dest.Kind == message.Queue && hasWildcard(b.box.dest.Name) {
 		if from := s.r.asDelivered(b.box.dest, b.msg).Original; from.Kind == message.Topic {
 			letter.Properties = append(letter.Properties, message.Property{Name: propTopic, Value: from.Name})

@@ -327,6 +327,9 @@ func withoutDeadLetterFields(m *message.Message) *message.Message {
 		}
 	}
 	c.Destination, c.Original, c.Expiration, c.Persistent = m.Original, originalTopic(m), 0, true
+	if _, named := m.Property(propSubscription); named {
+		c.Original = message.Destination{}
+	}
 	return &c
 }
 
@@ -347,18 +350,24 @@ func onlyTopics(d message.Destination) bool {
 	})
 }
 
+// isOriginOf reports whether a dead letter may return to the durable subscription. Any sender can name a subscription,
+// but needs the permission for each part of the original destination and of propTopic.
+func (b *mailbox) isOriginOf(letter *message.Message) bool {
+	return onlyTopics(letter.Original) && b.subscribesToAny(letter.Original) || originalTopic(letter) == b.dest && onlyTopics(b.dest)
+}
+
 // subscriptionNamed returns the durable subscription from which a message was dead-lettered. It
 // returns nil if the message names none, or if the subscription no longer exists or is not confirmed yet.
 func (r *master) subscriptionNamed(m *message.Message) *mailbox {
 	v, _ := m.Property(propSubscription)
 	name, ok := v.(string)
-	if !ok || !onlyTopics(m.Original) { // the sender's permission was checked for the parts of m.Original
+	if !ok {
 		return nil
 	}
 	reg := &r.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	if b := reg.subs[subscriberOf(name)]; b != nil && b.subscribesToAny(m.Original) && !slices.Contains(reg.backfilling, b) {
+	if b := reg.subs[subscriberOf(name)]; b != nil && b.isOriginOf(m) && !slices.Contains(reg.backfilling, b) {
 		return b
 	}
 	return nil

@@ -355,9 +355,12 @@ func TestRetryOfAWildcardSubscriptionAfterAReload(t *testing.T) {
 			r.makeDeadLetters(spec, "audit", 1)
 			back, err := r.b.SendBack(t.Context(), dlq, Selection{})
 			worker.nothing(r)
-			if back != (Change{Left: 1}) || err != nil {
+			if back != (Change{Done: 1}) || err != nil {
 				t.Errorf("%+v, %v", back, err)
 			}
+			audit = r.connect("audit")
+			audit.subscribe(spec)
+			audit.expect("1")
 		})
 	}
 }

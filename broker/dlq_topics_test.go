@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/message"
 )
 
@@ -224,6 +225,12 @@ func TestMessageOfAnUnknownTopicIsKept(t *testing.T) {
 		if n := r.depth(sharedDLQ); n != 2 {
 			t.Errorf("%d dead letters and %d bin entries, want 2 dead letters", n, len(r.b.InBin()))
 		}
+		r.retry(dlq, 2)
+		a = r.connect("a")
+		a.subscribe(spec)
+		if m := a.expect("1", "2")[1].Message; m.Destination != queueNamed("in") || !m.Original.IsZero() || len(m.Properties) > 0 {
+			t.Errorf("the retry has changed the message: %+v", m)
+		}
 	})
 }
 
@@ -278,4 +285,24 @@ func failInWildcardSubscription(t *testing.T, other Policy, rules []Composite, t
 	a.c.Close()
 	r.connect("").sends(topicNamed(to), 1, 1)
 	return r, ps, spec
+}
+
+// A sender without the permission for a subscription's topics names them in a dead letter.
+func TestRetryIgnoresForgedTopicsOfASubscription(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			p, root := c.Access().Permissions, []string{"root"}
+			p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: ">", Read: root, Write: root, Admin: root})
+		})
+		root, sender := r.login("root"), r.login("wa")
+		root.subscribe(Spec{Destination: topicNamed("*.a"), DurableName: "s"})
+		for _, topics := range []string{"*.a", "t.b"} {
+			m := persistent(queueNamed("t.failed"), topics).With(propCause, "").With(propSubscription, "root:s").With(propTopic, topics)
+			m.Original = queueNamed("t.q")
+			sender.send(m, nil)
+		}
+		r.retry("t.failed", 0)
+		root.nothing(r)
+	})
 }
