@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/feature"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -40,6 +41,7 @@ type branches struct {
 	mu           sync.Mutex
 	all          map[store.Xid]*branch
 	rollbackOnly map[string]*rollbackOnlySet // by Conn.Sender, so that no user can remove the marks of another
+	conns        map[*connection]int         // the references of prepared branches; see countConns
 	warnedShared sync.Once
 
 	storedBytes, memory atomic.Int64 // of the prepared branches; see countPrepared
@@ -97,7 +99,28 @@ func (bs *branches) release(b *branch) {
 func (bs *branches) set(b *branch, tx *Tx, prepared *txWork) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
+	bs.countConns(b, -1)
 	b.tx, b.prepared = tx, prepared
+	bs.countConns(b, 1)
+}
+
+// countConns adds (sign 1) or subtracts (sign -1) the connections that a prepared branch keeps in memory, even after
+// they have closed. Each connection is charged once for all branches. mu is held.
+func (bs *branches) countConns(b *branch, sign int) {
+	if b.prepared == nil {
+		return
+	}
+	before := len(bs.conns)
+	count := func(c *connection) {
+		if put(&bs.conns, c, bs.conns[c]+sign); bs.conns[c] == 0 {
+			delete(bs.conns, c)
+		}
+	}
+	count(b.tx.c.connection)
+	for _, a := range b.prepared.acks {
+		count(a.source.sub.conn.connection)
+	}
+	bs.memory.Add(int64(len(bs.conns)-before) * limits.ConnectionBytes)
 }
 
 // known returns a branch for inspection, without claiming it. The result is an empty branch if x is

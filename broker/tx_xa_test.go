@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -648,9 +649,26 @@ func TestPreparedAcknowledgementsOfNonPersistentMessagesAreCharged(t *testing.T)
 		r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
 		_, err := a.prepare(x)
 		r.must(err)
-		charged := r.b.current().branches.memory.Load()
+		charged := r.b.current().branches.memory.Load() - limits.ConnectionBytes
 		if r.must(a.commit(x, false)); charged == 0 || r.b.current().branches.memory.Load() != 0 {
 			t.Errorf("%d bytes are charged before the commit, and %d after it", charged, r.b.current().branches.memory.Load())
 		}
 	})
+}
+
+func TestPreparedBranchesAreChargedForTheirConnections(t *testing.T) {
+	r := newRig(t, nil)
+	first, second, memory := r.connect(""), r.connect(""), &r.b.current().branches.memory
+	for i, o := range []*client{first, first, second} {
+		x := store.Xid{Global: fmt.Sprint(i)}
+		o.send(persistent(queueNamed("q"), "1"), o.begin(x))
+		r.must(errorOf(o.prepare(x)))
+	}
+	first.c.Close()
+	for i, want := range []int64{2, 2, 1} {
+		if n := memory.Load() / limits.ConnectionBytes; n != want {
+			t.Errorf("%d connections are charged after %d rollbacks, want %d", n, i, want)
+		}
+		r.must(second.rollback(store.Xid{Global: fmt.Sprint(i)}))
+	}
 }
