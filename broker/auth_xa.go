@@ -100,7 +100,26 @@ const (
 	maxRecordedUses = store.MaxHeader / 4 // bytes; beyond them, wildcards replace the names
 )
 
-func endedBranchKey(x store.Xid) string { return "x" + x.String() }
+const endedBranchPrefix = "x"
+
+func endedBranchKey(x store.Xid) string { return endedBranchPrefix + x.String() }
+
+// pruneEndedBranches deletes the records whose branch no longer exists. A change of master can interrupt their deletion.
+func (r *master) pruneEndedBranches() {
+	state := &r.retained.state
+	if !state.awaitLoaded() {
+		return
+	}
+	records, exists := state.list(endedBranchPrefix), map[string]bool{} // first, because a later record may have a later branch
+	for _, b := range r.cfg.Store.Branches() {
+		exists[endedBranchKey(b.Xid)] = true
+	}
+	for _, rec := range records {
+		if !exists[rec.key] {
+			state.set(brokerRecords, rec.key, "")
+		}
+	}
+}
 
 // recordUses stores the owner and the uses of a claimed branch before an operator ends it. The store itself keeps only the ids of
 // queues, which miss topics and deleted queues.

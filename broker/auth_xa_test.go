@@ -208,3 +208,27 @@ func TestOwnerForgetsBranchAfterFailover(t *testing.T) {
 		})
 	}
 }
+
+func TestRecordOfADecisionEndsWithItsBranch(t *testing.T) {
+	for name, end := range map[string]func(*rig, *client){
+		"failed decision": func(r *rig, a *client) {
+			r.must(r.b.current().recordUses("test", r.b.current().branches.known(branchName)))
+			a.mustCommit()
+		},
+		"interrupted forget": func(r *rig, _ *client) {
+			r.must(r.b.EndBranch(r.t.Context(), branchName.String(), true))
+			var b store.Batch
+			b.ForgetBranch(branchName)
+			r.must(errorOf(r.b.current().proposeAndWait(r.t.Context(), "test", &b, nil)))
+			r.failover()
+		},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, nil)
+			a, _ := r.prepared(false)
+			if end(r, a); r.storedRecords() != 0 {
+				t.Error("the record remains")
+			}
+		})
+	}
+}

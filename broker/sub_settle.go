@@ -535,7 +535,7 @@ func (s *shard) recordDelays(box *mailbox) {
 
 // forgetDelay deletes the record of a message that has left its queue.
 func (b *mailbox) forgetDelay(e *queue.Entry) {
-	if e.Attempts > 0 && !e.Volatile {
+	if (e.Attempts > 0 || e.Count > 0) && !e.Volatile { // without a delay in the policy, restoreDelay sets no attempts
 		b.shard.r.retained.state.set(b.id, delayKey(e.Place), "")
 	}
 }

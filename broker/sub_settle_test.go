@@ -732,3 +732,20 @@ func TestAcknowledgementsBehindTheLogAreBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestRemovedDelayLeavesNoRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, spec := delayRig(t, nil), Spec{Destination: queueNamed("q")}
+		a := r.connect("")
+		a.sends(spec.Destination, 1, 1)
+		a.subscribe(spec)
+		rejectDelivery(t, a.expect("1")[0])
+		r.cfg.Policies = Policies{}
+		r.failover()
+		before, b := r.storedRecords(), r.connect("")
+		b.subscribe(spec)
+		if ack(t, b.expect("1")[0], false); before != 1 || r.storedRecords() != 0 {
+			t.Errorf("%d records before the acknowledgement and %d after it, want 1 and 0", before, r.storedRecords())
+		}
+	})
+}

@@ -101,6 +101,7 @@ func (ret *retainedStore) load() {
 	ret.r.wg.Go(ret.state.run)
 	ret.r.wg.Go(ret.selectors.run)
 	ret.r.wg.Go(ret.r.pruneDelays)
+	ret.r.wg.Go(ret.r.pruneEndedBranches)
 	if ret.box == nil {
 		return
 	}

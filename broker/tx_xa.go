@@ -652,6 +652,9 @@ func (r *master) applyDecision(b *branch, v xaDecision, touches []store.Touch, s
 	if r.countPrepared(touches, -1); g != nil {
 		r.branches.memory.Add(-g.unlogged)
 	}
+	if !v.operator { // an operator's decision may have failed after recordUses
+		r.retained.state.set(brokerRecords, endedBranchKey(b.xid), "")
+	}
 	switch {
 	case g == nil && v.commit:
 		r.commitRecovered(touches, sends, outs)
