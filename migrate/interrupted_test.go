@@ -247,6 +247,54 @@ func TestCancelReleasesBatch(t *testing.T) {
 	}
 }
 
+func TestCancelBeforeReconnectReleasesBatch(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.fill(queue("q"), 10)
+	var first atomic.Pointer[net.Conn]
+	o.From.URL = "failover:(" + from.URL + ")"
+	o.To.URL = "failover:(tcp://" + to.node.Serve(func(ctx context.Context, conn net.Conn) {
+		first.CompareAndSwap(nil, &conn)
+		_ = openwire.Serve(ctx, conn, to.node.Broker, openwire.Options{BrokerName: "new"})
+	}) + ")"
+	o.interrupt = func(string) error {
+		_ = (*first.Load()).Close()
+		return nil
+	}
+	runUntilWarning(t, o, "the connection was lost")
+	if got := from.drain("q"); !slices.Equal(got, numbers(10)) {
+		t.Errorf("the old broker has %q, want ten messages", got)
+	}
+}
+
+// A run that has never reached both brokers has no batch, so it does not wait for them again.
+func TestCancelBeforeFirstConnection(t *testing.T) {
+	_, to, o := startBrokers(t)
+	var attempts atomic.Int32
+	o.To.URL = "failover:(tcp://" + to.node.Serve(func(_ context.Context, conn net.Conn) {
+		attempts.Add(1)
+		_ = conn.Close()
+	}) + ")"
+	runUntilWarning(t, o, "waiting for a broker")
+	if n := attempts.Load(); n != 1 {
+		t.Errorf("Run connected %d times, want once", n)
+	}
+}
+
+// runUntilWarning cancels a run when it prints the warning.
+func runUntilWarning(t *testing.T, o Options, warning string) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(testContext(t))
+	defer cancel()
+	o.Say = func(text string) {
+		if strings.Contains(text, warning) {
+			cancel()
+		}
+	}
+	if _, err := Run(ctx, o); !errors.Is(err, context.Canceled) {
+		t.Errorf("Run returned %v, want context.Canceled", err)
+	}
+}
+
 // A migration's progress records and staged jobs do not expire, even if the new broker overwrites
 // timestamps and sets a short time to live.
 func TestStampingBroker(t *testing.T) {

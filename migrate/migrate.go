@@ -152,17 +152,21 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 
 // Run moves messages in passes until a pass finds none, and returns a plan whose Left field lists
 // everything that was not moved. After an error, another call of Run continues the migration.
-func Run(ctx context.Context, o Options) (*Plan, error) {
+func Run(ctx context.Context, o Options) (_ *Plan, err error) {
 	ctx = o.withWaitReporter(ctx)
+	opened := false // only a run that has reached both brokers can have prepared a batch
+	defer func() {
+		if err != nil && ctx.Err() != nil && opened {
+			o.cleanUp(ctx)
+		}
+	}()
 	for {
 		m := &mover{opt: &o}
 		err := m.run(ctx)
 		if err == nil {
 			return m.plan, nil
 		}
-		if ctx.Err() != nil {
-			o.cleanUp(ctx)
-		}
+		opened = opened || m.records != nil
 		if m.to != nil && errors.Is(m.to.Err(), errBlocked) {
 			return nil, errBlocked
 		}
