@@ -158,6 +158,9 @@ func Vacant(disk vfs.FS, dir string) error {
 		return err
 	}
 	_, err = seat.LoadIdentity(disk, dir)
+	if err == nil {
+		return fmt.Errorf("%s is not empty, because it holds the store of a node: stop that node if it is running, and then move the store away", dir)
+	}
 	begun := slices.Contains(names, restoringDir) && errors.Is(err, fs.ErrNotExist) // an earlier restore was interrupted
 	names = slices.DeleteFunc(names, func(name string) bool {
 		return name == restoringDir || name == "lost+found" || begun && slices.Contains(restoredNames, name)

@@ -225,6 +225,9 @@ func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (
 	}
 	answers, responders, err := queryStatus(ctx, clients)
 	if len(answers) == 0 {
+		if errors.Is(err, console.ErrNotRunning) && o.archive == "" {
+			err = fmt.Errorf("%w; select a running node with --config, or the store of a stopped node with --store", err)
+		}
 		return nil, nil, err
 	}
 	i := bestSource(answers, before)

@@ -100,6 +100,7 @@ func TestCommands(t *testing.T) {
 		"bad value":                         {[]string{"start", "--data", dir, "--replicas", "many"}, "", `refused: --replicas=many: "many" is not a whole number`, 1},
 		"not running":                       {[]string{"status", "--data", dir}, "not running", "", 1},
 		"nothing to stop":                   {[]string{"stop", "--data", dir}, "", "no node is running", 1},
+		"backup of a stopped node":          {[]string{"backup", "-", "--data", dir}, "", "--store", 1},
 		"no node responds":                  {[]string{"cluster", "status", "--data", dir}, "", "no node is running here", 1},
 		"restore without --store":           {[]string{"restore", dir, "--data", dir}, "", "--store DIR", 2},
 		"not a store":                       {[]string{"store", "verify", dir}, "", "not a store directory", 1},

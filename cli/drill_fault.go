@@ -78,9 +78,9 @@ func clusterComplete(ctx context.Context, nodes []*console.Client) (bool, error)
 // connector accepts STOMP.
 func drillURL(answers []console.Status) (string, error) {
 	if len(connectorsFor(bestInformed(answers), "stomp")) > 0 {
-		return failoverURL(answers, "stomp")
+		return failoverURL(answers, "stomp", "--broker-url")
 	}
-	return failoverURL(answers, "tcp")
+	return failoverURL(answers, "tcp", "--broker-url")
 }
 
 // connectorsFor returns the connectors of a node that accept the protocol of a URL scheme. Nodes of
@@ -93,8 +93,8 @@ func connectorsFor(st console.Status, scheme string) []console.Connector {
 
 // failoverURL builds a failover URL for the whole cluster from the statuses of the local nodes. The
 // scheme is "stomp", or "tcp" for OpenWire. A remote member that reports no URL is assumed to use
-// the same client port as the local nodes.
-func failoverURL(answers []console.Status, scheme string) (string, error) {
+// the same client port as the local nodes. An error names flag as the way to give the URL.
+func failoverURL(answers []console.Status, scheme, flag string) (string, error) {
 	tlsScheme := map[string]string{"stomp": "stomp+ssl", "tcp": "ssl"}[scheme]
 	var hosts []string
 	add := func(host, port string) {
@@ -109,11 +109,11 @@ func failoverURL(answers []console.Status, scheme string) (string, error) {
 		connectors := connectorsFor(st, scheme)
 		for _, c := range connectors[:min(1, len(connectors))] {
 			if c.TLS {
-				return "", fmt.Errorf("%s requires TLS for clients: specify --broker-url 'failover:(%[2]s://…,%[2]s://…)?nested.socket.trustStore=FILE'", st.Node, tlsScheme)
+				return "", fmt.Errorf("%s requires TLS for clients: specify %s 'failover:(%[3]s://…,%[3]s://…)?nested.socket.trustStore=FILE'", st.Node, flag, tlsScheme)
 			}
 			host, p, err := net.SplitHostPort(c.Address)
 			if err != nil {
-				return "", fmt.Errorf("invalid client address of %s: %w; specify --broker-url", st.Node, err)
+				return "", fmt.Errorf("invalid client address of %s: %w; specify %s", st.Node, err, flag)
 			}
 			if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 				host = "127.0.0.1"
@@ -133,7 +133,7 @@ func failoverURL(answers []console.Status, scheme string) (string, error) {
 		}
 	}
 	if len(hosts) < max(1, len(members)) {
-		return "", fmt.Errorf("cannot determine the client addresses of all nodes: specify --broker-url 'failover:(%[1]s://…,%[1]s://…)'", scheme)
+		return "", fmt.Errorf("cannot determine the client addresses of all nodes: specify %s 'failover:(%[2]s://…,%[2]s://…)'", flag, scheme)
 	}
 	return "failover:(" + strings.Join(hosts, ",") + ")", nil
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os/signal"
 	"runtime/debug"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -142,8 +141,7 @@ func (im *storeImport) read(ctx context.Context, dirs []string) (source *amqstor
 func (im *storeImport) send(ctx context.Context, source *amqstore.Source, r *importReport) (err error) {
 	if im.to.url == "" {
 		if im.to.url, err = im.localClusterURL(ctx); err != nil {
-			reason, _, _ := strings.Cut(err.Error(), ": specify --broker-url") // remove the hint, because import has --to instead of --broker-url
-			return fmt.Errorf("the import needs a running broker: start the node of this machine, or pass --to with an OpenWire URL (%s)", reason)
+			return fmt.Errorf("the import needs a running broker: start the node of this machine, or pass --to with an OpenWire URL (%w)", err)
 		}
 	}
 	if err := im.to.loadCredentials(); err != nil {
@@ -154,7 +152,7 @@ func (im *storeImport) send(ctx context.Context, source *amqstore.Source, r *imp
 		Progress: func(place string, messages int) { im.count(place, messages, 0) },
 		Say: func(text string) {
 			r.Warnings = append(r.Warnings, text)
-			im.from.println(im.from.paint.colour(yellow, printable(text)))
+			im.from.println(im.from.paint.colour(yellow, printable(withTrustHint(text))))
 		},
 	}
 	const connecting = "connecting to the broker"

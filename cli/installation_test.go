@@ -168,6 +168,21 @@ func TestWaitingNodeFailsAStartOnlyOnRequest(t *testing.T) {
 	}
 }
 
+func TestStartPrintsWhyTheNodeCannotJoin(t *testing.T) {
+	const note = "no replication connection to h1:61619: the certificate has expired"
+	dir, _ := serve(t, console.Status{Role: console.Founding, Notes: []string{note}})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	printed := ""
+	out := lineFunc(func(line string) {
+		printed += line
+		cancel()
+	})
+	if err := awaitReady(ctx, out, &config.Config{AdminSocket: dir + "/quorate.sock"}, nil, time.Minute, nil); err == nil || !strings.Contains(printed, note) {
+		t.Errorf("start returns %v, and prints:\n%s", err, printed)
+	}
+}
+
 // A node that is opening its store listens, but does not answer.
 func TestSilentStart(t *testing.T) {
 	t.Setenv("INVOCATION_ID", "")

@@ -44,12 +44,15 @@ messages could not be moved.
 
 The source broker needs no changes, but its OpenWire port must be reachable and advisories
 must be enabled (the default). The user needs all permissions on the destinations to move, on
-ActiveMQ.Advisory.> and on temporary queues.
+ActiveMQ.Advisory.>, on Quorate.Migration.> and on temporary queues.
 
   quorate migrate tcp://old:61616 --dry-run                list the contents of the source broker
   quorate migrate tcp://old:61616                          move them to the local node's cluster
   quorate migrate tcp://old:61616 --to 'failover:(tcp://a:61616,tcp://b:61616,tcp://c:61616)'
   quorate migrate 'failover:(tcp://a:61616,tcp://b:61616,tcp://c:61616)' --to tcp://old:61616
+
+For TLS, write ssl://a:61617?socket.trustStore=ca.pem, or
+failover:(ssl://a:61617,ssl://b:61617)?nested.socket.trustStore=ca.pem.
 
 Scheduled messages that are due within five seconds are delivered by the source. A scheduled
 message loses its JMSType when it leaves an ActiveMQ, and its JMSTimestamp when it enters one.
@@ -141,7 +144,7 @@ func (m *migration) printPlan(p *migrate.Plan) {
 func (m *migration) options(ctx context.Context) (migrate.Options, error) {
 	o := migrate.Options{Takes: m.matches, Moved: m.count, AllowCopies: m.allowCopies, CountSubscriptions: m.dryRun, Say: func(text string) {
 		if !m.from.quiet {
-			m.from.println(m.from.paint.colour(yellow, text))
+			m.from.println(m.from.paint.colour(yellow, withTrustHint(text)))
 		}
 	}}
 	if len(m.queues)+len(m.exclude) == 0 {
@@ -181,7 +184,7 @@ func (m *migration) localClusterURL(ctx context.Context) (string, error) {
 	if len(answers) == 0 {
 		return "", err
 	}
-	return failoverURL(answers, "tcp")
+	return failoverURL(answers, "tcp", "--to")
 }
 
 // matches reports whether --queue and --exclude select a destination.

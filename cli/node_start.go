@@ -274,6 +274,9 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 				fmt.Fprintln(out, "the process is running, but has not opened "+cfg.AdminSocket)
 				return &notReadyError{console.Status{Fault: true, Reason: "it does not respond"}}
 			}
+			for _, note := range last.Notes {
+				fmt.Fprintf(out, "  note: %s\n", printable(note))
+			}
 			fmt.Fprintln(out, "the node is running but is not ready yet; it keeps waiting in the background, and 'quorate status --ready' succeeds once it is ready")
 			return &notReadyError{last}
 		case <-tick.C:

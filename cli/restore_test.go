@@ -62,8 +62,12 @@ func TestRestoreReportsContents(t *testing.T) {
 	if ok, err := vfs.Clone(disk, vfs.Default, "/backup", dir); !ok || err != nil {
 		t.Fatal(ok, err)
 	}
-	if out, errs, code := quorate(t, "restore", dir, "--store", filepath.Join(t.TempDir(), "a")); code != 0 || !strings.HasPrefix(out, made.Name+": 0 messages") || !strings.Contains(out, "extends to entry 4") {
+	restored := filepath.Join(t.TempDir(), "a")
+	if out, errs, code := quorate(t, "restore", dir, "--store", restored); code != 0 || !strings.HasPrefix(out, made.Name+": 0 messages") || !strings.Contains(out, "extends to entry 4") {
 		t.Errorf("exit code %d: %s%s", code, out, errs)
+	}
+	if _, errs, code := quorate(t, "restore", dir, "--store", restored); code != 1 || !strings.Contains(errs, "stop that node") {
+		t.Errorf("exit code %d: %s", code, errs)
 	}
 	if err := os.Mkdir(filepath.Join(dir, "20261201T000000.000Z"), 0o750); err != nil {
 		t.Fatal(err)

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -51,7 +52,7 @@ func trafficOf(c *cobra.Command) *traffic {
 // addLoginFlags adds the flags for the broker's URL and the credentials. url is the default URL.
 func (t *traffic) addLoginFlags(c *cobra.Command, url string) {
 	f := c.Flags()
-	f.StringVar(&t.url, "broker-url", url, "URL of the broker: stomp://host:port, tcp://host:port (OpenWire) or failover:(tcp://h1:61616,tcp://h2:61616). For TLS, use ssl:// or stomp+ssl:// and append ?socket.trustStore=ca.pem")
+	f.StringVar(&t.url, "broker-url", url, "URL of the broker: stomp://host:port, tcp://host:port (OpenWire) or failover:(tcp://h1:61616,tcp://h2:61616). For TLS, use ssl:// or stomp+ssl:// and append ?socket.trustStore=ca.pem, or ?nested.socket.trustStore=ca.pem after a failover list")
 	f.StringVar(&t.user, "user", "", "user name for the login")
 	f.StringVar(&t.password, "password", "", "password for the login")
 	f.StringVar(&t.tokenFile, "token-file", "", "`file` with an OAuth 2 token to use instead of --password")
@@ -111,8 +112,17 @@ func (t *traffic) reportRetry(err error) {
 	defer t.mu.Unlock()
 	if now := time.Now(); !t.quiet && now.Sub(t.lastRetryNotice) >= 2*time.Second {
 		t.lastRetryNotice = now
-		fmt.Fprintln(t.out, t.paint.colour(yellow, "not connected, retrying: "+strings.ReplaceAll(err.Error(), "\n", "; ")))
+		fmt.Fprintln(t.out, t.paint.colour(yellow, "not connected, retrying: "+withTrustHint(strings.ReplaceAll(err.Error(), "\n", "; "))))
 	}
+}
+
+// withTrustHint adds the remedy to the notice of a failover URL's retry, if the cause is an untrusted
+// certificate. It matches text, because package migrate reports its retries as text.
+func withTrustHint(notice string) string {
+	if strings.Contains(notice, x509.UnknownAuthorityError{}.Error()) {
+		notice += "; to trust the broker's CA, use failover:(…)?nested.socket.trustStore=FILE"
+	}
+	return notice
 }
 
 // share returns the number of messages for thread n. If --count is 0, it returns 0, which means no

@@ -3,12 +3,14 @@ package cli
 import (
 	"context"
 	"net"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire"
 )
@@ -50,6 +52,24 @@ func TestActiveMQsOptions(t *testing.T) {
 		}
 		if d.Header("sequence") != sequence || len(d.Body) != 200 || d.Header("JMSXGroupID") != "g" || len(d.Header("expires")) < 13 || d.Header("persistent") != "" {
 			t.Errorf("message %s is %v with %d bytes", sequence, d.Headers, len(d.Body))
+		}
+	}
+}
+
+func TestMigrateNamesItsOwnFlagForTLS(t *testing.T) {
+	dir, _ := serve(t, console.Status{Connectors: []console.Connector{{TLS: true, Speaks: []string{"tcp"}}}})
+	if _, errs, code := quorate(t, "migrate", "tcp://127.0.0.1:0", "--data", dir); code != 1 || !strings.Contains(errs, "specify --to 'failover:(ssl://") {
+		t.Errorf("exit code %d: %s", code, errs)
+	}
+}
+
+func TestUntrustedCertificateNamesTheOption(t *testing.T) {
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	url := "failover:(ssl://" + server.Listener.Addr().String() + ")?startupMaxReconnectAttempts=2"
+	for _, args := range [][]string{{"producer", "--broker-url", url}, {"migrate", url, "--dry-run"}} {
+		if out, errs, code := quorate(t, args...); code != 1 || !strings.Contains(out, "nested.socket.trustStore=FILE") {
+			t.Errorf("%s: exit code %d: %s%s", args[0], code, out, errs)
 		}
 	}
 }
