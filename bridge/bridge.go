@@ -75,6 +75,7 @@ type Durable struct {
 // Near describes the local broker to its bridges.
 type Near struct {
 	Name    string // broker name, which also identifies it to other brokers
+	Cluster string // distinguishes clusters with the same name, and survives failovers and recoveries; may be empty
 	URL     string
 	Dial    func() net.Conn  // opens an in-process connection to the broker
 	Durable func() []Durable // lists the broker's durable subscriptions

@@ -211,7 +211,7 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 		f.remote.Break(err)
 		return fmt.Errorf("the bridge cannot log in at the local broker; the connector's userName and password must also be valid here: %w", err)
 	}
-	f.join(local, near.Login.ClientID, far.Login.ClientID)
+	f.join(local, near.Login.ClientID, far.Login.ClientID, b.markFor(remote, inward))
 	return nil
 }
 

@@ -151,7 +151,9 @@ func TestRefusedMessageWaitsForDurableSubscriber(t *testing.T) {
 	l.source.post(topics("t")[0], "", "too long")
 	l.source.awaitTrouble("the limit for one message")
 	l.down()
-	l.target = start(t, "target")
+	cluster := l.target.cluster.Load()
+	l.target = start(t, "target") // the same cluster with a higher limit
+	l.target.cluster.Store(cluster)
 	sub := l.target.resume("ann", "t")
 	l.up()
 	l.target.receive(sub, "too long")

@@ -75,6 +75,7 @@ type joinedQueue struct {
 type table struct {
 	terms    *Terms
 	name     string                                             // name of this broker, used in the names of durable subscriptions
+	target   mark                                               // also used in those names
 	from     string                                             // ID of the source broker
 	serves   func(*wire.ConsumerInfo, message.Destination) bool // false if another flow serves the consumer
 	ordinary func(queue string) bool                            // see Near.Ordinary
@@ -342,11 +343,11 @@ func (t *table) insert(info wire.ConsumerInfo) *demand {
 func hasWildcardChar(name string) bool { return strings.ContainsAny(name, "*>") }
 
 // durablePrefix starts the name of every durable subscription that a bridge creates. The name of
-// this broker and the topic follow.
+// this broker, the mark and the topic follow.
 const durablePrefix = "NC-DS_"
 
 func (t *table) subscriptionName(dest wire.Destination, variant string) string {
-	return durablePrefix + t.name + variant + "_" + dest.Name
+	return durablePrefix + t.name + variant + t.target.String() + "_" + dest.Name
 }
 
 // rename switches a demand between its usual subscription name and a random one, and reports whether the name is

@@ -117,7 +117,7 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 func (t *table) forwardsTo(s *wire.ConsumerInfo, broker string) bool {
 	connector, owner, ok := strings.Cut(s.ClientID, "_"+broker+inbound)
 	if ok && owner == "" { // the subscription is named after the broker that fetches its messages
-		return s.SubscriptionName == durablePrefix+broker+"_"+s.Destination.Name
+		return s.SubscriptionName == durablePrefix+broker+markOf(s.SubscriptionName, s.Destination.Name).String()+"_"+s.Destination.Name
 	}
 	return ok && (!strings.Contains(connector, "_") || connector == t.terms.Name && owner == "_"+t.name)
 }

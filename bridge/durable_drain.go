@@ -78,14 +78,20 @@ func (d *drainer) takeLists() (changed bool) {
 // round starts and stops drains, and returns the leftovers that remain.
 func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) {
 	r, out := d.b.near.registry, d.flows[0]
-	all := d.b.near.leftovers(out.remote.Broker().BrokerName, d.remote)
+	all, namesakes := d.b.leftovers(out.remote.Broker(), d.remote)
 	for l := range d.drains { // a drain may have just deleted its last subscription
 		if _, stored := all[l]; !stored {
 			all[l] = nil
 		}
 	}
 	var problems []string
-	for _, l := range slices.SortedFunc(maps.Keys(all), func(a, b leftover) int { return strings.Compare(a.client, b.client) }) {
+	byClient := func(a, b leftover) int { return strings.Compare(a.client, b.client) }
+	for _, l := range slices.SortedFunc(maps.Keys(namesakes), byClient) {
+		waiting = append(waiting, l)
+		problems = append(problems, "the subscriptions of client id "+l.client+" with "+namesakes[l]+" in their names collect messages for another cluster "+
+			"with the same brokerName: connect only that cluster under this name, or delete them")
+	}
+	for _, l := range slices.SortedFunc(maps.Keys(all), byClient) {
 		owned, known := r.owner(l, r.connectors())
 		mine, obstacle := false, ""
 		if !owned && len(all[l]) > 0 {

@@ -126,12 +126,18 @@ func (r *registry) release(l leftover) {
 	delete(r.draining, l)
 }
 
-// leftovers returns the client IDs under which connectors of this broker have durable subscriptions for the broker far,
+// leftovers returns the client IDs under which connectors of this broker have durable subscriptions for a remote broker,
 // with their topics. remote lists that broker's subscriptions. The IDs may still be in use; see registry.owner.
-func (n *Near) leftovers(far string, remote []*wire.ConsumerInfo) map[leftover][]message.Destination {
-	found := map[leftover][]message.Destination{}
-	add := func(l leftover, topic string) {
-		found[l] = append(found[l], message.Destination{Kind: message.Topic, Name: topic})
+// The subscriptions for other clusters with the target's name are not in found. namesakes has one of their marks for each ID.
+func (b *Bridge) leftovers(info *wire.BrokerInfo, remote []*wire.ConsumerInfo) (found map[leftover][]message.Destination, namesakes map[leftover]string) {
+	n, far := b.near, info.BrokerName
+	found, namesakes = map[leftover][]message.Destination{}, map[leftover]string{}
+	add := func(l leftover, name, topic string) {
+		if m := markOf(name, topic); m.differs(b.markFor(info, l.inward)) {
+			namesakes[l] = max(namesakes[l], m.String())
+		} else {
+			found[l] = append(found[l], message.Destination{Kind: message.Topic, Name: topic})
+		}
 	}
 	for _, d := range n.Durable() {
 		connector, broker, ok := strings.Cut(d.Client, "_"+far+inbound+"_")
@@ -139,7 +145,7 @@ func (n *Near) leftovers(far string, remote []*wire.ConsumerInfo) map[leftover][
 			if broker != n.Name {
 				connector = ""
 			}
-			add(leftover{d.Client, far, connector, false}, d.Topic)
+			add(leftover{d.Client, far, connector, false}, d.Name, d.Topic)
 		}
 	}
 	for _, s := range remote {
@@ -148,10 +154,10 @@ func (n *Near) leftovers(far string, remote []*wire.ConsumerInfo) map[leftover][
 		}
 		connector, ok := strings.CutSuffix(s.ClientID, "_"+n.Name+inbound)
 		if ok && strings.HasPrefix(s.SubscriptionName, durablePrefix+n.Name+"_") {
-			add(leftover{s.ClientID, far, connector, true}, s.Destination.Name)
+			add(leftover{s.ClientID, far, connector, true}, s.SubscriptionName, s.Destination.Name)
 		}
 	}
-	return found
+	return found, namesakes
 }
 
 // heirs returns the bridges that may have replaced the connector of a leftover: those that may lead to its broker and

@@ -241,3 +241,51 @@ func TestBacklogSurvivesADispatchDelay(t *testing.T) {
 		})
 	}
 }
+
+// A second cluster with the name of the target connects first, after a restart of the bridges.
+func TestNamesakeTakesNoBacklog(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"NC", "other"} {
+		t.Run(name, func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+				l.up()
+				l.source.awaitBridgeTopics("t")
+				l.down()
+				l.source.send(l.source.client(), "/topic/t", "1")
+
+				second := link{l.source, start(t, "target"), l.fetched}
+				bob := second.target.resume("bob", "t")
+				second.up(func(t *Terms) { t.Name = name })
+				second.owner().awaitTrouble("another cluster")
+				l.source.awaitBridgeTopics("t", "t")
+				l.source.send(l.source.client(), "/topic/t", "2")
+				second.target.receive(bob, "2")
+				second.down()
+				l.up()
+				l.target.receive(l.target.resume("ann", "t"), "1", "2")
+			})
+		})
+	}
+}
+
+func TestBacklogFollowsItsClusterOrItsAddress(t *testing.T) {
+	at := func(properties string, addresses ...string) mark {
+		b := &Bridge{}
+		b.far.Target.Addresses = addresses
+		return b.markFor(&wire.BrokerInfo{NetworkProperties: properties}, false)
+	}
+	topic := protocolDestination(topics("t_@00000000")[0])
+	names := table{name: "hub", target: at("quorateCluster=1\n", "a", "b")}
+	stored := markOf(names.subscriptionName(topic, "_~random"), topic.Name)
+	for target, want := range map[mark]bool{
+		at("quorateCluster=1\n", "c"):      false,
+		at("quorateCluster=2\n", "b", "a"): false,
+		at("", "c"):                        false,
+		at("quorateCluster=2\n", "c"):      true,
+	} {
+		if got := stored.differs(target); got != want {
+			t.Errorf("%v differs from %v: %v, want %v", stored, target, got, want)
+		}
+	}
+}

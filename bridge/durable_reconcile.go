@@ -40,7 +40,7 @@ func (f *flow) reconcile() {
 // restore adds a demand for each subscription that the flow owns at the source broker. mu is held.
 func (f *flow) restore(stored []*wire.ConsumerInfo) {
 	for _, s := range stored {
-		if s.ClientID != f.fromClient || !isBridgeSubscription(s.SubscriptionName) {
+		if s.ClientID != f.fromClient || !isBridgeSubscription(s.SubscriptionName) || f.mu.demands.target.differs(markOf(s.SubscriptionName, s.Destination.Name)) {
 			continue
 		}
 		switch d := f.mu.demands.restore(s); {

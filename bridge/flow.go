@@ -87,7 +87,7 @@ func (f *flow) handler(ofSink bool) func(wire.Data) {
 }
 
 // join completes the flow with its connection to the local broker.
-func (f *flow) join(local *peer.Peer, nearClient, farClient string) {
+func (f *flow) join(local *peer.Peer, nearClient, farClient string, target mark) {
 	f.local = local
 	if f.from, f.to, f.fromClient = local, f.remote, nearClient; f.inward {
 		f.from, f.to, f.fromClient = f.remote, local, farClient
@@ -95,7 +95,7 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string) {
 	// Each broker has sent its ID. The ID of this broker is its name.
 	f.fromID, f.toID = f.from.Broker().BrokerID, f.to.Broker().BrokerID
 	f.mu.demands = newTable(f.terms, f.near.Name, f.fromID.Value, f.serves)
-	f.mu.demands.foreign, f.mu.demands.ordinary = !isQuorate(f.to), f.near.Ordinary
+	f.mu.demands.foreign, f.mu.demands.ordinary, f.mu.demands.target = !isQuorate(f.to), f.near.Ordinary, target
 	f.dedup = f.near.dedups.join(f)
 	close(f.joined)
 }

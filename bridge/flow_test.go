@@ -36,7 +36,7 @@ func (p *pair) flow(terms *Terms, wrap func(net.Conn) net.Conn) *flow {
 	f := newFlow(&p.network.near, terms, false)
 	f.remote = p.open(p.far, wrap, openwire.Options{BrokerName: "far"}, f.handleTarget)
 	plain := func(c net.Conn) net.Conn { return c }
-	f.join(p.open(p.near, plain, openwire.Options{BrokerName: "near", Leased: func() bool { return !p.demoted.Load() }}, f.handleDispatch), "", "")
+	f.join(p.open(p.near, plain, openwire.Options{BrokerName: "near", Leased: func() bool { return !p.demoted.Load() }}, f.handleDispatch), "", "", mark{})
 	f.start()
 	return f
 }

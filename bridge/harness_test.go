@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +34,7 @@ type testBroker struct {
 	*solo.Node
 	t       *testing.T
 	name    string
+	cluster atomic.Pointer[string]
 	address string
 	network *Network
 	inner   sync.WaitGroup
@@ -51,8 +53,9 @@ func startWith(t *testing.T, cfg broker.Config, frame int) *testBroker {
 	t.Helper()
 	name := cfg.Name
 	s := &testBroker{t: t, name: name, Node: solo.Start(t, cfg)}
+	s.cluster.Store(new(fmt.Sprintf("%p", s)))
 	s.address = s.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, ResourceID: fmt.Sprintf("%p", s), MaxFrame: frame}) // the client sees the error
+		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, ResourceID: *s.cluster.Load(), MaxFrame: frame}) // the client sees the error
 	})
 	s.resetNetwork()
 	t.Cleanup(func() {
@@ -64,7 +67,7 @@ func startWith(t *testing.T, cfg broker.Config, frame int) *testBroker {
 
 // resetNetwork replaces the network with an empty one, as a new master does.
 func (s *testBroker) resetNetwork() {
-	s.network = New(Near{Name: s.name, Logger: slog.New(slog.DiscardHandler), Durable: s.durables, Dial: s.dial, Started: s.Broker.AdviseBridge, Ordinary: s.Broker.IsOrdinaryQueue, Budget: s.Broker.Budget()})
+	s.network = New(Near{Name: s.name, Cluster: *s.cluster.Load(), Logger: slog.New(slog.DiscardHandler), Durable: s.durables, Dial: s.dial, Started: s.Broker.AdviseBridge, Ordinary: s.Broker.IsOrdinaryQueue, Budget: s.Broker.Budget()})
 }
 
 func (s *testBroker) dial() net.Conn {
