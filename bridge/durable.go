@@ -14,7 +14,8 @@ import (
 type durableState struct {
 	exists   bool // the source broker stores the subscription
 	restored bool // the subscription is from an earlier connection
-	excluded bool // the connector now excludes the topic; constant
+	unlisted bool // the connector would not create the subscription, so each message is checked; constant
+	excluded bool // no message of the subscription may be forwarded; constant
 	misnamed bool // the name is that of another topic's subscription, so no consumer joins; constant
 
 	// Computed by review.
@@ -81,9 +82,8 @@ func (t *table) restore(s *wire.ConsumerInfo) *demand {
 	}
 	d := t.insert(wire.ConsumerInfo{Destination: s.Destination, SubscriptionName: s.SubscriptionName, Selector: s.Selector, NoLocal: s.NoLocal})
 	d.exists, d.restored = true, true
-	d.excluded = t.terms.excludes(destination(s.Destination))
 	d.misnamed = !strings.HasSuffix(s.SubscriptionName, "_"+s.Destination.Name)
-	d.replaced = d.excluded || d.misnamed
+	d.replaced = d.misnamed
 	return d
 }
 

@@ -3,8 +3,10 @@ package bridge
 import (
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -151,14 +153,20 @@ func (f *flow) handleSource(c wire.Data) {
 var errExcluded = errors.New("the network connector excludes the topic")
 
 // excludes reports whether a message must be dead-lettered because it is in the backlog of a topic
-// that the connector now excludes. It returns false for a message that mayForward would skip
-// anyway.
+// that no connector forwards. Any client can store a subscription with the names of a bridge, so a backlog
+// is no proof that the topic was ever listed. It returns false for a message that would be skipped anyway.
 func (f *flow) excludes(in *wire.MessageDispatch) bool {
-	if len(f.terms.Excluded) == 0 || in.Destination == nil || in.Message.MessageID == nil {
+	if in.Destination == nil || !isTopic(*in.Destination) || in.Message.MessageID == nil {
 		return false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d := f.demandOf(in.ConsumerID)
-	return d != nil && d.excluded && f.mayForward(d, in)
+	if d == nil || !d.unlisted || !f.mayForward(d, in) {
+		return false
+	}
+	return d.excluded || slices.ContainsFunc(strings.Split(in.Destination.Name, ","), func(name string) bool {
+		topic := message.Destination{Kind: message.Topic, Name: name}
+		return !f.terms.excludes(topic) && !f.anyConnector((*Terms).forwards, topic)
+	})
 }

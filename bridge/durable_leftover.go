@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -176,6 +177,24 @@ func (r *registry) heirs(l leftover, topics []message.Destination) []*Bridge {
 // forwards reports whether the connector would subscribe to a topic in one direction.
 func (t *Terms) forwards(d message.Destination, inward bool) bool {
 	return (t.Duplex || !inward) && t.permits(d) && (!t.StaticOnly || firstMatch(t.Static, d) >= 0)
+}
+
+// forwardsPartOf is like forwards, for any match of a wildcard.
+func (t *Terms) forwardsPartOf(d message.Destination, inward bool) bool {
+	return t.forwards(d, inward) || (t.Duplex || !inward) && slices.ContainsFunc(slices.Concat(t.Included, t.Static), func(entry message.Destination) bool {
+		return entry.Kind == d.Kind && wildcard.Overlap(entry.Name, d.Name)
+	})
+}
+
+// anyConnector reports whether test holds for a connector that leads to the flow's remote broker.
+func (f *flow) anyConnector(test func(t *Terms, d message.Destination, inward bool) bool, d message.Destination) bool {
+	r, far := f.near.registry, f.remote.Broker().BrokerID
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.bridges, func(b *Bridge) bool {
+		last, known := r.remotes[b]
+		return (known && *last.BrokerID == *far || slices.Contains(b.far.Target.Addresses, f.address)) && test(b.terms, d, f.inward)
+	})
 }
 
 // drainsLike reports whether two connectors would do the same with each message of a leftover.

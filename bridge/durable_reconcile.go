@@ -43,11 +43,16 @@ func (f *flow) restore(stored []*wire.ConsumerInfo) {
 		if s.ClientID != f.fromClient || !isBridgeSubscription(s.SubscriptionName) || f.mu.demands.target.differs(markOf(s.SubscriptionName, s.Destination.Name)) {
 			continue
 		}
-		switch d := f.mu.demands.restore(s); {
+		d, topic := f.mu.demands.restore(s), destination(s.Destination)
+		switch {
 		case d == nil:
-		case d.excluded:
-			f.near.Logger.Warn("A network connector excludes a topic that it forwarded before: pending messages go to the dead letter queue",
-				"connector", f.terms.Name, "broker", f.from.Broker().BrokerName, "subscription", s.SubscriptionName)
+		case !f.terms.forwards(topic, f.inward):
+			d.unlisted, d.excluded = true, f.terms.excludes(topic) || !f.anyConnector((*Terms).forwardsPartOf, topic)
+			d.replaced = d.replaced || d.excluded
+			if d.excluded || !f.anyConnector((*Terms).forwards, topic) {
+				f.near.Logger.Warn("A network connector excludes a topic that it forwarded before: pending messages go to the dead letter queue",
+					"connector", f.terms.Name, "broker", f.from.Broker().BrokerName, "subscription", s.SubscriptionName)
+			}
 		case f.mu.demands.forced(*s.Destination):
 			f.awaitConsumers(d)
 		}

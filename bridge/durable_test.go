@@ -373,7 +373,7 @@ func TestForceDurable(t *testing.T) {
 	})
 }
 
-// After a change of the configuration, the backlog is forwarded, or dead-lettered if its topic is now excluded.
+// After a change of the configuration, the backlog is forwarded, or dead-lettered if no connector forwards its topic.
 func TestChangedConfiguration(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -392,7 +392,7 @@ func TestChangedConfiguration(t *testing.T) {
 				l.up()
 				l.source.awaitBridgeTopics("t")
 				l.outage("t", numbers(1, 5), c.change)
-				if name == "excluded" {
+				if name != "renamed" {
 					l.source.receive(l.source.consume(l.source.client(), client.Spec{Destination: "/queue/ActiveMQ.DLQ"}), numbers(1, 5)...)
 				} else {
 					l.target.receive(l.target.resume("ann", "t"), numbers(1, 5)...)
@@ -459,4 +459,61 @@ func TestSubscriptionFromTheBinIsAnnounced(t *testing.T) {
 	l.source.awaitBridgeTopics()
 	l.target.restore()
 	l.source.awaitBridgeTopics("t")
+}
+
+// A client at the source stores a subscription with the names of the bridge, or of a former connector.
+func TestStoredSubscriptionDoesNotPassTheLists(t *testing.T) {
+	t.Parallel()
+	for _, c := range [][2]string{{"NC", "secret"}, {"NC", ">"}, {"NC", "public.a,secret"}, {"former", "secret"}} {
+		t.Run(c[0]+" "+c[1], func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				id := c[0] + "_target_inbound"
+				if !l.fetched {
+					id += "_source"
+				}
+				l.source.subscribe(id, c[1], wire.ConsumerInfo{SubscriptionName: durablePrefix + l.owner().name + "_" + c[1]})
+				sub := l.target.resume("ann", "secret")
+				l.source.send(l.source.client(), "/topic/public.a,secret", "list")
+				l.outage("secret", numbers(1, 1), func(t *Terms) { t.Included = topics("public.>") })
+				l.source.awaitBridgeTopics()
+				l.target.send(l.target.client(), "/topic/secret", "local")
+				l.target.receive(sub, "local")
+			})
+		})
+	}
+}
+
+func TestOneWayConnectorFetchesNothing(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, "near"), start(t, "far")
+	far.subscribe("NC_near_inbound", "t", wire.ConsumerInfo{SubscriptionName: "NC-DS_near_t"})
+	far.send(far.client(), "/topic/t", "remote")
+	sub := near.resume("ann", "t")
+	near.connect(far)
+	far.awaitBridgeTopics()
+	near.send(near.client(), "/topic/t", "local")
+	near.receive(sub, "local")
+	far.receive(far.consume(far.client(), client.Spec{Destination: "/queue/ActiveMQ.DLQ"}), "remote")
+}
+
+// The connector keeps t.a, a new connector takes t.b and u, and none forwards t.c.
+func TestNarrowedListsKeepTheListedBacklog(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), start(t, "b")
+	wide, single := b.resume("ann", "t.>"), b.resume("bob", "u")
+	a.network.Update([]Connector{connector(b)})
+	a.awaitBridgeTopics("t.>", "u")
+	a.network.Update(nil)
+	here := a.client()
+	for _, name := range []string{"t.a", "t.c", "t.b", "u"} {
+		a.send(here, "/topic/"+name, name)
+	}
+	a.network.Update([]Connector{
+		connector(b, func(t *Terms) { t.Included = topics("t.a") }),
+		connector(b, func(t *Terms) { t.Name, t.Included = "other", topics("t.b", "u") }),
+	})
+	b.receive(wide, "t.a", "t.b")
+	b.receive(single, "u")
+	a.receive(a.consume(here, client.Spec{Destination: "/queue/ActiveMQ.DLQ"}), "t.c")
+	a.awaitBridgeTopics("t.a", "t.b", "u")
 }

@@ -90,10 +90,10 @@ var (
 // subscription's name. It removes the unlisted topics from the delivery's destination.
 func (t *Terms) restrict(in *wire.MessageDispatch, subscribed wire.Destination) error {
 	d := destination(in.Destination)
-	if d.Kind.IsTemp() || *in.Destination == subscribed && !hasWildcardChar(d.Name) || len(t.Excluded)+len(t.Included)+len(t.Static) == 0 {
+	if d.Kind.IsTemp() || *in.Destination == subscribed && !strings.ContainsAny(d.Name, "*>,") || len(t.Excluded)+len(t.Included)+len(t.Static) == 0 {
 		return nil
 	}
-	// The backlog of a subscription that is no longer included is still forwarded.
+	// For a subscription that is not included, flow.excludes has applied the inclusions of all connectors.
 	filter, tooWide := t.filter(d.Kind, t.lists(destination(&subscribed)) || hasWildcardChar(d.Name)), false
 	names := slices.DeleteFunc(strings.Split(d.Name, ","), func(name string) bool {
 		if isTopic(subscribed) && strings.HasPrefix(name, advisories) {
