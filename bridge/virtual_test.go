@@ -1,7 +1,9 @@
 package bridge
 
 import (
+	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
@@ -111,5 +113,45 @@ func TestForwardingATopicAndItsQueueLogsAWarning(t *testing.T) {
 	near.network.Stop()
 	if !strings.Contains(log.String(), "A bridge forwards both a topic and a queue that the topic feeds") {
 		t.Errorf("the log has no warning:\n%s", &log)
+	}
+}
+
+// A consumer queue gets a message from the forwarded topic and from the forwarded queue, in either order.
+func TestSecondCopyInAConsumerQueueIsFlagged(t *testing.T) {
+	t.Parallel()
+	const name = "Consumer.A.VirtualTopic.T"
+	static := func(all ...message.Destination) func(*Terms) {
+		return func(t *Terms) { t.Static, t.ForceDurable, t.Included = all, all, all }
+	}
+	topic := topics("VirtualTopic.T")[0]
+	for _, c := range []struct{ topicFirst, persistent bool }{{true, true}, {true, false}, {false, true}, {false, false}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			t.Parallel()
+			near, far := start(t, "near"), start(t, "far")
+			both := []Connector{connector(far, static(queue(name))), connector(far, static(topic), func(t *Terms) { t.Name = "topics" })}
+			there := far.client()
+			sub := far.consume(there, client.Spec{Destination: "/queue/" + name})
+			near.network.Update(both)
+			near.awaitConsumers("queue://"+name, 1)
+			near.awaitBridgeTopics(topic.Name)
+			if c.topicFirst {
+				slices.Reverse(both)
+			}
+			near.network.Update([]Connector{both[0], {Terms: both[1].Terms}})
+			if err := near.client().Send(near.ctx(), &client.Message{Destination: "/topic/" + topic.Name, Persistent: c.persistent, Body: []byte("m")}); err != nil {
+				t.Fatal(err)
+			}
+			first := far.receive(sub, "m").Redelivered()
+			if c.persistent {
+				near.network.Update(nil)
+				there.Close()
+				far.Failover()
+				sub = far.consume(far.client(), client.Spec{Destination: "/queue/" + name})
+			}
+			near.network.Update(both)
+			if second := far.receive(sub, "m").Redelivered(); first || !second {
+				t.Errorf("the redelivered flags are %v and %v", first, second)
+			}
+		})
 	}
 }

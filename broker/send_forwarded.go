@@ -122,13 +122,50 @@ func furtherHops(m *message.Message) int {
 // maxMergedHops limits the search of otherRoute. A copy that it misses is delivered with the redelivered flag.
 const maxMergedHops = 16
 
-// mergeRoutes hides an admitted topic message from the subscribers that have a copy from another route.
+// mergeRoutes hides an admitted topic message from the subscribers that have a copy from another route. It flags a
+// message of which a queue has such a copy.
 func (r *master) mergeRoutes(s *outgoing) {
 	if stored, bridges := r.otherRoute(s); len(bridges) > 0 {
 		s.boxes, s.stored, s.topics = bridges, len(bridges), nil
 	} else if stored != nil {
 		s.producer = *stored // the store drops the message
+	} else if r.meetsRoutedCopy(s) {
+		s.flagResent()
 	}
+}
+
+// meetsRoutedCopy records the queues of a forwarded message, and reports whether one of them gets the message both from
+// a rule of this broker and from the same rule of another. That happens if bridges forward a virtual topic and its queues.
+// The second copy cannot be dropped, because the stored keys do not say which queues have received the first.
+func (r *master) meetsRoutedCopy(s *outgoing) (meets bool) {
+	m, keys := s.msg, &r.commonKeys.routed
+	for _, box := range s.boxes {
+		const routedHere, routedBefore = 0, 1
+		own, other, sentTo := uint64(routedHere), uint64(routedBefore), box.dest
+		if box.dest == m.Destination {
+			own, other, sentTo = other, own, m.Original
+		}
+		if box.dest.Kind != message.Queue || sentTo.IsZero() && !r.rules().virtualTopics().feed(box.dest) {
+			continue
+		}
+		name := box.dest.Name + "\x00" + m.JMSMessageID()
+		keys.add(digestOf(name, own))
+		meets = meets || keys.knows(digestOf(name, other)) || r.storedFor(s, sentTo)
+	}
+	return meets
+}
+
+// storedFor reports whether the store has the key that a forwarded message would have with another destination.
+func (r *master) storedFor(s *outgoing, d message.Destination) bool {
+	p := s.shared.common
+	producer, ok := strings.CutSuffix(p.Name, " "+s.msg.Destination.String())
+	return ok && !d.IsZero() && r.storedBefore(Producer{Name: producer + " " + d.String(), Sequence: p.Sequence})
+}
+
+func (s *outgoing) flagResent() {
+	w := wireOf(s.msg)
+	w.Resent = true
+	s.msg = withWire(s.msg, w)
 }
 
 // otherRoute returns the keys of a stored copy of a forwarded topic message, or nil. If that copy has made more
@@ -255,6 +292,7 @@ type discardPermit struct {
 // not dropped.
 type commonKeys struct {
 	forwardedKeys
+	routed  forwardedKeys                  // see meetsRoutedCopy
 	sending map[forwardedKey]chan struct{} // the copy that was admitted last; closed when its send has ended
 }
 
@@ -278,9 +316,7 @@ func (f *commonKeys) sequence(ctx context.Context, s *outgoing, done func(error)
 		}
 	}
 	if again || !known || previous != nil {
-		w := wireOf(s.msg)
-		w.Resent = true
-		s.msg = withWire(s.msg, w)
+		s.flagResent()
 	}
 	return func(err error) {
 		f.mu.Lock()
