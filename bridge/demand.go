@@ -82,7 +82,8 @@ type table struct {
 	byName   map[wire.Destination][]*demand
 	patterns []*demand // demands with wildcards, which are also in byName
 	changed  []*demand
-	joined   []joinedQueue // see createQueue
+	joined   []joinedQueue                           // see createQueue
+	readable map[wire.Destination][]wire.Destination // for a refused topic pattern, the parts that the source has permitted
 
 	subscribers map[subscriber]*wire.ConsumerInfo // the durable subscribers of the target broker, served or not
 	complete    bool                              // subscribers includes those that are offline
@@ -90,7 +91,8 @@ type table struct {
 }
 
 func newTable(t *Terms, name, from string, serves func(*wire.ConsumerInfo, message.Destination) bool) table {
-	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{}, subscribers: map[subscriber]*wire.ConsumerInfo{}}
+	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{},
+		readable: map[wire.Destination][]wire.Destination{}, subscribers: map[subscriber]*wire.ConsumerInfo{}}
 }
 
 // reachable reports whether demand with the given broker path may propagate: the path is within
@@ -175,9 +177,38 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 				d.Name, _, _ = strings.Cut(d.Name, "?")
 			}
 			for _, part := range t.forwardedParts(d) {
-				if !yield(protocolDestination(part)) {
-					return
+				for _, dest := range t.withReadable(info, protocolDestination(part)) {
+					if !yield(dest) {
+						return
+					}
 				}
+			}
+		}
+	}
+}
+
+// withReadable returns dest, and for the subscription of another bridge also its readable parts. That bridge announces only its
+// widest subscription, so a distant broker may have subscribers of those parts.
+func (t *table) withReadable(info *wire.ConsumerInfo, dest wire.Destination) []wire.Destination {
+	all := []wire.Destination{dest}
+	if len(info.BrokerPath) > 0 {
+		all = append(all, t.readable[dest]...)
+	}
+	return all
+}
+
+// addReadable records that the source permits a part of a topic pattern that it has refused.
+func (t *table) addReadable(pattern, name string) {
+	whole, part := wire.Destination{Kind: wire.TypeTopic, Name: pattern}, wire.Destination{Kind: wire.TypeTopic, Name: name}
+	if len(t.byName[whole]) == 0 || part == whole || !wildcard.Covers(pattern, name) || strings.HasPrefix(name, advisories) ||
+		!t.terms.permits(destination(&part)) || slices.Contains(t.readable[whole], part) {
+		return
+	}
+	t.readable[whole] = append(t.readable[whole], part)
+	for _, d := range slices.Clone(t.byName[whole]) {
+		for _, p := range slices.Collect(d.allMembers()) {
+			if d.collectsNothing() && p.named && len(p.info.BrokerPath) > 0 {
+				t.assign(p.info, part)
 			}
 		}
 	}

@@ -23,6 +23,8 @@ func (f *flow) handleDispatch(c wire.Data) {
 		}
 	case *wire.BrokerSubscriptionInfo:
 		f.onDurableList(c)
+	case *wire.BrokerInfo:
+		f.onReadable(c)
 	case *wire.ConsumerControl: // the broker closes a slow consumer
 		f.mu.Lock()
 		defer f.mu.Unlock()

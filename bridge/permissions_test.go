@@ -333,7 +333,9 @@ func TestSubscriptionNameOfABridgeIsInUse(t *testing.T) {
 		if l.fetched {
 			id = remote
 		}
-		l.source.imitate(wire.ConsumerInfo{ClientID: id, Destination: new(protocolDestination(topics("hr.t")[0])), SubscriptionName: durablePrefix + l.owner().name + "_shop_hr.t"})
+		b := Bridge{near: &l.target.network.near, far: connector(l.target).Brokers[0]}
+		target := b.markFor(&wire.BrokerInfo{NetworkProperties: "quorateCluster=" + b.near.Cluster}, l.fetched)
+		l.source.imitate(wire.ConsumerInfo{ClientID: id, Destination: new(protocolDestination(topics("hr.t")[0])), SubscriptionName: durablePrefix + l.owner().name + target.String() + "_shop_hr.t"})
 		sub := l.subscribe("ann", "/topic/shop_hr.t", "d")
 		l.up(asNet)
 		l.source.awaitBridgeTopics("hr.t", "shop_hr.t")
@@ -501,4 +503,38 @@ func TestNewPermissionsLoseNoTopicMessage(t *testing.T) {
 		}
 		l.target.receive(sub, numbers(1, 100)...)
 	})
+}
+
+// The target announces only its wide subscription for a third broker, and net may read one of its topics at the source.
+func TestRefusedPatternHidesNoDistantSubscriber(t *testing.T) {
+	t.Parallel()
+	for _, durable := range []string{"", "d"} {
+		forEachGuarded(t, "durable "+durable, "shop.orders", func(t *testing.T, l guardedLink) {
+			third := start(t, "third")
+			wide := third.consume(third.app("wide"), client.Spec{Destination: "/topic/shop.>", Durable: durable})
+			l.up(asNet, twoHops)
+			l.target.connect(third, asNet, twoHops, func(t *Terms) { t.Name = "onward" })
+			l.owner().awaitTrouble("shop.>")
+			narrow := third.consume(third.app("narrow"), client.Spec{Destination: "/topic/shop.orders", Durable: durable})
+			if durable == "" {
+				l.source.awaitConsumers("topic://shop.orders", 1)
+			} else {
+				l.source.awaitBridgeTopics("shop.orders")
+			}
+			here := l.source.app("")
+			l.source.send(here, "/topic/shop.secret", "secret")
+			l.source.send(here, "/topic/shop.orders", "1")
+			third.receive(narrow, "1")
+			third.receive(wide, "1")
+			if durable == "" {
+				l.target.network.Stop()
+				l.source.awaitConsumers("topic://shop.orders", 0)
+				return
+			}
+			l.from.grant(">")
+			l.source.awaitBridgeTopics("shop.>")
+			l.source.send(here, "/topic/shop.orders", "2")
+			third.receive(narrow, "2")
+		})
+	}
 }

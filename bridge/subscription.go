@@ -265,12 +265,35 @@ func (f *flow) onSubscribed(d *demand, err error) {
 	}
 	if d.refused = err != nil; d.collectsNothing() {
 		f.mu.demands.split(d)
+		f.askReadable(d)
 		next = f.near.claims.release(f, d.has) // another connector may have the permission
 	} else if d.refused && hasWildcardChar(d.info.Destination.Name) {
 		f.relistAt(f.from) // an operator may have deleted the subscription
 	}
 	f.mu.demands.invalidate(d)
 	f.applyChanges()
+}
+
+// readableProperty precedes a topic pattern in a request, and the pattern, a comma and one readable part in each reply.
+const readableProperty = "quorateReadable="
+
+// askReadable asks the source which parts of a refused topic pattern the flow may read. Release 0.3 takes that for a
+// request for its durable subscriptions. mu is held.
+func (f *flow) askReadable(d *demand) {
+	if dest := d.info.Destination; dest.Kind == wire.TypeTopic && wildcard.IsPattern(dest.Name) && f.terms.ConsumerTTL != 1 && isQuorate(f.from) {
+		_ = f.from.Send(&wire.BrokerInfo{NetworkConnection: true, NetworkProperties: readableProperty + dest.Name}, nil) // Bridge.watch notices a closed connection
+	}
+}
+
+// onReadable handles a reply to askReadable.
+func (f *flow) onReadable(info *wire.BrokerInfo) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if reply, ok := strings.CutPrefix(info.NetworkProperties, readableProperty); ok && f.mu.started {
+		pattern, part, _ := strings.Cut(reply, ",")
+		f.mu.demands.addReadable(pattern, part)
+		f.applyChanges()
+	}
 }
 
 // pause closes a subscription and retries it with backoff, after the subscription or one of its

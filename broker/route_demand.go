@@ -47,6 +47,24 @@ func (c *localConn) mayWatch(d message.Destination) bool {
 	})
 }
 
+// ReadableTopics returns the parts of a topic pattern that the user may read, or nil if the user may read all of it.
+func (c *Conn) ReadableTopics(pattern string) (parts []string) {
+	p, whole := c.principal.Load(), access.Destination{Kind: access.Topic, Name: pattern}
+	if p == nil || strings.Contains(pattern, ",") || checkName("subscribe", message.Destination{Kind: message.Topic, Name: pattern}) != nil ||
+		p.guard.CheckAll(p.user, access.Read, whole) == nil {
+		return nil
+	}
+	for _, entry := range p.guard.Permissions.Granted(p.user, access.Read, whole) {
+		for granted := range strings.SplitSeq(entry, ",") {
+			if wildcard.Overlap(pattern, granted) {
+				parts = append(parts, wildcard.Intersect(pattern, granted))
+			}
+		}
+	}
+	slices.Sort(parts)
+	return slices.Compact(parts)
+}
+
 // maxQueueFilter is the length of the longest filter that an advisory passes on. It must fit into an OpenWire string.
 const maxQueueFilter = 20_000
 

@@ -21,13 +21,17 @@ import (
 
 // handleBrokerInfo records the identity of a remote broker. A BrokerInfo from an ordinary client
 // has no effect. After the login, a BrokerInfo only requests the list of durable subscriptions
-// again.
+// again, or the readable parts of a topic pattern.
 func (c *connection) handleBrokerInfo(info *wire.BrokerInfo) {
 	if !info.NetworkConnection {
 		return
 	}
 	if c.bc != nil {
-		c.sendDurables(maxRefreshes)
+		if pattern, ok := strings.CutPrefix(info.NetworkProperties, "quorateReadable="); ok {
+			c.sendReadable(pattern)
+		} else {
+			c.sendDurables(maxRefreshes)
+		}
 		return
 	}
 	c.bridge, c.duplex = cmp.Or(info.BrokerName, "?"), info.DuplexConnection

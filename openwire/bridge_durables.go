@@ -145,6 +145,14 @@ func (c *connection) sendDurableList(topics durablesRequest, durables []store.Su
 			"broker", c.bridge, "subscriptions", len(list))
 		return
 	}
+	pushList(c, parts)
+}
+
+// pushList sends the commands of one list. It waits while maxUnwrittenLists lists are unwritten.
+func pushList[C wire.Command](c *connection, parts []C) {
+	if len(parts) == 0 {
+		return
+	}
 	select {
 	case c.unwrittenLists <- struct{}{}:
 	case <-c.Over:
@@ -181,4 +189,14 @@ func (c *connection) divideList(list []*wire.ConsumerInfo, inParts bool) (parts 
 			return nil
 		}
 	}
+}
+
+// sendReadable answers a bridge whose subscription to a topic pattern was refused. It sends one BrokerInfo with the
+// pattern and a part for each part that the user may read.
+func (c *connection) sendReadable(pattern string) {
+	var replies []*wire.BrokerInfo
+	for _, part := range c.bc.ReadableTopics(pattern) {
+		replies = append(replies, &wire.BrokerInfo{NetworkProperties: "quorateReadable=" + pattern + "," + part})
+	}
+	pushList(c, replies)
 }
