@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -23,6 +24,19 @@ func checkMarker(fs vfs.FS, dir string) error {
 		err = fmt.Errorf("%w: the file marker.manifest is missing in %s", ErrCorrupt, dir)
 	}
 	return err
+}
+
+// checkSequence returns ErrCorrupt if a table is newer than the sequence number in the manifest. The
+// first record of a manifest lists the tables without that number. If the later records are lost,
+// the index looks empty, and its old keys reappear as new writes raise the number.
+func checkSequence(db *pebble.DB) error {
+	snapshot := db.NewSnapshot() // Pebble reveals the number in no other way
+	next := db.Metrics().Snapshots.EarliestSeqNum
+	levels, err := db.SSTables()
+	if slices.ContainsFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool { return t.LargestSeqNum >= next }) {
+		err = fmt.Errorf("%w: the manifest has lost its end", ErrCorrupt)
+	}
+	return errors.Join(err, snapshot.Close())
 }
 
 // openDamaged examines a store that has failed to open with the error cause. It opens the store if

@@ -103,7 +103,10 @@ func (ix *index) open(dir string, po *pebble.Options) error {
 		}
 		c.start()
 		ix.retained.dir = dir
-		if err := ix.retained.load(ix.db); err != nil {
+		if err = checkSequence(ix.db.DB); err == nil {
+			err = ix.retained.load(ix.db)
+		}
+		if err != nil {
 			return errors.Join(err, ix.db.Close())
 		}
 		return nil

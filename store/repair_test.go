@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -451,6 +452,42 @@ func TestDamagedCatalogKeepsTheTables(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A manifest that has lost its end is refused, or describes an earlier state from which the log continues.
+func TestManifestLosesItsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMembers(t, 1, layout{})[0]
+		earlier := m.s.Low()
+		pin, err := m.s.currentIndex().db.NewIter(nil) // keeps the earlier tables on the disk
+		m.must(err)
+		for range 2 {
+			m.send(1, m.b)
+			m.onWriter(func(*index) {})
+		}
+		synctest.Wait()
+		path := "store/" + firstIndex + "/" + m.s.currentIndex().catalog.entries()[catalogKind(catalogManifest)].name
+		intact := m.disk.Cut(memdisk.Loss{})
+		manifest, err := readFile(intact, path)
+		m.must(errors.Join(err, pin.Close()))
+		for size := 0; size < len(manifest); size += 7 + int(binary.LittleEndian.Uint16(manifest[size+4:])) { // checksum, length, type
+			m.disk = intact.Cut(memdisk.Loss{})
+			m.truncate(path, size)
+			m.options.FS = m.disk
+			verified := Verify(m.disk, "store", io.Discard)
+			for range 2 { // a refusal must not hide the damage from the next start
+				s, err := Open("store", m.options)
+				if errors.Is(err, ErrCorrupt) && verified != nil {
+					continue
+				}
+				m.must(errors.Join(err, verified))
+				if s.Low() < earlier {
+					t.Errorf("with %d of %d bytes, the index is at entry %d, but its tables are at %d or later", size, len(manifest), s.Low(), earlier)
+				}
+				m.must(s.Close())
+			}
+		}
+	})
 }
 
 func FuzzRepairProtocol(f *testing.F) {
