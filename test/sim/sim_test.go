@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -37,12 +38,17 @@ func build(t *testing.T) string {
 }
 
 // TestReplay checks that a seed produces the same run in another process, down to every byte on
-// every connection, whether or not the trace lines are stored.
+// every connection, wherever the program is and whether or not the trace lines are stored.
 func TestReplay(t *testing.T) {
 	bin := build(t)
+	elsewhere := bin + strings.Repeat("-elsewhere", 20)
+	if err := os.Link(bin, elsewhere); err != nil {
+		t.Fatal(err)
+	}
+	defer os.Remove(elsewhere)
 	for _, seed := range []uint64{1, 2} {
 		var sums []uint64
-		for _, silent := range []bool{false, true} {
+		for bin, silent := range map[string]bool{bin: false, elsewhere: true} {
 			o, err := Run(t.Context(), bin, seed, How{Rounds: 1, Silent: silent})
 			if err != nil {
 				t.Fatal(err)
@@ -84,7 +90,7 @@ func TestSeeds(t *testing.T) {
 
 // failedSeeds have each found a fault. Other sources change the schedule of a seed, but not its
 // cluster, its kinds of rounds and its flows.
-var failedSeeds = []uint64{30, 54, 56, 70, 82, 131, 148, 187, 328, 70045, 80022, 111160, 111385, 140064, 155102, 165384, 210123, 220372, 220511, 320665, 340380, 400302, 810344, 810807, 890575, 920140, 960135, 970522, 970954, 990453, 1020406, 1031014, 1070046, 1100130, 1140055}
+var failedSeeds = []uint64{30, 54, 56, 70, 82, 131, 148, 187, 328, 70045, 80022, 111160, 111385, 140064, 155102, 165384, 210123, 220372, 220511, 320665, 340380, 400302, 810344, 810807, 890575, 920140, 960135, 970522, 970954, 990453, 1020406, 1031014, 1070046, 1100130, 1140055, 1400626, 1410237}
 
 func TestFailedSeeds(t *testing.T) {
 	bin := build(t)

@@ -26,6 +26,11 @@ var Simulation = []Patch{
 		"	gp, inheritTime, tryWakeP := findRunnable() // blocks until work is available\n	if simStash(gp) {\n		goto top\n	}\n",
 	},
 
+	// Each allocation that depends on the machine would shift all later addresses.
+	prepend("go:runtime/os_linux.go", "func getCPUCount() int32 {", "return 1"),
+	prepend("go:runtime/cgroup_linux.go", "func defaultGOMAXPROCSInit() {", "return"),
+	prepend("go:syscall/rlimit.go", "func init() {", "return"),
+
 	// Do not lock initialization to its own thread. With a single thread, nothing races.
 	{"go:runtime/proc.go", "	lockOSThread()\n\n	if mp != &m0 {\n", "	if mp != &m0 {\n"},
 	{"go:runtime/proc.go", "	needUnlock := true\n", "	needUnlock := false\n"},
@@ -72,6 +77,9 @@ var SimOpenFile = func(name string, flag int) (*File, error) { return nil, ErrNo
 `},
 	prepend("go:os/sys.go", "func Hostname() (name string, err error) {", "return SimHostname(), nil"),
 	prepend("go:os/exec.go", "func Getpid() int {", "return SimGetpid()"),
+	prepend("go:os/proc.go", "func Geteuid() int {", "return 1"),
+	prepend("go:os/executable.go", "func Executable() (string, error) {", `return "/simulator", nil`),
+	prepend("go:os/getwd.go", "func Getwd() (dir string, err error) {", `return "/", nil`),
 	prepend("go:os/file.go", "func OpenFile(name string, flag int, perm FileMode) (*File, error) {", "return SimOpenFile(name, flag)"),
 	prepend("go:os/file.go", "func openDir(name string) (*File, error) {", "return nil, ErrNotExist"),
 	prepend("go:os/file.go", "func Mkdir(name string, perm FileMode) error {", "return nil"),
@@ -113,6 +121,10 @@ func (n *Node) CheckEmpty() error { return n.edge.Load().relay.CheckEmpty() }
 	// These functions of the product bypass the functions above, or cache their results.
 	prepend("console/socket.go", "func Listen(path string) (net.Listener, error) {", `return net.Listen("unix", path)`),
 	prepend("transport/port_check.go", "func Try(name, bind string) error {", "return nil"),
+	prepend("console/model/process_linux.go", "func (p *Process) readSystem() {", "return"),
+	prepend("internal/platform/process_unix.go", "func CPUTime() time.Duration {", "return 0"),
+	prepend("internal/platform/process_unix.go", "func MaxOpenFiles() int {", "return 1 << 16"),
+	prepend("internal/platform/file_unix.go", "func DiskSize(dir string) (int64, error) {", "return 256 << 30, nil"),
 	prepend("internal/processid/processid.go", "func Prefix() string {", `return "ID:" + os.SimHostname() + "-" + strconv.Itoa(os.Getpid()) + "-1"`),
 }
 
