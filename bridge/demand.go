@@ -257,7 +257,7 @@ func (t *table) storesPartOf(dest wire.Destination) bool {
 func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand {
 	durable := t.needsDurable(info, dest)
 	all := slices.DeleteFunc(t.covering(dest), func(d *demand) bool {
-		revives := durable && dest == *d.info.Destination && !t.covered(d) && !d.misnamed
+		revives := durable && dest == *d.info.Destination && !t.covered(d) && !d.misnamed && !d.adopted
 		return !t.shares(d, info, dest) || durable && !d.durable() || d.replaced && !revives || d.blocks(dest, durable)
 	})
 	if len(all) == 0 {

@@ -17,6 +17,7 @@ type durableState struct {
 	unlisted bool // the connector would not create the subscription, so each message is checked; constant
 	excluded bool // no message of the subscription may be forwarded; constant
 	misnamed bool // the name is that of another topic's subscription, so no consumer joins; constant
+	adopted  bool // the mark is that of the target's predecessor, so the subscription is replaced once it is empty; constant
 
 	// Computed by review.
 	stale   bool             // review must run before the fields below are used
@@ -83,6 +84,7 @@ func (t *table) restore(s *wire.ConsumerInfo) *demand {
 	d := t.insert(wire.ConsumerInfo{Destination: s.Destination, SubscriptionName: s.SubscriptionName, Selector: s.Selector, NoLocal: s.NoLocal})
 	d.exists, d.restored = true, true
 	d.misnamed = !strings.HasSuffix(s.SubscriptionName, "_"+s.Destination.Name)
+	d.adopted = t.target.otherCluster(markOf(s.SubscriptionName, s.Destination.Name))
 	d.replaced = d.misnamed
 	return d
 }
@@ -208,7 +210,7 @@ func (t *table) review(d *demand) {
 		d.path = mergePaths(paths)
 	}
 	d.stale = false
-	d.needed = (exact || d.exists && !d.replaced && t.masked(d)) && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
+	d.needed = (exact && !d.adopted || d.exists && !d.replaced && t.masked(d)) && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
 	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected && !t.masked(d)
 	if d.needed {
 		d.probing, d.replaced, d.drained, d.successors = false, false, false, nil

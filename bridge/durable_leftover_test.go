@@ -289,3 +289,25 @@ func TestBacklogFollowsItsClusterOrItsAddress(t *testing.T) {
 		}
 	}
 }
+
+// A new cluster replaces the target at its address. The addresses change later, as they do for a new node or a standby site.
+func TestInheritedSubscriptionFollowsTheNewCluster(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), start(t, "b")
+	l, sub := link{a, b, false}, b.resume("ann", "t")
+	l.up()
+	a.awaitBridgeTopics("t")
+	b.cluster.Store(new("replacement"))
+	l.outage("t", numbers(1, 2))
+	b.receive(sub, "1", "2")
+	a.await("the new mark", func() bool {
+		all := a.durables()
+		return len(all) == 1 && markOf(all[0].Name, "t").cluster == digest("replacement")
+	})
+	l.down()
+	a.send(a.client(), "/topic/t", "3")
+	moved := connector(b)
+	moved.Brokers[0].Target.Addresses = []string{b.address, b.address}
+	a.network.Update([]Connector{moved})
+	b.receive(sub, "3")
+}

@@ -59,5 +59,9 @@ func markOf(name, topic string) mark {
 // differs reports whether two marks certainly stand for different targets. A cluster that replaces another at the
 // same addresses is the same target.
 func (m mark) differs(o mark) bool {
-	return m.cluster != "" && o.cluster != "" && m.cluster != o.cluster && (m.place == "" || m.place != o.place)
+	return m.otherCluster(o) && (m.place == "" || m.place != o.place)
+}
+
+func (m mark) otherCluster(o mark) bool {
+	return m.cluster != "" && o.cluster != "" && m.cluster != o.cluster
 }
