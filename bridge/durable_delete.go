@@ -143,30 +143,71 @@ func (f *flow) handleSource(c wire.Data) {
 		f.handleDispatch(c)
 	case in.Message == nil:
 		f.onEmpty(in.ConsumerID)
-	case f.excludes(in):
-		f.acknowledge(f.from, in.ConsumerID, in.Destination, in.Message.MessageID, wire.AckPoison, errExcluded)
-	default:
+	case !f.withhold(in):
 		f.handleDispatch(c)
 	}
 }
 
-var errExcluded = errors.New("the network connector excludes the topic")
+var (
+	errExcluded  = errors.New("the network connector excludes the topic")
+	errUndecided = errors.New("the backlog waits until the other connectors have connected, because one of those may forward its topics to the same broker")
+)
 
-// excludes reports whether a message must be dead-lettered because it is in the backlog of a topic
-// that no connector forwards. Any client can store a subscription with the names of a bridge, so a backlog
-// is no proof that the topic was ever listed. It returns false for a message that would be skipped anyway.
-func (f *flow) excludes(in *wire.MessageDispatch) bool {
+// withhold dead-letters a message in the backlog of a topic that no connector forwards, or pauses the subscription while
+// that is unknown. It reports whether it has done either. Any client can store a subscription with the names of a bridge,
+// so a backlog is no proof that the topic was ever listed.
+func (f *flow) withhold(in *wire.MessageDispatch) bool {
 	if in.Destination == nil || !isTopic(*in.Destination) || in.Message.MessageID == nil {
 		return false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d := f.demandOf(in.ConsumerID)
-	if d == nil || !d.unlisted || !f.mayForward(d, in) {
+	if d == nil || !d.unlisted || d.mustClose || !f.mayForward(d, in) {
 		return false
 	}
-	return d.excluded || slices.ContainsFunc(strings.Split(in.Destination.Name, ","), func(name string) bool {
+	err := errExcluded
+	if !d.excluded {
+		err = f.removeUnlisted(in)
+	}
+	switch {
+	case errors.Is(err, errUndecided):
+		f.pause(d, err)
+		f.mu.demands.touch(d)
+		f.applyChanges()
+	case err != nil:
+		f.acknowledge(f.from, in.ConsumerID, in.Destination, in.Message.MessageID, wire.AckPoison, err)
+		if strings.HasSuffix(f.mu.problem, errUndecided.Error()) {
+			f.mu.problem = ""
+		}
+	}
+	return err != nil
+}
+
+// removeUnlisted removes the topics that no connector forwards from the destination of a delivery. It returns errExcluded
+// if that leaves nothing to forward. Terms.restrict applies the flow's own exclusions.
+func (f *flow) removeUnlisted(in *wire.MessageDispatch) error {
+	var listed []string
+	removed := false
+	for name := range strings.SplitSeq(in.Destination.Name, ",") {
 		topic := message.Destination{Kind: message.Topic, Name: name}
-		return !f.terms.excludes(topic) && !f.anyConnector((*Terms).forwards, topic)
-	})
+		switch certainly, possibly := f.anyConnector((*Terms).forwards, topic); {
+		case f.terms.excludes(topic):
+		case certainly:
+			listed = append(listed, name)
+		case possibly:
+			return errUndecided
+		default:
+			removed = true
+		}
+	}
+	if !removed {
+		return nil
+	}
+	if listed == nil {
+		return errExcluded
+	}
+	in.Destination = &wire.Destination{Kind: in.Destination.Kind, Name: strings.Join(listed, ",")}
+	in.RedeliveryCounter = max(in.RedeliveryCounter, 1) // as for every part of a list
+	return nil
 }

@@ -186,15 +186,22 @@ func (t *Terms) forwardsPartOf(d message.Destination, inward bool) bool {
 	})
 }
 
-// anyConnector reports whether test holds for a connector that leads to the flow's remote broker.
-func (f *flow) anyConnector(test func(t *Terms, d message.Destination, inward bool) bool, d message.Destination) bool {
+// anyConnector reports whether test holds for a connector that leads to the flow's remote broker. The result possibly
+// also counts the connectors whose broker is still unknown.
+func (f *flow) anyConnector(test func(t *Terms, d message.Destination, inward bool) bool, d message.Destination) (certainly, possibly bool) {
 	r, far := f.near.registry, f.remote.Broker().BrokerID
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.ContainsFunc(r.bridges, func(b *Bridge) bool {
-		last, known := r.remotes[b]
-		return (known && *last.BrokerID == *far || slices.Contains(b.far.Target.Addresses, f.address)) && test(b.terms, d, f.inward)
-	})
+	for _, b := range r.bridges {
+		switch last, known := r.remotes[b]; {
+		case !test(b.terms, d, f.inward):
+		case known && *last.BrokerID == *far, slices.Contains(b.far.Target.Addresses, f.address):
+			return true, true
+		case !known:
+			possibly = true
+		}
+	}
+	return false, possibly
 }
 
 // drainsLike reports whether two connectors would do the same with each message of a leftover.

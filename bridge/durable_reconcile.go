@@ -47,9 +47,10 @@ func (f *flow) restore(stored []*wire.ConsumerInfo) {
 		switch {
 		case d == nil:
 		case !f.terms.forwards(topic, f.inward):
-			d.unlisted, d.excluded = true, f.terms.excludes(topic) || !f.anyConnector((*Terms).forwardsPartOf, topic)
+			_, part := f.anyConnector((*Terms).forwardsPartOf, topic)
+			d.unlisted, d.excluded = true, f.terms.excludes(topic) || !part
 			d.replaced = d.replaced || d.excluded
-			if d.excluded || !f.anyConnector((*Terms).forwards, topic) {
+			if whole, _ := f.anyConnector((*Terms).forwards, topic); d.excluded || !whole {
 				f.near.Logger.Warn("A network connector excludes a topic that it forwarded before: pending messages go to the dead letter queue",
 					"connector", f.terms.Name, "broker", f.from.Broker().BrokerName, "subscription", s.SubscriptionName)
 			}

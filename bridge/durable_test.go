@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"slices"
@@ -516,4 +517,50 @@ func TestNarrowedListsKeepTheListedBacklog(t *testing.T) {
 	b.receive(single, "u")
 	a.receive(a.consume(here, client.Spec{Destination: "/queue/ActiveMQ.DLQ"}), "t.c")
 	a.awaitBridgeTopics("t.a", "t.b", "u")
+}
+
+// A topic moves to a connector that has another address and connects late. That connector may also lead to a third broker.
+func TestUnlistedBacklogWaitsForAnUnknownBroker(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"b", "c"} {
+		t.Run(name, func(t *testing.T) {
+			a, b := start(t, "a"), start(t, "b")
+			sub, far := b.resume("ann", "t"), b
+			dead := a.consume(a.client(), client.Spec{Destination: "/queue/ActiveMQ.DLQ"})
+			if name == "c" {
+				sub, far = dead, start(t, "c")
+			}
+			a.network.Update([]Connector{connector(b)})
+			a.awaitBridgeTopics("t")
+			a.network.Update(nil)
+			a.send(a.client(), "/topic/t", "1", "2")
+			narrowed, other := connector(b, func(t *Terms) { t.Included = topics("u") }), func(t *Terms) { t.Name = "other" }
+			down := &testBroker{address: far.Serve(func(_ context.Context, conn net.Conn) { conn.Close() })}
+			a.network.Update([]Connector{narrowed, connector(down, other)})
+			a.await("the decision", func() bool {
+				if len(a.durables()) == 0 {
+					t.Fatal("the backlog is dead-lettered")
+				}
+				return strings.Contains(a.network.Bridges()[0].Trouble, "other connectors")
+			})
+			a.network.Update([]Connector{narrowed, connector(far, other)})
+			a.receive(sub, "1", "2")
+			a.await("a clean status", func() bool { return !strings.Contains(a.network.Bridges()[0].Trouble, "other connectors") })
+		})
+	}
+}
+
+func TestNarrowedListsForwardTheListedPartOfAMessage(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		sub := l.target.resume("ann", "t.>")
+		l.up()
+		l.source.awaitBridgeTopics("t.>")
+		l.down()
+		l.source.send(l.source.client(), "/topic/t.a,t.c", "both")
+		l.outage("t.a", []string{"later"}, func(t *Terms) { t.Included = topics("t.a") })
+		if d := l.target.receive(sub, "both"); d.Header("destination") != "/topic/t.a" {
+			t.Errorf("the message arrives at %s", d.Header("destination"))
+		}
+		l.target.receive(sub, "later")
+	})
 }
