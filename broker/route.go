@@ -19,13 +19,13 @@ type route struct {
 	passed     []leg                         // the legs to destinations that only forward
 	toTopics   []leg                         // the legs that end at a topic
 	indirect   map[message.Destination][]leg // the legs that pass a mirror or several rules, by their ends
+	persistent bool                          // the Interceptor of a destination makes messages persistent
 
-	built      bool // the following fields are set
-	targets    []target
-	topics     []topicTarget
-	postponed  []leg      // the legs without a target, because no message has needed their destinations
-	plain      []*mailbox // the mailboxes of targets, if no target has a condition
-	persistent bool       // the Interceptor of a destination makes messages persistent
+	built     bool // the following fields are set
+	targets   []target
+	topics    []topicTarget
+	postponed []leg      // the legs without a target, because no message has needed their destinations
+	plain     []*mailbox // the mailboxes of targets, if no target has a condition
 }
 
 // A target is a mailbox that receives the messages that satisfy condition.

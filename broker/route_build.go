@@ -108,7 +108,6 @@ func (b *router) add(ctx context.Context, op string, l leg, from *localConn) err
 	if d.Kind.IsTemp() {
 		b.r.reserveTemp(d)
 	}
-	b.rt.persistent = b.rt.persistent || b.rt.rules.forcesPersistent(d)
 	if b.postpones(l) {
 		return nil
 	}
@@ -441,6 +440,7 @@ func (r *master) planRoute(op string, d message.Destination) (*route, []*Virtual
 	err := p.follow(leg{to: d})
 	rt.legs, rt.passed = p.legs, p.passed
 	for _, l := range rt.legs {
+		rt.persistent = rt.persistent || rt.rules.forcesPersistent(l.to)
 		if l.to.Kind == message.Topic {
 			rt.toTopics = append(rt.toTopics, l)
 		}

@@ -600,3 +600,20 @@ func TestDelayedSendsLeaveTheReserveOfTheStore(t *testing.T) {
 		})
 	}
 }
+
+// The job is due after a failover, when no route is cached.
+func TestRefusedJobHasThePersistenceOfItsRoute(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			c.Virtual.Composites[0].Forward[0].Destination = queueNamed("t.q")
+			c.Policies.Entries = []Entry{{Pattern: "t.q", Policy: DefaultPolicy(), Interceptor: Interceptor{ForcePersistent: true}}}
+		})
+		r.must(r.login("root").c.Create(queueNamed("t.q")))
+		r.login("w").send(volatileMessage(queueNamed("in.there"), "1").With(propDelay, "60000"), nil)
+		r.must(r.b.Delete(t.Context(), "t.q"))
+		r.failover()
+		advance(2 * time.Minute)
+		r.retry(dlq, 1)
+	})
+}
