@@ -81,13 +81,36 @@ func TestResumedSubscriptionAwaitsItsTopic(t *testing.T) {
 		reader.subscribe(resumed)
 		wantSecurity(t, writer.trySend(persistent(topic, "refused"), nil))
 		r.login("root").sends(topic, 1, 1)
-		reg := &r.b.current().registry
-		time.Sleep(2 * idleTopicAge)
-		reg.mu.Lock()
-		r.b.current().evictIdleTopics()
-		reg.mu.Unlock()
+		r.evictTopics()
 		writer.sends(topic, 2, 2)
 		reader.expect("1", "2")
 		reader.nothing(r)
 	})
+}
+
+// A durable subscription to a list does not keep its topics, and the user may not create them.
+func TestSubscriptionToAListOutlivesItsTopics(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r, spec := newRig(t, withPermissions), Spec{Destination: topicNamed("t.b,t.a"), DurableName: "s"}
+		root, reader := r.login("root"), r.login("r")
+		r.must(root.c.Create(spec.Destination))
+		r.must(wait(t, reader.subscribe(spec).Close))
+		root.sends(topicNamed("t.a"), 1, 1)
+		r.evictTopics()
+		wantSecurity(t, reader.trySubscribe(Spec{Destination: spec.Destination, DurableName: "new"}))
+		wantSecurity(t, reader.trySubscribe(Spec{Destination: topicNamed("t.a,t.c"), DurableName: "s"}))
+		reader.subscribe(spec)
+		reader.expect("1")
+		reader.c.Close()
+		wantSecurity(t, r.connectAs(ConnInfo{User: "w", Password: "pw", Remote: "r", ClientID: "r"}).trySubscribe(spec))
+	})
+}
+
+// evictTopics removes the unused topics.
+func (r *rig) evictTopics() {
+	time.Sleep(2 * idleTopicAge)
+	m := r.b.current()
+	m.registry.mu.Lock()
+	defer m.registry.mu.Unlock()
+	m.evictIdleTopics()
 }

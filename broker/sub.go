@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
@@ -154,7 +155,11 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 		return nil, &Error{Kind: KindInvalidDestination, Op: op, Err: err}
 	}
 	by, virtual := c.principal.Load(), c.virtualTopics()
-	err = c.maySubscribe(all, spec.durable(), virtual)
+	if c.reopensList(&spec, all) {
+		err = c.mayAll(access.Read, spec.Destination)
+	} else {
+		err = c.maySubscribe(all, spec.durable(), virtual)
+	}
 	awaitsTopic := err != nil && spec.resumesTopic() && c.mayReadUnder(virtual, spec.Destination, false) == nil
 	if err != nil && !awaitsTopic {
 		return nil, err

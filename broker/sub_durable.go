@@ -79,6 +79,20 @@ func (c *localConn) durableFor(spec *Spec, all []message.Destination) (want stor
 	return want, nil
 }
 
+// reopensList reports whether a consumer asks for an existing durable subscription to a list. Such a subscription
+// neither keeps its topics nor creates them, so its user needs no permission to create those that were removed.
+func (c *localConn) reopensList(spec *Spec, all []message.Destination) bool {
+	if !spec.durable() || len(all) < 2 {
+		return false
+	}
+	want, err := c.durableFor(spec, all)
+	reg := &c.r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	box := reg.subs[subscriber{want.Client, want.Name}]
+	return err == nil && box != nil && box.wildcard && *box.durable == want
+}
+
 // durableMailbox returns the mailbox of a durable subscription, which it creates or replaces if necessary.
 func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error) {
 	const op = "subscribe"
