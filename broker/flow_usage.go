@@ -255,17 +255,17 @@ func (u *usage) spillOverrun() *limit {
 
 // fanOutWeight returns the bytes in flight for the copies of non-durable subscribers. They share one message in memory, but
 // each one spills separately. They take the share of the in-flight limit that they could take of the spill's margin (see
-// spillOverrun), so a large spill does not slow a wide topic down. One message leaves half of the limit to other senders.
-func (u *usage) fanOutWeight(topics []topicTarget, size int64) int64 {
+// spillOverrun), so a large spill does not slow a wide topic down. One request leaves half of the limit to other senders.
+func (u *usage) fanOutWeight(topics []topicTarget, size, earlier int64) int64 {
 	var n int64
 	for _, t := range topics {
-		n += int64(t.topic.subscribers.Load().len())
+		n += int64(t.topic.recipients().len())
 	}
 	if n <= 1 || u.r.cfg.Spill == nil {
 		return 0
 	}
 	inFlight, margin := u.r.admission.limit, min(u.r.cfg.Limits.Temp/4, u.temp.disk.Load())
-	return min(n*size/max(margin/inFlight, 1), inFlight/2)
+	return min(n*size/max(margin/inFlight, 1), inFlight/2-earlier)
 }
 
 // reserveForJobs is the part of the disks' reserve that the copies of due jobs may use.

@@ -224,7 +224,7 @@ func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (a admitt
 	var disk, logged, copies int64
 	for i := range sends {
 		s := &sends[i]
-		own, further := s.weigh(&c.r.usage)
+		own, further := s.weigh(&c.r.usage, a.inFlight)
 		disk, copies, a.inFlight = disk+own+further, copies+further, a.inFlight+s.size
 		if s.logged() {
 			logged += own + further
@@ -295,7 +295,7 @@ func (s *outgoing) failsAsAWhole() bool {
 // admitNow is admit for a message of the broker itself. It ignores the disks, and returns the limit of
 // a full queue instead of waiting for a consumer.
 func (c *localConn) admitNow(op string, s *outgoing) (room reservation, full *queueFull, err error) {
-	_, copies := s.weigh(&c.r.usage)
+	_, copies := s.weigh(&c.r.usage, 0)
 	if err := c.r.checkCopies(op, copies); err != nil {
 		return nil, nil, err
 	}
@@ -312,13 +312,13 @@ func (c *localConn) admitNow(op string, s *outgoing) (room reservation, full *qu
 }
 
 // weigh adds the copies of a routed message to s.size. It returns the size of the message, and that
-// of its further stored copies.
-func (s *outgoing) weigh(u *usage) (own, copies int64) {
+// of its further stored copies. earlier is the size of the preceding messages of the request.
+func (s *outgoing) weigh(u *usage, earlier int64) (own, copies int64) {
 	if own = s.size; len(s.boxes) > 1 {
 		own, copies = int64(s.msg.Size()), s.copyBytes()
 		s.size = own*int64(max(len(s.boxes)-s.stored, 1)) + copies // each copy that is not logged may have to be spilled
 	}
-	s.size = max(s.size, u.fanOutWeight(s.topics, own))
+	s.size = max(s.size, u.fanOutWeight(s.topics, own, earlier))
 	return own, copies
 }
 

@@ -762,23 +762,46 @@ func TestJobsWaitForTheLimitsOfTheirOwnCopies(t *testing.T) {
 }
 
 func TestBurstToSlowSubscribersObeysTempUsage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const limit = 400_000
-		r, spill := spillRig(t, 1000, func(c *Config) {
-			c.Shards, c.Limits, c.Policies.Default.Policy.PendingLimit = 1, Limits{Temp: limit, InFlight: limit / 4, SendTimeout: -1}, -1
+	for _, to := range []string{"t", "*"} {
+		simulate(t, to, func(t *testing.T) {
+			const limit = 400_000
+			r, spill := spillRig(t, 1000, func(c *Config) {
+				c.Shards, c.Limits, c.Policies.Default.Policy.PendingLimit = 1, Limits{Temp: limit, InFlight: limit / 4, SendTimeout: -1}, -1
+			})
+			a, topic := r.connect(""), topicNamed("t")
+			for range 50 {
+				a.subscribe(Spec{Destination: topic, Prefetch: 1})
+			}
+			r.b.current().shards[0].inbox.post(event{kind: evFunc, call: func() { time.Sleep(time.Millisecond) }}) // the burst outruns the shard
+			var err error
+			for i := 0; i < 1000 && err == nil; i++ {
+				err = a.c.Send(numbered(topicNamed(to), i), nil, nil)
+			}
+			wantKind(t, err, KindResourceLimit)
+			if r.quiet(); spill.Usage() > 2*limit {
+				t.Errorf("the burst has spilled %d bytes, and the limit is %d", spill.Usage(), limit)
+			}
 		})
-		a, topic := r.connect(""), topicNamed("t")
-		for range 50 {
-			a.subscribe(Spec{Destination: topic, Prefetch: 1})
+	}
+}
+
+func TestCommitToAWideTopicDoesNotFillTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := spillRig(t, 1<<20, func(c *Config) {
+			c.Shards, c.Limits = 1, Limits{Store: 4 << 20, Temp: 4 << 20, InFlight: 1 << 20, SendTimeout: -1}
+		})
+		a, b, wide, other := r.connect(""), r.connect("b"), topicNamed("wide"), topicNamed("other")
+		b.subscribe(Spec{Destination: other, DurableName: "s"})
+		b.sends(other, 1, 1)
+		tx, err := a.c.Begin()
+		r.must(err)
+		for i := range 60 {
+			a.subscribe(Spec{Destination: wide, Prefetch: 1})
+			a.send(numbered(wide, i), tx)
 		}
-		r.b.current().shards[0].inbox.post(event{kind: evFunc, call: func() { time.Sleep(time.Millisecond) }}) // the burst outruns the shard
-		var err error
-		for i := 0; i < 1000 && err == nil; i++ {
-			err = a.c.Send(numbered(topic, i), nil, nil)
-		}
-		wantKind(t, err, KindResourceLimit)
-		if r.quiet(); spill.Usage() > 2*limit {
-			t.Errorf("the burst has spilled %d bytes, and the limit is %d", spill.Usage(), limit)
-		}
+		r.b.current().shards[0].inbox.post(event{kind: evFunc, call: func() { time.Sleep(2 * usagePeriod) }})
+		tx.Commit(nil)
+		advance(usagePeriod) // the store is measured while the commit is in flight
+		b.sends(other, 2, 2)
 	})
 }
