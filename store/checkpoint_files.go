@@ -87,7 +87,7 @@ func (ix *index) summary(meta *metaRecord) (Summary, error) {
 	}
 	s := Summary{Applied: st.applied, Term: st.term, Scheduled: st.jobs}
 	for _, q := range st.queues {
-		if q.binned != nil {
+		if q.binned != nil || q.sub != nil && q.sub.Client == "" { // such a subscription holds the broker's own records
 			continue
 		}
 		if s.Queues++; q.sub != nil {

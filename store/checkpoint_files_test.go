@@ -24,6 +24,9 @@ func TestNewerThanPurge(t *testing.T) {
 	send := func(b *Batch) { b.Enqueue(Enqueue{Targets: []Target{{q, 0}}, Header: []byte("h")}) }
 	purge := func(b *Batch) { b.Bin(q, HowPurged, "", 1) }
 	do(func(b *Batch) { b.Level(BatchVersion) })
+	do(func(b *Batch) {
+		b.CreateQueue(KindSubscription, "internal", &Subscription{Name: "internal", Topic: "t"})
+	})
 	do(send)
 	do(purge)
 	do(send)
@@ -40,7 +43,7 @@ func TestNewerThanPurge(t *testing.T) {
 			t.Errorf("newer than %d: %v, %v, want %v", than, got, err, want)
 		}
 	}
-	if sum, err := Summarize(t.Context(), fs, "checkpoint", true, io.Discard); err != nil || sum.Queues != 1 || sum.Messages != 1 {
+	if sum, err := Summarize(t.Context(), fs, "checkpoint", true, io.Discard); err != nil || sum.Queues != 1 || sum.Subscriptions != 0 || sum.Messages != 1 {
 		t.Errorf("%+v, %v", sum, err)
 	}
 }
