@@ -320,3 +320,30 @@ func TestAbandonedBranchStaysRollbackOnly(t *testing.T) {
 		})
 	}
 }
+
+func TestResumedDeliveryIsReplacedAtTheByteLimit(t *testing.T) {
+	for name, test := range map[string]struct {
+		message func(message.Destination, string) *message.Message
+		change  func(*cluster)
+	}{
+		"failover": {stored, (*cluster).Crash},
+		"transfer": {volatile, (*cluster).Transfer},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			const limit = 10_000
+			k := newCluster(t, withPolicy(func(p *broker.Policy) { p.QueueBytes, p.Overflow = limit, broker.OverflowReject }))
+			c := k.connect(k.a, "")
+			first, next := test.message(q, "1"), test.message(q, "2")
+			first.Body, next.Body = make([]byte, limit*3/4), make([]byte, limit*3/4)
+			c.send(nil, first)
+			c.consume("q")
+			got := c.expect("1")
+			test.change(k)
+			tx := c.begin()
+			c.ack(tx, got...)
+			c.send(tx, next)
+			check(t, finish(t, tx.Commit))
+			c.expect("2")
+		})
+	}
+}

@@ -633,6 +633,7 @@ func (s *shard) adoptOne(box *mailbox, a *adoption, now int64) {
 	if m, ok := e.Value.(*message.Message); ok {
 		d.Destination, d.priority = box.destination(m), m.Priority
 		d.topic = box.topicCounters(d.Destination)
+		d.measure(m)
 		s.r.trace.delivered(d, m)
 	}
 	if !e.Volatile && (e.Missing > 0 || !box.policy().Advise.Consumed) { // a redelivery would take a header for the whole message
