@@ -13,11 +13,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// filters maps the symbolic and numeric descriptors of the supported filters to their kinds.
-var filters = map[any]string{
-	wire.Symbol("apache.org:selector-filter:string"): "selector", uint64(0x0000468C00000004): "selector",
-	wire.Symbol("apache.org:no-local-filter:list"): "no-local", uint64(0x0000468C00000003): "no-local",
-}
+// The symbolic and numeric descriptors of the supported filters.
+const (
+	selectorFilter, selectorFilterCode = wire.Symbol("apache.org:selector-filter:string"), uint64(0x0000468C00000004)
+	noLocalFilter, noLocalFilterCode   = wire.Symbol("apache.org:no-local-filter:list"), uint64(0x0000468C00000003)
+)
 
 // subscriptionSpec builds the subscription that an Attach requests. It also returns the source for
 // the Attach reply.
@@ -34,14 +34,14 @@ func (k *consumer) subscriptionSpec(a *wire.Attach) (broker.Spec, *wire.Source, 
 		if !ok {
 			continue
 		}
-		switch filters[d.Descriptor] {
-		case "selector":
+		switch d.Descriptor {
+		case selectorFilter, selectorFilterCode:
 			text, ok := d.Value.(string)
 			if !ok {
 				return spec, nil, newError(wire.InvalidField, "the selector must be a string, not %T", d.Value)
 			}
 			spec.Selector = text
-		case "no-local":
+		case noLocalFilter, noLocalFilterCode:
 			if shared {
 				continue // no-local does not apply, because other connections share the messages
 			}
@@ -102,10 +102,10 @@ func (k *consumer) resume(a *wire.Attach, spec broker.Spec) (broker.Spec, *wire.
 		source.Capabilities = append(source.Capabilities, sharedLink)
 	}
 	if d.NoLocal {
-		source.Filter = append(source.Filter, filter("no-local", "apache.org:no-local-filter:list", "NoLocalFilter{}"))
+		source.Filter = append(source.Filter, filter("no-local", noLocalFilter, "NoLocalFilter{}"))
 	}
 	if d.Selector != "" {
-		source.Filter = append(source.Filter, filter("jms-selector", "apache.org:selector-filter:string", d.Selector))
+		source.Filter = append(source.Filter, filter("jms-selector", selectorFilter, d.Selector))
 	}
 	return spec, source, nil
 }

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"bytes"
 	"testing"
 
 	"github.com/quorate/quorate/amqp/wire"
@@ -69,6 +70,31 @@ func TestRestoredSession(t *testing.T) {
 			if id, _ := p.transfer(); id != i {
 				t.Errorf("delivery %d has the id %d", i, id)
 			}
+		}
+	})
+}
+
+func TestFilterWithABinaryDescriptorIsNotApplied(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, withoutSASL)
+		p := open(t, address, "c")
+		p.write(receiver(0, wire.Source{Address: wire.Some("q"), Filter: wire.Map{{Key: wire.Symbol("f"), Value: wire.Described{Descriptor: []byte("x")}}}}))
+		if source := want[*wire.Attach](p).Source; source == nil || len(source.Filter) > 0 {
+			t.Errorf("got the source %v, want one without a filter", source)
+		}
+	})
+}
+
+// The reply to an Attach repeats its target, so the broker must not accept a value that it cannot encode.
+func TestArrayWithTwoDescriptorsIsRefused(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		const placeholder, array = "12345678", "\xe0\x08\x01\x00\x53\x01\x00\x53\x02\x41"
+		_, address := serve(t, broker.Config{}, withoutSASL)
+		p, a := open(t, address, "c"), receiver(0, wire.Source{Address: wire.Some("q")})
+		a.Target = &wire.Target{DynamicNodeProperties: wire.Map{{Key: wire.Symbol("k"), Value: placeholder}}}
+		p.raw(bytes.Replace(wire.AppendFrame(nil, 0, a, nil), wire.AppendValue(nil, placeholder), []byte(array), 1))
+		if err := want[*wire.Close](p).Error; err == nil || err.Condition != "amqp:decode-error" {
+			t.Errorf("got %v, want a decode error", err)
 		}
 	})
 }

@@ -80,7 +80,9 @@ func (d *decoder) array(code byte) Array {
 	var descriptor any
 	if elementCode == codeDescribed {
 		descriptor = d.value()
-		elementCode = d.u8()
+		if elementCode = d.u8(); elementCode == codeDescribed { // AppendValue could not encode such elements
+			d.fail("an array with more than one descriptor is not supported")
+		}
 	}
 	a := make(Array, 0, count)
 	for len(a) < count && d.problem == "" {
