@@ -248,3 +248,23 @@ func TestSubscriptionsResumeAboveMaxDestinations(t *testing.T) {
 		c.expect("1")
 	})
 }
+
+func TestChangeOfMasterCreatesNoAwaitedTopic(t *testing.T) {
+	for name, change := range map[string]func(*cluster){"failover": (*cluster).Crash, "transfer": (*cluster).Transfer} {
+		simulate(t, name, func(t *testing.T) {
+			guard, removed := guardFor("r,w"), topic("removed")
+			guard.Permissions.Entries = []access.Entry{{Kind: access.Topic, Pattern: removed.Name, Read: []string{"r"}, Write: []string{"w"}}}
+			k := newCluster(t, broker.Config{Access: func() *access.Guard { return guard }})
+			c, err := dial(t, k.a.Broker(), ann)
+			check(t, err)
+			c.subscribe(broker.Spec{Destination: removed, Resumed: true})
+			change(k)
+			wantKind(t, await(t, c.post(volatile(removed, "refused"), nil)), broker.KindSecurity)
+			operator, err := dial(t, k.Broker, broker.ConnInfo{Trusted: true})
+			check(t, err)
+			operator.send(nil, volatile(removed, "creates the topic"))
+			c.expect("creates the topic")
+			c.alive()
+		})
+	}
+}

@@ -133,7 +133,7 @@ func (x *export) addClients() {
 	}
 	for c, list := range subs {
 		for _, s := range list {
-			if s.live != nil {
+			if s.live != nil && !s.onlyAwaitsTopic() {
 				addSub(c, s, false)
 			}
 		}
@@ -156,6 +156,12 @@ func (x *export) addClients() {
 		}
 		x.report.Temporary++
 	}
+}
+
+// onlyAwaitsTopic reports whether a live subscription has neither its topic nor a backlog. The import would create
+// that topic, although the user may not. The registry's lock is held.
+func (s *Subscription) onlyAwaitsTopic() bool {
+	return s.awaitsTopic && s.conn.r.registry.topics[s.spec.Destination.Name] == nil && s.box.stats.volatile.Load() == 0
 }
 
 // snapshot returns the mailboxes that have volatile messages.
