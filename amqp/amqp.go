@@ -125,8 +125,7 @@ func (o Options) withDefaults() Options {
 // operator.
 func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
 	c := newConnection(conn, b, o.withDefaults())
-	stop := context.AfterFunc(ctx, func() { c.End(nil) })
-	defer stop()
+	defer c.EndWith(ctx)()
 	if c.handshake() {
 		if c.bc != nil {
 			c.OnDismiss(c.dismiss)

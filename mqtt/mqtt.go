@@ -113,8 +113,7 @@ var connectionCount atomic.Uint64
 // Established(), Serve calls it once the client has logged in.
 func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
 	c := newConnection(ctx, conn, b, o.withDefaults())
-	stop := context.AfterFunc(ctx, func() { c.end(nil) })
-	defer stop()
+	defer c.EndWith(ctx)()
 	c.read()
 	<-c.Over
 	c.cleanUp()

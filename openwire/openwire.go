@@ -137,8 +137,7 @@ func (o Options) withDefaults() Options {
 // method Fault(error), Serve calls it with client errors that the operator should see.
 func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
 	c := newConnection(conn, b, o.withDefaults())
-	stop := context.AfterFunc(ctx, func() { c.End(nil) })
-	defer stop()
+	defer c.EndWith(ctx)()
 	if err := c.offer(); err != nil {
 		c.End(err)
 	}

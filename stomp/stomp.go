@@ -107,8 +107,7 @@ var connectionCount atomic.Uint64
 // Established(), Serve calls it once the client has logged in.
 func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
 	s := newSession(conn, b, o.withDefaults())
-	stop := context.AfterFunc(ctx, func() { s.End(nil) })
-	defer stop()
+	defer s.EndWith(ctx)()
 	s.read()
 	<-s.Over
 	s.CleanUp()
