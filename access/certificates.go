@@ -145,6 +145,7 @@ func (g *Guard) NeedsPassword(withTLS bool) bool {
 // users.
 type Certificates struct {
 	file     string
+	source   string            // see filePair
 	subjects map[string]string // by user, as written in the file
 	users    map[string]string // by subject
 	patterns []pattern

@@ -125,6 +125,7 @@ func (c *Configured) files(from Reading) (Checker, []Remark, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	files.source = f.source
 	return files, remarks, nil
 }
 
@@ -137,14 +138,16 @@ func (c *Configured) certificates(from Reading) (Checker, []Remark, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	certificates.source = f.source
 	return certificates, remarks, nil
 }
 
 // A filePair is a users file and a groups file.
 type filePair struct {
-	names [2]string
-	data  [2][]byte
-	open  func(string) (string, error) // decrypts a value
+	source string // the path of the users file without the directory of login.config, which may differ between nodes
+	names  [2]string
+	data   [2][]byte
+	open   func(string) (string, error) // decrypts a value
 }
 
 // readFilePair reads a users file and a groups file. The arguments users and groups are the module
@@ -171,6 +174,7 @@ func (c *Configured) readFilePair(from Reading, users, groups string) (f filePai
 			return f, fmt.Errorf("%s: %w", option, err)
 		}
 	}
+	f.source = filepath.ToSlash(strings.TrimPrefix(f.names[0], filepath.Clean(from.Dir)+string(filepath.Separator)))
 	algorithm, _ := c.Option("algorithm")
 	f.open = func(value string) (string, error) { return from.Decrypt(algorithm, value) }
 	return f, nil

@@ -202,6 +202,7 @@ func (g Guest) name() string { return guestModule }
 // Files implements the PropertiesLoginModule.
 type Files struct {
 	file      string // path of the users file
+	source    string // see filePair
 	passwords map[string]secret
 	decoy     decoy
 	groupsOf  map[string][]string

@@ -3,6 +3,8 @@ package access
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,7 +27,8 @@ type record struct {
 	Groups  []string `json:"groups,omitempty"` // the groups that LDAP and token modules reported at login
 	LDAP    bool     `json:"ldap,omitempty"`   // an LDAP module accepted the login; earlier releases omit it
 
-	Names map[int]string `json:"names,omitempty"` // by module, if a certificate has another name there than User
+	Sources []string       `json:"sources,omitempty"` // by module; see userSource. Earlier releases omit it.
+	Names   map[int]string `json:"names,omitempty"`   // by module, if a certificate has another name there than User
 }
 
 // The classes of login modules.
@@ -50,9 +53,28 @@ func isDirectory(c Checker) bool {
 	return is
 }
 
+// userSource identifies the users of a module, at any position of a chain and on any node.
+func userSource(c Checker) string {
+	text := classOf(c)
+	switch c := c.(type) {
+	case *Files:
+		text += cmp.Or(c.source, c.file)
+	case *Certificates:
+		text += cmp.Or(c.source, c.file)
+	case *Directory:
+		text += fmt.Sprint(slices.Sorted(slices.Values(c.urls)), c.root, c.users)
+	case *tokens:
+		text += fmt.Sprint(c.verifier.Issuer, c.verifier.Audiences)
+	}
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:4])
+}
+
 // Record encodes the identity as text, which can be stored with work that runs after the user has
 // disconnected. [Guard.Resume] converts the text back to an Identity.
-func (id *Identity) Record() string {
+func (id *Identity) Record() string { return id.record().String() }
+
+func (id *Identity) record() record {
 	r := record{User: id.User, Guest: !id.Proven(), Certified: id.method.certified, Names: map[int]string{}}
 	for i, m := range id.method.chain {
 		class := classOf(m.Check)
@@ -66,11 +88,11 @@ func (id *Identity) Record() string {
 			}
 			class = strings.ToUpper(class)
 		}
-		r.Modules += class
+		r.Modules, r.Sources = r.Modules+class, append(r.Sources, userSource(m.Check))
 	}
 	slices.Sort(r.Groups)
 	r.Groups = slices.Compact(r.Groups)
-	return r.String()
+	return r
 }
 
 // String returns the stored form.
@@ -101,8 +123,9 @@ func (id *Identity) Matches(text string) bool {
 // returns nil if that user can no longer log in. Groups that are defined in files are looked up
 // again. Groups from LDAP or a token are taken from the record, so Resume never waits for the
 // network.
-func (g *Guard) Resume(text string) *Identity {
-	r := parseRecord(text)
+func (g *Guard) Resume(text string) *Identity { return g.resume(parseRecord(text)) }
+
+func (g *Guard) resume(r record) *Identity {
 	switch l := g.Login.(type) {
 	case *Users:
 		if r.Guest {
@@ -208,9 +231,45 @@ func shareUsers(a, b Checker) bool {
 	return a.name() == b.name()
 }
 
-// acceptedBy reports whether module i of a chain accepted the recorded login. If the chain has changed
-// since the login, modules are matched by class instead of by position.
+// position returns the position that module i of a chain had at the recorded login, or i and false if that is unknown.
+func (r record) position(chain Modules, i int) (int, bool) {
+	source := userSource(chain[i].Check)
+	earlier := 0 // modules with the same source keep their order
+	for _, m := range chain[:i] {
+		if userSource(m.Check) == source {
+			earlier++
+		}
+	}
+	for at := range min(len(r.Sources), len(r.Modules)) {
+		if r.Sources[at] == source {
+			if earlier--; earlier < 0 {
+				return at, true
+			}
+		}
+	}
+	return i, false
+}
+
+// acceptedBy reports whether module i of a chain accepted the recorded login. A module that the record does not know
+// can only stand in for one that has left the chain, as after a change of a file's name or a server's address.
 func (r record) acceptedBy(chain Modules, i int) bool {
+	if len(r.Sources) == 0 || len(r.Sources) != len(r.Modules) {
+		return r.acceptedByClass(chain, i)
+	}
+	accepted := strings.ToUpper(classOf(chain[i].Check))[0]
+	if at, known := r.position(chain, i); known {
+		return r.Modules[at] == accepted
+	}
+	for at, source := range r.Sources {
+		if r.Modules[at] == accepted && !slices.ContainsFunc(chain, func(m Module) bool { return userSource(m.Check) == source }) {
+			return (r.LDAP || !isDirectory(chain[i].Check)) && r.acceptedByClass(chain, i)
+		}
+	}
+	return false
+}
+
+// acceptedByClass matches modules by position, or by class if the classes of the chain have changed since the login.
+func (r record) acceptedByClass(chain Modules, i int) bool {
 	classes, directories := "", 0
 	for _, module := range chain {
 		if classes += classOf(module.Check); isDirectory(module.Check) {
@@ -243,7 +302,8 @@ func (m Modules) resume(r record) *Identity {
 		case class == externalModule:
 			answers[i] = answer{verdict: passed, user: r.User, groups: r.Groups}
 		case class == listModule:
-			answers[i] = c.find(cmp.Or(r.Names[i], r.User))
+			at, _ := r.position(m, i)
+			answers[i] = c.find(cmp.Or(r.Names[at], r.User))
 		default:
 			answers[i] = c.recheck(r.User, answer{})
 		}

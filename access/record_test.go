@@ -54,6 +54,9 @@ func TestResume(t *testing.T) {
 		"module added":              {"ann", "pw", Modules{sales}, Modules{remote, sales}, "sales"},
 		"removed, guests allowed":   {"ann", "pw", Modules{sales, guest}, Modules{empty, guest}, ""},
 		"removed, a namesake stays": {"ann", "pw", Modules{sales, namesake}, Modules{empty, namesake}, ""},
+		"reordered":                 {"ann", "pw", Modules{sales, namesake}, Modules{namesake, sales}, "sales"},
+		"a namesake is added":       {"ann", "pw", Modules{sales}, Modules{namesake, sales}, "sales"},
+		"only a namesake's module":  {"ann", "pw", Modules{sales, namesake}, Modules{namesake}, ""},
 		"guest with a user's name":  {"ann", "wrong", Modules{sales, guest}, Modules{sales, guest}, "guests"},
 		"external":                  {"ann", "external", Modules{sales, remote}, Modules{sales, remote}, "remote"},
 		"external module removed":   {"ann", "external", Modules{sales, remote}, Modules{sales}, ""},
@@ -115,6 +118,27 @@ func TestRecordOfName(t *testing.T) {
 		text := g.RecordOfName(c.user)
 		if id := g.Resume(text); id == nil || strings.Join(id.Groups, ",") != c.want || (g.Refresher(text) != nil) != c.asksLDAP {
 			t.Errorf("%s: the record %s resumes as %+v", name, text, id)
+		}
+	}
+}
+
+func TestRecordFollowsItsExternalModule(t *testing.T) {
+	staff, partners := Module{Sufficient, &Directory{users: lookup{base: "ou=staff"}}}, Module{Sufficient, &Directory{users: lookup{base: "ou=partners"}}}
+	token := Module{Sufficient, new(tokens)}
+	for name, c := range map[string]struct {
+		then, now Modules // the first module of then has accepted the login
+		want      []bool
+	}{
+		"two directories":       {Modules{staff, partners}, Modules{partners, staff}, []bool{false, true}},
+		"token and directory":   {Modules{token, staff}, Modules{staff, token}, []bool{false, true}},
+		"directory for a token": {Modules{token}, Modules{staff}, []bool{false}},
+		"changed directory":     {Modules{staff}, Modules{partners}, []bool{true}},
+	} {
+		id := Identity{User: "ann", method: loginMethod{chain: c.then, answers: []answer{{verdict: passed}}}}
+		for i, want := range c.want {
+			if got := parseRecord(id.Record()).acceptedBy(c.now, i); got != want {
+				t.Errorf("%s: module %d has accepted the login: %v, want %v", name, i, got, want)
+			}
 		}
 	}
 }
