@@ -8,6 +8,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -60,6 +62,7 @@ type Context struct {
 	host     string          // host name that other nodes verify in the certificate; empty if there are no other nodes
 	files    filewatch.Files // state of the files at the first load
 	material atomic.Pointer[material]
+	clients  sync.Map // the verified chain of each open revocable
 }
 
 // Open reads the files. An error is a *FileError.
@@ -99,11 +102,12 @@ func (c *Context) Remarks(now time.Time) []Remark {
 func (c *Context) Config(t Terms) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12, // overridden by the configuration that GetConfigForClient returns
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.material.Load().config(&t), nil },
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) { return c.config(&t, hello.Conn), nil },
 	}
 }
 
-func (m *material) config(t *Terms) *tls.Config {
+func (c *Context) config(t *Terms, conn net.Conn) *tls.Config {
+	m := c.material.Load()
 	cfg := &tls.Config{
 		Certificates: m.certificates, CipherSuites: t.Ciphers, ClientCAs: m.pool,
 		DynamicRecordSizingDisabled: true, // small initial records help only web pages, which are rendered incrementally
@@ -121,22 +125,32 @@ func (m *material) config(t *Terms) *tls.Config {
 		if len(s.PeerCertificates) == 0 {
 			return nil
 		}
-		return m.verify(s.PeerCertificates, time.Now())
+		chain, err := m.verify(s.PeerCertificates, time.Now())
+		if err != nil || m.revoked == nil {
+			return err
+		}
+		return c.track(conn, chain)
 	}
 	return cfg
 }
 
-// verify verifies a client's certificate chain.
-func (m *material) verify(chain []*x509.Certificate, now time.Time) error {
-	return m.verifyChain(chain, m.pool, now, x509.ExtKeyUsageClientAuth)
+// verify verifies a client's certificate chain. The result is that of trustedChain.
+func (m *material) verify(chain []*x509.Certificate, now time.Time) ([]*x509.Certificate, error) {
+	return m.trustedChain(chain, m.pool, now, x509.ExtKeyUsageClientAuth)
 }
 
 // verifyChain verifies that a certificate chain is trusted, not revoked, and valid for at least one
 // of uses. If roots is nil, the system CAs are used.
 func (m *material) verifyChain(chain []*x509.Certificate, roots *x509.CertPool, now time.Time, uses ...x509.ExtKeyUsage) error {
+	_, err := m.trustedChain(chain, roots, now, uses...)
+	return err
+}
+
+// trustedChain is verifyChain, and also returns the certificates from the leaf to the trusted one.
+func (m *material) trustedChain(chain []*x509.Certificate, roots *x509.CertPool, now time.Time, uses ...x509.ExtKeyUsage) ([]*x509.Certificate, error) {
 	leaf := chain[0]
 	if m.trusts(leaf) {
-		return m.revoked.listed(leaf)
+		return chain[:1], m.revoked.listed(leaf)
 	}
 	others := x509.NewCertPool()
 	for _, c := range chain[1:] {
@@ -144,17 +158,17 @@ func (m *material) verifyChain(chain []*x509.Certificate, roots *x509.CertPool, 
 	}
 	chains, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: others, CurrentTime: now, KeyUsages: uses})
 	if err != nil {
-		return fmt.Errorf("the certificate of %s: %w", leaf.Subject, withoutCurrentTime(err))
+		return nil, fmt.Errorf("the certificate of %s: %w", leaf.Subject, withoutCurrentTime(err))
 	}
 	if m.revoked == nil {
-		return nil
+		return chains[0], nil
 	}
 	for _, c := range chains {
 		if err = m.revoked.check(c, now); err == nil {
-			return nil
+			return c, nil
 		}
 	}
-	return err
+	return nil, err
 }
 
 // withoutCurrentTime removes the current time from an expiry error. Logs suppress repeated errors

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/filewatch"
 )
 
-// Watch reloads the files when they change, until ctx is done. Open connections are not affected.
+// Watch reloads the files when they change, until ctx is done. It closes the connections of revoked clients.
 // Watch also logs a warning when a certificate is about to expire.
 func (c *Context) Watch(ctx context.Context, log *slog.Logger) {
 	w := c.watcher(log)
@@ -67,6 +67,7 @@ func (w *watcher) read() bool {
 	}
 	w.lastError = ""
 	changes := m.changes(w.c.material.Swap(m))
+	w.c.closeRevoked()
 	const most = 10
 	switch {
 	case changes == nil:

@@ -3,12 +3,14 @@ package sslcontext
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 )
@@ -118,6 +120,14 @@ func (r revocations) listed(c *x509.Certificate) error {
 	return nil
 }
 
+// anyListed is listed for all certificates of a chain.
+func (r revocations) anyListed(chain []*x509.Certificate) (err error) {
+	for _, c := range chain {
+		err = cmp.Or(err, r.listed(c))
+	}
+	return err
+}
+
 // covered returns an error unless a certificate's issuer has a complete list that is valid now.
 func (r revocations) covered(c, issuer *x509.Certificate, now time.Time) error {
 	cause := errors.New("there is no certificate revocation list from its issuer")
@@ -149,4 +159,29 @@ func (r revocations) expiryWarnings(now time.Time) (out []string) {
 		}
 	}
 	return out
+}
+
+// A revocable is an accepted connection, below TLS, that ends when its client's certificate is revoked.
+type revocable interface {
+	Context() context.Context // ends with the connection
+	Abort(reason error)
+}
+
+// track records the verified chain of a connection for closeRevoked. It fails if a reload has revoked the chain
+// during the handshake.
+func (c *Context) track(conn net.Conn, chain []*x509.Certificate) error {
+	if r, ok := conn.(revocable); ok {
+		c.clients.Store(r, chain)
+		context.AfterFunc(r.Context(), func() { c.clients.Delete(r) })
+	}
+	return c.material.Load().revoked.anyListed(chain)
+}
+
+// closeRevoked closes the connections of revoked clients. An expired list or certificate closes none.
+func (c *Context) closeRevoked() {
+	for conn, chain := range c.clients.Range {
+		if err := c.material.Load().revoked.anyListed(chain.([]*x509.Certificate)); err != nil {
+			conn.(revocable).Abort(err)
+		}
+	}
 }

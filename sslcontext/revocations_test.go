@@ -57,7 +57,7 @@ func TestEveryRevocationListCounts(t *testing.T) {
 		s := Settings{TrustStore: File{Path: ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert, c.trusted.Cert))}, Revoked: ca.File(t, dir, "revoked", c.lists)}
 		m, err := load(&s)
 		if err == nil {
-			err = m.verify(c.client.Chain(), now)
+			_, err = m.verify(c.client.Chain(), now)
 			if remarks := m.expiryWarnings(&s, now); len(remarks) > 0 {
 				t.Errorf("%s: unexpected remarks %v", name, remarks)
 			}

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -27,6 +28,7 @@ var errHandshakeTooLong = fmt.Errorf("the client sent more than %d bytes", maxHa
 // rawConn is the connection underneath TLS. It enforces maxHandshakeBytes and closeAlertTimeout.
 type rawConn struct {
 	net.Conn
+	owner     *Conn
 	remaining int // bytes still allowed during the handshake; -1 after the handshake
 	closing   atomic.Bool
 }
@@ -56,10 +58,19 @@ func (b *rawConn) SetWriteDeadline(t time.Time) error {
 // NetConn returns the underlying connection.
 func (b *rawConn) NetConn() net.Conn { return b.Conn }
 
+// Context returns a context that ends with the connection.
+func (b *rawConn) Context() context.Context { return b.owner.ctx }
+
+// Abort closes the connection. Package sslcontext calls it when the client's certificate is revoked.
+func (b *rawConn) Abort(reason error) {
+	b.owner.Fault(reason)
+	b.owner.closeSocket()
+}
+
 // wrapTLS wraps an accepted connection in TLS if the server is configured for it.
 func (c *Conn) wrapTLS() {
 	if c.server.cfg.TLS != nil {
-		c.raw = &rawConn{Conn: c.Conn, remaining: maxHandshakeBytes}
+		c.raw = &rawConn{Conn: c.Conn, owner: c, remaining: maxHandshakeBytes}
 		c.Conn = tls.Server(c.raw, c.server.cfg.TLS)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/ca"
+	"github.com/quorate/quorate/sslcontext"
 )
 
 // serveTLS is like serve, but with TLS. It also returns a client configuration that accepts the
@@ -115,6 +116,40 @@ func TestClosingAStalledClient(t *testing.T) {
 		_ = c.closeWithAlert()
 		if took := time.Since(begin); took > closeAlertTimeout {
 			t.Errorf("closing took %v", took)
+		}
+	})
+}
+
+func TestRevocationClosesOnlyItsConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		root, dir, end := ca.New(t, "root"), t.TempDir(), time.Now().Add(time.Hour)
+		certificates, err := sslcontext.Open(sslcontext.Settings{Revoked: ca.File(t, dir, "crl.pem", root.Revoke(t, end)),
+			KeyStore:   sslcontext.File{Path: ca.File(t, dir, "broker.pem", root.Issue(t, "broker").PEM(t))},
+			TrustStore: sslcontext.File{Path: ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		go certificates.Watch(t.Context(), slog.New(slog.DiscardHandler))
+		var log buffer
+		s := New(Config{TLS: certificates.Config(sslcontext.Terms{Need: true}), LoginTimeout: time.Hour, Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
+		defer s.Close()
+		ann, late := root.Issue(t, "ann"), root.Issue(t, "late")
+		for _, p := range []*ca.Pair{ann, root.Issue(t, "bob"), late} {
+			c := tls.Client(dialPipe(t, s), &tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+				if p == late { // the list changes during this handshake
+					ca.File(t, dir, "crl.pem", root.Revoke(t, end, ann, late))
+					time.Sleep(time.Minute)
+				}
+				return &tls.Certificate{Certificate: [][]byte{p.Cert.Raw}, PrivateKey: p.Key}, nil
+			}})
+			if err := c.Handshake(); err != nil {
+				t.Fatal(err)
+			}
+			go func() { _, _ = io.Copy(io.Discard, c) }()
+			synctest.Wait()
+		}
+		if open := s.Conns(); len(open) != 1 || open[0].TLS().PeerCertificates[0].Subject.CommonName != "bob" || !strings.Contains(log.String(), "CN=ann was revoked") {
+			t.Errorf("%d connections are open; log: %s", len(open), log.String())
 		}
 	})
 }
