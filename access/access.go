@@ -12,6 +12,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 )
 
@@ -21,7 +22,18 @@ type Guard struct {
 	Permissions *Permissions // nil allows every authenticated user everything
 
 	Directory *DirectoryMap // LDAP source of Permissions; nil if they come from the configuration
+
+	bound *Guard // must allow each login and operation too; see Within
 }
+
+// Within returns a guard that accepts only the users and operations that both g and an earlier guard allow. Each of
+// the two applies its own groups. If earlier is a result of Within, its bound applies instead.
+func (g *Guard) Within(earlier *Guard) *Guard {
+	return &Guard{Login: g.Login, Permissions: cmp.Or(g.Permissions, earlier.Permissions), bound: cmp.Or(earlier.bound, earlier)}
+}
+
+// awaitsReload is the cause of a refusal by Guard.bound.
+const awaitsReload = "new users and permissions wait for 'quorate config reload'"
 
 // AskingDirectory returns a guard whose permissions come from an LDAP server. The guard denies all
 // operations. Call [Guard.Renewed] to load the permissions.
@@ -133,6 +145,9 @@ func (g *Guard) Open() bool { return g.Login.open() }
 // whether the user exists.
 func (g *Guard) Enter(a Attempt) (*Identity, error) {
 	id := g.Login.Login(&a)
+	if id != nil && g.bound != nil && g.bound.resume(id.record()) == nil {
+		id, a.err = nil, errors.New(awaitsReload)
+	}
 	if id == nil {
 		no := &Refusal{Text: cmp.Or(a.clientError, fmt.Sprintf("User name [%s] or password is invalid.", cmp.Or(a.User, "null")))}
 		if a.err != nil {
@@ -146,22 +161,25 @@ func (g *Guard) Enter(a Attempt) (*Identity, error) {
 // Check returns a *Refusal if id lacks the permission for a destination. For a wildcard
 // subscription, the caller must also check each matching destination.
 func (g *Guard) Check(id *Identity, right Right, d Destination) error {
-	if g.Permissions == nil {
-		return nil
-	}
-	return refusal(g.Permissions.Ask(id, right, d), id, right, d)
+	return g.check((*Permissions).Ask, id, right, d)
 }
 
 // CheckAll is like Check, but for a wildcard name: it requires the permission on every destination
 // that the name can match. It is for operations that do not check each matching destination.
 func (g *Guard) CheckAll(id *Identity, right Right, d Destination) error {
+	return g.check((*Permissions).AskAll, id, right, d)
+}
+
+func (g *Guard) check(ask func(*Permissions, *Identity, Right, Destination) Answer, id *Identity, right Right, d Destination) error {
 	if g.Permissions == nil {
 		return nil
 	}
-	return refusal(g.Permissions.AskAll(id, right, d), id, right, d)
-}
-
-func refusal(a Answer, id *Identity, right Right, d Destination) error {
+	a := ask(g.Permissions, id, right, d)
+	if a.Allowed && g.bound != nil {
+		if before := g.bound.resume(id.record()); before == nil || g.bound.check(ask, before, right, d) != nil {
+			a = Answer{By: awaitsReload}
+		}
+	}
 	if a.Allowed {
 		return nil
 	}

@@ -28,6 +28,7 @@ type accessState struct {
 	ldapMap     *access.DirectoryMap     // nil if the permissions are in the file
 	realm       string                   // the login.config entry of a JAAS plugin
 	sslRealm    string                   // the entry that a jaasDualAuthenticationPlugin uses for TLS connections
+	outgoing    []*tls.Config            // for LDAP servers and token issuers
 	files       []string
 	missing     []string // property files and imports that cannot be read
 }
@@ -189,7 +190,25 @@ func (l *loader) applyJavaTrust(cfg *tls.Config) error {
 			l.target.access.files = append(l.target.access.files, f.Path)
 		}
 	}
+	l.target.access.outgoing = append(l.target.access.outgoing, cfg)
 	return client.Apply(cfg)
+}
+
+// applyRevocations applies crlPath to the connections to LDAP servers and token issuers. The <sslContext> may follow
+// the plugins in the file.
+func (l *loader) applyRevocations() {
+	a := &l.target.access
+	if l.target.ssl.Revoked == "" || len(a.outgoing) == 0 {
+		return
+	}
+	client := sslcontext.Client{Revoked: l.resource(l.target.ssl.Revoked)}
+	a.files = append(a.files, client.Revoked)
+	for _, cfg := range a.outgoing {
+		if err := client.Apply(cfg); err != nil {
+			l.amend("ssl."+sslcontext.CRLPath, Refused, err.Error())
+			return
+		}
+	}
 }
 
 // readAccess reads a file of users or groups and records it for Config.AccessFiles.
@@ -302,6 +321,7 @@ func (l *loader) permissionDestinations(e *element) []Destination {
 
 // resolveAccess combines the login plugin and the permissions into Config.Access.
 func (l *loader) resolveAccess() {
+	l.applyRevocations()
 	a := &l.target.access
 	if a.login != nil || l.target.cfg.Console.Users != nil {
 		l.target.cfg.AccessFiles, l.target.cfg.AccessMissing = a.files, a.missing

@@ -159,13 +159,11 @@ func (c *Config) singleValues() valueMap {
 	v["messaging.sendToDlqIfMaxRetriesExceeded"] = value{text: strconv.FormatBool(c.Messaging.DropExceeded == 0)}
 	v["messaging.fallbackToDeadLetter"] = value{text: strconv.FormatBool(c.Messaging.DropUnmatched == 0)}
 	w := &c.Report().written
-	policy, addresses := *cmp.Or(c.Console.Policy, new(webaccess.Policy)), w.addresses
+	policy := *cmp.Or(c.Console.Policy, new(webaccess.Policy))
 	if c.Access != nil || c.Console.Users != nil {
 		policy.Jolokia = nil // it is reloaded with the users
-	} else {
-		addresses = slices.Concat(addresses, w.jolokiaHosts)
 	}
-	v["console.restrictions"] = value{text: format(reflect.ValueOf(&policy)).text + strings.Join(addresses, " "), secret: true} // response headers may hold secrets
+	v["console.restrictions"] = value{text: format(reflect.ValueOf(&policy)).text + strings.Join(w.addresses, " "), secret: true} // response headers may hold secrets
 
 	// Values that follow from the machine may change while the node runs, for example with the size of the disk.
 	for name, percent := range map[string]int{"usage.memory": w.percents.memory, "usage.store": w.percents.store, "usage.temp": w.percents.temp} {

@@ -114,7 +114,7 @@ func (l *loader) jolokiaHosts(p *webaccess.Jolokia, section *element) {
 	p.Hosts = append([]webaccess.Addresses{}, p.Hosts...)
 	for _, e := range l.childrenNamed(section, "host") {
 		set, err := webaccess.ParseAddresses(trimmedText(e))
-		l.report.written.jolokiaHosts = append(l.report.written.jolokiaHosts, trimmedText(e))
+		p.Remote = append(p.Remote, trimmedText(e))
 		if err != nil || trimmedText(e) == "" {
 			l.finding(e, Ignored, fmt.Sprintf("%q allows no client: host names are not resolved, so write an address or a network", clip(trimmedText(e))))
 			continue

@@ -26,8 +26,8 @@ func (r *Report) Files() []string {
 
 // written holds inputs that a Config has only in a form that cannot be compared between two loads.
 type written struct {
-	percents                percents // the limits that are a share of this machine's memory or disk
-	heap                    int64    // -Xmx
-	addresses, jolokiaHosts []string // the address sets of jetty.xml and of jolokia-access.xml
-	plaintexts              []string // the decrypted values, which are never shown
+	percents   percents // the limits that are a share of this machine's memory or disk
+	heap       int64    // -Xmx
+	addresses  []string // the address sets of jetty.xml
+	plaintexts []string // the decrypted values, which are never shown
 }

@@ -68,7 +68,8 @@ func (l *loader) resolveTLS() {
 	follows := (s.TrustStore.Path != "" || s.Revoked != "" || jvmTrust) &&
 		slices.ContainsFunc(cfg.Store.Follow, func(url string) bool { return strings.HasPrefix(url, "https:") })
 	if !slices.ContainsFunc(cfg.Transports, encrypted) && !cfg.Store.TLS && !zk && !follows {
-		if s.line != 0 && !slices.ContainsFunc(cfg.Networks, func(n Network) bool { return n.secure() }) {
+		forLogins := s.Revoked != "" && len(l.target.access.outgoing) > 0
+		if s.line != 0 && !forLogins && !slices.ContainsFunc(cfg.Networks, func(n Network) bool { return n.secure() }) {
 			l.report.add(Finding{Line: s.line, What: "<sslContext>", Warning: true, Reason: "no connector uses it, and replication does not either: use ssl:// or stomp+ssl:// in a connector, or bind=\"ssl://…\""})
 		}
 		return

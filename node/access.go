@@ -86,7 +86,7 @@ func (w *accessWatch) poll() {
 		return // the reload may have seen a partial change
 	}
 	if err == nil {
-		_, err = w.apply(cfg)
+		err = w.applyWithoutRoutes(cfg)
 	}
 	if err != nil {
 		if text := err.Error(); text != w.lastErr {
@@ -103,6 +103,38 @@ func (w *accessWatch) poll() {
 	}
 }
 
+// applyWithoutRoutes is apply for files whose routes are not reloaded. A new permission may be safe only with the routes
+// of the same edit, so it waits for them. A revocation never waits.
+func (w *accessWatch) applyWithoutRoutes(cfg *config.Config) error {
+	old, next := w.n.guard.Load(), *cfg
+	inFiles := old != nil && old.Permissions != nil && old.Directory == nil && cfg.Access != nil && cfg.Access.Directory == nil
+	waits := inFiles && routesOf(cfg) != routesOf(w.n.running.Load().cfg)
+	if waits {
+		next.Access = cfg.Access.Within(old)
+	}
+	changes, err := w.apply(&next)
+	if waits && len(changes) > 0 {
+		w.n.log.Warn("New users and permissions wait for 'quorate config reload', because the virtual destinations, dead letter strategies or network connectors have changed too")
+	}
+	return err
+}
+
+// routesOf returns the settings that pass messages to other destinations, as comparable text.
+func routesOf(cfg *config.Config) string {
+	parts, policies := cfg.Fingerprints(), cfg.Messaging.Policies
+	text := parts["virtual destinations"] + parts["network connectors"]
+	if p := cfg.Messaging.DefaultPolicy; p != nil {
+		policies = append(slices.Clip(policies), *p)
+	}
+	standard := config.PolicyOf("", "").DeadLetter
+	if slices.ContainsFunc(policies, func(p config.Policy) bool { return p.DeadLetter != standard }) {
+		for i := range policies { // an entry without a strategy can override an entry with one
+			text += fmt.Sprintln(policies[i].Kind, policies[i].Pattern, policies[i].DeadLetter)
+		}
+	}
+	return text
+}
+
 // apply puts the logins and permissions of cfg into effect. After an error, nothing has changed.
 func (w *accessWatch) apply(cfg *config.Config) (changes []console.ConfigChange, err error) {
 	if err := w.checkComplete(cfg); err != nil {
@@ -116,9 +148,7 @@ func (w *accessWatch) apply(cfg *config.Config) (changes []console.ConfigChange,
 	}
 	w.n.useTokenIssuers(cfg)
 	policy := *cmp.Or(cfg.Console.Policy, new(webaccess.Policy))
-	if old := w.n.latestPolicy.Load(); old != nil && policy.Jolokia == nil { // the file may be missing for a moment
-		policy.Jolokia = old.Jolokia
-	}
+	policy.Jolokia = cmp.Or(policy.Jolokia, w.n.jolokiaRules()) // the file may be missing for a moment
 	w.n.latestPolicy.Store(&policy)
 	if w.n.realm.Load() != nil { // the users of a newly imported jetty.xml wait for a restart, like its ports and TLS settings
 		w.n.realm.Store(cfg.Console.Users)
@@ -176,7 +206,26 @@ func (n *Node) accessChanges(cfg *config.Config) (all []console.ConfigChange) {
 	}
 	compare("logins and permissions", n.guard.Load(), cfg.Access)
 	compare("console users", n.realm.Load(), cfg.Console.Users)
-	return all
+	return append(all, n.jolokiaChanges(cfg, config.Immediately)...)
+}
+
+// jolokiaChanges returns the change of jolokia-access.xml, if it has the given effect. For a node without logins,
+// config.Diff compares that file.
+func (n *Node) jolokiaChanges(cfg *config.Config, effect config.Effect) []console.ConfigChange {
+	old, next := n.jolokiaRules(), cmp.Or(cfg.Console.Policy, new(webaccess.Policy)).Jolokia
+	action, needs := config.Changed, config.Immediately
+	if next == nil {
+		action, needs = config.Removed, config.Restart
+	}
+	if needs != effect || old.Equal(next) || n.guard.Load() == nil && n.realm.Load() == nil {
+		return nil
+	}
+	return []console.ConfigChange{{Action: string(action), Element: "jolokia-access.xml", Effect: string(effect)}}
+}
+
+// jolokiaRules returns the rules of jolokia-access.xml that are in effect.
+func (n *Node) jolokiaRules() *webaccess.Jolokia {
+	return cmp.Or(n.latestPolicy.Load(), n.cfg.Console.Policy, new(webaccess.Policy)).Jolokia
 }
 
 func (n *Node) operatorMaySend(record string) bool {

@@ -1,16 +1,22 @@
 package node
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/testkit/ca"
+	"github.com/quorate/quorate/internal/testkit/issuer"
 )
 
 // loginFiles is a configuration with one user, ann.
@@ -45,6 +51,8 @@ func watch(t *testing.T, files map[string]string) *watchedNode {
 	}
 	w.n = &Node{log: slog.New(slog.DiscardHandler), env: World{Reload: load}}
 	w.n.guard.Store(cfg.Access)
+	w.n.cfg = cfg
+	w.n.running.Store(&running{cfg: cfg})
 	w.paths = accessFiles(cfg)
 	w.files.Changed(w.paths)
 	w.files.Take()
@@ -190,5 +198,91 @@ func TestFileThatIsMovedBackAfterAReloadIsLoaded(t *testing.T) {
 	w.poll()
 	if w.poll(); !w.canLogIn("ann", "a") {
 		t.Error("the users of the replaced file are still in effect")
+	}
+}
+
+func TestGrantsWaitForTheRoutesOfTheirEdit(t *testing.T) {
+	file := func(routes, group string, queues ...string) string {
+		entries := ""
+		for _, q := range queues {
+			entries += fmt.Sprintf(`<authorizationEntry queue=%q write=%q/>`, q, group)
+		}
+		return `<broker>` + routes + `<plugins><jaasAuthenticationPlugin configuration="activemq"/><authorizationPlugin><map><authorizationMap><authorizationEntries>` +
+			entries + `</authorizationEntries></authorizationMap></map></authorizationPlugin></plugins></broker>`
+	}
+	for routes, waits := range map[string]bool{
+		`<destinationInterceptors><mirroredQueue/></destinationInterceptors>`:                                                              true,
+		networksXML(`<networkConnector uri="static:(tcp://127.0.0.1:1)"/>`):                                                                true,
+		strings.Replace(policyXML(""), "/>", `><deadLetterStrategy><individualDeadLetterStrategy/></deadLetterStrategy></policyEntry>`, 1): true,
+		policyXML(`queuePrefetch="1"`): false,
+	} {
+		files := maps.Clone(loginFiles)
+		files["activemq.xml"] = file("", "admins", "kept", "revoked")
+		w := watch(t, files)
+		w.n.reload.access.Store(&w.accessWatch)
+		check := func(when string, granted bool) {
+			g := w.n.guard.Load()
+			ann := g.Login.Login(&access.Attempt{User: "ann", Password: "a"})
+			for q, want := range map[string]bool{"kept": true, "revoked": false, "granted": granted} {
+				d := access.Destination{Kind: access.Queue, Name: q}
+				if one, all := g.Check(ann, access.Write, d), g.CheckAll(ann, access.Write, d); (one == nil) != want || (all == nil) != want {
+					t.Errorf("%s, %s: the queue %s: %v, %v", routes, when, q, one, all)
+				}
+			}
+			if w.canLogIn("bob", "b") != granted {
+				t.Errorf("%s, %s: the new user can log in: %v", routes, when, !granted)
+			}
+		}
+		w.write("users.properties", "ann=a\nbob=b\n")
+		for _, group := range []string{"renamed", "renamedAgain"} {
+			w.write("groups.properties", group+"=ann,bob\n")
+			w.write("activemq.xml", file(routes, group, "kept", "granted"))
+			w.poll()
+			w.poll()
+			check("before the reload", !waits)
+		}
+		if _, err := w.n.ReloadConfig(); err != nil {
+			t.Fatal(err)
+		}
+		check("after the reload", true)
+	}
+}
+
+func TestDiffListsTheRulesOfJolokia(t *testing.T) {
+	const name, rules = "jolokia-access.xml", "<restrict><remote><host>127.0.0.1</host></remote></restrict>"
+	files := maps.Clone(loginFiles)
+	files[name] = rules
+	w := watch(t, files)
+	for _, text := range []string{rules, strings.Replace(rules, ".1", ".2", 1), strings.Replace(rules, "<remote>", "<commands/><remote>", 1)} {
+		w.write(name, text)
+		if diff, err := w.n.DiffConfig(); err != nil || diff.Restart || strings.Contains(fmt.Sprint(diff.Changes), name) != (text != rules) {
+			t.Errorf("%s: got %+v, %v", text, diff, err)
+		}
+	}
+	if err := os.Remove(filepath.Join(w.dir, name)); err != nil {
+		t.Fatal(err)
+	}
+	if diff, err := w.n.DiffConfig(); err != nil || !diff.Restart {
+		t.Errorf("without the file: got %+v, %v", diff, err)
+	}
+}
+
+// The sslContext follows the plugins, and no connector uses it.
+func TestRevokedTokenIssuer(t *testing.T) {
+	root, tokens, end := ca.New(t, "root"), issuer.New(t), time.Now().Add(time.Hour)
+	pair, server := root.Issue(t, "issuer"), httptest.NewUnstartedServer(tokens)
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{pair.Cert.Raw}, PrivateKey: pair.Key}}}
+	server.StartTLS()
+	defer server.Close()
+	w := watch(t, map[string]string{"ca.pem": string(ca.Certificates(root.Cert)), "crl.pem": string(root.Revoke(t, end)),
+		"activemq.xml": strings.Replace(loginFiles["activemq.xml"], "</broker>", `<sslContext><sslContext crlPath="crl.pem"/></sslContext></broker>`, 1),
+		"login.config": fmt.Sprintf(`activemq { org.apache.activemq.oauth2.OAuth2LoginModule required issuer=%q audience=broker jwksUrl="%s/keys" caCertificate="ca.pem"; };`, tokens.URL, server.URL)})
+	if !w.canLogIn("", tokens.Token("ann", nil)) {
+		t.Error("the keys of a valid issuer are refused")
+	}
+	w.write("crl.pem", string(root.Revoke(t, end, pair)))
+	w.poll()
+	if w.poll(); w.canLogIn("", tokens.Token("ann", nil)) {
+		t.Error("the keys of a revoked issuer are fetched")
 	}
 }

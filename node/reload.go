@@ -56,6 +56,9 @@ func (n *Node) readCandidate() (*candidate, error) {
 		c.diff.Changes = append(c.diff.Changes, console.ConfigChange{Action: string(x.Action), Element: x.Element, Setting: x.Setting, Old: x.Old, New: x.New, Effect: string(x.Effect)})
 		c.diff.Restart = c.diff.Restart || x.Effect == config.Restart
 	}
+	if removed := n.jolokiaChanges(cfg, config.Restart); removed != nil {
+		c.diff.Changes, c.diff.Restart = append(c.diff.Changes, removed...), true
+	}
 	c.diff.Drops = n.drops(old.messaging.Policies, messaging.Policies)
 	return c, nil
 }

@@ -14,6 +14,7 @@ import (
 // A nil list represents a missing section, which allows everything. An empty list allows nothing.
 type Jolokia struct {
 	Hosts    []Addresses // <remote>
+	Remote   []string    // Hosts as written
 	Methods  []string    // <http>, in lower case
 	Commands []string    // <commands>, in lower case
 
@@ -52,6 +53,11 @@ func (j *Jolokia) Digest() string {
 	}
 	text, _ := json.Marshal([]any{j.Methods, j.Commands, j.StrictOrigin, j.IgnoreScheme, j.Origins, j.Allow, j.Deny}) // strings and booleans always encode
 	return fmt.Sprintf("%x", sha256.Sum256(text))
+}
+
+// Equal reports whether two policies have the same rules.
+func (j *Jolokia) Equal(o *Jolokia) bool {
+	return j.Digest() == o.Digest() && (j == nil || (j.Hosts == nil) == (o.Hosts == nil) && slices.Equal(j.Remote, o.Remote))
 }
 
 // AllowsHost reports whether <remote> allows a client.
