@@ -368,7 +368,7 @@ const (
 type operatorKey struct{}
 
 // WithOperator returns a context for Post that identifies a console user. If the message is scheduled,
-// Config.OperatorMaySend receives the record before each delivery.
+// Config.OperatorMaySend receives the record before each delivery. Config.OperatorRefresher renews its first line.
 func WithOperator(ctx context.Context, record string) context.Context {
 	return context.WithValue(ctx, operatorKey{}, record)
 }
@@ -495,8 +495,9 @@ func (s *jobSender) maySend(r *master, m, due *message.Message) error {
 		if record == "" || r.cfg.OperatorMaySend == nil {
 			return nil
 		}
-		record, err := s.refresh(r, record)
-		if err == nil && !r.cfg.OperatorMaySend(record) {
+		user, _, _ := strings.Cut(record, "\n")
+		current, err := s.refresh(r, user)
+		if err == nil && !r.cfg.OperatorMaySend(current+record[len(user):]) {
 			return errorf(KindSecurity, "", "The console user who scheduled the message may no longer send messages.")
 		}
 		return err

@@ -229,8 +229,7 @@ func (n *Node) jolokiaRules() *webaccess.Jolokia {
 }
 
 func (n *Node) operatorMaySend(record string) bool {
-	guard, realm, latest := n.guard.Load(), n.realm.Load(), n.latestPolicy.Load()
-	return web.MaySend(record, guard, realm, n.cfg.Console.Policy) && (latest == nil || web.MaySend(record, guard, realm, latest))
+	return web.MaySend(n.consoleConfig(nil), record)
 }
 
 func (n *Node) operatorRefresher(record string) func(context.Context) (string, error) {

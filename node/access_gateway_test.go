@@ -93,6 +93,9 @@ func ldapLogins(t *testing.T, groups map[string]string) (string, *ldap.Conn) {
 		connectionUsername="cn=root,dc=x" connectionPassword=secret userBase="dc=x" userSearchMatching="(cn={0})" userRoleName=sn; };`, c
 }
 
+// sentByGateway completes the record of a job.
+const sentByGateway = "\n" + `{"method":"POST","path":"/api/message/q","destination":"q"}`
+
 // In ActiveMQ 6, the console and the broker use the same entry of login.config.
 func TestSharedLoginsKeepThePermissions(t *testing.T) {
 	n := startGatewayNode(t, map[string]string{"jetty.xml": sharedLoginsJetty, "login.config": fileLogins,
@@ -103,7 +106,7 @@ func TestSharedLoginsKeepThePermissions(t *testing.T) {
 	n.want(http.StatusForbidden, "ann:pw", http.MethodGet, path, "")
 	n.want(http.StatusForbidden, "ann:pw", http.MethodPost, path, "forged")
 	n.want(http.StatusOK, "bob:pw", http.MethodGet, path, "")
-	if id, err := n.realm.Load().Enter(access.Attempt{User: "ann", Password: "pw"}); err != nil || n.operatorMaySend("realm "+id.Record()) {
+	if id, err := n.realm.Load().Enter(access.Attempt{User: "ann", Password: "pw"}); err != nil || n.operatorMaySend("realm "+id.Record()+sentByGateway) {
 		t.Errorf("a schedule from ann's time as an operator may still send; %v", err)
 	}
 }
@@ -134,7 +137,7 @@ func TestJobOfARemovedLDAPUserOfTheConsole(t *testing.T) {
 	record := "realm " + id.Record()
 	for _, want := range []bool{true, false} {
 		current, err := n.operatorRefresher(record)(t.Context())
-		if err != nil || n.operatorMaySend(current) != want {
+		if err != nil || n.operatorMaySend(current+sentByGateway) != want {
 			t.Fatalf("got %s and %v, want the permission to be %v", current, err, want)
 		}
 		if err := directory.Del(ldap.NewDelRequest("cn=ann,dc=x", nil)); want && err != nil {

@@ -17,19 +17,62 @@ type Equivalent struct {
 	Do, On string // action and object for the audit log; Do is empty for a request that only reads
 
 	Page      string // the page of ActiveMQ's web console, below /admin/
-	Operation string // the MBean operation, if ActiveMQ's web console has no such page
+	Operation string // the MBean operation or attribute, if ActiveMQ's web console has no such page
 	MBean     string // the MBean's keys after brokerName; an empty value means unknown
 	Own       bool   // ActiveMQ has no equivalent operation, so the request always needs a login
+
+	attribute bool // Operation is an attribute
+	arguments int  // of Operation; all are strings
 }
 
 const (
-	queueMBean       = "destinationType=Queue,destinationName="
-	connectionMBean  = "connector=clientConnectors,connectorName=,connectionViewType=,connectionName="
-	transactionMBean = "transactionType=RecoveredXaTransaction,xid="
+	queueMBean        = "destinationType=Queue,destinationName="
+	connectionMBean   = "connector=clientConnectors,connectorName=,connectionViewType=,connectionName="
+	transactionMBean  = "transactionType=RecoveredXaTransaction,xid="
+	selectorsMBean    = "service=plugin,virtualDestinationSelectoCache="
+	subscriptionMBean = "destinationType=Topic,destinationName=,endpoint=Consumer,clientId=,consumerId="
 )
 
-// equivalents has an entry for each route that needs more than the role monitor.
+// equivalents has an entry for each route.
 var equivalents = map[string]Equivalent{
+	"GET /me":                             {Page: "index.jsp"},
+	"GET /cluster":                        {Page: "index.jsp"},
+	"GET /cluster/history":                {Page: "index.jsp"},
+	"GET /overview":                       {Page: "index.jsp"},
+	"GET /explain":                        {Page: "index.jsp"},
+	"GET /backups":                        {Page: "index.jsp"},
+	"GET /site":                           {Page: "index.jsp"},
+	"GET /reasons":                        {Page: "index.jsp"},
+	"GET /destinations":                   {Page: "queues.jsp"},
+	"GET /queues":                         {Page: "queues.jsp"},
+	"GET /queues/{name}":                  {Page: "queues.jsp"},
+	"GET /queues/{name}/why":              {Page: "queues.jsp"},
+	"GET /queues/{name}/history":          {Page: "queues.jsp"},
+	"GET /bin":                            {Page: "queues.jsp"},
+	"GET /topics":                         {Page: "topics.jsp"},
+	"GET /topics/{name}":                  {Page: "topics.jsp"},
+	"GET /topics/{name}/consumers":        {Page: "topics.jsp"},
+	"GET /subscriptions":                  {Page: "subscribers.jsp"},
+	"GET /subscription":                   {Page: "subscribers.jsp"},
+	"GET /connections":                    {Page: "connections.jsp"},
+	"GET /consumers":                      {Page: "queueConsumers.jsp"},
+	"GET /queues/{name}/consumers":        {Page: "queueConsumers.jsp"},
+	"GET /scheduled":                      {Page: "scheduled.jsp"},
+	"GET /bridges":                        {Page: "network.jsp"},
+	"GET /messages":                       {Page: "browse.jsp"},
+	"GET /queues/{name}/messages":         {Page: "browse.jsp"},
+	"GET /queues/{name}/count":            {Page: "browse.jsp"},
+	"GET /queues/{name}/dead-letters":     {Page: "browse.jsp"},
+	"GET /queues/{name}/messages/{place}": {Page: "message.jsp"},
+	"GET /trace":                          {Page: "message.jsp"},
+	"POST /trace/history":                 {Page: "message.jsp"},
+
+	"GET /queues/{name}/groups":          {Page: "queues.jsp", Operation: "MessageGroups", MBean: queueMBean, attribute: true},
+	"GET /queues/{name}/selectors":       {Page: "queues.jsp", Operation: "selectorsForDestination", MBean: selectorsMBean, arguments: 1},
+	"GET /transactions":                  {Page: "index.jsp", Operation: "GlobalTransactionId", MBean: transactionMBean, attribute: true},
+	"GET /subscription/messages":         {Page: "browse.jsp", Operation: "browse", MBean: subscriptionMBean},
+	"GET /subscription/messages/{place}": {Page: "message.jsp", Operation: "browse", MBean: subscriptionMBean},
+
 	"POST /queues":                 {Do: "create", Page: "createDestination.action"},
 	"POST /topics":                 {Do: "create", Page: "createDestination.action"},
 	"DELETE /queues/{name}":        {Do: "delete", Page: "deleteDestination.action"},
@@ -50,8 +93,8 @@ var equivalents = map[string]Equivalent{
 	"POST /bin/{id}/restore":       {Do: "bring back", Page: "moveMessage.action"},
 	"DELETE /bin/{id}":             {Do: "empty the bin", Page: "purgeDestination.action"},
 
-	"DELETE /queues/{name}/groups":       {Do: "drop-group", Operation: "removeMessageGroup", MBean: queueMBean},
-	"DELETE /queues/{name}/selectors":    {Do: "drop-selector", Operation: "deleteSelectorForDestination", MBean: "service=plugin,virtualDestinationSelectoCache="},
+	"DELETE /queues/{name}/groups":       {Do: "drop-group", Operation: "removeMessageGroup", MBean: queueMBean, arguments: 1},
+	"DELETE /queues/{name}/selectors":    {Do: "drop-selector", Operation: "deleteSelectorForDestination", MBean: selectorsMBean, arguments: 2},
 	"DELETE /connections/{id}":           {Do: "disconnect", Operation: "stop", MBean: connectionMBean},
 	"POST /transactions/{name}/commit":   {Do: "commit-transaction", Operation: "heuristicCommit", MBean: transactionMBean},
 	"POST /transactions/{name}/rollback": {Do: "rollback-transaction", Operation: "heuristicRollback", MBean: transactionMBean},
@@ -73,27 +116,8 @@ var equivalents = map[string]Equivalent{
 	"GET /log":                   {Do: "read the log", Own: true},
 }
 
-// readPages maps read-only routes to ActiveMQ's pages. The key is a route's path or the first
-// element of the path.
-var readPages = map[string]string{
-	"queues": "queues.jsp", "destinations": "queues.jsp", "bin": "queues.jsp", "topics": "topics.jsp", "trace": "message.jsp", "scheduled": "scheduled.jsp",
-	"subscriptions": "subscribers.jsp", "subscription": "subscribers.jsp", "connections": "connections.jsp", "consumers": "queueConsumers.jsp",
-	"bridges": "network.jsp", "/queues/{name}/dead-letters": "browse.jsp",
-	"messages": "browse.jsp", "/subscription/messages": "browse.jsp", "/subscription/messages/{place}": "message.jsp",
-	"/queues/{name}/messages": "browse.jsp", "/queues/{name}/count": "browse.jsp", "/queues/{name}/messages/{place}": "message.jsp", "/queues/{name}/consumers": "queueConsumers.jsp",
-}
-
 // equivalent describes a request that has matched the route.
 func (r *route) equivalent(req *http.Request) Equivalent {
-	if r.role == model.Monitor {
-		first, _, _ := strings.Cut(r.path[1:], "/")
-		for _, key := range []string{r.path, first} {
-			if page := readPages[key]; page != "" {
-				return Equivalent{Page: page}
-			}
-		}
-		return Equivalent{Page: "index.jsp"}
-	}
 	path := strings.TrimPrefix(r.path, previewPrefix)
 	e, listed := equivalents[r.method+" "+path]
 	if !listed { // a route without an entry gets the strictest restrictions
@@ -103,7 +127,13 @@ func (r *route) equivalent(req *http.Request) Equivalent {
 		e.Page = "other.action"
 	}
 	if e.Operation == "removeMessageGroup" && !req.URL.Query().Has("group") {
-		e.Operation = "removeAllMessageGroups"
+		e.Operation, e.arguments = "removeAllMessageGroups", 0
+	}
+	if e.Operation == "deleteSelectorForDestination" && !req.URL.Query().Has("selector") {
+		e.Operation, e.arguments = "deleteAllSelectorsForDestination", 1
+	}
+	if e.Do == "" {
+		return e
 	}
 	e.On = req.PathValue("id") + req.PathValue("name")
 	if strings.HasPrefix(path, "/queues/") || strings.HasPrefix(path, "/topics/") {
@@ -115,7 +145,16 @@ func (r *route) equivalent(req *http.Request) Equivalent {
 // Allowed reports whether a Jolokia policy allows the equivalent MBean operation. If the value of a
 // key in e.MBean is unknown, the policy must allow the operation for every possible value.
 func (e *Equivalent) Allowed(policy *webaccess.Jolokia) bool {
-	return e.Operation == "" || policy.AllowsOnBroker("exec", e.MBean, e.Operation)
+	signature := e.Operation + "(" + strings.TrimPrefix(strings.Repeat(",java.lang.String", e.arguments), ",") + ")"
+	return e.Operation == "" || policy.AllowsOnBroker(e.Command(), e.MBean, e.Operation, signature)
+}
+
+// Command returns the type of the Jolokia request for e.Operation.
+func (e *Equivalent) Command() string {
+	if e.attribute {
+		return "read"
+	}
+	return "exec"
 }
 
 type equivalentKey struct{}

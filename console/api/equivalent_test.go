@@ -7,20 +7,20 @@ import (
 	"github.com/quorate/quorate/console/model"
 )
 
-// TestEveryChangeHasAnEquivalent makes the author of a new route decide which restrictions apply to it.
-func TestEveryChangeHasAnEquivalent(t *testing.T) {
-	changes := 0
+// TestEveryRouteHasAnEquivalent makes the author of a new route decide which restrictions apply to it.
+func TestEveryRouteHasAnEquivalent(t *testing.T) {
+	found := 0
 	for _, r := range routes {
 		if strings.HasPrefix(r.path, previewPrefix) {
 			continue // a preview has the restrictions of its route
 		}
-		if _, listed := equivalents[r.method+" "+r.path]; listed != (r.role > model.Monitor) {
-			t.Errorf("%s %s needs the role %s; listed in equivalents: %v", r.method, r.path, r.role, listed)
-		} else if listed {
-			changes++
+		if e, listed := equivalents[r.method+" "+r.path]; !listed || (e.Do != "") != (r.role > model.Monitor) || e.Page == "" && e.Operation == "" && !e.Own {
+			t.Errorf("%s %s needs the role %s; its entry in equivalents is %+v", r.method, r.path, r.role, e)
+		} else {
+			found++
 		}
 	}
-	if changes != len(equivalents) {
-		t.Errorf("%d routes have %d equivalents", changes, len(equivalents))
+	if found != len(equivalents) {
+		t.Errorf("%d routes have %d equivalents", found, len(equivalents))
 	}
 }

@@ -294,6 +294,7 @@ func (a *responder) exec(r *request) (any, error) {
 			return nil, &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("argument %d of %s (%s): %v", i+1, op.name, op.args[i].kind, err), http.StatusBadRequest}
 		}
 	}
+	a.recordOperation(r, b, names)
 	v, err := op.do(&a.view, b.load(), args)
 	a.refresh() // the remaining requests in the same bulk request must see the change
 	return v, err

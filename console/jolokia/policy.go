@@ -1,9 +1,12 @@
 package jolokia
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
+	"io"
 	"net/http"
+	"net/url"
 	"slices"
 
 	"github.com/quorate/quorate/console/model"
@@ -34,6 +37,10 @@ func (a *responder) rulesFor(b *bean) webaccess.MBeanPolicy {
 	if a.policy == nil {
 		return webaccess.MBeanPolicy{}
 	}
+	return a.policy.For(a.nameInPolicy(b))
+}
+
+func (a *responder) nameInPolicy(b *bean) webaccess.MBean {
 	m := webaccess.MBean{Domain: b.name.domain, Keys: make([]webaccess.Key, len(b.name.keys))}
 	for i, p := range b.name.keys {
 		m.Keys[i] = webaccess.Key{Name: p.key, Value: p.value}
@@ -41,7 +48,35 @@ func (a *responder) rulesFor(b *bean) webaccess.MBeanPolicy {
 			m.Keys[i].Value = encode(d.Name)
 		}
 	}
-	return a.policy.For(m)
+	return m
+}
+
+// recordOperation completes the webaccess.Request, which the operation stores if it schedules a message.
+func (a *responder) recordOperation(r *request, b *bean, names []string) {
+	sent := webaccess.RequestOf(a.ctx)
+	sent.MBean, sent.Operation = a.nameInPolicy(b), names
+	if r.fromPath { // the arguments may contain a password
+		sent.Path = (&url.URL{Path: prefix + "/exec/" + r.MBean + "/" + r.Operation + "/"}).EscapedPath()
+	}
+}
+
+// Commands returns the types of the Jolokia requests in r, as the handler will parse them. The type of an invalid
+// request is empty. The body of r remains readable.
+func Commands(r *http.Request) (types []string) {
+	var read bytes.Buffer
+	trial := *r
+	trial.Body = io.NopCloser(io.TeeReader(r.Body, &read))
+	list, _, err := receive(nil, &trial)
+	if read.Len() > 0 {
+		r.Body = io.NopCloser(io.MultiReader(&read, r.Body))
+	}
+	if err != nil {
+		return []string{""}
+	}
+	for i := range list {
+		types = append(types, list[i].Type)
+	}
+	return types
 }
 
 func forbiddenAttribute(b *bean, action, attribute string) error {

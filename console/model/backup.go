@@ -12,6 +12,9 @@ type Copied interface{ Copies() backup.Source }
 // Copies returns the node's backup source. A backup contains every message, so the user needs the
 // role admin.
 func (s *Session) Copies() (backup.Source, error) {
+	if err := s.May(Admin, "copy the store"); err != nil {
+		return nil, err
+	}
 	var from backup.Source
 	if n, ok := s.Node.(Copied); ok {
 		from = n.Copies()
@@ -19,7 +22,7 @@ func (s *Session) Copies() (backup.Source, error) {
 	if from == nil {
 		return nil, errors.New("this node is not a cluster member: back up a node that is a member")
 	}
-	return from, s.May(Admin, "copy the store")
+	return from, nil
 }
 
 // BeginCopy creates a checkpoint for a backup, and records the operation in the audit log.

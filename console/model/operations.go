@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/webaccess"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
 	"github.com/quorate/quorate/store"
@@ -217,6 +218,9 @@ func (s *Session) post(ctx context.Context, required Role, m *message.Message) (
 		record := s.User.Record
 		if record == "" && s.User.Client { // a built-in user of the console port, unlike the node's own user
 			record = s.User.Name
+		}
+		if record != "" {
+			record += "\n" + webaccess.RequestOf(ctx).String()
 		}
 		id, err = b.Post(broker.WithOperator(s.withUser(ctx), record), m)
 		return err

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -107,11 +108,8 @@ func (s *Server) connectionOf(r *http.Request) forward.Connection {
 
 // resumeLogin returns the permissions on this node of a user whose login another node has verified.
 func (s *Server) resumeLogin(c forward.Caller) (cachedLogin, error) {
-	k := cachedLogin{guard: s.guard(), realm: s.cfg.Realm()}
-	if c.Record == "" && c.Name == "admin" && k.guard == nil && k.realm == nil {
-		return defaultAdmin, nil
-	}
-	if k.resume(c.Record) {
+	k, known := s.recordedLogin(cmp.Or(c.Record, c.Name))
+	if known {
 		return k, nil
 	}
 	k.user.Name = c.Name

@@ -25,6 +25,7 @@ import (
 
 const (
 	messagesPath    = "/api/message"
+	severalNames    = ",*>" // the characters of lists and wildcards
 	maxReadTimeout  = 20 * time.Second
 	maxMessageBody  = 100 << 20
 	defaultPriority = 5 // ActiveMQ's default for messages sent over HTTP; other protocols use 4
@@ -96,7 +97,7 @@ func (g *gateway) destination(r *http.Request, b *broker.Broker) (message.Destin
 			return message.Destination{}, fmt.Errorf("%w: the pattern %s in jetty.xml contains the broker's pathSeparator: write it with dots", model.ErrForbidden, p)
 		}
 	}
-	if len(patterns) > 0 && (name != nameInPath(r.URL.Path) || strings.ContainsAny(name, ",*>"+separators)) {
+	if len(patterns) > 0 && (name != nameInPath(r.URL.Path) || strings.ContainsAny(name, severalNames+separators)) {
 		return message.Destination{}, fmt.Errorf("%w: jetty.xml restricts single destinations, so use %s/NAME, without a list, a wildcard, the broker's pathSeparator or the parameter destination", model.ErrForbidden, messagesPath)
 	}
 	prefix, rest, typed := strings.Cut(name, "://")
@@ -147,6 +148,12 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 			return err
 		}
 	}
+	webaccess.RequestOf(r.Context()).Destination = strings.Map(func(c rune) rune {
+		if strings.ContainsRune(b.PathSeparators(), c) {
+			return '.'
+		}
+		return c
+	}, to.Name)
 	id, err := g.send(r, s, m)
 	if err != nil {
 		return err
@@ -164,11 +171,6 @@ func ignoreWriteError(error) error { return nil }
 // user's permissions apply.
 func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (string, error) {
 	if !s.User.OfBroker {
-		path := r.URL.Path
-		if nameInPath(path) != m.Destination.Name { // the parameter destination has named it
-			path = messagesPath
-		}
-		s.User.Record = cmp.Or(s.User.Record, s.User.Name+" "+path) // see MaySend
 		return s.SendAsClient(r.Context(), m)
 	}
 	if b, err := s.Serving(); err == nil && b.ResetsStatistics(m) {

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -11,7 +10,6 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -19,7 +17,6 @@ import (
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
-	"github.com/quorate/quorate/internal/webaccess"
 )
 
 const (
@@ -219,49 +216,19 @@ func (k *cachedLogin) resume(record string) bool {
 // ofRealm starts the model.User.Record of a user of the console's realm.
 const ofRealm = "realm "
 
-// MaySend reports whether the user of a model.User.Record still has a role that allows sending to any
-// destination. guard has the broker's users and realm the console's. They and p may be nil.
-// The record of a built-in user is its name, and the path if it has used /api/message.
-func MaySend(record string, guard, realm *access.Guard, p *webaccess.Policy) bool {
-	switch name, path, _ := strings.Cut(record, " "); {
-	case name == defaultAdmin.user.Name:
-		return guard == nil && realm == nil
-	case name == anonymous.Name:
-		return p != nil && maySendWithoutLogin(p, path, guard)
+// recordedLogin returns the current permissions for a model.User.Record or the name of defaultAdmin, and reports
+// whether that user can still log in.
+func (s *Server) recordedLogin(record string) (cachedLogin, bool) {
+	k := cachedLogin{guard: s.guard(), realm: s.cfg.Realm()}
+	if record == defaultAdmin.user.Name && k.guard == nil && k.realm == nil {
+		return defaultAdmin, true
 	}
-	k := cachedLogin{guard: guard, realm: realm}
-	if !k.resume(record) {
-		return false
-	}
-	p = cmp.Or(p, new(webaccess.Policy))
-	admitted := func(method, directory string) bool {
-		return p.AdmitsBelow(method, directory, func(need webaccess.Requirement) bool { return k.meets(need) == nil })
-	}
-	operator := k.user.Role >= model.Operator
-	agent := admitted(http.MethodPost, jolokiaPath) || admitted(http.MethodGet, jolokiaPath)
-	api := !p.IsDisabled("/admin/") && k.meets(p.Require(http.MethodPost, "/admin/sendMessage.action")) == nil
-	gateway := !p.IsDisabled(messagesPath+"/") && admitted(http.MethodPost, messagesPath)
-	return operator && agent && (api || !p.IsDisabled(jolokiaPath+"/")) || !k.user.OfBroker && (operator || k.user.Client) && gateway
+	known := k.resume(record)
+	return k, known
 }
 
-// maySendWithoutLogin is MaySend for the user anonymous. path is empty unless that user has used /api/message.
-func maySendWithoutLogin(p *webaccess.Policy, path string, guard *access.Guard) bool {
-	open := func(path string) bool { return p.Require(http.MethodPost, path).Open }
-	exec := p.AdmitsBelow(http.MethodGet, jolokiaPath+"/exec", func(need webaccess.Requirement) bool { return need.Open })
-	if (exec || open(jolokiaPath) || open(jolokiaPath+"/")) && (!p.IsDisabled(jolokiaPath+"/") || path == "" && !p.IsDisabled("/admin/")) {
-		return true
-	}
-	if name := nameInPath(path); len(p.Below(messagesPath)) > 0 && (name == "" || strings.ContainsAny(name, ",*>")) {
-		return false // as in gateway.destination
-	}
-	refused := func(other string) bool {
-		need := p.Require(http.MethodPost, other)
-		return need.NeedsRole() || need.Forbidden
-	}
-	return path != "" && guard == nil && !p.IsDisabled(path) && open(path) && !slices.ContainsFunc(otherPaths(p, path), refused)
-}
-
-// Refresher is access.Guard.Refresher for a model.User.Record. The other arguments are those of MaySend.
+// Refresher is access.Guard.Refresher for a model.User.Record. guard has the broker's users and realm the
+// console's. Both may be nil.
 func Refresher(record string, guard, realm *access.Guard) func(context.Context) (string, error) {
 	text, inRealm := strings.CutPrefix(record, ofRealm)
 	if inRealm {

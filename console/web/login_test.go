@@ -45,11 +45,15 @@ func TestRecordedUserNeedsACurrentRole(t *testing.T) {
 		users.Add("ann", "pw", groups)
 		return &access.Guard{Login: users}
 	}
+	maySend := func(user string, guard, realm *access.Guard, p *webaccess.Policy) bool {
+		sent := webaccess.Request{Method: http.MethodPost, Path: "/api/message/q", Destination: "q"}
+		return MaySend(Config{Guard: func() *access.Guard { return guard }, Realm: func() *access.Guard { return realm }, Policy: p}, user+"\n"+sent.String())
+	}
 	record := with("operators").Login.Find("ann").Record()
-	if !MaySend(record, with("operators"), nil, nil) || !MaySend(ofRealm+record, nil, with("user"), nil) {
+	if !maySend(record, with("operators"), nil, nil) || !maySend(ofRealm+record, nil, with("user"), nil) {
 		t.Error("a user with the role is refused")
 	}
-	if MaySend(record, with("users"), with("admins"), nil) || MaySend(ofRealm+record, with("admins"), with("monitor"), nil) {
+	if maySend(record, with("users"), with("admins"), nil) || maySend(ofRealm+record, with("admins"), with("monitor"), nil) {
 		t.Error("a user without the role may send")
 	}
 	only := func(path, role string) webaccess.Constraint {
@@ -57,14 +61,24 @@ func TestRecordedUserNeedsACurrentRole(t *testing.T) {
 	}
 	closed := &webaccess.Policy{Constraints: []webaccess.Constraints{{only("/api/*", "admin")}}}
 	oneQueue := &webaccess.Policy{Constraints: []webaccess.Constraints{{only("/api/*", "admin"), only("/api/message/q", "user")}}}
-	if MaySend(ofRealm+record, nil, with("user"), closed) || !MaySend(ofRealm+record, nil, with("user"), oneQueue) {
+	if maySend(ofRealm+record, nil, with("user"), closed) || !maySend(ofRealm+record, nil, with("user"), oneQueue) {
 		t.Error("a user must be able to send exactly as long as jetty.xml admits the user to a path for sending")
 	}
 	gateway := &webaccess.Policy{Constraints: []webaccess.Constraints{{only("/api/*", "admins"), only("/api/message/*", "**")}}}
-	if MaySend(record, with("operators"), nil, gateway) || MaySend(record, with("admins"), with("user"), gateway) {
+	if maySend(record, with("operators"), nil, gateway) || maySend(record, with("admins"), with("user"), gateway) {
 		t.Error("a user of the broker may send like an operator, although jetty.xml keeps the user out of the console")
 	}
-	if !MaySend("admin", nil, nil, nil) || MaySend("admin", with("admins"), nil, nil) || MaySend("anonymous", nil, nil, nil) {
+	if !maySend("admin", nil, nil, nil) || maySend("admin", with("admins"), nil, nil) || maySend("anonymous", nil, nil, nil) {
 		t.Error("a built-in user must be able to send exactly as long as it can log in")
+	}
+}
+
+func TestHandlerWithoutRestrictionsIsNotServed(t *testing.T) {
+	open := &webaccess.Policy{Constraints: []webaccess.Constraints{{{Paths: []webaccess.PathSpec{"/"}}}}}
+	s := New(Config{Model: station.New(t, broker.Config{Name: "localhost"}).Model, Logger: slog.New(slog.DiscardHandler), Policy: open})
+	w := httptest.NewRecorder()
+	s.guarded(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/api/new", nil))
+	if w.Code != http.StatusNotFound {
+		t.Errorf("got the status %d", w.Code)
 	}
 }

@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/console/jolokia"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/forward"
 	"github.com/quorate/quorate/internal/webaccess"
@@ -25,7 +27,8 @@ type target struct{ method, path string }
 
 // A restriction holds the requirements of jetty.xml and jolokia-access.xml for one request.
 type restriction struct {
-	refusal      error // applies to every user
+	refusal      error // concerns the connection, and applies to every user
+	unknown      bool  // restrictBy has no rule for the path, so no handler may serve it
 	open         bool  // no login is needed
 	requirements []webaccess.Requirement
 	policyError  error  // applies to every user, and is reported after the login
@@ -35,11 +38,11 @@ type restriction struct {
 }
 
 // restrict computes the restrictions for a request. Users are reloaded without a restart, so the request must also
-// satisfy the restrictions of the files that they came with.
-func (s *Server) restrict(r *http.Request) restriction {
-	re := s.restrictBy(s.cfg.Policy, r)
+// satisfy the restrictions of the files that they came with. commands are those of a request for Jolokia, if they are known.
+func (s *Server) restrict(r *http.Request, commands []string) restriction {
+	re := s.restrictBy(s.cfg.Policy, r, commands)
 	if p := s.cfg.LatestPolicy(); p != nil && p != s.cfg.Policy {
-		latest := s.restrictBy(p, r)
+		latest := s.restrictBy(p, r, commands)
 		re.refusal, re.policyError = cmp.Or(re.refusal, latest.refusal), cmp.Or(re.policyError, latest.policyError)
 		re.open, re.requirements = re.open && latest.open, append(re.requirements, latest.requirements...)
 	}
@@ -54,7 +57,7 @@ func (s *Server) jolokiaRules() *webaccess.Jolokia {
 // restrictBy applies one policy. A route that only Quorate has is subject to the
 // restrictions on its own path and to those on the equivalent ActiveMQ paths. Otherwise the route
 // could be used to bypass a restriction.
-func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restriction) {
+func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request, commands []string) (re restriction) {
 	own, rules := target{r.Method, r.URL.Path}, s.jolokiaRules()
 	if own.method == http.MethodHead {
 		own.method = http.MethodGet // HEAD has the same handler as GET
@@ -78,11 +81,15 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		if path == "/api/v1/destinations" {
 			alsoRestricted = []target{{http.MethodGet, "/admin/topics.jsp"}, {http.MethodGet, "/admin/subscribers.jsp"}}
 		}
-		if usesJolokia = e.Operation != ""; !e.Allowed(rules) {
+		if usesJolokia = e.Operation != ""; usesJolokia {
+			alsoRestricted = slices.Concat(alsoRestricted, commandTargets(p, target{method: http.MethodGet}, e.Command()), commandTargets(p, target{method: http.MethodPost}, e.Command()))
+		}
+		if !e.Allowed(rules) {
 			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids the operation %s", model.ErrForbidden, e.Operation)
 		}
 	case path == "/metrics":
 		equivalents, usesJolokia, deployed = []target{{http.MethodGet, jolokiaPath + "/"}}, true, jolokiaPath+"/"
+		alsoRestricted = commandTargets(p, own, "read")
 		if !rules.AllowsOnBroker("read", "", "TotalMessageCount") ||
 			r.URL.Query().Get("per_object") == "true" && !rules.AllowsOnBroker("read", "destinationType=,destinationName=", "QueueSize") {
 			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids reading these metrics", model.ErrForbidden)
@@ -106,11 +113,10 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 		if r.Method == http.MethodPost || r.URL.Query().Has("p") || strings.Contains(path, "/exec/") || strings.Contains(path, "/write/") {
 			re.do, re.on = "jolokia request", path
 		}
-		if own.method == http.MethodPost && path != jolokiaPath { // the agent ignores the path of these requests
-			alsoRestricted = []target{{own.method, jolokiaPath + "/"}}
-		} else if rest := cmp.Or(r.URL.Query().Get("p"), strings.TrimPrefix(path, jolokiaPath)); rest != "" { // as the agent reads it
-			alsoRestricted = []target{{own.method, jolokiaPath + "/" + strings.ReplaceAll(strings.TrimLeft(rest, "/"), "!", "")}}
-		}
+		asRead := target{own.method, jolokiaPathOf(r)}
+		alsoRestricted = append(commandTargets(p, asRead, commands...), asRead)
+	default: // the other paths are ActiveMQ's own, or redirect
+		re.unknown = !strings.HasPrefix(path, "/admin/") && !slices.Contains([]string{"/", "/admin", "/api/v1"}, path)
 	}
 
 	if usesJolokia && !allowsClient(p, r, rules.AllowsHost) {
@@ -135,11 +141,37 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request) (re restrictio
 			re.refusal = fmt.Errorf("the address list in jetty.xml does not allow %s", webaccess.ParseClient(r.RemoteAddr))
 		case (need.RequireTLS || p.RequireTLS) && s.cfg.Scheme != "https":
 			re.refusal = fmt.Errorf("jetty.xml requires HTTPS for %s", t.path)
-		case need.Forbidden:
+		}
+		if need.Forbidden {
 			re.policyError = fmt.Errorf("%w: jetty.xml forbids %s %s for all users", model.ErrForbidden, t.method, t.path)
 		}
 	}
 	return re
+}
+
+// jolokiaPathOf returns the path of a request as the agent reads it.
+func jolokiaPathOf(r *http.Request) string {
+	rest := cmp.Or(r.URL.Query().Get("p"), strings.TrimPrefix(r.URL.Path, jolokiaPath))
+	switch {
+	case rest == "":
+		return jolokiaPath
+	case r.Method == http.MethodPost: // only the body counts
+		return jolokiaPath + "/"
+	}
+	return jolokiaPath + "/" + strings.ReplaceAll(strings.TrimLeft(rest, "/"), "!", "")
+}
+
+// commandTargets returns a target for each pattern below the paths of some Jolokia commands. A POST names its command
+// in no path, so such a pattern restricts the whole command. The patterns that match own are left out, because only
+// the most specific of them applies.
+func commandTargets(p *webaccess.Policy, own target, commands ...string) (all []target) {
+	for _, spec := range slices.Concat(p.Below(jolokiaPath)...) {
+		rest, below := strings.CutPrefix(string(spec), jolokiaPath+"/")
+		if below && !spec.Matches(own.path) && slices.ContainsFunc(commands, func(c string) bool { return strings.HasPrefix(rest, c) }) {
+			all = append(all, target{own.method, string(spec)})
+		}
+	}
+	return all
 }
 
 // otherPaths returns the further paths whose restrictions apply to a path below /api/message.
@@ -169,10 +201,12 @@ func patternForName(group []webaccess.PathSpec, name string) (best webaccess.Pat
 }
 
 // destinationPatterns returns the patterns of jetty.xml for single destinations of /api/message.
-func (s *Server) destinationPatterns() []webaccess.PathSpec {
-	groups := s.cfg.Policy.Below(messagesPath)
+func (s *Server) destinationPatterns() []webaccess.PathSpec { return s.patternsBelow(messagesPath) }
+
+func (s *Server) patternsBelow(directory string) []webaccess.PathSpec {
+	groups := s.cfg.Policy.Below(directory)
 	if latest := s.cfg.LatestPolicy(); latest != nil {
-		groups = append(groups, latest.Below(messagesPath)...)
+		groups = append(groups, latest.Below(directory)...)
 	}
 	return slices.Concat(groups...)
 }
@@ -236,45 +270,69 @@ func (k *cachedLogin) meets(need webaccess.Requirement) error {
 	return nil
 }
 
+// withoutLogin returns the user of a request that has no login and needs none.
+func (s *Server) withoutLogin(r *http.Request) model.User {
+	user := anonymous
+	switch {
+	case !isGatewayRequest(r):
+	case s.guard() != nil: // as in ActiveMQ, jetty.xml cannot waive the broker's logins
+		user = model.User{Client: true, OfBroker: true}
+	case len(s.destinationPatterns()) > 0: // a request to the scheduler could reach any destination
+		user.Role = model.Nobody
+	}
+	return user
+}
+
+// enter authenticates a request and applies its restrictions. If it refuses the request, it responds and returns no session.
+func (s *Server) enter(w http.ResponseWriter, r *http.Request, commands []string) (*model.Session, forward.Caller) {
+	re, caller := s.restrict(r, commands), forward.CallerOf(r.Context())
+	if re.refusal != nil {
+		closeWith(w, re.refusal, http.StatusForbidden)
+		return nil, caller
+	}
+	k := cachedLogin{user: s.withoutLogin(r)}
+	var err error
+	switch _, _, given := credentials(r); {
+	case re.open && k.user.OfBroker && !given, re.open && !k.user.OfBroker && caller.Record == "":
+	case caller.Via != "":
+		k, err = s.resumeLogin(caller)
+		k.user.Role = min(k.user.Role, model.Role(caller.Role))
+	default:
+		if k, err = s.authenticate(r); err != nil {
+			challenge(w, r, err)
+			return nil, caller
+		}
+	}
+	caller = forward.Caller{Name: k.user.Name, Source: r.RemoteAddr, Port: s.cfg.Scheme, Record: k.user.Record, Via: caller.Via,
+		Role: int(k.user.Role), Jolokia: re.jolokia, Connection: s.connectionOf(r)}
+	k.user.Source, k.user.Foreign = caller.Origin(), checkOrigin(r)
+	session := s.cfg.Model.With(k.user)
+	if err == nil {
+		err = re.admit(r, &k)
+	}
+	if err != nil && re.do != "" {
+		err = session.Attempt(re.do, re.on, func() error { return err })
+	}
+	switch {
+	case err != nil:
+		closeWith(w, err, http.StatusForbidden)
+	case re.unknown:
+		closeWith(w, errors.New("404 page not found"), http.StatusNotFound)
+	default:
+		return session, caller
+	}
+	return nil, caller
+}
+
 // guarded wraps a handler with the restrictions and with authentication.
 func (s *Server) guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		re := s.restrict(r)
-		if re.refusal != nil {
-			closeWith(w, re.refusal, http.StatusForbidden)
-			return
+		r = r.WithContext((&webaccess.Request{Method: r.Method, Path: r.URL.EscapedPath()}).Into(r.Context()))
+		session, caller := s.enter(w, r, nil)
+		if session != nil && strings.HasPrefix(r.URL.Path, jolokiaPath) && len(s.patternsBelow(jolokiaPath)) > 0 {
+			session, caller = s.enter(w, r, jolokia.Commands(r)) // only now, so that the body of a refused client takes no memory
 		}
-		k, caller := cachedLogin{user: anonymous}, forward.CallerOf(r.Context())
-		var err error
-		_, _, given := credentials(r)
-		switch ofBroker := isGatewayRequest(r) && s.guard() != nil; { // as in ActiveMQ, jetty.xml cannot waive the broker's logins
-		case re.open && ofBroker && !given:
-			k.user = model.User{Client: true, OfBroker: true}
-		case re.open && !ofBroker && caller.Record == "":
-			if isGatewayRequest(r) && len(s.destinationPatterns()) > 0 { // a request to the scheduler could reach any destination
-				k.user.Role = model.Nobody
-			}
-		case caller.Via != "":
-			k, err = s.resumeLogin(caller)
-			k.user.Role = min(k.user.Role, model.Role(caller.Role))
-		default:
-			if k, err = s.authenticate(r); err != nil {
-				challenge(w, r, err)
-				return
-			}
-		}
-		caller = forward.Caller{Name: k.user.Name, Source: r.RemoteAddr, Port: s.cfg.Scheme, Record: k.user.Record, Via: caller.Via,
-			Role: int(k.user.Role), Jolokia: re.jolokia, Connection: s.connectionOf(r)}
-		k.user.Source, k.user.Foreign = caller.Origin(), checkOrigin(r)
-		session := s.cfg.Model.With(k.user)
-		if err == nil {
-			err = re.admit(r, &k)
-		}
-		if err != nil && re.do != "" {
-			err = session.Attempt(re.do, re.on, func() error { return err })
-		}
-		if err != nil {
-			closeWith(w, err, http.StatusForbidden)
+		if session == nil {
 			return
 		}
 		if !s.establish(r.Context()) {

@@ -145,6 +145,7 @@ func TestOpenPageSuffixOpensNoOtherDestination(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("*.css", "", "false", ""), "").withoutBrokerLogins()
 			s.mustGet(by("", "GET /api/message/orders?type=queue&readTimeout=0", 401))
+			s.mustGet(by("viewer", "POST /api/message/x.css?type=queue&body=x", 403))
 			if got, body := s.send(by("", request, 0)); got != 401 && got != 403 {
 				t.Errorf("%s without a login: got %d %q", request, got, body)
 			}
@@ -223,35 +224,6 @@ func TestOpenPathOpensNoOtherJolokiaRequest(t *testing.T) {
 	}
 }
 
-func TestJobStopsWhenItsSenderIsRefused(t *testing.T) {
-	const post = "POST /api/message/orders?type=queue&body=x"
-	t.Run("user, with an open page suffix", func(t *testing.T) {
-		s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("*.css", "", "false", ""), "")
-		s.mustGet(by("viewer", post, 403))
-		s.mustGet(by("viewer", "POST /api/message/x.css?type=queue&body=x", 403))
-		realm := s.slaveConfig.Realm()
-		id, err := realm.Enter(access.Attempt{User: "viewer", Password: "pw"})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if web.MaySend("realm "+id.Record(), s.slaveConfig.Guard(), realm, s.slaveConfig.Policy) {
-			t.Error("the jobs of a user who can send nowhere continue")
-		}
-	})
-	for _, c := range []struct{ name, beans, path string }{
-		{"open page suffix", mapping("/", "admin", "true", "") + mapping("*.css", "", "false", ""), "/api/message/orders"},
-		{"other spelling", mapping("/api/message/*", "", "false", "") + mapping("/api/message/pay.out", "admin", "true", ""), "/api/message/pay/out"},
-	} {
-		t.Run("no login, "+c.name, func(t *testing.T) {
-			s := restrictedBy(t, c.beans, "").withoutBrokerLogins()
-			s.mustGet(by("", "POST "+c.path+"?type=queue&body=x", 401))
-			if web.MaySend("anonymous "+c.path, nil, s.slaveConfig.Realm(), s.slaveConfig.Policy) {
-				t.Errorf("a job from %s continues, although that request now needs a login", c.path)
-			}
-		})
-	}
-}
-
 // An open pattern for images or fonts must not open Jolokia's operations.
 func TestOpenSuffixOpensNoOperation(t *testing.T) {
 	for _, suffix := range []string{".css", ".svg", ".woff2"} {
@@ -286,18 +258,9 @@ func TestPutAndDeleteNeedTheSameLogin(t *testing.T) {
 
 // A constraint for the exact path of the agent decides about a POST to that path, as in Jetty.
 func TestExactJolokiaPath(t *testing.T) {
-	t.Run("role", func(t *testing.T) {
-		s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("/api/jolokia", "monitor,admin", "true", ""), "")
-		s.mustGet(by("mon", "GET /api/jolokia", 200))
-		s.expect(by("mon", `{"type":"version"}`, 200))
-	})
-	t.Run("job", func(t *testing.T) {
-		s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("/api/jolokia", "", "false", ""), "")
-		status, _ := s.send(by("", `{"type":"version"}`, 0))
-		if may := web.MaySend("anonymous", nil, s.slaveConfig.Realm(), s.slaveConfig.Policy); may != (status == 200) {
-			t.Errorf("a request without a login gets %d, but MaySend reports %v for its jobs", status, may)
-		}
-	})
+	s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("/api/jolokia", "monitor,admin", "true", ""), "")
+	s.mustGet(by("mon", "GET /api/jolokia", 200))
+	s.expect(by("mon", `{"type":"version"}`, 200))
 }
 
 // includedAddresses returns an InetAccessHandler with some inclusions.
@@ -373,30 +336,5 @@ func TestJolokiaConstraintCoversEverySpelling(t *testing.T) {
 				s.keepsItsMessage("a client without a login")
 			})
 		}
-	}
-}
-
-// A repeating job of a client without a login must stop when a reload closes its destination to such clients.
-func TestOpenJobStopsForEverySpelling(t *testing.T) {
-	open := mapping("/", "admin", "true", "") + mapping("/api/message/*", "", "false", "")
-	before := restrictedBy(t, open, "").slaveConfig.Policy
-	after := restrictedBy(t, open+mapping("/api/message/pay", "admin", "true", ""), "").slaveConfig.Policy
-	for path, continues := range map[string]bool{"/api/message/other": true, "/api/message/pay": false, "/api/message": false, "/api/message/pay,other": false} {
-		record := "anonymous " + path
-		if was, is := web.MaySend(record, nil, nil, before), web.MaySend(record, nil, nil, after); !was || is != continues {
-			t.Errorf("%s may send: %v before the reload, %v after it", path, was, is)
-		}
-	}
-}
-
-// Removing the web application /api stops the jobs of its users. It must also stop those of clients without a login.
-func TestOpenJobStopsWithItsWebApplication(t *testing.T) {
-	const onlyPages = `<bean class="org.eclipse.jetty.webapp.WebAppContext"><property name="contextPath" value="/admin"/></bean>`
-	s := restrictedBy(t, mapping("/", "admin", "true", "")+mapping("/api/*", "", "false", "")+onlyPages, "").withoutBrokerLogins()
-	s.mustGet(by("", "POST /api/message/orders?type=queue&body=x", 403))
-	s.mustGet(by("", exec("purge"), 403))
-	realm, policy := s.slaveConfig.Realm(), s.slaveConfig.Policy
-	if web.MaySend("anonymous /api/message/orders", nil, realm, policy) {
-		t.Error("a job without a login continues, although /api is not deployed")
 	}
 }

@@ -88,7 +88,7 @@ type exchange struct {
 	user, request string // "NAME" or "NAME:PASSWORD"; "METHOD PATH" or a JSON request for Jolokia
 	want          int
 	from, header  string
-	version       string
+	version, body string
 	node          int // index of restricted.servers
 }
 
@@ -99,7 +99,7 @@ func (s *restricted) send(e exchange) (status int, body string) {
 	defer running.Wait()
 	defer client.Close()
 	running.Go(func() { s.servers[e.node].Serve(s.t.Context(), pipeFrom{server, cmp.Or(e.from, "127.0.0.1")}) })
-	line, content := e.request, "{}"
+	line, content := e.request, cmp.Or(e.body, "{}")
 	if strings.HasPrefix(line, "{") {
 		line, content = "POST /api/jolokia", e.request
 	}
@@ -255,6 +255,35 @@ func TestJolokiaPolicy(t *testing.T) {
 		exchange{user: "root", request: "GET /api/jolokia/version", header: origin, want: 403},
 		exchange{user: "root", request: version, header: origin, from: "192.0.2.1", want: 403},
 		exchange{user: "root", request: "GET /metrics", from: "192.0.2.1", want: 403}, by("root", "GET /metrics", 200))
+}
+
+// ActiveMQ's web console has no page for these routes.
+func TestRoutesOfMBeansFollowJolokiasRules(t *testing.T) {
+	for request, rule := range map[string]string{
+		"GET /api/v1/queues/orders/groups":                  "<attribute>MessageGroups</attribute>",
+		"GET /api/v1/transactions":                          "<attribute>GlobalTransactionId</attribute>",
+		"GET /api/v1/queues/orders/selectors":               "<operation>selectorsForDestination</operation>",
+		"GET /api/v1/subscription/messages?client=a&name=b": "<operation>browse</operation>",
+		"DELETE /api/v1/queues/orders/groups?group=a":       "<operation>removeMessageGroup(java.lang.String)</operation>",
+		"DELETE /api/v1/queues/orders/selectors":            "<operation>deleteAllSelectorsForDestination</operation>",
+	} {
+		restrictedBy(t, "", "<deny><mbean><name>org.apache.activemq:*</name>"+rule+"</mbean></deny>").expect(by("root", request, 403), by("root", "GET /api/v1/queues", 200))
+	}
+}
+
+func TestConstraintOnACommandCoversEveryWay(t *testing.T) {
+	const read = `{"type":"read","mbean":"java.lang:type=Runtime"}`
+	restrictedBy(t, mapping("/api/jolokia/exec/*", "admin", "true", ""), "").expect(
+		by("op", exec("pause"), 403), by("op", "GET /api/jolokia/exec/java.lang:type=Memory/gc()", 403), by("op", "DELETE /api/v1/queues/orders/groups", 403),
+		exchange{user: "op", request: "POST /api/jolokia", body: "[" + read + "," + strings.Replace(exec("pause"), "exec", "EXEC", 1) + "]", want: 403},
+		by("op", read, 200), by("op", "GET /metrics", 200), by("root", exec("pause"), 200))
+	s := restrictedBy(t, mapping("/api/jolokia/read/*", "admin", "true", ""), "")
+	s.expect(by("op", read, 403), by("op", "GET /metrics", 403))
+	for node := range s.servers {
+		if _, body := s.send(exchange{user: "root", request: read, node: node}); !strings.Contains(body, "Uptime") {
+			t.Errorf("the agent has not received the body: %s", body)
+		}
+	}
 }
 
 func TestDefaultLoginIsLocal(t *testing.T) {

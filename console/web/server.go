@@ -76,13 +76,17 @@ type Server struct {
 	}
 }
 
-// New returns a server; Run starts it.
-func New(cfg Config) *Server {
+func (cfg Config) withDefaults() Config {
 	cfg.Policy = cmp.Or(cfg.Policy, &webaccess.Policy{})
 	if cfg.LatestPolicy == nil {
 		cfg.LatestPolicy = func() *webaccess.Policy { return nil }
 	}
-	s := &Server{cfg: cfg, queue: &connQueue{conns: make(chan net.Conn), closed: make(chan struct{})}}
+	return cfg
+}
+
+// New returns a server; Run starts it.
+func New(cfg Config) *Server {
+	s := &Server{cfg: cfg.withDefaults(), queue: &connQueue{conns: make(chan net.Conn), closed: make(chan struct{})}}
 	s.logins.entries = map[digest]*cachedLogin{}
 	s.http = &http.Server{
 		Handler:           s.routes(),

@@ -61,22 +61,6 @@ func (r *Requirement) add(p *Policy, method, path string, suffixes bool) {
 	}
 }
 
-// AdmitsBelow reports whether a user who meets some requirements may request some path below a directory.
-func (p *Policy) AdmitsBelow(method, directory string, meets func(Requirement) bool) bool {
-	paths := []string{directory + "/"}
-	for _, c := range slices.Concat(p.Constraints...) {
-		for _, spec := range c.Paths {
-			if text := string(spec); strings.HasPrefix(text, directory) {
-				paths = append(paths, text)
-			}
-		}
-	}
-	return slices.ContainsFunc(paths, func(path string) bool {
-		need := p.Require(method, path)
-		return !need.Forbidden && meets(need)
-	})
-}
-
 // pageSuffixes are the patterns for the files of ActiveMQ's console.
 var pageSuffixes = []PathSpec{"*.jsp", "*.action", "*.html", "*.css", "*.js", "*.png", "*.gif", "*.jpg", "*.ico"}
 

@@ -224,12 +224,12 @@ func Glob(pattern, text string) bool {
 // every ActiveMQ MBean with the given keys. keys lists the keys that follow brokerName, as in
 // "destinationType=Queue,destinationName=". A key with an empty value stands for every possible
 // value.
-func (j *Jolokia) AllowsOnBroker(command, keys, member string) bool {
+func (j *Jolokia) AllowsOnBroker(command, keys string, member ...string) bool {
 	name := MBean{Domain: "org.apache.activemq", Keys: []Key{{"type", "Broker"}, {"brokerName", anyValue}}}
 	for pair := range strings.FieldsFuncSeq(keys, func(r rune) bool { return r == ',' }) {
 		key, value, _ := strings.Cut(pair, "=")
 		name.Keys = append(name.Keys, Key{key, cmp.Or(value, anyValue)})
 	}
 	p := j.For(name)
-	return p.Allows(command, member)
+	return p.Allows(command, member...)
 }
