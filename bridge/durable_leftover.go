@@ -218,11 +218,13 @@ func (b *Bridge) inherits(l leftover, topics []message.Destination, known bool) 
 	mine := slices.Contains(heirs, b)
 	differs := func(o *Bridge) bool { return !mine || !o.terms.drainsLike(b.terms) }
 	unconnected := func(o *Bridge) bool { return o.State().Broker == "" && differs(o) }
+	forwards := func(d message.Destination) bool { return b.terms.forwards(d, l.inward) }
+	// A wildcard subscription may hold topics that the old connector excluded, and its exclusions are unknown.
+	tooWide := func(d message.Destination) bool { return hasWildcardChar(d.Name) && !forwards(d) }
 	switch i := slices.IndexFunc(heirs, differs); {
 	case !known, slices.ContainsFunc(heirs, unconnected) && (mine || len(heirs) == 1):
 		return false, "they wait until the other connectors have connected, because one of those may lead to the same broker"
-	case mine && slices.ContainsFunc(topics, func(d message.Destination) bool { return hasWildcardChar(d.Name) && !b.terms.forwards(d, l.inward) }):
-		// A wildcard subscription may hold topics that the old connector excluded, and its exclusions are unknown.
+	case mine && (!slices.ContainsFunc(topics, forwards) || slices.ContainsFunc(topics, tooWide)):
 		return false, "no connector forwards all their topics: restore the old connector, or delete them"
 	case mine && i >= 0:
 		return false, "they may belong to the connector " + heirs[i].terms.Name + ", which has other lists or logins: restore the old name, or delete them"

@@ -61,13 +61,14 @@ func TestOnlyTheSuccessorDrainsALeftover(t *testing.T) {
 func TestRemovedConnectorIsDrainedByAnUnchangedOne(t *testing.T) {
 	t.Parallel()
 	a, b := start(t, "a"), start(t, "b")
-	stays := connector(b, func(t *Terms) { t.Name, t.Included = "stays", topics("other") })
+	stays := connector(b, func(t *Terms) { t.Name, t.Included = "stays", topics("t") })
 	b.resume("s", "t")
-	a.network.Update([]Connector{stays, connector(b)})
+	a.network.Update([]Connector{connector(b)})
 	a.awaitBridgeTopics("t")
+	a.network.Update([]Connector{stays, connector(b)})
 	a.await("the bridge", func() bool { return a.network.Bridges()[0].Connected })
 	a.network.Update([]Connector{stays})
-	a.awaitBridgeTopics()
+	a.await("the replacement", func() bool { d := a.durables(); return len(d) == 1 && strings.HasPrefix(d[0].Client, "stays_") })
 }
 
 // The source refuses the subscription of the renamed connector, so the old one must survive several probes.

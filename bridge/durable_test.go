@@ -384,7 +384,6 @@ func TestChangedConfiguration(t *testing.T) {
 		"renamed":      {func(t *Terms) { t.Name = "other" }, []string{"t"}},
 		"not included": {func(t *Terms) { t.Included = topics("other") }, nil},
 		"static only":  {func(t *Terms) { t.StaticOnly = true }, nil},
-		"not duplex":   {func(t *Terms) { t.Duplex, t.Included = false, topics("other") }, nil},
 		"excluded":     {func(t *Terms) { t.Excluded = topics("t") }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -462,17 +461,17 @@ func TestSubscriptionFromTheBinIsAnnounced(t *testing.T) {
 	l.source.awaitBridgeTopics("t")
 }
 
-// A client at the source stores a subscription with the names of the bridge, or of a former connector.
+// A client at the source stores a subscription with the names of the bridge.
 func TestStoredSubscriptionDoesNotPassTheLists(t *testing.T) {
 	t.Parallel()
-	for _, c := range [][2]string{{"NC", "secret"}, {"NC", ">"}, {"NC", "public.a,secret"}, {"former", "secret"}} {
-		t.Run(c[0]+" "+c[1], func(t *testing.T) {
+	for _, topic := range []string{"secret", ">", "public.a,secret"} {
+		t.Run(topic, func(t *testing.T) {
 			forEachDirection(t, func(t *testing.T, l link) {
-				id := c[0] + "_target_inbound"
+				id := "NC_target_inbound"
 				if !l.fetched {
 					id += "_source"
 				}
-				l.source.subscribe(id, c[1], wire.ConsumerInfo{SubscriptionName: durablePrefix + l.owner().name + "_" + c[1]})
+				l.source.subscribe(id, topic, wire.ConsumerInfo{SubscriptionName: durablePrefix + l.owner().name + "_" + topic})
 				sub := l.target.resume("ann", "secret")
 				l.source.send(l.source.client(), "/topic/public.a,secret", "list")
 				l.outage("secret", numbers(1, 1), func(t *Terms) { t.Included = topics("public.>") })
@@ -484,17 +483,30 @@ func TestStoredSubscriptionDoesNotPassTheLists(t *testing.T) {
 	}
 }
 
-func TestOneWayConnectorFetchesNothing(t *testing.T) {
+// No connector forwards the topic of the subscription, so any client may have stored it.
+func TestBacklogWaitsForItsConnector(t *testing.T) {
 	t.Parallel()
-	near, far := start(t, "near"), start(t, "far")
-	far.subscribe("NC_near_inbound", "t", wire.ConsumerInfo{SubscriptionName: "NC-DS_near_t"})
-	far.send(far.client(), "/topic/t", "remote")
-	sub := near.resume("ann", "t")
-	near.connect(far)
-	far.awaitBridgeTopics()
-	near.send(near.client(), "/topic/t", "local")
-	near.receive(sub, "local")
-	far.receive(far.consume(far.client(), client.Spec{Destination: "/queue/ActiveMQ.DLQ"}), "remote")
+	for name, change := range map[string]func(*Terms){
+		"not duplex": func(t *Terms) { t.Duplex = false },
+		"removed":    func(t *Terms) { t.Name, t.Included = "other", topics("other") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			near, far := start(t, "near"), start(t, "far")
+			sub, duplex := near.resume("ann", "t"), func(t *Terms) { t.Duplex = true }
+			near.network.Update([]Connector{connector(far, duplex)})
+			far.awaitBridgeTopics("t")
+			near.network.Update(nil)
+			far.send(far.client(), "/topic/t", "remote")
+			near.network.Update([]Connector{connector(far, duplex, change)})
+			near.await("the report", func() bool {
+				return strings.Contains(near.network.Bridges()[0].Trouble, "restore the old connector")
+			})
+			near.send(near.client(), "/topic/t", "local")
+			near.receive(sub, "local")
+			near.network.Update([]Connector{connector(far, duplex)})
+			near.receive(sub, "remote")
+		})
+	}
 }
 
 // The connector keeps t.a, a new connector takes t.b and u, and none forwards t.c.
