@@ -22,14 +22,27 @@ type Guard struct {
 	Permissions *Permissions // nil allows every authenticated user everything
 
 	Directory *DirectoryMap // LDAP source of Permissions; nil if they come from the configuration
-
-	bound *Guard // must allow each login and operation too; see Within
 }
 
 // Within returns a guard that accepts only the users and operations that both g and an earlier guard allow. Each of
-// the two applies its own groups. If earlier is a result of Within, its bound applies instead.
+// the two applies its own groups. If earlier is a result of Within, its bound applies instead. earlier must have Permissions.
 func (g *Guard) Within(earlier *Guard) *Guard {
-	return &Guard{Login: g.Login, Permissions: cmp.Or(g.Permissions, earlier.Permissions), bound: cmp.Or(earlier.bound, earlier)}
+	bound := cmp.Or(earlier.bound(), earlier)
+	p := cmp.Or(g.Permissions, bound.Permissions)
+	return &Guard{Login: g.Login, Permissions: &Permissions{Entries: p.Entries, Default: p.Default, Temp: p.Temp, bound: bound, onlyBound: g.Permissions == nil}}
+}
+
+// bound returns the earlier guard of a result of Within, or nil.
+func (g *Guard) bound() *Guard {
+	if g.Permissions == nil {
+		return nil
+	}
+	return g.Permissions.bound
+}
+
+// waits reports whether the bound refuses a user whom g.Login has accepted. id may be nil.
+func (g *Guard) waits(id *Identity) bool {
+	return id != nil && g.bound() != nil && g.bound().resume(id.record()) == nil
 }
 
 // awaitsReload is the cause of a refusal by Guard.bound.
@@ -145,7 +158,7 @@ func (g *Guard) Open() bool { return g.Login.open() }
 // whether the user exists.
 func (g *Guard) Enter(a Attempt) (*Identity, error) {
 	id := g.Login.Login(&a)
-	if id != nil && g.bound != nil && g.bound.resume(id.record()) == nil {
+	if g.waits(id) {
 		id, a.err = nil, errors.New(awaitsReload)
 	}
 	if id == nil {
@@ -175,11 +188,6 @@ func (g *Guard) check(ask func(*Permissions, *Identity, Right, Destination) Answ
 		return nil
 	}
 	a := ask(g.Permissions, id, right, d)
-	if a.Allowed && g.bound != nil {
-		if before := g.bound.resume(id.record()); before == nil || g.bound.check(ask, before, right, d) != nil {
-			a = Answer{By: awaitsReload}
-		}
-	}
 	if a.Allowed {
 		return nil
 	}
