@@ -12,7 +12,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 )
 
@@ -23,30 +22,6 @@ type Guard struct {
 
 	Directory *DirectoryMap // LDAP source of Permissions; nil if they come from the configuration
 }
-
-// Within returns a guard that accepts only the users and operations that both g and an earlier guard allow. Each of
-// the two applies its own groups. If earlier is a result of Within, its bound applies instead. earlier must have Permissions.
-func (g *Guard) Within(earlier *Guard) *Guard {
-	bound := cmp.Or(earlier.bound(), earlier)
-	p := cmp.Or(g.Permissions, bound.Permissions)
-	return &Guard{Login: g.Login, Permissions: &Permissions{Entries: p.Entries, Default: p.Default, Temp: p.Temp, bound: bound, onlyBound: g.Permissions == nil}}
-}
-
-// bound returns the earlier guard of a result of Within, or nil.
-func (g *Guard) bound() *Guard {
-	if g.Permissions == nil {
-		return nil
-	}
-	return g.Permissions.bound
-}
-
-// waits reports whether the bound refuses a user whom g.Login has accepted. id may be nil.
-func (g *Guard) waits(id *Identity) bool {
-	return id != nil && g.bound() != nil && g.bound().resume(id.record()) == nil
-}
-
-// awaitsReload is the cause of a refusal by Guard.bound.
-const awaitsReload = "new users and permissions wait for 'quorate config reload'"
 
 // AskingDirectory returns a guard whose permissions come from an LDAP server. The guard denies all
 // operations. Call [Guard.Renewed] to load the permissions.
@@ -158,9 +133,6 @@ func (g *Guard) Open() bool { return g.Login.open() }
 // whether the user exists.
 func (g *Guard) Enter(a Attempt) (*Identity, error) {
 	id := g.Login.Login(&a)
-	if g.waits(id) {
-		id, a.err = nil, errors.New(awaitsReload)
-	}
 	if id == nil {
 		no := &Refusal{Text: cmp.Or(a.clientError, fmt.Sprintf("User name [%s] or password is invalid.", cmp.Or(a.User, "null")))}
 		if a.err != nil {
@@ -174,20 +146,22 @@ func (g *Guard) Enter(a Attempt) (*Identity, error) {
 // Check returns a *Refusal if id lacks the permission for a destination. For a wildcard
 // subscription, the caller must also check each matching destination.
 func (g *Guard) Check(id *Identity, right Right, d Destination) error {
-	return g.check((*Permissions).Ask, id, right, d)
+	if g.Permissions == nil {
+		return nil
+	}
+	return refusal(g.Permissions.Ask(id, right, d), id, right, d)
 }
 
 // CheckAll is like Check, but for a wildcard name: it requires the permission on every destination
 // that the name can match. It is for operations that do not check each matching destination.
 func (g *Guard) CheckAll(id *Identity, right Right, d Destination) error {
-	return g.check((*Permissions).AskAll, id, right, d)
-}
-
-func (g *Guard) check(ask func(*Permissions, *Identity, Right, Destination) Answer, id *Identity, right Right, d Destination) error {
 	if g.Permissions == nil {
 		return nil
 	}
-	a := ask(g.Permissions, id, right, d)
+	return refusal(g.Permissions.AskAll(id, right, d), id, right, d)
+}
+
+func refusal(a Answer, id *Identity, right Right, d Destination) error {
 	if a.Allowed {
 		return nil
 	}

@@ -12,11 +12,6 @@ import (
 // text for each kind of change, and nil if there are none.
 func (g *Guard) Changes(before *Guard) []string {
 	var all []string
-	if bound := before.bound(); bound != nil && g.bound() == nil {
-		if waited := g.Changes(bound); waited != nil {
-			all = append(all, "completed the edit that has waited for its routes: "+strings.Join(waited, ", "))
-		}
-	}
 	add := func(label string, names []string) {
 		if len(names) > 0 {
 			slices.Sort(names)

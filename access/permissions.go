@@ -94,9 +94,6 @@ type Permissions struct {
 
 	fromLDAP bool // the permissions come from a successful LDAP query, even if it found no entries
 
-	bound     *Guard // must allow each login and operation too; see Guard.Within
-	onlyBound bool   // authorization was removed, so only bound decides
-
 	cache struct {
 		sync.RWMutex
 		of    map[Destination][]*Entry
@@ -118,22 +115,6 @@ type Answer struct {
 // that applies to the wildcard name itself. The caller must also check the permission on each
 // matching destination.
 func (p *Permissions) Ask(id *Identity, right Right, d Destination) Answer {
-	return p.withBound((*Permissions).ask, id, right, d)
-}
-
-// withBound asks both p and its bound.
-func (p *Permissions) withBound(ask func(*Permissions, *Identity, Right, Destination) Answer, id *Identity, right Right, d Destination) Answer {
-	a := ask(p, id, right, d)
-	if p.bound == nil || !a.Allowed && !p.onlyBound {
-		return a
-	}
-	if before := p.bound.resume(id.record()); before == nil || !ask(p.bound.Permissions, before, right, d).Allowed {
-		return Answer{By: awaitsReload}
-	}
-	return Answer{true, a.By}
-}
-
-func (p *Permissions) ask(id *Identity, right Right, d Destination) Answer {
 	if d.temporary() && p.Temp == nil {
 		return Answer{Allowed: true}
 	}
@@ -206,11 +187,7 @@ func literal(pattern string) (n int) {
 // AskAll checks whether id has a permission on every destination that a wildcard name can match. It
 // is for operations that do not check each destination. A single entry must cover the whole name.
 func (p *Permissions) AskAll(id *Identity, right Right, d Destination) Answer {
-	return p.withBound((*Permissions).askAll, id, right, d)
-}
-
-func (p *Permissions) askAll(id *Identity, right Right, d Destination) Answer {
-	a := p.ask(id, right, d)
+	a := p.Ask(id, right, d)
 	if !a.Allowed || d.temporary() {
 		return a
 	}
@@ -225,28 +202,6 @@ func (p *Permissions) askAll(id *Identity, right Right, d Destination) Answer {
 
 // Granted returns the patterns of the entries that give id a permission on some match of the wildcard name d.
 func (p *Permissions) Granted(id *Identity, right Right, d Destination) (patterns []string) {
-	own := p.granted(id, right, d)
-	if p.bound == nil {
-		return own
-	}
-	before := p.bound.resume(id.record())
-	if before == nil {
-		return nil
-	}
-	for _, earlier := range p.bound.Permissions.granted(before, right, d) {
-		for _, pattern := range own {
-			if wildcard.Overlap(pattern, earlier) {
-				patterns = append(patterns, wildcard.Intersect(pattern, earlier))
-			}
-		}
-	}
-	return patterns
-}
-
-func (p *Permissions) granted(id *Identity, right Right, d Destination) (patterns []string) {
-	if p.onlyBound || p.Default != nil && p.Default.allows(id, right) {
-		return []string{">"}
-	}
 	for i := range p.Entries {
 		if e := &p.Entries[i]; e.Kind == d.Kind && e.allows(id, right) && wildcard.Overlap(e.Pattern, d.Name) {
 			patterns = append(patterns, wildcard.Extent(e.Pattern))

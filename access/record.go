@@ -123,12 +123,7 @@ func (id *Identity) Matches(text string) bool {
 // returns nil if that user can no longer log in. Groups that are defined in files are looked up
 // again. Groups from LDAP or a token are taken from the record, so Resume never waits for the
 // network.
-func (g *Guard) Resume(text string) *Identity {
-	if id := g.resume(parseRecord(text)); !g.waits(id) {
-		return id
-	}
-	return nil
-}
+func (g *Guard) Resume(text string) *Identity { return g.resume(parseRecord(text)) }
 
 func (g *Guard) resume(r record) *Identity {
 	switch l := g.Login.(type) {

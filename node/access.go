@@ -86,7 +86,7 @@ func (w *accessWatch) poll() {
 		return // the reload may have seen a partial change
 	}
 	if err == nil {
-		err = w.applyWithoutRoutes(cfg)
+		_, err = w.apply(cfg)
 	}
 	if err != nil {
 		if text := err.Error(); text != w.lastErr {
@@ -101,38 +101,6 @@ func (w *accessWatch) poll() {
 		w.paths = paths
 		w.files.Forget() // reload once more, because the new files were not watched during this reload
 	}
-}
-
-// applyWithoutRoutes is apply for files whose routes are not reloaded. A new permission may be safe only with the routes
-// of the same edit, so it waits for them. A revocation never waits.
-func (w *accessWatch) applyWithoutRoutes(cfg *config.Config) error {
-	old, next := w.n.guard.Load(), *cfg
-	inFiles := old != nil && old.Permissions != nil && old.Directory == nil && cfg.Access != nil && cfg.Access.Directory == nil
-	waits := inFiles && routesOf(cfg) != routesOf(w.n.running.Load().cfg)
-	if waits {
-		next.Access = cfg.Access.Within(old)
-	}
-	changes, err := w.apply(&next)
-	if waits && len(changes) > 0 {
-		w.n.log.Warn("New users and permissions wait for 'quorate config reload', because the virtual destinations, dead letter strategies or network connectors have changed too")
-	}
-	return err
-}
-
-// routesOf returns the settings that pass messages to other destinations, as comparable text.
-func routesOf(cfg *config.Config) string {
-	parts, policies := cfg.Fingerprints(), cfg.Messaging.Policies
-	text := parts["virtual destinations"] + parts["network connectors"]
-	if p := cfg.Messaging.DefaultPolicy; p != nil {
-		policies = append(slices.Clip(policies), *p)
-	}
-	standard := config.PolicyOf("", "").DeadLetter
-	if slices.ContainsFunc(policies, func(p config.Policy) bool { return p.DeadLetter != standard }) {
-		for i := range policies { // an entry without a strategy can override an entry with one
-			text += fmt.Sprintln(policies[i].Kind, policies[i].Pattern, policies[i].DeadLetter)
-		}
-	}
-	return text
 }
 
 // apply puts the logins and permissions of cfg into effect. After an error, nothing has changed.

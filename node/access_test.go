@@ -201,53 +201,6 @@ func TestFileThatIsMovedBackAfterAReloadIsLoaded(t *testing.T) {
 	}
 }
 
-func TestGrantsWaitForTheRoutesOfTheirEdit(t *testing.T) {
-	file := func(routes, group string, queues ...string) string {
-		entries := ""
-		for _, q := range queues {
-			entries += fmt.Sprintf(`<authorizationEntry queue=%q write=%q/>`, q, group)
-		}
-		return `<broker>` + routes + `<plugins><jaasAuthenticationPlugin configuration="activemq"/><authorizationPlugin><map><authorizationMap><authorizationEntries>` +
-			entries + `</authorizationEntries></authorizationMap></map></authorizationPlugin></plugins></broker>`
-	}
-	for routes, waits := range map[string]bool{
-		`<destinationInterceptors><mirroredQueue/></destinationInterceptors>`:                                                              true,
-		networksXML(`<networkConnector uri="static:(tcp://127.0.0.1:1)"/>`):                                                                true,
-		strings.Replace(policyXML(""), "/>", `><deadLetterStrategy><individualDeadLetterStrategy/></deadLetterStrategy></policyEntry>`, 1): true,
-		policyXML(`queuePrefetch="1"`): false,
-	} {
-		files := maps.Clone(loginFiles)
-		files["activemq.xml"] = file("", "admins", "kept", "revoked")
-		w := watch(t, files)
-		w.n.reload.access.Store(&w.accessWatch)
-		check := func(when string, granted bool) {
-			g := w.n.guard.Load()
-			ann := g.Login.Login(&access.Attempt{User: "ann", Password: "a"})
-			for q, want := range map[string]bool{"kept": true, "revoked": false, "granted": granted} {
-				d := access.Destination{Kind: access.Queue, Name: q}
-				if one, all := g.Check(ann, access.Write, d), g.CheckAll(ann, access.Write, d); (one == nil) != want || (all == nil) != want {
-					t.Errorf("%s, %s: the queue %s: %v, %v", routes, when, q, one, all)
-				}
-			}
-			if w.canLogIn("bob", "b") != granted {
-				t.Errorf("%s, %s: the new user can log in: %v", routes, when, !granted)
-			}
-		}
-		w.write("users.properties", "ann=a\nbob=b\n")
-		for _, group := range []string{"renamed", "renamedAgain"} {
-			w.write("groups.properties", group+"=ann,bob\n")
-			w.write("activemq.xml", file(routes, group, "kept", "granted"))
-			w.poll()
-			w.poll()
-			check("before the reload", !waits)
-		}
-		if _, err := w.n.ReloadConfig(); err != nil {
-			t.Fatal(err)
-		}
-		check("after the reload", true)
-	}
-}
-
 func TestDiffListsTheRulesOfJolokia(t *testing.T) {
 	const name, rules = "jolokia-access.xml", "<restrict><remote><host>127.0.0.1</host></remote></restrict>"
 	files := maps.Clone(loginFiles)
