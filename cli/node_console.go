@@ -99,7 +99,8 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 		st, err := client.Status(ctx)
 		return describeState(st), err
 	})()
-	return runUntilSignal(ctx, n, cfg.StopTimeout, log, daemon.FindLogFiles(cfg.Log.File, daemon.OutputFile(cfg)))
+	output := daemon.OutputFile(cfg)
+	return runUntilSignal(ctx, n, cfg.StopTimeout, log, daemon.FindLogFiles(cfg.Log.File, output), output)
 }
 
 // runner is the part of a node that runUntilSignal uses.
@@ -111,7 +112,7 @@ type runner interface {
 // runUntilSignal runs n and handles signals. The first signal starts a graceful stop. If that stop
 // takes longer than limit, the node's context is cancelled. A second signal returns immediately. If
 // there are log files, SIGHUP reopens them instead of stopping the node.
-func runUntilSignal(ctx context.Context, n runner, limit time.Duration, log *slog.Logger, files daemon.LogFiles) error {
+func runUntilSignal(ctx context.Context, n runner, limit time.Duration, log *slog.Logger, files daemon.LogFiles, output string) error {
 	log = log.With(logline.ComponentKey, "quorate.node")
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -132,7 +133,7 @@ func runUntilSignal(ctx context.Context, n runner, limit time.Duration, log *slo
 		case err := <-ended:
 			return err
 		case <-rotation.C:
-			if err := files.Rotate(daemon.MaxLogSize); err != nil {
+			if err := files.Rotate(output, daemon.MaxLogSize); err != nil {
 				log.Error("cannot rotate the log file", "error", err)
 			}
 		case sig := <-signals:

@@ -47,7 +47,7 @@ func TestSignals(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
 	run := func(w *fakeRunner, limit time.Duration) chan error {
 		done := make(chan error, 1)
-		go func() { done <- runUntilSignal(t.Context(), w, limit, quiet, nil) }()
+		go func() { done <- runUntilSignal(t.Context(), w, limit, quiet, nil, "") }()
 		<-w.started
 		return done
 	}

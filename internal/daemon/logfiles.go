@@ -85,20 +85,20 @@ func FindLogFiles(names ...string) LogFiles {
 	return files
 }
 
-// Limits for activemq.log. ActiveMQ rotates this file itself, so existing installations have no
+// Limits for the default log file. ActiveMQ rotates its log itself, so existing installations have no
 // external rotation for it.
 const (
 	MaxLogSize = 10 << 20 // bytes per file
 	maxOldLogs = 5        // rotated files that are kept
 )
 
-// Rotate renames each activemq.log that is larger than maxSize to activemq.log.1, shifts the older
-// files, and reopens the log. It does not rotate files with other names.
-func (l LogFiles) Rotate(maxSize int64) error {
+// Rotate adds ".1" to the name of each file that is larger than maxSize, shifts the older files, and reopens
+// the log. It rotates only the node's OutputFile, whose name is output, and files named activemq.log.
+func (l LogFiles) Rotate(output string, maxSize int64) error {
 	var errs []error
 	for _, name := range slices.Compact(slices.Sorted(maps.Values(l))) {
 		info, err := os.Stat(name)
-		if filepath.Base(name) != activemqLog || err != nil || info.Size() <= maxSize {
+		if name != output && filepath.Base(name) != activemqLog || err != nil || info.Size() <= maxSize {
 			continue
 		}
 		errs = append(errs, logrotate.Rotate(name, maxOldLogs, logrotate.ContinueOnError), l.Reopen())

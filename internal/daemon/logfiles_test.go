@@ -8,10 +8,15 @@ import (
 	"testing"
 )
 
-// TestRotate checks that a large activemq.log is renamed, that the oldest file is deleted, and that
+// TestRotate checks that a large log is renamed, that the oldest file is deleted, and that
 // the process then writes to a new file.
 func TestRotate(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "activemq.log")
+	output := filepath.Join(t.TempDir(), "quorate.log")
+	testRotate(t, output, output)
+	testRotate(t, filepath.Join(t.TempDir(), "activemq.log"), output)
+}
+
+func testRotate(t *testing.T, name, output string) {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		t.Fatal(err)
@@ -22,7 +27,7 @@ func TestRotate(t *testing.T) {
 		if _, err := fmt.Fprintf(f, "line %d", i); err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(files.Rotate(5), files.Rotate(5)); err != nil {
+		if err := errors.Join(files.Rotate(output, 5), files.Rotate(output, 5)); err != nil {
 			t.Fatal(err)
 		}
 	}
