@@ -57,9 +57,8 @@ func idValue(text string) any {
 		}
 	}
 	if s, ok := strings.CutPrefix(text, idUUID); ok && len(s) == 36 {
-		var u wire.UUID
-		if n, err := hex.Decode(u[:], []byte(strings.ReplaceAll(s, "-", ""))); n == len(u) && err == nil {
-			return u
+		if b, err := hex.DecodeString(strings.ReplaceAll(s, "-", "")); len(b) == len(wire.UUID{}) && err == nil {
+			return wire.UUID(b)
 		}
 	}
 	return text

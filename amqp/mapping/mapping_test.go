@@ -102,7 +102,7 @@ func TestIdentifiers(t *testing.T) {
 			t.Errorf("%#v is written as %q and read as %#v", id, text, got)
 		}
 	}
-	for _, text := range []string{"AMQP_ULONG:x", "AMQP_BINARY:1", "AMQP_UUID:1-2"} {
+	for _, text := range []string{"AMQP_ULONG:x", "AMQP_BINARY:1", "AMQP_UUID:1-2", "AMQP_UUID:0123456789abcdef0123456789abcdef0123"} {
 		if got := idValue(text); got != text {
 			t.Errorf("%q is read as %#v", text, got)
 		}
