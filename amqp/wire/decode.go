@@ -18,6 +18,8 @@ const (
 	// spareValues is the allowance for values that take no bytes, such as the elements of an array
 	// of nulls.
 	spareValues = 256
+	// maxRefills limits how often a lenient decoder gets spareValues again after an unreadable value.
+	maxRefills = maxValues / spareValues
 )
 
 // A decoder reads values from in. After the first error it returns only zero values.
@@ -26,6 +28,7 @@ type decoder struct {
 	problem string // the first error, or ""
 	share   bool   // decoded byte slices may alias in, which must not change afterwards
 	values  int    // remaining budget of values
+	refills int
 	depth   int
 	lenient bool // see tolerate
 	repair  bool // invalid UTF-8 is replaced

@@ -34,7 +34,10 @@ func (d *decoder) tolerate(read func()) bool {
 	if d.problem == "" {
 		return true
 	}
-	d.in, d.depth, d.problem, d.values = in, depth, "", max(d.values, spareValues)
+	d.in, d.depth, d.problem = in, depth, ""
+	if d.values < spareValues && d.refills < maxRefills {
+		d.values, d.refills = spareValues, d.refills+1
+	}
 	d.skip()
 	return false
 }

@@ -118,10 +118,9 @@ func (d *decoder) section() Type {
 	if code := d.u8(); code != codeDescribed {
 		d.fail("got type code %#02x, expected a message section", code)
 	}
-	descriptor := d.value()
-	t, _ := typeOf(descriptor)
+	t, _ := typeOf(d.value())
 	if t < TypeHeader || t > TypeFooter {
-		d.fail("descriptor %v is not a message section", descriptor)
+		d.fail("a descriptor does not name a message section") // the text of a decoded value can have any size
 	}
 	return t
 }
