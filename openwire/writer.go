@@ -86,7 +86,7 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 	if errors.Is(err, wire.ErrTooBig) && omitLongFields(command.Message, c.agreed.Tight) {
 		tail, err = w.appendDispatch(command)
 	}
-	if errors.Is(err, wire.ErrTooBig) {
+	if errors.Is(err, wire.ErrTooBig) && !d.End {
 		if !w.declined {
 			w.declined = true
 			c.opt.Logger.Warn("Skipping messages that are too large for an OpenWire client: they stay pending for other consumers", "remote", c.remote, "message", d.Message.ID, "error", err)
