@@ -48,6 +48,9 @@ func Message(b []byte) (*wire.Message, error) {
 	if m.MessageID == nil || m.MessageID.ProducerID == nil || m.Destination == nil {
 		return nil, errors.New("the message has no id or no destination")
 	}
+	if m.OriginalTransactionID == nil {
+		m.OriginalTransactionID = m.TransactionID // for selectors
+	}
 	m.Head, m.TransactionID = wire.Head{}, nil
 	return m, nil
 }

@@ -3,7 +3,9 @@ package content
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/selector"
@@ -105,7 +107,7 @@ func (v *verifier) matches(text string, m *wire.Message) bool {
 		return true
 	}
 	return sel.Match(func(name string) any {
-		if get := headers[name]; get != nil {
+		if get := headers[name]; get != nil && (name != "JMSXUserID" || get(m) != nil) { // ActiveMQ also takes the user from a property
 			return get(m)
 		}
 		if i := slices.IndexFunc(properties, func(p wire.Property) bool { return p.Name == name }); i >= 0 {
@@ -137,7 +139,34 @@ var headers = map[string]func(*wire.Message) any{
 		}
 		return qualified(m.Destination)
 	},
-	"JMSActiveMQBrokerInTime": func(m *wire.Message) any { return m.BrokerInTime },
+	"JMSActiveMQBrokerInTime":   func(m *wire.Message) any { return m.BrokerInTime },
+	"JMSActiveMQBrokerOutTime":  func(m *wire.Message) any { return m.BrokerOutTime },
+	"JMSXGroupFirstForConsumer": func(m *wire.Message) any { return m.FirstForConsumer },
+	"JMSActiveMQBrokerPath":     brokerPath,
+	"JMSXProducerTXID":          producerTransaction,
+}
+
+func brokerPath(m *wire.Message) any {
+	if m.BrokerPath == nil {
+		return "null" // a string in ActiveMQ, so NOT LIKE matches it
+	}
+	var names []string
+	for _, id := range m.BrokerPath {
+		if id != nil {
+			names = append(names, id.Value)
+		}
+	}
+	return "[" + strings.Join(names, ", ") + "]"
+}
+
+func producerTransaction(m *wire.Message) any {
+	switch id := m.OriginalTransactionID.(type) {
+	case *wire.LocalTransactionID:
+		return fmt.Sprintf("TX:%s:%d", id.ConnectionID.Value, id.Value)
+	case *wire.XATransactionID:
+		return fmt.Sprintf("XID:[%d,globalId=%x,branchId=%x]", id.FormatID, id.GlobalTransactionID, id.BranchQualifier)
+	}
+	return nil
 }
 
 func optional(s string, blank wire.Blank) any {

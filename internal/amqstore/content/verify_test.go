@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/selector"
 )
 
 type emptyMessages struct{ Reader }
@@ -29,6 +30,23 @@ func TestSkippedMessageBeforeADeletedLog(t *testing.T) {
 		s := &Store{Reader: emptyMessages{}, Backlogs: []*Backlog{b}}
 		if err := s.Verify(t.Context(), true, c.doubtful); err != nil || !slices.Equal(b.Messages, c.want) || len(s.Unproven) > 0 != c.unproven {
 			t.Errorf("%s: messages %v, unproven %q, error %v", name, b.Messages, s.Unproven, err)
+		}
+	}
+}
+
+func TestSelectorsSeeAllHeadersOfActiveMQ(t *testing.T) {
+	user, _ := wire.AppendMap(nil, []wire.Property{{Name: "JMSXUserID", Value: "ann"}})
+	v := verifier{selectors: map[string]*selector.Selector{}}
+	for text, m := range map[string]*wire.Message{
+		"JMSXUserID = 'ann'":                     {Properties: user},
+		"JMSActiveMQBrokerPath NOT LIKE '%hub%'": {},
+		"JMSActiveMQBrokerPath = '[a, b]'":       {BrokerPath: []*wire.BrokerID{{Value: "a"}, {Value: "b"}}},
+		"JMSXProducerTXID = 'TX:c:1'":            {OriginalTransactionID: &wire.LocalTransactionID{ConnectionID: wire.ConnectionID{Value: "c"}, Value: 1}},
+		"JMSActiveMQBrokerOutTime = 0":           {},
+		"JMSXGroupFirstForConsumer = FALSE":      {},
+	} {
+		if !v.matches(text, m) || v.matches("NOT ("+text+")", m) {
+			t.Errorf("%s has the wrong result", text)
 		}
 	}
 }
