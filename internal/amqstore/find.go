@@ -78,7 +78,7 @@ func (s *search) find(dir string, depth int) (all []Location, err error) {
 	if format == None || format == MultiKahaDB {
 		s.noteBrokenLinks(dir, names)
 	}
-	if format == LevelDB && slices.Contains(names, kahadb.IndexFile) {
+	if (format == LevelDB || format == MultiKahaDB) && slices.Contains(names, kahadb.IndexFile) {
 		all = append(all, Location{KahaDB, dir})
 	}
 	for _, sub := range subdirectories {
@@ -147,17 +147,29 @@ func list(dir string) (names, subdirectories []string, err error) {
 	return names, subdirectories, nil
 }
 
-// partsOf returns the KahaDB directories of an mKahaDB.
-func partsOf(dir string) (parts []string, err error) {
+// partsOf returns the KahaDB directories of an mKahaDB. A part is nested if its kahaDB element has a directory.
+func partsOf(dir string, depth int) (parts []string, err error) {
 	_, subdirectories, err := list(dir)
 	for _, sub := range subdirectories {
+		if slices.Contains([]string{kahadb.TransactionDirectory, "data-archive", "tmp_storage", "lost+found"}, filepath.Base(sub)) {
+			continue
+		}
 		names, _, err := list(sub)
+		var found []string
+		if format := Recognize(names); format == KahaDB {
+			found = []string{sub}
+		} else if format == None && depth > 1 && err == nil {
+			found, err = partsOf(sub, depth-1)
+		}
 		if err != nil {
 			return nil, err
 		}
-		if filepath.Base(sub) != kahadb.TransactionDirectory && Recognize(names) == KahaDB {
-			parts = append(parts, sub)
+		for _, part := range found {
+			if i := slices.IndexFunc(parts, func(p string) bool { return filepath.Base(p) == filepath.Base(part) }); i >= 0 {
+				return nil, fmt.Errorf("%s and %s may be two copies of one store: move the unused copy away, or move an index to its journal", parts[i], part)
+			}
 		}
+		parts = append(parts, found...)
 	}
 	return parts, err
 }

@@ -52,3 +52,45 @@ func TestReplicaOfAnEarlierCluster(t *testing.T) {
 	}
 	refused(t, "earlier cluster", dirs...)
 }
+
+// The broker has changed from mKahaDB to KahaDB, and kept its directory.
+func TestKahaDBInTheDirectoryOfAnMKahaDB(t *testing.T) {
+	data, _ := oldstore.Unpack(t, stoppedKahaDB)
+	multi, _ := oldstore.Unpack(t, "mkahadb-5.18.3-kill")
+	want := mustRead(t, data)
+	check(t, os.Rename(glob(t, multi, "*/txStore")[0], filepath.Join(data, "kahadb", "txStore")))
+	if got := mustRead(t, data); len(got.messages) != len(want.messages) {
+		t.Errorf("%d of %d messages", len(got.messages), len(want.messages))
+	}
+	check(t, os.Rename(glob(t, multi, "*/*orders")[0], filepath.Join(data, "kahadb", "orders")))
+	refused(t, "several stores", data)
+}
+
+// ActiveMQ puts a part below the directory of its own kahaDB element.
+func TestNestedPartOfAnMKahaDB(t *testing.T) {
+	data, _ := oldstore.Unpack(t, "mkahadb-5.18.3-kill")
+	want, part := mustRead(t, data), glob(t, data, "*/*orders")[0]
+	check(t, os.CopyFS(filepath.Join(filepath.Dir(part), "fast", filepath.Base(part)), os.DirFS(part)))
+	refused(t, "two copies", data)
+	check(t, os.RemoveAll(part))
+	if got := mustRead(t, data); len(got.messages) != len(want.messages) {
+		t.Errorf("%d of %d messages", len(got.messages), len(want.messages))
+	}
+}
+
+func TestSchedulerWithoutItsIndex(t *testing.T) {
+	data, _ := oldstore.Unpack(t, stoppedKahaDB)
+	jobs := func() (n int) {
+		for _, s := range mustRead(t, data).Stores {
+			n += len(s.Jobs)
+		}
+		return n
+	}
+	want := jobs()
+	for _, path := range glob(t, data, "*/scheduler/scheduleDB.*") {
+		check(t, os.Remove(path))
+	}
+	if got := jobs(); got != want {
+		t.Errorf("%d of %d jobs; damage: %v", got, want, mustRead(t, data).damage)
+	}
+}

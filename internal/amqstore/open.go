@@ -144,7 +144,7 @@ func read(ctx context.Context, l Location, o Options) (s *content.Store, err err
 		s, err = kahadb.OpenScheduler(ctx, l.Dir)
 	default:
 		var parts []string
-		if parts, err = partsOf(l.Dir); err == nil {
+		if parts, err = partsOf(l.Dir, searchDepth); err == nil {
 			s, err = kahadb.OpenMulti(ctx, l.Dir, parts)
 		}
 	}
@@ -181,7 +181,8 @@ func checkUnambiguous(dir string, stores []*content.Store) error {
 	if len(filled) < 2 || replicas == len(filled) {
 		return nil
 	}
-	return fmt.Errorf("%s has several stores with messages: %s. Name the store that activemq.xml configures, and the scheduler directory if there is one", dir, strings.Join(filled, ", "))
+	return fmt.Errorf("%s has several stores with messages: %s. Name the store that activemq.xml configures, and the scheduler directory if there is one. "+
+		"If two stores share a directory, move the files of the unused store away", dir, strings.Join(filled, ", "))
 }
 
 // warnSchedulers warns about scheduler stores that are next to the given stores but are not

@@ -15,6 +15,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -55,9 +56,15 @@ func open(format, dir string, fill func(*opener) error) (*content.Store, error) 
 	return o.Store, nil
 }
 
-// Open reads a KahaDB.
+var errScheduler = errors.New("is the store of a scheduler, without " + SchedulerIndexFile)
+
+// Open reads a KahaDB. It also reads a scheduler's store that has lost its index, because the file names are then the same.
 func Open(ctx context.Context, dir string) (*content.Store, error) {
-	return open("KahaDB", dir, func(o *opener) error { return o.add(ctx, dir) })
+	s, err := open("KahaDB", dir, func(o *opener) error { return o.add(ctx, dir) })
+	if errors.Is(err, errScheduler) {
+		return OpenScheduler(ctx, dir)
+	}
+	return s, err
 }
 
 // OpenMulti reads the mKahaDB in dir. parts lists the KahaDB directories that it consists of.
@@ -141,6 +148,9 @@ func (o *opener) add(ctx context.Context, dir string) error {
 	malformed, err := j.replay(ctx, s.start(), s.apply)
 	if err != nil {
 		return err
+	}
+	if s.hasJobs && len(s.destinations) == 0 {
+		return fmt.Errorf("%s %w", dir, errScheduler)
 	}
 	o.Damage = append(o.Damage, malformed...)
 	j.report(o.Store, s.start(), s.checkpoint, clean)

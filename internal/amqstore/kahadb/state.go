@@ -66,6 +66,7 @@ type state struct {
 	destinations map[name]*destination
 	transactions map[string]*transaction // by the encoded id, because the schema of a local id is ambiguous
 	seeds        [2]maphash.Seed
+	hasJobs      bool // the journal has records of a scheduler
 }
 
 func newState() *state {
@@ -113,6 +114,7 @@ func parseXid(info []byte) *wire.XATransactionID {
 // apply applies a journal record to the state. A record that the index already includes changes no
 // destination, and only updates the state of its transaction.
 func (s *state) apply(r record) error {
+	s.hasJobs = s.hasJobs || r.command == cmdAddJob
 	if r.command == 0 || r.command > cmdSubscription && r.command != cmdUpdate {
 		return nil
 	}
