@@ -16,6 +16,15 @@ import (
 // because an AMQP sender may give several messages the same JMSMessageID.
 func messageKey(d *wire.MessageDispatch) string { return d.Message.MessageID.Untagged().Identity() }
 
+// copyKey is messageKey with the topic, because a subscription can hold one copy of a message for each of its topics.
+// The records of version 0.3 have only the messageKey.
+func copyKey(d *wire.MessageDispatch) string {
+	if d.Destination == nil {
+		return messageKey(d)
+	}
+	return messageKey(d) + topicSeparator + d.Destination.Name
+}
+
 // maxHistory limits the number of entries in a history.
 const maxHistory = 1 << 20
 

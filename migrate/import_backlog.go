@@ -228,7 +228,7 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 			s.refuse(m, err)
 			continue
 		}
-		if err := s.add(ctx, jobKey(stored.ID, rescheduled.Destination), rescheduled); err != nil {
+		if err := s.add(ctx, im.ledger.jobKey(stored.ID, rescheduled.Destination, m.Timestamp), rescheduled); err != nil {
 			return err
 		}
 	}

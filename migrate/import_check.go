@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/openwire/peer"
@@ -39,7 +40,7 @@ func (m *mover) checkImported(t content.Target, all []*wire.MessageDispatch) err
 // checkImportedJobs returns errImported if the ledger has one of the jobs.
 func (m *mover) checkImportedJobs(all []*job) error {
 	for _, j := range all {
-		if to := j.listed.OriginalDestination; m.imported != nil && to != nil && m.imported.has(jobKey(j.id, to)) {
+		if to := j.listed.OriginalDestination; m.imported != nil && to != nil && m.imported.has(m.imported.jobKey(j.id, to, j.listed.Timestamp)) {
 			return errImported
 		}
 	}
@@ -47,7 +48,12 @@ func (m *mover) checkImportedJobs(all []*job) error {
 }
 
 // jobKey returns the ledger key of a scheduled message. It includes the destination, because jobs
-// for different destinations can have the same id.
-func jobKey(id string, to *wire.Destination) content.Key {
-	return content.NewKey("job", id, destinationURI(to))
+// for different destinations can have the same id. An AMQP sender can reuse an id, so the key of such a job also
+// includes the message's timestamp, unless version 0.3 has imported the job.
+func (g *ledger) jobKey(id string, to *wire.Destination, sent int64) content.Key {
+	key := content.NewKey("job", id, destinationURI(to))
+	if scheduledID(id, &wire.MessageID{}).TextView == "" || g.has(key) {
+		return key
+	}
+	return content.NewKey("job", id, destinationURI(to), strconv.FormatInt(sent, 10))
 }

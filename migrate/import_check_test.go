@@ -104,3 +104,21 @@ func TestImportOfWildcardQueues(t *testing.T) {
 		}
 	}
 }
+
+// Up to ActiveMQ 5.16, the job id is the message id, which an AMQP sender can reuse. Each machine has its own scheduler.
+func TestImportOfJobsWithAReusedMessageID(t *testing.T) {
+	t.Parallel()
+	to := start(t, broker.Config{})
+	o := ImportOptions{To: to.Broker}
+	for i := range int64(2) {
+		m := text(queue("later"), "reminder")
+		m.MessageID = &wire.MessageID{TextView: "ID:order-7", ProducerID: &wire.ProducerID{ConnectionID: "ID:old"}, ProducerSequenceID: i + 1}
+		m.Timestamp += i
+		o.Stores = append(o.Stores, &content.Store{Reader: storedCopies{m}, Jobs: []content.Job{{ID: m.MessageID.String(), Next: time.Now().Add(time.Hour).UnixMilli()}}})
+	}
+	for range 2 {
+		if _, err := Import(testContext(t), o); err != nil || len(to.jobs()) != 2 {
+			t.Fatalf("the broker has %d of 2 jobs; %v", len(to.jobs()), err)
+		}
+	}
+}

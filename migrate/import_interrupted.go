@@ -106,10 +106,17 @@ func (im *importer) adoptSubscription(ctx context.Context, b *content.Backlog) e
 		if err != nil {
 			return err
 		}
-		if r := arrived[messageKey(&wire.MessageDispatch{Message: m})]; r != nil {
-			keys, r.matched = append(keys, content.KeyOf(b.Target, m)), true
+		key, repeated := im.ledger.distinct(content.KeyOf(b.Target, m))
+		d := &wire.MessageDispatch{Message: m, Destination: m.Destination}
+		r := arrived[copyKey(d)]
+		if r == nil && !repeated {
+			r = arrived[messageKey(d)]
+		}
+		if r != nil {
+			keys, r.matched = append(keys, key), true
 		}
 	}
+	im.ledger.beginPlace() // the import of the backlog derives the same keys
 	if err := im.ledger.write(ctx, &writer{conn: im.to}, own, nil, keys); err != nil {
 		return err
 	}
@@ -134,7 +141,7 @@ func (im *importer) adoptStagedJobs(ctx context.Context) error {
 			if im.records.byName[j.id] != nil {
 				jobs[i] = nil
 			} else if to := j.listed.OriginalDestination; to != nil {
-				keys = append(keys, jobKey(j.id, to))
+				keys = append(keys, im.ledger.jobKey(j.id, to, j.listed.Timestamp))
 			}
 		}
 		im.markInDoubt(jobs)

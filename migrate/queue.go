@@ -94,7 +94,7 @@ func (m *mover) moveBatch(ctx context.Context, r *consumer, w *writer, b *batch)
 	}
 	m.lastBatch = len(b.messages)
 	place, x := destinationURI(r.info.Destination), newBranch(m.to)
-	arrived := &record{name: x.GlobalTransactionID, from: m.from.String(), place: place, messages: len(b.messages), ids: joinKeys(b.messages)}
+	arrived := &record{name: x.GlobalTransactionID, from: m.from.String(), place: place, messages: len(b.messages), ids: joinKeys(b.messages, messageKey)}
 	if limit := m.to.Offered().MaxFrameSize; limit > 0 && int64(len(arrived.ids)) > limit/2 {
 		arrived.ids = "" // only flagArrived needs them
 	}

@@ -41,10 +41,10 @@ func (r *record) message() (*wire.Message, error) {
 }
 
 // joinKeys returns the keys of the messages, one per line.
-func joinKeys(all []*wire.MessageDispatch) string {
+func joinKeys(all []*wire.MessageDispatch, key func(*wire.MessageDispatch) string) string {
 	var ids strings.Builder
 	for _, d := range all {
-		ids.WriteString(messageKey(d))
+		ids.WriteString(key(d))
 		ids.WriteByte('\n')
 	}
 	return ids.String()

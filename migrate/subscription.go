@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -213,7 +214,7 @@ func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writ
 			return m.records.deleteFinished(ctx, r.conn, left)
 		}
 		fresh := slices.DeleteFunc(slices.Clone(b.messages), func(d *wire.MessageDispatch) bool {
-			rec := arrived[messageKey(d)]
+			rec := cmp.Or(arrived[copyKey(d)], arrived[messageKey(d)])
 			if rec != nil {
 				rec.matched = true
 			}
@@ -232,7 +233,7 @@ func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *
 		return err
 	}
 	m.lastBatch = len(fresh)
-	sent := &record{name: newBatchName(), from: r.conn.String(), place: s.place(), messages: len(fresh), ids: joinKeys(fresh)}
+	sent := &record{name: newBatchName(), from: r.conn.String(), place: s.place(), messages: len(fresh), ids: joinKeys(fresh, copyKey)}
 	if len(fresh) > 0 {
 		if err := w.write(ctx, fresh, sent); err != nil {
 			return err

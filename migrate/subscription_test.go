@@ -158,3 +158,30 @@ func TestDryRunCreatesNoSubscription(t *testing.T) {
 		t.Errorf("after the dry run the broker has %+v; %v", all, err)
 	}
 }
+
+// ActiveMQ stores a message to two topics twice for a wildcard subscription. The interrupted batch has only the first copy.
+func TestResumeBetweenTheCopiesOfTwoTopics(t *testing.T) {
+	for _, imports := range []bool{false, true} {
+		from, to, o := startBrokers(t)
+		first := from.client("").assignID(text(topic("t.a"), "1"))
+		second := *first
+		second.Destination = topic("t.b")
+		load := func(b *testBroker, refs ...content.Ref) {
+			store := &content.Store{Reader: storedCopies{first, &second}, Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t.>"}, Messages: refs}}}
+			if _, err := Import(testContext(t), ImportOptions{To: b.Broker, Stores: []*content.Store{store}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		load(from, content.Ref{})
+		if imports {
+			runUntilKilled(t, o, "committed", 1)
+			load(to, content.Ref{Position: 1})
+		} else {
+			runUntilKilled(t, o, "sent", 1)
+			second.Timestamp++ // the import keeps the identity of a message with a new key
+			load(from, content.Ref{Position: 1})
+			move(t, o)
+		}
+		to.expectPending("c", "s", "t.>", "1", "1")
+	}
+}
