@@ -99,6 +99,9 @@ func (c *textConn) receive(t *testing.T) string {
 }
 
 func (c *textConn) Encode(s *string) error {
+	if *s == "panic" {
+		panic("a fault of the encoder")
+	}
 	c.Paid++
 	c.Leased = !strings.HasPrefix(*s, "free")
 	c.Buf = append(append(c.Buf, *s...), '\n')

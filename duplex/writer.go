@@ -2,7 +2,9 @@ package duplex
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"runtime/debug"
 	"sync"
 	"syscall"
 	"time"
@@ -173,7 +175,8 @@ func (c *Conn[T]) dismiss(batch []T, last bool) error {
 	return c.writeLast(&batch[len(batch)-1])
 }
 
-func (c *Conn[T]) writeBatch(batch []T, beatDue, last bool) error {
+func (c *Conn[T]) writeBatch(batch []T, beatDue, last bool) (err error) {
+	defer c.survivePanic(&err)
 	for i := range batch {
 		if last && i+1 == len(batch) {
 			return c.writeLast(&batch[i])
@@ -194,6 +197,22 @@ func (c *Conn[T]) writeBatch(batch []T, beatDue, last bool) error {
 		c.Buf = append(c.Buf, c.writer.beat...)
 	}
 	return c.Flush()
+}
+
+// survivePanic turns a panic of the Speaker into an error. A stored message that its encoder cannot handle
+// would otherwise end each master in turn. The process still ends if the panic has left the lock held, because
+// the broker would wait for that lock forever.
+func (c *Conn[T]) survivePanic(err *error) {
+	p := recover()
+	if p == nil {
+		return
+	}
+	cause := fmt.Errorf("internal error: the writer panicked: %v\n%s", p, debug.Stack())
+	stuck := time.AfterFunc(finalWriteTimeout, func() { panic(cause) })
+	c.Because(cause)
+	stuck.Stop()
+	c.Blame(cause)
+	*err = cause
 }
 
 // writeLast writes the final item and gives the client time to read it. It does not close the

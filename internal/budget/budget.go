@@ -230,16 +230,18 @@ func (h *Hold) join(key string, source []byte) (c *claim, first bool) {
 	return c, first
 }
 
-func (h *Hold) build(c *claim, build func() (any, error)) (any, error) {
-	defer close(c.built)
-	result, err := build()
-	h.b.mu.Lock()
-	defer h.b.mu.Unlock()
-	if err != nil {
-		h.b.shared = without(h.b.shared, c) // another hold starts again
+func (h *Hold) build(c *claim, build func() (any, error)) (result any, err error) {
+	defer func() { // also after a panic
+		h.b.mu.Lock()
+		defer h.b.mu.Unlock()
+		if c.result = result; result == nil {
+			h.b.shared = without(h.b.shared, c) // another hold starts again
+		}
+		close(c.built)
+	}()
+	if result, err = build(); err != nil {
 		return nil, err
 	}
-	c.result = result
 	return result, nil
 }
 
