@@ -355,6 +355,9 @@ func ignoreOutcome(*op, store.Result) error { return nil }
 func dueRange(m *message.Message) (from, to int64, err error) {
 	start, ok := m.Property(propStart)
 	end, both := m.Property(propEnd)
+	if action, _ := m.Property(propAction); ok != both && action == actionRemoveAll { // ActiveMQ removes every job
+		return 0, 0, errorf(KindInvalidArgument, "manage scheduled messages", "%s needs both %s and %s, or neither", actionRemoveAll, propStart, propEnd)
+	}
 	if !ok || !both {
 		return 1, math.MaxInt64, nil
 	}
