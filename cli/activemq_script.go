@@ -21,7 +21,7 @@ var unsupportedTasks = map[string]string{
 	"backup":   "quorate backup",
 	"journal":  "quorate store dump",
 	"bridge":   "a <networkConnector> in the activemq.xml of an ActiveMQ broker",
-	"dumpHeap": "kill -QUIT, which writes the stacks of all goroutines to the log",
+	"dumpHeap": "kill -QUIT, which ends the node and writes the stacks of all goroutines to the log",
 }
 
 // likeActiveMQ adapts the commands to the behaviour of ActiveMQ's start script.

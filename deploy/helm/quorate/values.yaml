@@ -28,7 +28,8 @@ brokerName: ""
 securityToken: ""
 
 # Users and groups, as in ActiveMQ's property files. Without users, every client that can reach a port has full access, and the
-# console refuses all requests. `quorate password hash` prints a hash that you can use instead of a password.
+# console accepts admin/admin from loopback, which includes port forwarding.
+# `quorate password hash` prints a hash that you can use instead of a password.
 users: {} # ann: "$2a$10$…"
 groups: {} # admins: [ann]    operators and monitors are also console roles
 # Alternatively, the name of an existing Secret that contains users.properties and groups.properties.
