@@ -93,22 +93,24 @@ func (m Modules) recheck(id *Identity) *Identity {
 	if !slices.EqualFunc(m, id.method.chain, func(a, b Module) bool { return a.Flag == b.Flag && a.Check.name() == b.Check.name() }) {
 		return nil
 	}
-	answers, proven, renamed := id.method.answers, false, false
+	answers, proven, changed := id.method.answers, false, false
 	now := m.run(id.User, func(i int, c Checker) answer {
 		switch {
 		case i >= len(answers):
 			return answer{}
 		case answers[i].verdict != passed:
 			return answers[i]
+		case userSource(c) != userSource(id.method.chain[i].Check): // LDAP modules on one server have the same name
+			changed = true
 		}
 		again := c.recheck(id.User, answers[i])
 		proven = proven || again.verdict == passed && classOf(c) != anyoneModule
 		if _, is := c.(*Certificates); is && again.user != answers[i].user { // a record has only the names, not the subject
-			renamed = true
+			changed = true
 		}
 		return again
 	})
-	if now == nil || renamed || id.Proven() && !proven { // a removed user does not continue as a guest
+	if now == nil || changed || id.Proven() && !proven { // a removed user does not continue as a guest
 		return nil
 	}
 	now.method = loginMethod{chain: m, answers: answers}

@@ -142,3 +142,17 @@ func TestRecordFollowsItsExternalModule(t *testing.T) {
 		}
 	}
 }
+
+// Two LDAP modules on one server change places while a user is connected.
+func TestOpenLoginStaysWithItsDirectory(t *testing.T) {
+	module := func(base string) Module { return Module{Sufficient, &Directory{users: lookup{base: base}}} }
+	partners, staff := module("ou=partners"), module("ou=staff")
+	id := &Identity{User: "ann", Principal: "ann", method: loginMethod{chain: Modules{partners, staff}, answers: []answer{{verdict: passed, user: "ann"}}}}
+	swapped := Modules{staff, partners}
+	if now := swapped.Again(id); now != nil && parseRecord(now.Record()).acceptedBy(swapped, 0) {
+		t.Error("the jobs of a partner get the groups of a namesake in the staff")
+	}
+	if (Modules{partners, module("ou=other")}).Again(id) == nil {
+		t.Error("the change of another module has ended the login")
+	}
+}
