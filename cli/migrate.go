@@ -44,7 +44,7 @@ messages could not be moved.
 
 The source broker needs no changes, but its OpenWire port must be reachable and advisories
 must be enabled (the default). The user needs all permissions on the destinations to move, on
-ActiveMQ.Advisory.>, on Quorate.Migration.> and on temporary queues.
+ActiveMQ.Advisory.>, ActiveMQ.Scheduler.Management, Quorate.Migration.> and temporary queues.
 
   quorate migrate tcp://old:61616 --dry-run                list the contents of the source broker
   quorate migrate tcp://old:61616                          move them to the local node's cluster
@@ -55,7 +55,7 @@ For TLS, write ssl://a:61617?socket.trustStore=ca.pem, or
 failover:(ssl://a:61617,ssl://b:61617)?nested.socket.trustStore=ca.pem.
 
 Scheduled messages that are due within five seconds are delivered by the source. A scheduled
-message loses its JMSType when it leaves an ActiveMQ, and its JMSTimestamp when it enters one.
+message loses its JMSType, and also its JMSTimestamp when it enters an ActiveMQ.
 
 If the target is an ActiveMQ:
   - The command detects extra copies with probes, which ActiveMQ counts as expired messages.
