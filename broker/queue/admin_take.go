@@ -161,13 +161,9 @@ func (m *Machine) endStep(s *Seizure, stored []*Entry) {
 
 // hold marks e as Held, so that no consumer receives it.
 func (m *Machine) hold(e *Entry) {
-	group := e.state == Delayed && e.Group != ""
 	e.deferred = e.heapIndex > 0 // if the entry has a redelivery delay, Release resumes the delay
-	m.set(e, Held)
+	m.endWait(e, Held)
 	e.consumer = nil
-	if group {
-		m.groupResumed(e)
-	}
 }
 
 // Release returns e to the queue after a seizure has taken it and the caller has not moved it.

@@ -338,11 +338,18 @@ func (m *Machine) groupDelayed(e *Entry) {
 	g.prune()
 }
 
-// groupResumed records that the delay of the grouped entry e has ended or that e has left the
-// queue.
-func (m *Machine) groupResumed(e *Entry) {
+// endWait changes the state of e without a delivery. If e was parked or delayed, its group continues.
+func (m *Machine) endWait(e *Entry, s State) {
+	was := e.state
+	m.set(e, s)
+	if e.Group == "" || was != Parked && was != Delayed {
+		return
+	}
 	g := m.groupOf(e)
-	if g.delayed--; g.delayed > 0 {
+	if was == Delayed {
+		g.delayed--
+	}
+	if g.delayed > 0 {
 		return
 	}
 	g.prune()

@@ -1,6 +1,9 @@
 package queue
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 // check verifies the invariants of a machine: its totals, delays, views and groups. It runs after
 // every step of a model, so it omits t.Helper, which is slower than the checks.
@@ -123,6 +126,10 @@ func checkGroups(t testing.TB, m *Machine) {
 		}
 		if g.owner == nil && g.out == 0 && g.delayed == 0 {
 			t.Fatalf("group %s is kept although it has no owner and no outstanding messages", name)
+		}
+		parked := func(e *Entry) bool { return e.state == Parked }
+		if g.out == 0 && g.delayed == 0 && slices.ContainsFunc(g.others, parked) && !slices.ContainsFunc(g.parked, parked) {
+			t.Fatalf("group %s keeps an owner that can receive none of its parked messages", name)
 		}
 		for i, e := range g.parked {
 			if i > 0 && !g.parked[i-1].Place.Less(e.Place) {

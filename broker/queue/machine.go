@@ -359,11 +359,7 @@ func (m *Machine) Settle(e *Entry) {
 	case Held:
 		m.settleTrimmed(e)
 	}
-	group := e.state == Delayed && e.Group != ""
-	m.set(e, Gone)
-	if group {
-		m.groupResumed(e)
-	}
+	m.endWait(e, Gone)
 	m.groupReturned(e)
 	e.Value, e.consumer = nil, nil
 	m.compactWindow()

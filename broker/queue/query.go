@@ -251,7 +251,7 @@ func (m *Machine) reloaded(q *Query, page []*Entry) {
 			continue
 		}
 		if found == nil {
-			m.set(e, Gone)
+			m.endWait(e, Gone)
 			if e.Volatile {
 				m.emit(Effect{Action: Unreadable, Entry: e})
 			}

@@ -105,11 +105,7 @@ func (m *Machine) releaseDue(now int64) {
 	clear(m.delays.fresh)
 	m.delays.fresh = m.delays.fresh[:0]
 	for len(m.delays.heap) > 0 && m.delays.heap[0].when <= now {
-		e := m.delays.heap[0]
-		m.set(e, Ready) // also removes e from the heap
-		if e.Group != "" {
-			m.groupResumed(e)
-		}
+		m.endWait(m.delays.heap[0], Ready) // also removes the entry from the heap
 	}
 }
 
