@@ -102,11 +102,8 @@ func (ret *retainedStore) load() {
 	ret.r.wg.Go(ret.selectors.run)
 	ret.r.wg.Go(ret.r.pruneDelays)
 	ret.r.wg.Go(ret.r.pruneEndedBranches)
-	if ret.box == nil {
-		return
-	}
 	st := ret.r.cfg.Store
-	for after := (store.Pos{}); ret.r.ctx.Err() == nil; {
+	for after := (store.Pos{}); ret.box != nil && ret.r.ctx.Err() == nil; {
 		list, err := st.Load(ret.box.id, after, 1000, 1<<20)
 		if err != nil {
 			ret.r.logFailure(err, "Cannot read the retained messages")

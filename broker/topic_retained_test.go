@@ -392,3 +392,15 @@ func TestPermissionToRetainThroughAQueue(t *testing.T) {
 		root.wantSettled("1!")
 	})
 }
+
+// The master that has created the retained message store also forgets a cleared topic.
+func TestFirstMasterForgetsClearedTopics(t *testing.T) {
+	r := newRig(t, nil)
+	c := r.connect("")
+	c.sendRetained("A", "1", 0)
+	c.sendRetained("A", "", 0)
+	r.wantRetained(nil)
+	if info, _ := r.st.Queue(r.b.current().retained.box.id); info.Depth != 0 {
+		t.Errorf("%d messages are left in the store", info.Depth)
+	}
+}
