@@ -291,9 +291,23 @@ func (r record) accepted(class string) bool {
 	return strings.Contains(r.Modules, strings.ToUpper(class))
 }
 
+// isAmbiguous reports whether more lists have the user, and could have accepted the login, than did accept it.
+func (r record) isAmbiguous(chain Modules) bool {
+	candidates := 0
+	for i, m := range chain {
+		if classOf(m.Check) == listModule && r.acceptedBy(chain, i) && m.Check.find(r.User).verdict == passed {
+			candidates++
+		}
+	}
+	return len(r.Sources) > 0 && candidates > strings.Count(r.Modules, strings.ToUpper(listModule))
+}
+
 // resume returns the current identity for a record. It consults only the modules that accepted the
 // recorded login, because another module may have a different user of the same name.
 func (m Modules) resume(r record) *Identity {
+	if len(m) > 1 && r.isAmbiguous(m) {
+		return nil
+	}
 	answers := make([]answer, len(m))
 	id := m.run(r.User, func(i int, c Checker) answer {
 		switch class := classOf(c); {

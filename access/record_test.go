@@ -56,6 +56,7 @@ func TestResume(t *testing.T) {
 		"removed, a namesake stays": {"ann", "pw", Modules{sales, namesake}, Modules{empty, namesake}, ""},
 		"reordered":                 {"ann", "pw", Modules{sales, namesake}, Modules{namesake, sales}, "sales"},
 		"a namesake is added":       {"ann", "pw", Modules{sales}, Modules{namesake, sales}, "sales"},
+		"renamed beside a namesake": {"ann", "pw", Modules{sales}, Modules{namesake, moved}, ""},
 		"only a namesake's module":  {"ann", "pw", Modules{sales, namesake}, Modules{namesake}, ""},
 		"guest with a user's name":  {"ann", "wrong", Modules{sales, guest}, Modules{sales, guest}, "guests"},
 		"external":                  {"ann", "external", Modules{sales, remote}, Modules{sales, remote}, "remote"},
