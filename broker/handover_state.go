@@ -408,7 +408,11 @@ func (r *master) importState() error {
 	}
 	im := importer{r: r}
 	im.queues(record.Queues)
+	r.importing.Store(true)
 	im.clients(record.Clients)
+	if !r.importing.Swap(false) {
+		return errorf(KindInternal, handoverOp, "the retained messages and notes are unreadable")
+	}
 	if err := r.syncShards(r.ctx); err != nil {
 		return err
 	}

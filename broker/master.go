@@ -42,6 +42,7 @@ type master struct {
 	openTxBytes atomic.Int64            // bytes of all open transactions
 	unlogged    atomic.Int64            // see maxUnlogged
 	branches    branches                // XA branches
+	importing   atomic.Bool             // importState may be waiting for the notes; see retainedStore.load
 	retained    retainedStore
 	removalBins removalBins // bin entries for removed messages
 	orphanAcks  orphanAcks
@@ -144,11 +145,11 @@ func (r *master) logFailure(err error, text string, args ...any) {
 	}
 }
 
-func (r *master) stop(err error) {
+// abort closes all connections, and then ends all waits. It may be called repeatedly.
+func (r *master) abort(err error) {
 	r.stopping.Store(true)
 	r.wills.stop()
 	r.relays.close()
-	r.logDiscardedAtStop()
 	r.conns.Lock()
 	r.conns.closed = true
 	all := make([]*localConn, 0, len(r.conns.all))
@@ -160,6 +161,11 @@ func (r *master) stop(err error) {
 		c.fail(err)
 	}
 	r.cancel()
+}
+
+func (r *master) stop(err error) {
+	r.logDiscardedAtStop()
+	r.abort(err)
 	r.relays.served.Wait()
 	r.wg.Wait()
 	r.exitLog.flush()

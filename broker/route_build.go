@@ -25,7 +25,9 @@ func (r *master) buildRoute(ctx context.Context, op string, d message.Destinatio
 	}
 	for _, v := range virtual {
 		if v.SelectorAware {
-			<-r.retained.selectors.loaded // also closed when the broker stops
+			if <-r.retained.selectors.loaded; r.ctx.Err() != nil { // a stop leaves the selectors incomplete
+				return nil, notServing()
+			}
 		}
 	}
 	b := router{r: r, rt: rt, needed: needed, dryRun: ReviewOf(ctx).DryRun}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -95,7 +96,8 @@ func (ret *retainedStore) attach(id store.QueueID) *mailbox {
 	return box
 }
 
-// load reads the records that earlier masters have stored.
+// load reads the records that earlier masters have stored. It repeats a failed read, because routes
+// and permissions depend on the notes.
 func (ret *retainedStore) load() {
 	defer close(ret.loaded)
 	ret.r.wg.Go(ret.state.run)
@@ -107,6 +109,12 @@ func (ret *retainedStore) load() {
 		list, err := st.Load(ret.box.id, after, 1000, 1<<20)
 		if err != nil {
 			ret.r.logFailure(err, "Cannot read the retained messages")
+			_ = sleep.For(ret.r.ctx, loadRetry) // the loop checks the context
+
+			if ret.r.stopping.Load() || ret.r.importing.Swap(false) { // a change of master must not wait for a repair
+				ret.r.abort(ErrUnknown)
+			}
+			continue
 		}
 		if len(list) == 0 {
 			break

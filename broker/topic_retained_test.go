@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -403,4 +404,54 @@ func TestFirstMasterForgetsClearedTopics(t *testing.T) {
 	if info, _ := r.st.Queue(r.b.current().retained.box.id); info.Depth != 0 {
 		t.Errorf("%d messages are left in the store", info.Depth)
 	}
+}
+
+// A new master repeats a failed read of the retained messages and notes.
+func TestRetainedStoreOutlastsAFailedRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := cacheRig(t, SelectorCache{Enabled: true})
+		r.visit(cachedQueue, "region = 'eu'")
+		r.connect("").sendRetained("A", "1", 0)
+		bad := &badHeader{Store: r.cfg.Store, failRead: true}
+		bad.seq.Store(1)
+		r.cfg.Store = bad
+		r.failover()
+		c := r.connect("")
+		r.b.PrepareStop() // the node waits for its clients' requests before it calls Stop
+		if c.trySend(persistent(topicNamed("VirtualTopic.orders"), "x"), nil) == nil {
+			t.Error("a send is confirmed without the cached selectors")
+		}
+		r.failover()
+		synctest.Wait()
+		bad.seq.Store(0)
+		r.wantRegions(cachedQueue, "eu")
+		r.wantRetained(map[string]string{"A": "1"})
+	})
+}
+
+// A promotion that needs unreadable notes fails instead of blocking the node.
+func TestUnreadableNotesEndAnImport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := limitedRig(t, limits.Quotas{UserDestinations: limits.PerUser{Default: 9}})
+		c := r.connectAs(resuming)
+		for i := range 5 {
+			c.sendRetained(fmt.Sprint("A", i), "1", 0)
+		}
+		c.subscribe(Spec{ID: "s", Destination: topicNamed("t")})
+		r.export()
+		r.b.Stop(ErrUnknown)
+		bad := &badHeader{Store: r.cfg.Store, failRead: true}
+		bad.seq.Store(5)
+		cfg := r.cfg
+		cfg.Store = struct {
+			Store
+			termHistory
+		}{bad, r.st}
+		var b store.Batch
+		b.BeginTerm(r.log.term+1, 1, 1000)
+		r.st.Propose(&b, func(store.Result, error) {})
+		synctest.Wait()
+		wantKind(t, New(cfg).Start(t.Context()), KindInternal)
+		r.startMaster()
+	})
 }
