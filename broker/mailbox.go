@@ -268,6 +268,7 @@ func (b *mailbox) baseLane() uint8 {
 		next, err := b.shard.r.cfg.Store.Load(b.id, store.Pos{Lane: last + 1}, 1, 1)
 		if err != nil {
 			b.shard.r.logFailure(err, "Cannot read the priority order of pending messages", "destination", b.dest.String())
+			last = topPriority // any lane may have messages
 		}
 		if len(next) == 0 {
 			break

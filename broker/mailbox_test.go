@@ -81,3 +81,18 @@ func TestBrowseWithPrioritiesSwitchedOff(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadableLaneIsNotOvertaken(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Prioritized = true })}
+	})
+	q := queueNamed("q")
+	r.connect("").sends(q, 1, 1)
+	bad := &badHeader{Store: r.cfg.Store, failRead: true}
+	bad.seq.Store(1)
+	r.cfg.Store, r.cfg.Policies.Default = bad, nil
+	r.failover()
+	r.connect("").sends(q, 2, 2)
+	bad.seq.Store(0)
+	r.wantBodies("q", "1", "2")
+}
