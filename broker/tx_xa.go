@@ -588,7 +588,7 @@ func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error
 	case v.commit && prepared != nil:
 		sends, err = prepared.reloadPrepared(r, touches)
 	case v.commit:
-		sends = r.recoverSends(op, touches)
+		sends, err = r.recoverSends(op, touches)
 	}
 	if err == nil {
 		err = r.checkGrowth(op, sends)

@@ -37,8 +37,10 @@ func (r *master) recoverBranches() {
 }
 
 // recoverSends rebuilds the sends of a recovered branch with their volatile targets. The result has one
-// element for each touch. Its msg is nil for a removal or an unreadable header.
-func (r *master) recoverSends(op string, touches []store.Touch) []outgoing {
+// element for each touch. Its msg is nil for a removal or an unreadable header. It fails if a later commit may be able
+// to read a body.
+func (r *master) recoverSends(op string, touches []store.Touch) ([]outgoing, error) {
+	bodies, readable := r.cfg.Store.(preparedBodies)
 	sends := make([]outgoing, len(touches))
 	for i := range touches {
 		t := &touches[i]
@@ -50,15 +52,19 @@ func (r *master) recoverSends(op string, touches []store.Touch) []outgoing {
 			sends[i] = outgoing{msg: m, missing: t.BodySize}
 			if t.Due != 0 {
 				sends[i].scheduled = &scheduledSend{due: t.Due}
-			} else if slices.Contains(t.Targets, volatileTarget) {
-				err = r.routeRecovered(op, t, &sends[i])
+			} else if readable && slices.Contains(t.Targets, volatileTarget) {
+				if m.Body, err = bodies.PreparedBody(t); err == nil {
+					err = r.routeRecovered(op, t, &sends[i])
+				} else if !errors.Is(err, store.ErrLost) {
+					return nil, &Error{Kind: KindInternal, Op: op, Detail: "cannot read message " + m.ID, Err: err}
+				}
 			}
 		}
 		if err != nil {
 			r.logFailure(err, "Cannot read a message of a committed XA transaction")
 		}
 	}
-	return sends
+	return sends, nil
 }
 
 // preparedBodies is the part of a Store that reads the messages of prepared branches.
@@ -66,15 +72,8 @@ type preparedBodies interface {
 	PreparedBody(*store.Touch) ([]byte, error)
 }
 
-// routeRecovered reads the body of a recovered send, and finds its topics and temporary queues.
-func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) (err error) {
-	bodies, ok := r.cfg.Store.(preparedBodies)
-	if !ok {
-		return errors.ErrUnsupported
-	}
-	if s.msg.Body, err = bodies.PreparedBody(t); err != nil {
-		return err
-	}
+// routeRecovered finds the topics and temporary queues of a recovered send that has its body.
+func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) error {
 	s.missing, s.epoch = 0, r.registry.epoch.Load()
 	rt, _, err := r.planRoute(op, s.msg.Destination)
 	if err != nil {

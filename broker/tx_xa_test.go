@@ -672,3 +672,33 @@ func TestPreparedBranchesAreChargedForTheirConnections(t *testing.T) {
 		r.must(second.rollback(store.Xid{Global: fmt.Sprint(i)}))
 	}
 }
+
+// badPreparedBody fails the first read of a prepared message.
+type badPreparedBody struct {
+	Store
+	bodies preparedBodies
+	failed bool
+}
+
+func (s *badPreparedBody) PreparedBody(t *store.Touch) ([]byte, error) {
+	if !s.failed {
+		s.failed = true
+		return nil, store.ErrCorrupt
+	}
+	return s.bodies.PreparedBody(t)
+}
+
+func TestRecoveredBranchOutlastsAFailedRead(t *testing.T) {
+	r := newRig(t, nil)
+	a, spec := r.connect(""), Spec{Destination: topicNamed("t")}
+	a.subscribe(spec)
+	a.send(persistent(spec.Destination, "1"), a.begin(branchName))
+	r.must(errorOf(a.prepare(branchName)))
+	r.cfg.Store = &badPreparedBody{Store: r.cfg.Store, bodies: r.st}
+	r.failover()
+	a = r.connect("")
+	a.subscribe(spec)
+	wantKind(t, a.commit(branchName, false), KindInternal)
+	a.mustCommit()
+	a.expect("1")
+}
