@@ -181,6 +181,7 @@ func (b *Broker) Start(ctx context.Context) error {
 func (b *Broker) PrepareStop() {
 	if r := b.current(); r != nil {
 		r.stopping.Store(true)
+		r.demoted.Store(true)
 	}
 }
 

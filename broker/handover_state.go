@@ -411,7 +411,7 @@ func (r *master) importState() error {
 	r.importing.Store(true)
 	im.clients(record.Clients)
 	if !r.importing.Swap(false) {
-		return errorf(KindInternal, handoverOp, "the retained messages and notes are unreadable")
+		return &Error{Kind: KindInternal, Op: handoverOp, Err: errNotesUnreadable}
 	}
 	if err := r.syncShards(r.ctx); err != nil {
 		return err

@@ -42,7 +42,7 @@ type master struct {
 	openTxBytes atomic.Int64            // bytes of all open transactions
 	unlogged    atomic.Int64            // see maxUnlogged
 	branches    branches                // XA branches
-	importing   atomic.Bool             // importState may be waiting for the notes; see retainedStore.load
+	importing   atomic.Bool             // importState may be waiting for the notes; see retainedStore.loadPage
 	retained    retainedStore
 	removalBins removalBins // bin entries for removed messages
 	orphanAcks  orphanAcks
@@ -61,6 +61,7 @@ type master struct {
 	commonKeys  commonKeys
 	accepted    atomic.Uint64 // number of accepted connections
 	stopping    atomic.Bool   // clients are being disconnected so that the next master can serve them
+	demoted     atomic.Bool   // PrepareStop was called, so no handover follows
 
 	conns struct {
 		sync.Mutex

@@ -225,8 +225,7 @@ func (l *loader) examine(p *page, st *store.Stored, scratch *scratchEntry) (*que
 	if err != nil {
 		return nil, err
 	}
-	l.initEntry(&scratch.entry, p.box, st, m)
-	return &scratch.entry, nil
+	return &scratch.entry, l.initEntry(&scratch.entry, p.box, st, m)
 }
 
 // keep returns a copy of the entry for st that shares no memory with the scratch entry.
@@ -350,19 +349,24 @@ func (l *loader) entry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
 		return nil, err
 	}
 	e := new(queue.Entry)
-	l.initEntry(e, box, st, m)
-	return e, nil
+	return e, l.initEntry(e, box, st, m)
 }
 
 // initEntry overwrites e with the entry for the stored message st, whose decoded header is m.
-func (l *loader) initEntry(e *queue.Entry, box *mailbox, st *store.Stored, m *message.Message) {
+func (l *loader) initEntry(e *queue.Entry, box *mailbox, st *store.Stored, m *message.Message) error {
 	box.initEntry(e, queue.Place{Lane: uint8(st.Pos.Lane), Seq: uint64(st.Pos.Seq)}, m)
 	e.Count = st.Count
 	e.Inherited = st.Count == 0 && (e.Inherited || st.Index < l.s.r.cfg.Store.ReignIndex())
 	e.Redelivered = st.Count > 0 || e.Inherited
+	if e.Count > 0 || e.Redelivered && e.Expires != 0 { // an earlier master may have stored a record for the message
+		if err := l.s.r.retained.awaitReadable(); err != nil {
+			return err // a wait would stop all queues of the shard
+		}
+	}
 	box.restoreDelay(e)
 	box.restorePin(e)
 	box.restoreRejection(e)
+	return nil
 }
 
 // body loads the body of an entry. It reports false if the message is no longer in the store.

@@ -212,7 +212,7 @@ func (d *Delivery) Pinned() bool { return d.pinned }
 // restorePin applies the stored pin to a message that was read from the store. The loader calls it.
 func (b *mailbox) restorePin(e *queue.Entry) {
 	state := &b.shard.r.retained.state
-	if e.Expires == 0 || e.Redelivered && !state.awaitLoaded() {
+	if e.Expires == 0 {
 		return
 	}
 	if state.get(b.id, pinKey(e.Place)) != "" {

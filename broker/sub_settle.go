@@ -543,7 +543,7 @@ func (b *mailbox) forgetDelay(e *queue.Entry) {
 // restoreDelay applies the stored record to a message that was read from the store. The loader calls it.
 func (b *mailbox) restoreDelay(e *queue.Entry) {
 	r := b.shard.r
-	if e.Count == 0 || b.policy().RedeliveryDelay <= 0 || !r.retained.state.awaitLoaded() {
+	if e.Count == 0 || b.policy().RedeliveryDelay <= 0 {
 		return
 	}
 	attempts, due, ok := parsePair(r.retained.state.get(b.id, delayKey(e.Place)), 32)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/limits"
@@ -36,6 +37,7 @@ const maxRetained = 250_000
 type retainedStore struct {
 	r      *master
 	loaded chan struct{} // closed when the records of earlier masters are loaded
+	failed chan struct{} // closed when a read of those records has failed
 
 	state     queueState
 	selectors selectorCache
@@ -80,7 +82,7 @@ func (ret *retainedStore) count(e *retainedEntry, n int64) {
 }
 
 func (ret *retainedStore) init(r *master) {
-	ret.r, ret.loaded = r, make(chan struct{})
+	ret.r, ret.loaded, ret.failed = r, make(chan struct{}), make(chan struct{})
 	ret.topics, ret.older, ret.notes, ret.claims = map[string]*retainedEntry{}, map[string]int{}, map[string]map[string]*retainedEntry{}, map[[2]string]chan struct{}{}
 	ret.pendingNotes = map[string]*pendingNotes{}
 	ret.state.init(r)
@@ -96,26 +98,16 @@ func (ret *retainedStore) attach(id store.QueueID) *mailbox {
 	return box
 }
 
-// load reads the records that earlier masters have stored. It repeats a failed read, because routes
-// and permissions depend on the notes.
+// load reads the records that earlier masters have stored.
 func (ret *retainedStore) load() {
 	defer close(ret.loaded)
 	ret.r.wg.Go(ret.state.run)
 	ret.r.wg.Go(ret.selectors.run)
 	ret.r.wg.Go(ret.r.pruneDelays)
 	ret.r.wg.Go(ret.r.pruneEndedBranches)
-	st := ret.r.cfg.Store
+	failed := sync.OnceFunc(func() { close(ret.failed) })
 	for after := (store.Pos{}); ret.box != nil && ret.r.ctx.Err() == nil; {
-		list, err := st.Load(ret.box.id, after, 1000, 1<<20)
-		if err != nil {
-			ret.r.logFailure(err, "Cannot read the retained messages")
-			_ = sleep.For(ret.r.ctx, loadRetry) // the loop checks the context
-
-			if ret.r.stopping.Load() || ret.r.importing.Swap(false) { // a change of master must not wait for a repair
-				ret.r.abort(ErrUnknown)
-			}
-			continue
-		}
+		list := ret.loadPage(after, failed)
 		if len(list) == 0 {
 			break
 		}
@@ -139,6 +131,50 @@ func (ret *retainedStore) load() {
 		obsolete = ret.dropIfCleared(name, obsolete)
 	}
 	ret.remove(obsolete)
+}
+
+// The times for which a planned transfer may run while the notes are unreadable. The master then ends its term and
+// loses the non-persistent messages, because the transfer may be waiting for the notes.
+const (
+	importPatience = 2 * time.Second
+	exportPatience = 20 * time.Second // longer than a node's limits for all steps of a handover
+)
+
+// loadPage repeats a failed read until the term ends, because routes and permissions depend on the notes.
+func (ret *retainedStore) loadPage(after store.Pos, failed func()) []store.Stored {
+	r := ret.r
+	for served := time.Now(); r.ctx.Err() == nil; {
+		list, err := r.cfg.Store.Load(ret.box.id, after, 1000, 1<<20)
+		if err == nil {
+			return list
+		}
+		failed()
+		r.logFailure(err, "Cannot read the retained messages")
+		if !r.stopping.Load() && !r.importing.Load() {
+			served = time.Now()
+		}
+		if d := time.Since(served); r.demoted.Load() || d > importPatience && r.importing.Swap(false) || d > exportPatience {
+			r.abort(ErrUnknown)
+		}
+		_ = sleep.For(r.ctx, loadRetry) // the loop checks the context
+	}
+	return nil
+}
+
+var errNotesUnreadable = errors.New("the retained messages and notes are unreadable")
+
+// awaitReadable waits for load, but not for the repetition of a failed read.
+func (ret *retainedStore) awaitReadable() error {
+	select {
+	case <-ret.loaded:
+	case <-ret.failed:
+	}
+	select {
+	case <-ret.loaded:
+		return ret.r.ctx.Err()
+	default:
+		return errNotesUnreadable
+	}
 }
 
 // mailbox returns the mailbox of the retained message store, and creates it in the log if

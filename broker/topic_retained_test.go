@@ -455,3 +455,73 @@ func TestUnreadableNotesEndAnImport(t *testing.T) {
 		r.startMaster()
 	})
 }
+
+// badNotes fails a number of reads of the retained messages and notes.
+type badNotes struct {
+	Store
+	termHistory
+	id       store.QueueID
+	failures atomic.Int64
+}
+
+func (s *badNotes) Load(q store.QueueID, after store.Pos, n, maxBytes int) ([]store.Stored, error) {
+	if q == s.id && s.failures.Add(-1) >= 0 {
+		return nil, store.ErrCorrupt
+	}
+	return s.Store.Load(q, after, n, maxBytes)
+}
+
+// failNotes gives the next masters a badNotes.
+func (r *rig) failNotes(failures int64) *badNotes {
+	r.connect("").sendRetained("A", "1", 0)
+	bad := &badNotes{Store: r.cfg.Store, termHistory: r.st, id: r.b.current().retained.box.id}
+	bad.failures.Store(failures)
+	r.cfg.Store = bad
+	return bad
+}
+
+func TestMasterWithUnreadableNotesHandsOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		bad := r.failNotes(1000)
+		r.failover()
+		r.connect("").sendVolatile(queueNamed("q"), "1")
+		r.b.BeginHandover(t.Context())
+		time.Sleep(2 * time.Second) // the node disconnects its clients
+		r.export()
+		bad.failures.Store(0)
+		r.failover()
+		r.wantBodies("q", "1")
+	})
+}
+
+func TestImportOutlastsAFailedReadOfNotes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := limitedRig(t, limits.Quotas{UserDestinations: limits.PerUser{Default: 9}})
+		r.failNotes(1)
+		c := r.connectAs(resuming)
+		c.subscribe(Spec{ID: "s", Destination: topicNamed("t")})
+		c.sendVolatile(queueNamed("q"), "1")
+		r.transfer()
+		r.wantBodies("q", "1")
+	})
+}
+
+func TestUnreadableNotesStopOnlyTheQueuesThatNeedThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Shards = 1 })
+		c, m := r.connect(""), persistent(queueNamed("expiring"), "1")
+		m.Expiration = r.b.current().now() + time.Hour.Milliseconds()
+		c.send(m, nil)
+		c.send(persistent(queueNamed("q"), "2"), nil)
+		bad := r.failNotes(1000)
+		r.failover()
+		c = r.connect("")
+		c.subscribe(Spec{Destination: m.Destination})
+		synctest.Wait()
+		c.subscribe(Spec{Destination: queueNamed("q")})
+		c.expect("2")
+		bad.failures.Store(0)
+		c.expect("1")
+	})
+}

@@ -452,10 +452,9 @@ func (all rejections) applied(r *master, res store.Result) {
 const rejectedExpiry = 1
 
 // restoreRejection applies the stored record to a message that was read from the store. The loader calls it.
-// Only a message with a count waits for the records.
 func (b *mailbox) restoreRejection(e *queue.Entry) {
 	state := &b.shard.r.retained.state
-	if e.Count == 0 || !state.awaitLoaded() {
+	if e.Count == 0 {
 		return
 	}
 	if cause, err := url.QueryUnescape(state.get(b.id, rejectedKey(e.Place))); err == nil && cause != "" {
