@@ -159,7 +159,7 @@ func (q *diagnosis) checkFullConsumers() {
 	switch {
 	case len(full) == 0:
 	case len(full) == len(q.consumers):
-		q.addReason("held", "check why these clients do not acknowledge messages, or close their connections", full, "all consumers hold unacknowledged messages and cannot receive more")
+		q.addReason("held", "check why these clients do not acknowledge messages, or close their connections", full, "all consumers hold unacknowledged messages")
 	case uint64(q.d.InFlight) >= q.d.Pending:
 		q.addReason("held", "check these clients, or reduce their prefetch", full, "all messages have been delivered and are not yet acknowledged")
 	}
