@@ -61,7 +61,7 @@ type master struct {
 	commonKeys  commonKeys
 	accepted    atomic.Uint64 // number of accepted connections
 	stopping    atomic.Bool   // clients are being disconnected so that the next master can serve them
-	demoted     atomic.Bool   // PrepareStop was called, so no handover follows
+	demoted     atomic.Bool   // PrepareStop was called, so nothing may wait for unreadable notes
 
 	conns struct {
 		sync.Mutex

@@ -257,10 +257,13 @@ func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool
 		defer cancel()
 		run(ctx)
 	}
+	// A bridge or the expiry may wait for unreadable notes, whose repair may need this transfer. PrepareStop ends that wait.
+	stuck := time.AfterFunc(liveness.Timeout(exportTimeout), r.broker.PrepareStop)
 	r.networks.stop() // first, while their messages in flight can still be acknowledged
 	if r.stopExpiry != nil {
 		r.stopExpiry()
 	}
+	stuck.Stop()
 	if r.connectors != nil {
 		for _, c := range r.connectors.all {
 			c.server.Pause()
