@@ -152,17 +152,16 @@ func (g *Guard) resume(r record) *Identity {
 // unless the recorded groups came from LDAP.
 func (g *Guard) Refresher(text string) func(context.Context) (string, error) {
 	r := parseRecord(text)
-	var servers []*Directory
+	var servers Modules
 	chain := g.passwordModules()
 	for i, m := range chain {
 		if classOf(m.Check) != externalModule || !r.acceptedBy(chain, i) {
 			continue
 		}
-		d, ok := m.Check.(*Directory)
-		if !ok { // the groups may be those of a token
+		if !isDirectory(m.Check) { // the groups may be those of a token
 			return nil
 		}
-		servers = append(servers, d)
+		servers = append(servers, m)
 	}
 	if len(servers) == 0 {
 		return nil
@@ -170,20 +169,24 @@ func (g *Guard) Refresher(text string) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) { return r.refreshed(ctx, servers) }
 }
 
-func (r record) refreshed(ctx context.Context, servers []*Directory) (string, error) {
+func (r record) refreshed(ctx context.Context, servers Modules) (string, error) {
 	if !ldapSlots.acquire(netip.Prefix{}, ctx.Done()) {
 		return "", ctx.Err()
 	}
 	defer ldapSlots.release()
-	recorded := r.Modules
-	r.Groups, r.Modules = nil, strings.ToLower(recorded)
-	for _, d := range servers {
+	r.Groups = nil
+	found := map[int]answer{}
+	for i, m := range servers {
+		d := m.Check.(*Directory)
 		switch groups, err := d.authenticate(ctx, r.User, ""); {
 		case err == nil:
-			r.Groups, r.Modules = append(r.Groups, groups...), recorded
+			r.Groups, found[i] = append(r.Groups, groups...), answer{verdict: passed}
 		case !errors.Is(err, errBadCredentials):
 			return "", fmt.Errorf("LDAP server %s: %w", d.name(), err)
 		}
+	}
+	if r.acceptedByFewer(externalModule, len(found)) || servers.run(r.User, func(i int, _ Checker) answer { return found[i] }) == nil {
+		r.Groups, r.Modules = nil, strings.ToLower(r.Modules)
 	}
 	return r.String(), nil
 }
@@ -299,10 +302,15 @@ func (r record) isAmbiguous(chain Modules) bool {
 			candidates++
 		}
 	}
-	return len(r.Sources) > 0 && candidates > strings.Count(r.Modules, strings.ToUpper(listModule))
+	return r.acceptedByFewer(listModule, candidates)
 }
 
-// resume returns the current identity for a record. It consults only the modules that accepted the
+// acceptedByFewer reports whether fewer than n modules of a class accepted the login. It is false for a record without Sources.
+func (r record) acceptedByFewer(class string, n int) bool {
+	return len(r.Sources) > 0 && strings.Count(r.Modules, strings.ToUpper(class)) < n
+}
+
+// resume returns the current identity for a record. It takes groups only from the modules that accepted the
 // recorded login, because another module may have a different user of the same name.
 func (m Modules) resume(r record) *Identity {
 	if len(m) > 1 && r.isAmbiguous(m) {
@@ -312,7 +320,9 @@ func (m Modules) resume(r record) *Identity {
 	id := m.run(r.User, func(i int, c Checker) answer {
 		switch class := classOf(c); {
 		case !r.acceptedBy(m, i):
-			answers[i] = answer{verdict: abstained}
+			if f, is := c.(*Files); !is || f.has(r.User) { // a required list refuses the users that it lacks
+				answers[i] = answer{verdict: abstained}
+			}
 		case class == externalModule:
 			answers[i] = answer{verdict: passed, user: r.User, groups: r.Groups}
 		case class == listModule:
@@ -346,15 +356,16 @@ func (g *Guard) RecordOfName(user string) string {
 	if dual, ok := g.Login.(Dual); ok {
 		listed.Certified = dual.Plain.resume(listed) == nil
 	}
-	unlisted, needsLDAP := g.Resume(listed.String()) == nil, false
+	unlisted, needsLDAP, decided := g.Resume(listed.String()) == nil, false, false
 	for _, m := range g.passwordModules() {
 		class := classOf(m.Check)
 		directory := isDirectory(m.Check)
-		if directory || class == listModule && m.Check.find(user).verdict == passed {
+		if !decided && directory || class == listModule && m.Check.find(user).verdict == passed {
 			class = strings.ToUpper(class)
+			decided = decided || !directory && m.Flag == Sufficient
 		}
 		fromLDAP.Modules += class
-		needsLDAP = needsLDAP || directory && (unlisted || !listed.Certified && (m.Flag == Required || m.Flag == Requisite))
+		needsLDAP = needsLDAP || directory && !decided && (unlisted || !listed.Certified && (m.Flag == Required || m.Flag == Requisite))
 	}
 	if needsLDAP {
 		return fromLDAP.String()

@@ -57,6 +57,9 @@ func TestResume(t *testing.T) {
 		"reordered":                 {"ann", "pw", Modules{sales, namesake}, Modules{namesake, sales}, "sales"},
 		"a namesake is added":       {"ann", "pw", Modules{sales}, Modules{namesake, sales}, "sales"},
 		"renamed beside a namesake": {"ann", "pw", Modules{sales}, Modules{namesake, moved}, ""},
+		"not in a required list":    {"ann", "external", Modules{remote}, Modules{{Required, empty.Check}, remote}, ""},
+		"in a required list":        {"ann", "external", Modules{remote}, Modules{{Required, sales.Check}, remote}, "remote"},
+		"before a required list":    {"ann", "external", Modules{remote}, Modules{remote, {Required, empty.Check}}, "remote"},
 		"only a namesake's module":  {"ann", "pw", Modules{sales, namesake}, Modules{namesake}, ""},
 		"guest with a user's name":  {"ann", "wrong", Modules{sales, guest}, Modules{sales, guest}, "guests"},
 		"external":                  {"ann", "external", Modules{sales, remote}, Modules{sales, remote}, "remote"},
@@ -112,6 +115,7 @@ func TestRecordOfName(t *testing.T) {
 		"listed":            {"ann", Modules{ldap, sales}, false, "sales"},
 		"not listed":        {"bob", Modules{sales, ldap}, true, ""},
 		"LDAP is required":  {"ann", Modules{{Required, sales.Check}, {Required, ldap.Check}}, true, "sales"},
+		"the list suffices": {"ann", Modules{sales, {Required, ldap.Check}}, false, "sales"},
 		"tokens were added": {"ann", Modules{token, sales}, false, "sales"},
 		"dual":              {"bob", Dual{Plain: Modules{ldap}}, true, ""},
 	} {
@@ -155,5 +159,30 @@ func TestOpenLoginStaysWithItsDirectory(t *testing.T) {
 	}
 	if (Modules{partners, module("ou=other")}).Again(id) == nil {
 		t.Error("the change of another module has ended the login")
+	}
+}
+
+func TestRefreshWithSeveralDirectories(t *testing.T) {
+	s := newSlapd(t)
+	module := func(flag Flag, filter string) Module {
+		return Module{flag, s.module(`userSearchMatching="(&(uid={0})(` + filter + `))"`)[0].Check}
+	}
+	const has, hasToo, lacks = "sn=A", "cn=Ann", "sn=B" // whether a module has the user
+	one, both := Modules{module(Required, "sn=*")}, Modules{module(Required, has), module(Required, hasToo)}
+	for name, c := range map[string]struct {
+		then, now Modules
+		resumes   bool
+	}{
+		"unchanged":                   {both, both, true},
+		"left a required one":         {both, Modules{both[0], module(Required, lacks)}, false},
+		"left an optional one":        {both, Modules{both[0], module(Optional, lacks)}, true},
+		"moved before a required one": {one, Modules{module(Sufficient, has), module(Required, lacks)}, true},
+		"moved beside a namesake":     {one, Modules{module(Sufficient, has), module(Sufficient, hasToo)}, false},
+	} {
+		g := &Guard{Login: c.now}
+		text, err := g.Refresher(c.then.Login(&Attempt{User: "ann", Password: "a"}).Record())(t.Context())
+		if id := g.Resume(text); err != nil || (id != nil) != c.resumes {
+			t.Errorf("%s: the record %s resumes: %v, error: %v", name, text, id != nil, err)
+		}
 	}
 }
