@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/quorate/quorate/internal/budget"
 )
 
 func TestPanicOfAHandlerClosesTheBrokersSide(t *testing.T) {
@@ -30,6 +32,25 @@ func TestPanicOfAnEncoderClosesOnlyItsConnection(t *testing.T) {
 		<-c.Over
 		if synctest.Wait(); c.hungUp.Load() == 0 || !strings.Contains(c.Cause().Error(), "a fault of the encoder") {
 			t.Errorf("the broker's side was closed %d times, with the cause %v", c.hungUp.Load(), c.Cause())
+		}
+	})
+}
+
+func TestPanicOfAConversionReturnsItsMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, b := newTextConn(t), budget.New(0)
+		c.SetBudget(b)
+		func() { // like the writer
+			defer c.survivePanic(new(error))
+			_, _ = c.Reserve(func(h *budget.Hold) error {
+				_ = h.Resize(1)
+				panic("a fault of the conversion")
+			})
+		}()
+		c.End(nil)
+		c.CleanUp()
+		if b.Hold(budget.Convert, c.Over).Resize(1) != nil {
+			t.Error("the conversions of other clients must wait")
 		}
 	})
 }

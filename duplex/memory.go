@@ -129,15 +129,17 @@ func (c *Conn[T]) Reserve(convert func(*budget.Hold) error) (*budget.Hold, error
 	var beatErr error
 	beating.Go(func() { beatErr = c.beatUntil(converted) })
 	h := c.Turns.budget.Load().Hold(budget.Convert, cancel)
-	err := convert(h)
-	h.Watch(c.evict)
-	close(converted)
-	beating.Wait()
+	m.output = append(m.output, h) // CleanUp releases it if convert panics
+	err := func() error {
+		defer beating.Wait()
+		defer close(converted)
+		defer h.Watch(c.evict)
+		return convert(h)
+	}()
 	if err = errors.Join(err, beatErr); err != nil {
 		h.Release()
 		return nil, err
 	}
-	m.output = append(m.output, h)
 	return h, nil
 }
 
