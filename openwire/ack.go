@@ -85,7 +85,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 	case a.AckType == wire.AckPoison && a.MessageCount == 1:
 		k.clearSuspect(set.last)
 	case set.incomplete && tx != nil:
-		tx.Fail(invalid("consumer %v acknowledged %d messages, but not all of them are assigned to it", a.ConsumerID, a.MessageCount))
+		tx.Fail(invalid("consumer %v acknowledged %d messages, but not all of them are assigned to it (overlapping XA branches of one consumer need jms.transactedIndividualAck=true)", a.ConsumerID, a.MessageCount))
 		set = ackSet{}
 	}
 	if n := len(set.list) - 1; n >= 0 { // settle the last delivery separately below, so that its callback sends the response

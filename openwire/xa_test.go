@@ -313,3 +313,25 @@ func TestEndWaitsForTheMaster(t *testing.T) {
 		}
 	})
 }
+
+// A Java consumer repeats the messages of an unresolved branch in its next acknowledgement. That range
+// looks the same if the application has processed those messages again, so the branch must not commit.
+func TestRangeWithTheMessageOfAnotherBranchFails(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		p.send("q", "1", "2")
+		p.consume("q", 1, 10)
+		got, x, y := p.receive("1", "2"), branchID("x"), branchID("y")
+		for i, id := range []*wire.XATransactionID{x, y} {
+			a := ack(wire.AckStandard, got[:i+1]...)
+			a.TransactionID = id
+			p.mustSucceed(a)
+		}
+		p.steps(x, wire.Prepare, "vote 0")
+		text := p.mustFail(&wire.TransactionInfo{Step: wire.Prepare, TransactionID: y}).Message
+		if !strings.Contains(text, "transactedIndividualAck") || !strings.HasSuffix(text, "xaErrorCode:100") {
+			t.Errorf("got %q, want a rollback with its remedy", text)
+		}
+	})
+}
