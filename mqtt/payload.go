@@ -22,20 +22,16 @@ var form = payload.Form{
 		return payload.DecodingCost(m, payload.TextCopies)
 	},
 	Apply: func(m *message.Message) *message.Message {
+		all, err := wire.DecodeMap(m.Body)
+		if err != nil {
+			return payload.Unconverted(m, err)
+		}
+		var s strings.Builder
+		writeValue(&s, all)
 		c := *m
-		c.Body = mapText(m)
+		c.Body = []byte(s.String())
 		return &c
 	},
-}
-
-func mapText(m *message.Message) []byte {
-	all, err := wire.DecodeMap(m.Body)
-	if err != nil {
-		return nil
-	}
-	var s strings.Builder
-	writeValue(&s, all)
-	return []byte(s.String())
 }
 
 // writeValue formats a value like Java's toString, except that a byte slice becomes a list of

@@ -73,7 +73,7 @@ func transformMap(m *message.Message, transformation string) *message.Message {
 	if len(m.Body) > 0 {
 		var err error
 		if entries, err = wire.DecodeMap(m.Body); err != nil {
-			return m.With("transformation-error", err.Error())
+			return payload.Unconverted(m, err).With("transformation-error", err.Error())
 		}
 	}
 	return withText(m, elementOf(entries), "jms-map"+syntax)

@@ -1,11 +1,13 @@
 package stomp
 
 import (
+	"bytes"
 	"encoding/json"
 	"encoding/xml"
 	"math"
 	"testing"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -65,4 +67,11 @@ func FuzzTransformMap(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestMapWithTooManyValuesArrivesAsBytes(t *testing.T) {
+	m := mapMessage(t, make([]wire.Property, wire.Default().Objects+1)...)
+	if got := deliveredBody(&broker.Delivery{Message: jsonForm.Apply(m)}); !bytes.Equal(got, m.Body) {
+		t.Errorf("got %d of %d bytes", len(got), len(m.Body))
+	}
 }

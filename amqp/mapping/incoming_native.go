@@ -31,7 +31,7 @@ func (i incoming) keepNative(payload []byte) bool {
 		n.Form, n.Before = message.Around, n.Before[:len(n.Before)+len(body)-len(i.m.Body)]
 	case all <= maxDuplicated:
 		n.Form, n.Before, n.After = message.Whole, n.Before[:all], nil
-	case !bytes.Equal(wire.AppendMessage(nil, &wire.Message{Body: outgoing{m: i.m}.body()}), body):
+	case !bytes.Equal(outgoing{m: i.m}.appendBody(nil), body):
 		return false
 	}
 	i.m.Native = n

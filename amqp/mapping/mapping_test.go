@@ -9,7 +9,9 @@ import (
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
+	openwire "github.com/quorate/quorate/openwire/wire"
 )
 
 var now = time.UnixMilli(1_800_000_000_000)
@@ -149,6 +151,21 @@ func TestDeliveryModeProperty(t *testing.T) {
 			if got := transformer.Message(payload, 0, now).Persistent; got != c.want {
 				t.Errorf("transformer %d, durable %v, JMSDeliveryMode %v: persistent is %v, want %v", transformer, c.durable, c.mode, got, c.want)
 			}
+		}
+	}
+}
+
+func TestBodyWithTooManyValuesArrivesAsBytes(t *testing.T) {
+	values := make([]any, openwire.Default().Objects+10)
+	stream, _ := openwire.AppendStream(nil, values)
+	entries, _ := openwire.AppendMap(nil, []openwire.Property{{Name: "k", Value: values}})
+	for format, body := range map[message.Format][]byte{message.Stream: stream, message.Map: entries} {
+		w, err := wire.DecodeMessage(deliver(stored(t, &message.Message{Format: format, Encoding: message.OpenWire, Body: body}), 0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !reflect.DeepEqual(w.Body, wire.Data{body}) || lookUp(w.ApplicationProperties, payload.PropError) == nil {
+			t.Errorf("format %v: got a %T with the properties %v", format, w.Body, w.ApplicationProperties)
 		}
 	}
 }

@@ -105,7 +105,7 @@ func (o outgoing) appendKept(b []byte) []byte {
 	case message.Whole:
 		return b
 	case message.Parted:
-		b = wire.AppendMessage(b, &wire.Message{Body: o.body()})
+		b = o.appendBody(b)
 	case message.Around:
 		if jms.Packed(o.m) {
 			return append(b, wire.WithoutHeader(o.m.Body)...)

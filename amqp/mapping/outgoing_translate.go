@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
 	openwire "github.com/quorate/quorate/openwire/wire"
@@ -13,8 +14,12 @@ import (
 // translate builds the AMQP sections for a message that was sent with another protocol [ActiveMQ
 // JMSMappingOutboundTransformer].
 func (o outgoing) translate() *wire.Message {
+	body, err := o.body()
+	if err != nil {
+		o.m = payload.Unconverted(o.m, err)
+	}
 	m := o.m
-	w := &wire.Message{Header: o.header(), Properties: o.properties(), Body: o.body()}
+	w := &wire.Message{Header: o.header(), Properties: o.properties(), Body: body}
 	w.MessageAnnotations = wire.Map{{Key: annotationDestination, Value: destinationType(o.to())}}
 	if !m.ReplyTo.IsZero() {
 		w.MessageAnnotations = append(w.MessageAnnotations, wire.Pair{Key: annotationReplyTo, Value: destinationType(m.ReplyTo)})
@@ -126,8 +131,8 @@ func text(m *message.Message, s string, blank message.Blank) wire.Opt[string] {
 }
 
 // body returns the AMQP body for a JMS body. A message that was sent with AMQP gets its original
-// section type back.
-func (o outgoing) body() any {
+// section type back. A map or stream that cannot be decoded yields its stored bytes, and the error.
+func (o outgoing) body() (any, error) {
 	m := o.m
 	v, _ := m.Property(propEncoding)
 	encoding, _ := asInt(v)
@@ -136,31 +141,42 @@ func (o outgoing) body() any {
 	case message.Text:
 		switch {
 		case encoded == jms.EncodedNull:
-			return nil
+			return nil, nil
 		case encoded == jms.EncodedData:
-			return wire.Data{m.Body}
+			return wire.Data{m.Body}, nil
 		case null:
-			return wire.Value{}
+			return wire.Value{}, nil
 		}
-		return wire.Value{Value: validUTF8(string(m.Body))}
+		return wire.Value{Value: validUTF8(string(m.Body))}, nil
 	case message.Bytes, message.Object:
 		switch {
 		case encoded == jms.EncodedNull && m.Format == message.Bytes:
-			return nil
+			return nil, nil
 		case encoded == jms.EncodedValueBinary:
-			return wire.Value{Value: m.Body}
+			return wire.Value{Value: m.Body}, nil
 		}
-		return wire.Data{m.Body}
+		return wire.Data{m.Body}, nil
 	case message.Map:
-		all, _ := openwire.DecodeMap(m.Body) // an undecodable body becomes an empty map, as it does for JMS clients
-		return wire.Value{Value: toAMQP(all)}
-	case message.Stream:
-		all, _ := openwire.DecodeStream(m.Body)
-		if l := toAMQP(all).([]any); encoded == jms.EncodedSequence {
-			return wire.Sequence{l}
-		} else {
-			return wire.Value{Value: l}
+		all, err := openwire.DecodeMap(m.Body)
+		if err != nil {
+			return wire.Data{m.Body}, err
 		}
+		return wire.Value{Value: toAMQP(all)}, nil
+	case message.Stream:
+		all, err := openwire.DecodeStream(m.Body)
+		switch {
+		case err != nil:
+			return wire.Data{m.Body}, err
+		case encoded == jms.EncodedSequence:
+			return wire.Sequence{toAMQP(all).([]any)}, nil
+		}
+		return wire.Value{Value: toAMQP(all)}, nil
 	}
-	return nil
+	return nil, nil
+}
+
+// appendBody appends only the body sections.
+func (o outgoing) appendBody(b []byte) []byte {
+	body, _ := o.body()
+	return wire.AppendMessage(b, &wire.Message{Body: body})
 }

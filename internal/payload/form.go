@@ -55,7 +55,7 @@ func (f *Form) Convert(h *budget.Hold, m *message.Message) (*message.Message, er
 		case errors.Is(err, budget.ErrCanceled):
 			return nil, err
 		case err != nil:
-			return unconverted(m, err), h.Resize(0)
+			return Unconverted(m, err), h.Resize(0)
 		default:
 			return c, h.Resize(min(memory.used, c.Size()+cap(c.Body)-len(c.Body)))
 		}

@@ -34,7 +34,7 @@ func Portable(m *message.Message) *message.Message { return Preview(m, -1) }
 func Preview(m *message.Message, n int) *message.Message {
 	c, err := portable(m, n, new(meter))
 	if err != nil {
-		return unconverted(m, err)
+		return Unconverted(m, err)
 	}
 	return c
 }
@@ -118,8 +118,8 @@ func fromJava(text []byte, memory *meter) ([]byte, error) {
 	return wire.FromJavaText(text), nil
 }
 
-// unconverted returns m as a bytes message with its stored body.
-func unconverted(m *message.Message, why error) *message.Message {
+// Unconverted returns m as a bytes message with its stored body.
+func Unconverted(m *message.Message, why error) *message.Message {
 	c := m.Without(jms.PropNative).With(PropError, why.Error())
 	c.Format, c.Encoding, c.Wire = message.Bytes, message.Canonical, nil
 	if m.Native != nil {
