@@ -91,13 +91,10 @@ func (f *flow) scheduleProbe(d *demand) {
 func (f *flow) probe(d *demand) {
 	d.probing = true
 	id, dest := f.consumer(d), d.info.Destination
-	for _, c := range []wire.Command{
-		&wire.ConsumerControl{ConsumerID: id, Destination: dest},
-		&wire.MessagePull{ConsumerID: id, Destination: dest, Timeout: -1},
-		&wire.ConsumerControl{ConsumerID: id, Destination: dest, Prefetch: int32(f.terms.Prefetch)},
-	} {
-		_ = f.from.Send(c, nil) // Bridge.watch notices a closed connection
-	}
+	_ = f.from.Send(&wire.ConsumerControl{ConsumerID: id, Destination: dest}, nil) // Bridge.watch notices a closed connection
+	// ActiveMQ fails the pull while its memory is nearly full. Without a response, that error would end the connection.
+	_ = f.from.Send(&wire.MessagePull{ConsumerID: id, Destination: dest, Timeout: -1}, func(error) {}) // the next probe tries again
+	_ = f.from.Send(&wire.ConsumerControl{ConsumerID: id, Destination: dest, Prefetch: int32(f.terms.Prefetch)}, nil)
 }
 
 // onEmpty handles the source broker's answer to a probe that found no pending message. If the

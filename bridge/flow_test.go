@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/handshake"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/peer"
@@ -86,5 +87,43 @@ func TestProbeBesideSkippedMessage(t *testing.T) {
 	d.inFlight = 1 // keeps the flow from using its connections
 	if f.onEmpty(id); d.drained {
 		t.Error("the flow deletes the subscription with the skipped message")
+	}
+}
+
+// ActiveMQ fails the pull of an empty subscription while its memory is above cursorMemoryHighWaterMark.
+func TestFailedProbeKeepsTheConnection(t *testing.T) {
+	ours, theirs := net.Pipe()
+	go func() {
+		in, out := wire.NewReader(theirs), wire.NewEncoder()
+		for d, err := in.Read(); err == nil; d, err = in.Read() {
+			if info, ok := d.(*wire.WireFormatInfo); ok {
+				b, _ := out.Append(nil, info)
+				_, _ = theirs.Write(b)
+				_, _ = handshake.Complete(handshake.Offer(time.Minute), info, out, in)
+			}
+			var reply wire.Data = &wire.BrokerInfo{}
+			_, pull := d.(*wire.MessagePull)
+			switch c, ok := d.(wire.Command); {
+			case pull && c.Header().ResponseRequired:
+				reply = &wire.ExceptionResponse{Response: wire.Response{CorrelationID: c.Header().CommandID}}
+			case pull:
+				reply = &wire.ConnectionError{}
+			case ok && c.Header().ResponseRequired:
+				reply = &wire.Response{CorrelationID: c.Header().CommandID}
+			}
+			b, _ := out.Append(nil, reply)
+			_, _ = theirs.Write(b)
+		}
+	}()
+	source, err := peer.Open(t.Context(), ours, peer.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer source.Close()
+	f := newFlow(&Near{}, &Terms{}, false)
+	f.from, f.mu.demands = source, newTable(f.terms, "near", "near-id", nil)
+	f.probe(f.mu.demands.new(&wire.ConsumerInfo{}, protocolDestination(topics("t")[0]), true))
+	if err := source.Ask(t.Context(), &wire.KeepAliveInfo{}); err != nil {
+		t.Error(err)
 	}
 }
