@@ -103,6 +103,7 @@ type writer struct {
 
 	kept               []*record // the records of the published batches that have not been deleted yet
 	otherSubscriptions []filter  // the new broker's subscriptions that are on the same topics but are not part of the move
+	published          history   // has one scope for all topics, like the duplicate detection of a subscription
 	recheckedID        string    // the key of the message that last failed checkRecipients
 	copies             []string  // the queues into which the new broker's virtual destinations copy the batch
 

@@ -28,7 +28,7 @@ func copyKey(d *wire.MessageDispatch) string {
 // maxHistory limits the number of entries in a history.
 const maxHistory = 1 << 20
 
-// A history holds the identities of the queue messages that this migration run has sent. It keeps
+// A history holds the identities of the messages that this migration run has sent. It keeps
 // at least the latest maxHistory/2 identities.
 type history struct {
 	seed         maphash.Seed

@@ -29,6 +29,7 @@ type record struct {
 	id       *wire.MessageID
 	queue    *wire.Destination // nil means Records
 	matched  bool              // the old broker still had the batch's branch or one of its messages
+	keys     []string          // the old broker's key of each published message, whose identity may have been renewed
 	copies   *record           // lists the copies that the new broker made of the batch; nil if it made none
 }
 

@@ -220,6 +220,9 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 			break
 		}
 		key := messageKey(d)
+		if err := g.checkSameBody(d); err != nil {
+			return err
+		}
 		if !slices.ContainsFunc(leading, func(s *stream) bool { return s.needs(s.head()) }) {
 			exhausted = g.advance(leading)
 			continue
@@ -244,8 +247,9 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 			s.addReceipts(entry, sent)
 		}
 		lines.WriteString(recordLines(entry))
-		if extra != nil {
-			// The extra recipient may have the message from an earlier batch. ActiveMQ would then
+		sent.keys = append(sent.keys, key)
+		if repeated := w.published.add(&wire.Destination{}, entry.Message); repeated || extra != nil {
+			// A subscription may have this identity from an earlier batch. ActiveMQ would then
 			// discard the message as a duplicate, also for the receivers.
 			w.renewIdentity(entry.Message)
 		}

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // A watchedConn counts the writes that contain a text.
@@ -45,5 +47,34 @@ func TestRollbackDoesNotReceiveMovedMessages(t *testing.T) {
 	to.expectPending("c", "s", "t", body)
 	if deliveries.Load() == 0 {
 		t.Error("the delivery to the application was not counted")
+	}
+}
+
+// An OpenWire producer chooses the identity of a message, and can use it again.
+func TestRollbackOfMessagesWithOneIdentity(t *testing.T) {
+	for _, between := range []int{0, 3 * maxPrefetch} {
+		from, to, o := startBrokers(t)
+		o.To = to.asActiveMQ("new")
+		from.pending("c", "s", "t")
+		first, last := text(topic("t"), "first"), text(topic("t"), "last")
+		from.send(first)
+		from.fill(topic("t"), between)
+		conn := from.client("")
+		conn.assignID(last).MessageID = first.MessageID
+		if err := conn.Ask(testContext(t), last); err != nil {
+			t.Fatal(err)
+		}
+		if p := move(t, o); between == 0 && len(p.Left) == 1 {
+			from.expectPending("c", "s", "t", "first", "last")
+			continue
+		}
+		var keys []string
+		for _, d := range to.consumeAll(to.client("c"), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"}) {
+			keys = append(keys, messageKey(d))
+		}
+		slices.Sort(keys)
+		if n := len(slices.Compact(keys)); n != between+2 {
+			t.Errorf("%d of %d messages have arrived with their own identity", n, between+2)
+		}
 	}
 }

@@ -1,9 +1,12 @@
 package migrate
 
 import (
+	"bytes"
 	"cmp"
+	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -94,6 +97,20 @@ func (g *merger) receivers(key string) (all []*stream, copies []*wire.MessageDis
 		}
 	}
 	return all, copies
+}
+
+// checkSameBody returns a refusal if another message has the key of d, because the merge would publish only one of them.
+func (g *merger) checkSameBody(d *wire.MessageDispatch) error {
+	key := messageKey(d)
+	for _, s := range g.streams {
+		for _, other := range s.buffered[key] {
+			if !bytes.Equal(other.Message.Content, d.Message.Content) {
+				return &peer.Refused{Message: fmt.Sprintf("different messages have the id %s: let the application of %s consume its messages at the old broker, "+
+					"stop the application, and run this again", d.Message.MessageID, s.sub)}
+			}
+		}
+	}
+	return nil
 }
 
 // expectedLater reports whether a subscription that exists at the new broker would receive c ahead

@@ -40,7 +40,7 @@ func (m *mover) checkSelectors(ctx context.Context, w *writer, streams []*stream
 		s := streamOf(streams, f.sub)
 		for i, d := range all {
 			topics := topicsOf(d)
-			needed := s != nil && slices.Contains(s.receipts[messageKey(d)], receipt{topic: topics[0], record: sent})
+			needed := s != nil && slices.Contains(s.receipts[sent.keys[i]], receipt{topic: topics[0], record: sent})
 			switch selected := accepted[f.sub.Selector][i]; {
 			case needed && !selected:
 				return &peer.Refused{Message: fmt.Sprintf("the selector %q of the subscription %s would reject its pending message %s at the new broker; "+

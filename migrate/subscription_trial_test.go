@@ -27,12 +27,14 @@ func TestSelectorWithAnotherResultAtNewBroker(t *testing.T) {
 	for _, c := range []struct {
 		selector, user   string
 		allowCopies      bool
+		bystander        bool // the new broker has another subscription
 		refusal          string
 		pending, arrived []string // the messages of the subscription at the old and the new broker
 	}{
 		{selector: "JMSXUserID = 'alice'", user: "alice", arrived: []string{"1", "2"}},
 		{selector: "JMSXUserID = 'alice'", user: "bob", refusal: "would reject", pending: []string{"1", "2"}},
 		{selector: "JMSXUserID = 'alice'", user: "bob", allowCopies: true, refusal: "would reject", pending: []string{"1", "2"}},
+		{selector: "JMSXUserID = 'alice'", user: "bob", allowCopies: true, bystander: true, refusal: "would reject", pending: []string{"1", "2"}},
 		{selector: "JMSXUserID = 'bob' OR JMSType = 'first'", user: "bob", refusal: "would accept", arrived: []string{"1"}},
 		{selector: "JMSXUserID = 'bob' OR JMSType = 'first'", user: "bob", allowCopies: true, arrived: []string{"1", "2"}},
 		{selector: "JMSDestination = 'topic://t' AND JMSMessageID LIKE 'ID:application%'", user: "bob", arrived: []string{"1", "2"}},
@@ -43,6 +45,9 @@ func TestSelectorWithAnotherResultAtNewBroker(t *testing.T) {
 				conn := b.client("c")
 				defer conn.disconnect()
 				return b.texts(conn, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "selective", Selector: c.selector})
+			}
+			if c.bystander {
+				to.pending("other", "s", "t")
 			}
 			consume(from)
 			from.pending("c", "all", "t")
