@@ -118,7 +118,10 @@ type Conn[T any] struct {
 func (c *Conn[T]) Init(conn net.Conn, lock *sync.Mutex, s Speaker[T], read func(), o Options) {
 	c.conn, c.lock, c.speaker, c.opt = conn, lock, s, o
 	c.Over, c.Room.L = make(chan struct{}), lock
-	c.Turns.init(&c.Work, read)
+	c.Turns.init(&c.Work, func() {
+		defer c.survivePanic(new(error))
+		read()
+	})
 }
 
 // Read reads from the client. Any input restarts the inactivity timeout.
@@ -163,10 +166,13 @@ func (c *Conn[T]) IsEnding() bool {
 	return c.Ending
 }
 
+// A faultLog is a net.Conn that logs why it is closed.
+type faultLog interface{ Fault(error) }
+
 // Blame reports to the operator that a client error is closing the connection. The server that
 // accepted the connection limits the rate of these log lines.
 func (c *Conn[T]) Blame(err error) {
-	if f, ok := c.conn.(interface{ Fault(error) }); ok && !c.departure.leaving.Load() {
+	if f, ok := c.conn.(faultLog); ok && !c.departure.leaving.Load() {
 		f.Fault(err)
 	}
 }

@@ -25,15 +25,21 @@ func TestPanicOfAHandlerClosesTheBrokersSide(t *testing.T) {
 	})
 }
 
-func TestPanicOfAnEncoderClosesOnlyItsConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newTextConn(t)
-		c.Push("panic")
-		<-c.Over
-		if synctest.Wait(); c.hungUp.Load() == 0 || !strings.Contains(c.Cause().Error(), "a fault of the encoder") {
-			t.Errorf("the broker's side was closed %d times, with the cause %v", c.hungUp.Load(), c.Cause())
-		}
-	})
+func TestPanicClosesOnlyItsConnection(t *testing.T) {
+	for name, cause := range map[string]func(*testing.T, *textConn){
+		"writer":        func(_ *testing.T, c *textConn) { c.Push("panic") },
+		"second reader": func(t *testing.T, c *textConn) { c.send(t, "blocked!", "panic") },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newTextConn(t)
+			defer close(c.unblock)
+			cause(t, c)
+			<-c.Over
+			if synctest.Wait(); c.hungUp.Load() == 0 || !strings.Contains(c.Cause().Error(), "a fault of the protocol") {
+				t.Errorf("%s: the broker's side was closed %d times, with the cause %v", name, c.hungUp.Load(), c.Cause())
+			}
+		})
+	}
 }
 
 func TestPanicOfAConversionReturnsItsMemory(t *testing.T) {

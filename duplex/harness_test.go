@@ -25,10 +25,14 @@ type textConn struct {
 	replies   *bufio.Reader
 }
 
+type loggedConn struct{ net.Conn }
+
+func (loggedConn) Fault(error) {}
+
 func newTextConn(t *testing.T) *textConn {
 	server, client := net.Pipe()
 	c := &textConn{client: client, replies: bufio.NewReader(client), unblock: make(chan struct{}), line: map[string]*Line{}}
-	c.Init(server, &c.mu, c, c.read, Options{Leased: func() bool { return !c.leaseLost.Load() }})
+	c.Init(loggedConn{server}, &c.mu, c, c.read, Options{Leased: func() bool { return !c.leaseLost.Load() }})
 	c.in = bufio.NewReader(&c.Conn)
 	c.Work.Go(c.read)
 	t.Cleanup(func() {
@@ -64,6 +68,9 @@ func (c *textConn) read() {
 }
 
 func (c *textConn) handle(s string) {
+	if s == "panic" {
+		panic("a fault of the protocol")
+	}
 	if strings.HasSuffix(s, "!") {
 		<-c.unblock
 	}
@@ -100,7 +107,7 @@ func (c *textConn) receive(t *testing.T) string {
 
 func (c *textConn) Encode(s *string) error {
 	if *s == "panic" {
-		panic("a fault of the encoder")
+		panic("a fault of the protocol")
 	}
 	c.Paid++
 	c.Leased = !strings.HasPrefix(*s, "free")

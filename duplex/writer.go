@@ -199,19 +199,24 @@ func (c *Conn[T]) writeBatch(batch []T, beatDue, last bool) (err error) {
 	return c.Flush()
 }
 
-// survivePanic turns a panic of the Speaker into an error. A stored message that its encoder cannot handle
+// survivePanic closes the connection after a panic, and sets err. A stored message that an encoder cannot handle
 // would otherwise end each master in turn. The process still ends if the panic has left the lock held, because
 // the broker would wait for that lock forever.
 func (c *Conn[T]) survivePanic(err *error) {
+	log, ok := c.conn.(faultLog)
+	if !ok { // nothing would report the panic
+		return
+	}
 	p := recover()
 	if p == nil {
 		return
 	}
-	cause := fmt.Errorf("internal error: the writer panicked: %v\n%s", p, debug.Stack())
+	cause := fmt.Errorf("internal error: a goroutine of the connection panicked: %v\n%s", p, debug.Stack())
 	stuck := time.AfterFunc(finalWriteTimeout, func() { panic(cause) })
 	c.Because(cause)
 	stuck.Stop()
-	c.Blame(cause)
+	log.Fault(cause)
+	c.End(cause)
 	*err = cause
 }
 

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"sync"
 
@@ -30,7 +31,7 @@ func (n *Node) startBridges(b *broker.Broker) *networks {
 		Durable: func() []bridge.Durable { return durables(b) },
 		Dial: func() net.Conn {
 			near, far := net.Pipe()
-			all.serving.Go(func() { _ = openwire.Serve(context.Background(), innerConn{far, n.cfg.BrokerName}, b, o) }) // the bridge logs the error
+			all.serving.Go(func() { _ = openwire.Serve(context.Background(), innerConn{far, n.cfg.BrokerName, n.log}, b, o) }) // the bridge logs the error
 			return near
 		}})
 	all.Update(networkConnectors(n.running.Load().cfg))
@@ -66,6 +67,12 @@ func (ns *networks) stop() {
 type innerConn struct {
 	net.Conn
 	broker string
+	log    *slog.Logger
+}
+
+// Fault logs why the broker closes the connection.
+func (c innerConn) Fault(err error) {
+	c.log.Warn("The broker has closed the connection of a network connector", "error", err)
 }
 
 // RemoteAddr returns a vm:// address, as ActiveMQ does for an in-process connection.

@@ -77,6 +77,13 @@ func (c *Conn) Established() {
 	}
 }
 
+// Fault passes an error on to the underlying connection, if that connection logs errors.
+func (c *Conn) Fault(err error) {
+	if f, ok := c.Conn.(interface{ Fault(error) }); ok {
+		f.Fault(err)
+	}
+}
+
 // SetDismisser calls SetDismisser on the underlying connection, if it has that method.
 func (c *Conn) SetDismisser(d duplex.Dismisser) {
 	if s, ok := c.Conn.(interface{ SetDismisser(duplex.Dismisser) }); ok {
