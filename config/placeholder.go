@@ -42,7 +42,7 @@ func (p *placeholders) lookup(name string) (string, bool) {
 	if v, ok := p.define[name]; ok {
 		return v, true
 	}
-	if v, ok := p.variable(name); ok && p.environFirst {
+	if v, ok := p.variable(name); ok && p.environFirst && !(p.relaxed && p.localFirst) { // the newer configurers also override the environment
 		return v, true
 	}
 	sources := []map[string]string{p.files, p.local}

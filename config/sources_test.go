@@ -39,6 +39,7 @@ func TestOrderOfSources(t *testing.T) {
 		`<property-placeholder location="file:a.properties, file:b.properties" system-properties-mode="FALLBACK"/>`: "b",
 		`<property-placeholder location="c.properties" system-properties-mode="FALLBACK"/>`:                         "c",
 		`<property-placeholder location="classpath:c.properties" system-properties-mode="FALLBACK"/>`:               "c",
+		bean(newer, location+`<property name="localOverride" value="true"/>`):                                       "a",
 		`<property-placeholder/>`: "environment",
 	} {
 		doc := `<beans>` + configurer + `<broker brokerName="${x.y}"/></beans>`
