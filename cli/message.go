@@ -170,7 +170,7 @@ func messageSendCommand() *cobra.Command {
 // affect messages that arrive while it runs.
 func messageOperation(do, short string) *cobra.Command {
 	hasDestination := do == "move" || do == "copy"
-	c := &cobra.Command{Use: do + " QUEUE", Short: short, Args: cobra.ExactArgs(1), Long: short + ".\n\nSelect the messages with --id, --selector or --all. Messages that are in flight to consumers\nare skipped. The exit status is 1 if a selected message is skipped, or if no message has the ID."}
+	c := &cobra.Command{Use: do + " QUEUE", Short: short, Args: cobra.ExactArgs(1), Long: short + ".\n\nSelect the messages with --id, --selector or --all. Messages that are in flight to consumers\ncan only be copied. The exit status is 1 if a selected message is skipped, or if no message\nhas the ID."}
 	if hasDestination {
 		c.Use, c.Args = do+" QUEUE DESTINATION", cobra.ExactArgs(2)
 	}
