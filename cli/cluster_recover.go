@@ -205,6 +205,10 @@ func (r *recoverRun) printReport(p *recovery.Report) error {
 // describeLoss describes the data that the recovery may lose.
 func describeLoss(p *recovery.Report) string {
 	best := p.BestStore()
+	if p.Diverged {
+		return "This store has diverged, and lacks all data that its cluster has confirmed since then, whatever its last entry is.\n" +
+			"If another store is left, recover that one, and then run quorate store salvage on this one."
+	}
 	if p.Complete {
 		return "No confirmed data is lost: this store has all of it, unless one of the stores above was restored from an older copy."
 	}

@@ -54,6 +54,16 @@ func TestDivergedStore(t *testing.T) {
 		expect(0, "both\nb1\na1\na2\n", "consumer", "--broker-url", "stomp://"+stomp, "--destination", "/queue/q", "--count", "4", "--print")
 	})
 
+	if err := os.WriteFile(filepath.Join(storeB, "DIVERGED"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, errs, _ := quorate(t, "cluster", "recover", storeB); !strings.Contains(out, "This store has diverged") {
+		t.Errorf("the recovery does not warn:\n%s%s", out, errs)
+	}
+	if err := os.Remove(filepath.Join(storeB, "DIVERGED")); err != nil {
+		t.Fatal(err)
+	}
+
 	unchecked := filepath.Join(t.TempDir(), "store")
 	if err := errors.Join(os.CopyFS(unchecked, os.DirFS(storeA)), os.Remove(filepath.Join(unchecked, "WATERMARK"))); err != nil {
 		t.Fatal(err)

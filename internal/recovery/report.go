@@ -18,13 +18,14 @@ import (
 // A Report describes the data that a recovery would keep and the data that may be lost.
 type Report struct {
 	Stores   []*Store   `json:"stores"`
-	Best     string     `json:"best"`             // directory of the chosen store
-	Messages uint64     `json:"messages"`         // pending messages in the best store, including scheduled messages
-	Newest   *time.Time `json:"newest,omitempty"` // when the newest pending message was sent
-	Nodes    int        `json:"nodes"`            // size of the former cluster
-	Missing  []string   `json:"missing"`          // nodes for which no intact store was given
-	Complete bool       `json:"complete"`         // the best store has every confirmed entry
-	GivenUp  bool       `json:"givenUp"`          // an earlier recovery has replaced this cluster with another cluster
+	Best     string     `json:"best"`               // directory of the chosen store
+	Messages uint64     `json:"messages"`           // pending messages in the best store, including scheduled messages
+	Newest   *time.Time `json:"newest,omitempty"`   // when the newest pending message was sent
+	Nodes    int        `json:"nodes"`              // size of the former cluster
+	Missing  []string   `json:"missing"`            // nodes for which no intact store was given
+	Complete bool       `json:"complete"`           // the best store has every confirmed entry
+	GivenUp  bool       `json:"givenUp"`            // an earlier recovery has replaced this cluster with another cluster
+	Diverged bool       `json:"diverged,omitempty"` // the cluster continued without the best store
 
 	// When the best store's node lost contact with its last master, and the last known index of that master's log.
 	MasterLost  *time.Time `json:"masterLost,omitempty"`
@@ -47,7 +48,7 @@ func (r *Report) BehindMaster() bool {
 // newReport opens the copy of the best store in the directory fresh, applies its whole log, and
 // describes the result. It also updates the log position in best.
 func newReport(disk FS, best *Store, fresh string, all []*Store) (r *Report, err error) {
-	r = &Report{Stores: all, Best: best.Directory, GivenUp: best.survivor.GivenUp}
+	r = &Report{Stores: all, Best: best.Directory, GivenUp: best.survivor.GivenUp, Diverged: best.diverged}
 	s, err := store.Open(filepath.Join(fresh, storedir.State), backup.OfflineOptions(disk))
 	if err != nil {
 		return nil, err
@@ -110,7 +111,7 @@ func (r *Report) findMissing(t *seat.Table, all []*Store) {
 			r.Missing = append(r.Missing, s.Name)
 		}
 	}
-	r.Complete = len(r.Missing) < t.Replicas/2+1 && !r.GivenUp
+	r.Complete = len(r.Missing) < t.Replicas/2+1 && !r.GivenUp && !r.Diverged
 }
 
 // newest returns when the newest pending message was sent, or nil if there is none.
