@@ -52,8 +52,8 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 	}
 	copies := map[wire.Destination]wire.Destination{} // maps the destination of each copy to the original destination
 	for origin, r := range routes {
-		// The subscriptions of such a topic would lose the messages, so AllowCopies does not apply.
-		if r.dropped && (!m.opt.AllowCopies || origin.Kind == wire.TypeTopic) {
+		// AllowCopies does not apply, because a filter or removeCopies could take the only copy.
+		if r.dropped {
 			return &peer.Refused{Message: fmt.Sprintf("the new broker only forwards the messages of %s and keeps none: remove that forwardOnly composite destination from its configuration, and run this again", destinationURI(&origin))}
 		}
 		for d := range r.copies {
