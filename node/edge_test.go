@@ -210,13 +210,15 @@ func TestRevocationDuringPromotion(t *testing.T) {
 	all := startEdgesIn(t, disk.world(), nil, "all", "all", "all")
 	next, ann := all[1], all[2].dial("stomp")
 	ann.subscribe("/queue/a")
-	term := next.store.TermIndex()
+	term := all[0].store.TermIndex()
 	next.reload.promotion.Lock()
 	proceed := sync.OnceFunc(next.reload.promotion.Unlock)
 	defer proceed()
 	transferred := make(chan error, 1)
 	go func() { transferred <- all[0].Transfer(t.Context(), next.name) }()
-	eventually(t, "the term record is applied", func() bool { return next.store.TermIndex() > term })
+	for _, n := range all { // an edge resumes only when its own log has the record
+		eventually(t, "the term record is applied", func() bool { return n.store.TermIndex() > term })
+	}
 	release := disk.hang(t)
 	proceed()
 	eventually(t, "the consumer is resumed", func() bool {
