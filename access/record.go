@@ -254,7 +254,7 @@ func (r record) position(chain Modules, i int) (int, bool) {
 }
 
 // acceptedBy reports whether module i of a chain accepted the recorded login. A module that the record does not know
-// can only stand in for one that has left the chain, as after a change of a file's name or a server's address.
+// can only replace one that has left the chain, as after a change of a file's name or a server's address.
 func (r record) acceptedBy(chain Modules, i int) bool {
 	if len(r.Sources) == 0 || len(r.Sources) != len(r.Modules) {
 		return r.acceptedByClass(chain, i)

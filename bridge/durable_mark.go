@@ -12,7 +12,7 @@ import (
 
 // A mark identifies the Quorate cluster for which a durable subscription collects messages. It is a part of the
 // subscription's name, because the client ID has only the brokerName, which several clusters can share. The zero
-// mark stands for an unknown cluster.
+// mark means an unknown cluster.
 type mark struct {
 	cluster string // digest of the cluster's ID
 	place   string // digest of the addresses in the connector; empty if the cluster fetches its messages
@@ -56,7 +56,7 @@ func markOf(name, topic string) mark {
 	return mark{}
 }
 
-// differs reports whether two marks certainly stand for different targets. A cluster that replaces another at the
+// differs reports whether two marks certainly identify different targets. A cluster that replaces another at the
 // same addresses is the same target.
 func (m mark) differs(o mark) bool {
 	return m.otherCluster(o) && (m.place == "" || m.place != o.place)

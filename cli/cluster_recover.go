@@ -206,7 +206,7 @@ func (r *recoverRun) printReport(p *recovery.Report) error {
 func describeLoss(p *recovery.Report) string {
 	best := p.BestStore()
 	if p.Diverged {
-		return "This store has diverged, and lacks all data that its cluster has confirmed since then, whatever its last entry is.\n" +
+		return "This store has diverged, and lacks all data that its cluster has confirmed since then, even if it has the highest entry.\n" +
 			"If another store is left, recover that one, and then run quorate store salvage on this one."
 	}
 	if p.Complete {
