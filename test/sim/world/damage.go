@@ -110,10 +110,32 @@ func (w *World) damageMessages(master *host) {
 			}
 		}
 	}
+	if len(hosts) == 1 && hosts[0] == master && dir == "/store" && w.rng.IntN(2) == 0 {
+		w.wipeDuringRepair(master)
+	}
 	if w.rng.IntN(2) == 0 {
 		w.recoverCluster("repair before a consumer finds the damage")
 	}
 	consume()
+}
+
+// wipeDuringRepair gives a slave an empty disk, and lets it ask for a snapshot while the master waits for
+// the good copy of a body from the other slaves.
+func (w *World) wipeDuringRepair(master *host) {
+	h := w.other(master)
+	for _, o := range w.hosts {
+		if o != master && o != h {
+			w.net.Delay(master.name, o.name, 100*ms, 100*ms)
+		}
+	}
+	h.kill(0)
+	w.story.logf(h.name, "loses its disk")
+	w.wiped, h.mem, h.durableIndex = h, memdisk.New(), 0
+	for end := time.Now().Add(5 * time.Second); time.Now().Before(end) && master.up() && master.process.store.Damage().Missing == 0; {
+		time.Sleep(5 * ms)
+	}
+	h.start()
+	time.Sleep(time.Second)
 }
 
 // flushStores makes the state of all nodes durable, as a side effect of a digest.

@@ -17,10 +17,15 @@ type checkedStore struct {
 	ready   string // the checkpoint that Prepare has read
 }
 
-// begin resumes the checksum at the store's applied index.
+// begin resumes the checksum at the store's applied index. A snapshot may bring the holes of its sender,
+// which the host must then repair like its own damage.
 func (m *checkedStore) begin() {
 	at, _, _ := m.Applied()
 	m.sum = m.checker.sumAt(at)
+	if m.Damage().Missing > 0 && !m.l.killed {
+		m.checker.checkDamageReport(m.l.h)
+		m.l.h.damaged = true
+	}
 }
 
 func (m *checkedStore) Apply(index wal.Index, term uint64, offset int, batch []byte) any {
