@@ -87,6 +87,8 @@ type table struct {
 
 	subscribers map[subscriber]*wire.ConsumerInfo // the durable subscribers of the target broker, served or not
 	complete    bool                              // subscribers includes those that are offline
+	scoped      bool                              // the source always lists its subscriptions, so their names can have a scope
+	passive     bool                              // see flow.passive
 	foreign     bool                              // the target broker is not Quorate
 }
 
@@ -257,7 +259,7 @@ func (t *table) storesPartOf(dest wire.Destination) bool {
 func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand {
 	durable := t.needsDurable(info, dest)
 	all := slices.DeleteFunc(t.covering(dest), func(d *demand) bool {
-		revives := durable && dest == *d.info.Destination && !t.covered(d) && !d.misnamed && !d.adopted
+		revives := durable && dest == *d.info.Destination && !t.covered(d) && !d.misnamed && !d.superseded
 		return !t.shares(d, info, dest) || durable && !d.durable() || d.replaced && !revives || d.blocks(dest, durable)
 	})
 	if len(all) == 0 {
@@ -378,7 +380,7 @@ func hasWildcardChar(name string) bool { return strings.ContainsAny(name, "*>") 
 const durablePrefix = "NC-DS_"
 
 func (t *table) subscriptionName(dest wire.Destination, variant string) string {
-	return durablePrefix + t.name + variant + t.target.String() + "_" + dest.Name
+	return durablePrefix + t.name + variant + t.markOfNew(dest).String() + "_" + dest.Name
 }
 
 // rename switches a demand between its usual subscription name and a random one, and reports whether the name is

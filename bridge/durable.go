@@ -14,22 +14,29 @@ import (
 type durableState struct {
 	exists   bool // the source broker stores the subscription
 	restored bool // the subscription is from an earlier connection
-	unlisted bool // the connector would not create the subscription, so each message is checked; constant
-	excluded bool // no message of the subscription may be forwarded; constant
-	misnamed bool // the name is that of another topic's subscription, so no consumer joins; constant
-	adopted  bool // the mark is that of the target's predecessor, so the subscription is replaced once it is empty; constant
+	warned   bool // a dead letter has been logged
+
+	// Constant from the restoration on.
+	created    scope // from the name
+	superseded bool  // a new subscription would have another cluster or scope, so this one is replaced once it is empty
+	adopted    bool  // the mark is that of the target's predecessor
+	relisted   bool  // the connector's lists for the topic have changed
+	unlisted   bool  // the connector would not create the subscription, so each message is checked
+	excluded   bool  // no message of the subscription may be forwarded
+	misnamed   bool  // the name is that of another topic's subscription, so no consumer joins
 
 	// Computed by review.
 	stale   bool             // review must run before the fields below are used
 	needed  bool             // if false, the subscription is drained and deleted
 	covers  bool             // the subscription makes those of narrower topics unnecessary
 	masks   bool             // the source lacks the subscription, and its subscriber is a bridge that may also serve narrower topics
-	dormant bool             // dynamicOnly: the subscription is not read until a subscriber connects
+	dormant bool             // dynamicOnly or adopted: the subscription is not read until a subscriber connects
 	path    []*wire.BrokerID // the brokers beyond the target that lead to the consumers
 
 	// The steps of a deletion. See durable_delete.go.
 	awaiting   bool      // forceDurable: the backlog is not read yet, to give consumers time to reconnect
 	scheduled  bool      // the timer for the next probe is running
+	held       bool      // see awaitsConnector
 	probing    bool      // a probe, which checks whether the subscription is empty, was sent
 	replaced   bool      // consumers no longer join the demand
 	successors []*demand // the demands that took over its consumers
@@ -84,7 +91,10 @@ func (t *table) restore(s *wire.ConsumerInfo) *demand {
 	d := t.insert(wire.ConsumerInfo{Destination: s.Destination, SubscriptionName: s.SubscriptionName, Selector: s.Selector, NoLocal: s.NoLocal})
 	d.exists, d.restored = true, true
 	d.misnamed = !strings.HasSuffix(s.SubscriptionName, "_"+s.Destination.Name)
-	d.adopted = t.target.otherCluster(markOf(s.SubscriptionName, s.Destination.Name))
+	stored, current := markOf(s.SubscriptionName, s.Destination.Name), t.markOfNew(*s.Destination)
+	d.created, d.adopted = stored.scope, current.otherCluster(stored)
+	d.superseded = d.adopted || stored.scope != current.scope
+	d.relisted = stored.scope != scope{} && stored.lists != current.lists
 	d.replaced = d.misnamed
 	return d
 }
@@ -210,8 +220,9 @@ func (t *table) review(d *demand) {
 		d.path = mergePaths(paths)
 	}
 	d.stale = false
-	d.needed = (exact && !d.adopted || d.exists && !d.replaced && t.masked(d)) && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
-	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected && !t.masked(d)
+	d.needed = (exact && !d.superseded || d.exists && !d.replaced && t.masked(d)) && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
+	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected && !t.masked(d) ||
+		d.adopted && !t.passive && !d.unlisted && !d.replaced && !d.wanted() && !t.covered(d)
 	if d.needed {
 		d.probing, d.replaced, d.drained, d.successors = false, false, false, nil
 	}

@@ -1,12 +1,9 @@
 package bridge
 
 import (
-	"errors"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -49,18 +46,21 @@ func (d *demand) reads() bool {
 	return !d.paused && !d.dormant && !d.drained && (!d.awaiting || len(d.durables) > 0 || len(d.consumers()) > 0)
 }
 
-// later calls change after a delay and then updates the subscription of d. It does nothing if the
-// connection to the source has ended by then.
+// later calls update after a delay.
 func (f *flow) later(delay time.Duration, d *demand, change func()) {
-	time.AfterFunc(delay, func() {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		if f.from.Err() == nil {
-			change()
-			f.mu.demands.touch(d)
-			f.applyChanges()
-		}
-	})
+	time.AfterFunc(delay, func() { f.update(d, change) })
+}
+
+// update calls change with mu held, and then updates the subscription of d. It does nothing if the
+// connection to the source has ended.
+func (f *flow) update(d *demand, change func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.from.Err() == nil {
+		change()
+		f.mu.demands.touch(d)
+		f.applyChanges()
+	}
 }
 
 // awaitConsumers keeps a restored subscription unread for consumerWait, or until a consumer joins it. mu is held.
@@ -75,14 +75,25 @@ func (f *flow) scheduleProbe(d *demand) {
 		return
 	}
 	d.scheduled = true
-	f.later(probeInterval, d, func() {
-		d.scheduled = false
-		unready := func(s *demand) bool { return s.wanted() && !s.exists && s.phase != open }
-		if d.phase == open && !d.needed && (f.mu.informed || f.drains && d.excluded) && !f.mu.ending && !slices.ContainsFunc(d.successors, unready) {
-			f.probe(d)
-		}
+	topic := destination(d.info.Destination)
+	time.AfterFunc(probeInterval, func() {
+		held := f.awaitsConnector(d, topic) // locks other flows
+		f.update(d, func() {
+			if held && !d.held {
+				f.reportProblemLocked(heldProblem)
+			} else if !held && d.held && f.mu.problem == heldProblem {
+				f.mu.problem = ""
+			}
+			d.scheduled, d.held = false, held
+			unready := func(s *demand) bool { return s.wanted() && !s.exists && s.phase != open }
+			if d.phase == open && !d.needed && !held && (f.mu.informed || f.drains && d.excluded) && !f.mu.ending && !slices.ContainsFunc(d.successors, unready) {
+				f.probe(d)
+			}
+		})
 	})
 }
+
+const heldProblem = "the bridge collects the topics that it no longer lists until the other connectors have subscribed, because one of those may forward them to the same broker"
 
 // probe asks the source broker whether a subscription is empty by sending a MessagePull. If no
 // message is pending, the broker answers with a dispatch that has no message. ActiveMQ answers a
@@ -130,81 +141,4 @@ func (f *flow) delete(d *demand) {
 		f.mu.demands.invalidate(d)
 		f.applyChanges()
 	})
-}
-
-// handleSource handles the commands of the source broker. It processes those that belong to the
-// deletion of a subscription, and passes the others to handleDispatch.
-func (f *flow) handleSource(c wire.Data) {
-	switch in, _ := c.(*wire.MessageDispatch); {
-	case in == nil:
-		f.handleDispatch(c)
-	case in.Message == nil:
-		f.onEmpty(in.ConsumerID)
-	case !f.withhold(in):
-		f.handleDispatch(c)
-	}
-}
-
-var (
-	errExcluded  = errors.New("the network connector excludes the topic")
-	errUndecided = errors.New("the backlog waits until the other connectors have connected, because one of those may forward its topics to the same broker")
-)
-
-// withhold dead-letters a message in the backlog of a topic that no connector forwards, or pauses the subscription while
-// that is unknown. It reports whether it has done either. Any client can store a subscription with the names of a bridge,
-// so a backlog is no proof that the topic was ever listed.
-func (f *flow) withhold(in *wire.MessageDispatch) bool {
-	if in.Destination == nil || !isTopic(*in.Destination) || in.Message.MessageID == nil {
-		return false
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	d := f.demandOf(in.ConsumerID)
-	if d == nil || !d.unlisted || d.mustClose || !f.mayForward(d, in) {
-		return false
-	}
-	err := errExcluded
-	if !d.excluded {
-		err = f.removeUnlisted(in)
-	}
-	switch {
-	case errors.Is(err, errUndecided):
-		f.pause(d, err)
-		f.mu.demands.touch(d)
-		f.applyChanges()
-	case err != nil:
-		f.acknowledge(f.from, in.ConsumerID, in.Destination, in.Message.MessageID, wire.AckPoison, err)
-		if strings.HasSuffix(f.mu.problem, errUndecided.Error()) {
-			f.mu.problem = ""
-		}
-	}
-	return err != nil
-}
-
-// removeUnlisted removes the topics that no connector forwards from the destination of a delivery. It returns errExcluded
-// if that leaves nothing to forward. Terms.restrict applies the flow's own exclusions.
-func (f *flow) removeUnlisted(in *wire.MessageDispatch) error {
-	var listed []string
-	removed := false
-	for name := range strings.SplitSeq(in.Destination.Name, ",") {
-		topic := message.Destination{Kind: message.Topic, Name: name}
-		switch certainly, possibly := f.anyConnector((*Terms).forwards, topic); {
-		case f.terms.excludes(topic):
-		case certainly:
-			listed = append(listed, name)
-		case possibly:
-			return errUndecided
-		default:
-			removed = true
-		}
-	}
-	if !removed {
-		return nil
-	}
-	if listed == nil {
-		return errExcluded
-	}
-	in.Destination = &wire.Destination{Kind: in.Destination.Kind, Name: strings.Join(listed, ",")}
-	in.RedeliveryCounter = max(in.RedeliveryCounter, 1) // as for every part of a list
-	return nil
 }

@@ -103,7 +103,12 @@ func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) 
 		if obstacle != "" && reports {
 			problems = append(problems, "the subscriptions of client id "+l.client+" cannot be drained: "+obstacle)
 		}
-		if !owned || d.drains[l] != nil {
+		unread := out.unreadBacklog(l, all[l])
+		if unread != "" && reports {
+			problems = append(problems, "the receiving cluster was replaced, and the backlog of client id "+l.client+" for the topic "+unread+
+				" waits for a subscriber there: subscribe again, or delete the bridge's subscription")
+		}
+		if !owned || d.drains[l] != nil || unread != "" {
 			waiting = append(waiting, l)
 		}
 	}
@@ -114,6 +119,18 @@ func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) 
 	}
 	d.b.reportLeftovers(strings.Join(problems, "; "))
 	return waiting
+}
+
+// unreadBacklog returns one of the stored topics of l whose adopted subscription waits for a subscriber, or "".
+func (f *flow) unreadBacklog(l leftover, stored []message.Destination) (topic string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, s := range stored {
+		if l.client == f.fromClient && slices.ContainsFunc(f.mu.demands.byName[protocolDestination(s)], func(d *demand) bool { return d.adopted && d.dormant }) {
+			topic = max(topic, s.Name)
+		}
+	}
+	return topic
 }
 
 // answeringHalf returns the client ID with which the remote broker has answered this duplex connector while ActiveMQ
@@ -168,20 +185,23 @@ func (d *drainer) advance(ctx context.Context, l leftover, topics []message.Dest
 	} else {
 		return ""
 	}
-	replaced, f := d.replaces(l, topics), d.drains[l].flow
+	replaced, f := d.b.collects(l.inward, topics), d.drains[l].flow
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.informed = replaced // no subscription is probed until then
 	return f.mu.problem
 }
 
-// replaces reports whether the bridge has every subscription that it needs for the topics of a leftover.
-func (d *drainer) replaces(l leftover, topics []message.Destination) bool {
-	i := slices.IndexFunc(d.flows, func(f *flow) bool { return f.inward == l.inward })
+// collects reports whether the bridge is connected, and has every subscription that it needs for some topics in one direction.
+func (b *Bridge) collects(inward bool, topics []message.Destination) bool {
+	b.mu.Lock()
+	flows := b.mu.flows
+	b.mu.Unlock()
+	i := slices.IndexFunc(flows, func(f *flow) bool { return f.inward == inward })
 	if i < 0 {
-		return true
+		return flows != nil
 	}
-	f := d.flows[i]
+	f := flows[i]
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	t := &f.mu.demands

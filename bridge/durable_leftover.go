@@ -135,6 +135,7 @@ func (b *Bridge) leftovers(info *wire.BrokerInfo, remote []*wire.ConsumerInfo) (
 	found, namesakes = map[leftover][]message.Destination{}, map[leftover]string{}
 	add := func(l leftover, name, topic string) {
 		if m := markOf(name, topic); m.differs(b.markFor(info, l.inward)) {
+			m.scope = scope{}
 			namesakes[l] = max(namesakes[l], m.String())
 		} else {
 			found[l] = append(found[l], message.Destination{Kind: message.Topic, Name: topic})
@@ -186,22 +187,22 @@ func (t *Terms) forwardsPartOf(d message.Destination, inward bool) bool {
 	})
 }
 
-// anyConnector reports whether test holds for a connector that leads to the flow's remote broker. The result possibly
-// also counts the connectors whose broker is still unknown.
-func (f *flow) anyConnector(test func(t *Terms, d message.Destination, inward bool) bool, d message.Destination) (certainly, possibly bool) {
+// connectors returns the bridges that pass a test and may lead to the flow's remote broker. The result certain reports
+// whether one of them is known to lead there.
+func (f *flow) connectors(test func(*Terms) bool) (certain bool, possible []*Bridge) {
 	r, far := f.near.registry, f.remote.Broker().BrokerID
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, b := range r.bridges {
 		switch last, known := r.remotes[b]; {
-		case !test(b.terms, d, f.inward):
+		case !test(b.terms):
 		case known && *last.BrokerID == *far, slices.Contains(b.far.Target.Addresses, f.address):
-			return true, true
+			certain, possible = true, append(possible, b)
 		case !known:
-			possibly = true
+			possible = append(possible, b)
 		}
 	}
-	return false, possibly
+	return certain, possible
 }
 
 // drainsLike reports whether two connectors would do the same with each message of a leftover.

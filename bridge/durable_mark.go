@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -16,6 +17,43 @@ import (
 type mark struct {
 	cluster string // digest of the cluster's ID
 	place   string // digest of the addresses in the connector; empty if the cluster fetches its messages
+	scope
+}
+
+// A scope records which of a subscription's messages the connector forwarded when it created the subscription. The
+// source stores the others too, so only the scope tells a message that was never wanted from one that a change has cut
+// off. The zero scope stands for one hop and unknown lists.
+type scope struct {
+	hops  string // messageTTL
+	lists string // "x" and a digest for each entry of Terms.omissions
+}
+
+// maxScopeEntries bounds the length of a name. Further entries share one digest.
+const maxScopeEntries = 16
+
+// markOfNew returns the mark of a new subscription.
+func (t *table) markOfNew(topic wire.Destination) mark {
+	m := t.target
+	if !t.scoped || t.terms.MessageTTL == 1 && !hasWildcardChar(topic.Name) {
+		return m
+	}
+	m.hops = strconv.Itoa(t.terms.MessageTTL)
+	if omitted := t.terms.omissions(destination(&topic)); omitted != "" {
+		sorted := strings.Join(slices.Sorted(strings.SplitSeq(omitted, ",")), ",")
+		for _, entry := range strings.SplitN(sorted, ",", maxScopeEntries) {
+			m.lists += "x" + digest(entry)
+		}
+	}
+	return m
+}
+
+func (s scope) excludes(pattern string) bool { return strings.Contains(s.lists, digest("-"+pattern)) }
+
+func (s scope) messageTTL() int {
+	if ttl, err := strconv.Atoi(s.hops); err == nil {
+		return ttl
+	}
+	return 1
 }
 
 // markFor returns the mark of a flow's target. The subscriptions of a bridge to ActiveMQ or release 0.3 have none: without
@@ -29,7 +67,7 @@ func (b *Bridge) markFor(remote *wire.BrokerInfo, inward bool) mark {
 	case inward:
 		return mark{cluster: digest(b.near.Cluster)}
 	}
-	return mark{digest(cluster), digest(strings.Join(slices.Sorted(slices.Values(b.far.Target.Addresses)), ","))}
+	return mark{cluster: digest(cluster), place: digest(strings.Join(slices.Sorted(slices.Values(b.far.Target.Addresses)), ","))}
 }
 
 func digest(text string) string {
@@ -38,20 +76,23 @@ func digest(text string) string {
 }
 
 // String returns the part of a subscription's name that precedes "_" and the topic.
-func (m mark) String() string {
-	if m.cluster == "" {
-		return ""
+func (m mark) String() (text string) {
+	if m.cluster != "" {
+		text = "_@" + m.cluster + m.place
 	}
-	return "_@" + m.cluster + m.place
+	if m.hops != "" {
+		text += "_@h" + m.hops + m.lists
+	}
+	return text
 }
 
-var markPattern = regexp.MustCompile(`_@([0-9a-f]{8})([0-9a-f]{8})?$`)
+var markPattern = regexp.MustCompile(`(?:_@([0-9a-f]{8})([0-9a-f]{8})?)?(?:_@h(-?[0-9]+)((?:x[0-9a-f]{8})*))?$`)
 
 // markOf returns the mark in the name of a subscription.
 func markOf(name, topic string) mark {
 	name, ok := strings.CutSuffix(name, "_"+topic)
 	if parts := markPattern.FindStringSubmatch(name); ok && parts != nil {
-		return mark{parts[1], parts[2]}
+		return mark{parts[1], parts[2], scope{parts[3], parts[4]}}
 	}
 	return mark{}
 }

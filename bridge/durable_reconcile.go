@@ -47,13 +47,9 @@ func (f *flow) restore(stored []*wire.ConsumerInfo) {
 		switch {
 		case d == nil:
 		case !f.terms.forwards(topic, f.inward):
-			_, part := f.anyConnector((*Terms).forwardsPartOf, topic)
-			d.unlisted, d.excluded = true, f.terms.excludes(topic) || !part
+			_, others := f.connectors(func(t *Terms) bool { return t.forwardsPartOf(topic, f.inward) })
+			d.relisted, d.unlisted, d.excluded = true, true, f.terms.excludes(topic) || len(others) == 0
 			d.replaced = d.replaced || d.excluded
-			if whole, _ := f.anyConnector((*Terms).forwards, topic); d.excluded || !whole {
-				f.near.Logger.Warn("A network connector excludes a topic that it forwarded before: pending messages go to the dead letter queue",
-					"connector", f.terms.Name, "broker", f.from.Broker().BrokerName, "subscription", s.SubscriptionName)
-			}
 		case f.mu.demands.forced(*s.Destination):
 			f.awaitConsumers(d)
 		}

@@ -93,7 +93,7 @@ func (t *Terms) restrict(in *wire.MessageDispatch, subscribed wire.Destination) 
 	if d.Kind.IsTemp() || *in.Destination == subscribed && !strings.ContainsAny(d.Name, "*>,") || len(t.Excluded)+len(t.Included)+len(t.Static) == 0 {
 		return nil
 	}
-	// For a subscription that is not included, flow.withhold has applied the inclusions of all connectors.
+	// For a subscription that is not included, flow.removeUnlisted has applied the inclusions of all connectors.
 	filter, tooWide := t.filter(d.Kind, t.lists(destination(&subscribed)) || hasWildcardChar(d.Name)), false
 	names := slices.DeleteFunc(strings.Split(d.Name, ","), func(name string) bool {
 		if isTopic(subscribed) && strings.HasPrefix(name, advisories) {

@@ -83,7 +83,7 @@ func (f *flow) handler(ofSink bool) func(wire.Data) {
 	if ofSink {
 		return f.handleTarget
 	}
-	return f.handleSource
+	return f.handleDispatch
 }
 
 // join completes the flow with its connection to the local broker.
@@ -96,6 +96,7 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string, target mark)
 	f.fromID, f.toID = f.from.Broker().BrokerID, f.to.Broker().BrokerID
 	f.mu.demands = newTable(f.terms, f.near.Name, f.fromID.Value, f.serves)
 	f.mu.demands.foreign, f.mu.demands.ordinary, f.mu.demands.target = !isQuorate(f.to), f.near.Ordinary, target
+	f.mu.demands.scoped, f.mu.demands.passive = !f.inward || target.cluster != "", f.passive()
 	f.dedup = f.near.dedups.join(f)
 	close(f.joined)
 }

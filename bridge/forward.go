@@ -18,7 +18,9 @@ func (f *flow) handleDispatch(c wire.Data) {
 	switch c := c.(type) {
 	case *wire.MessageDispatch:
 		<-f.joined
-		if c.ConsumerID != nil && c.Message != nil && c.Message.MessageID != nil && c.Destination != nil {
+		if c.Message == nil {
+			f.onEmpty(c.ConsumerID)
+		} else if c.ConsumerID != nil && c.Message.MessageID != nil && c.Destination != nil {
 			f.forward(c)
 		}
 	case *wire.BrokerSubscriptionInfo:
@@ -61,14 +63,12 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	}
 	p.wildcard = sentToWildcard(in, p.subscribed)
 	var via *peer.Peer
-	err := errDuplicate
+	var err error
 	if broker.IsRequest(destination(in.Destination)) { // a wildcard has matched it
 		err = errRequest
-	} else if f.mayForward(p.demand, in) {
-		if err = f.terms.restrict(in, p.subscribed); err == nil {
-			p.dest = in.Destination // another connector may forward the other topics of a list
-			via, err = f.prepare(in.Message, p.demand)
-		}
+	} else if err = f.admit(p, in); err == nil {
+		p.dest = in.Destination // another connector may forward the other topics of a list
+		via, err = f.prepare(in.Message, p.demand)
 	}
 	switch {
 	case err != nil:
@@ -160,15 +160,6 @@ func namesSeveralTopics(d *wire.Destination) bool {
 	return isTopic(*d) && (strings.Contains(d.Name, ",") || wildcard.IsPattern(d.Name))
 }
 
-// mayForward reports whether a message may be sent to the target. For a non-durable subscription,
-// the source broker has already filtered the messages by their broker path. A durable subscription
-// has no such filter, because it would retain the filtered messages, so mayForward checks the path
-// itself.
-func (f *flow) mayForward(d *demand, in *wire.MessageDispatch) bool {
-	path := in.Message.BrokerPath
-	return !isBridgeAdvisory(in.Destination) && (!d.durable() || within(path, f.terms.MessageTTL) && !contains(path, f.toID.Value))
-}
-
 // isBridgeAdvisory reports whether d is an advisory topic that bridges consume. These advisories
 // are not forwarded, because each broker publishes its own.
 func isBridgeAdvisory(d *wire.Destination) bool {
@@ -196,20 +187,21 @@ type inFlightKey struct {
 
 // A transfer is a message in flight, without its body.
 type transfer struct {
-	f          *flow
-	demand     *demand
-	subscribed wire.Destination // that of the demand
-	consumer   *wire.ConsumerID
-	dest       *wire.Destination
-	id         *wire.MessageID
-	sender     string
-	hops       int // before this bridge
-	counted    inFlightKey
-	follows    bool        // the target must not accept the message ahead of a refused one; see wire.FollowingProducer
-	wildcard   bool        // see sentToWildcard
-	registered bool        // tracked by the dedup
-	skipped    bool        // this subscription did not forward the message
-	duplicates []*transfer // copies that other subscriptions delivered
+	f           *flow
+	demand      *demand
+	subscribed  wire.Destination // that of the demand
+	consumer    *wire.ConsumerID
+	dest        *wire.Destination
+	id          *wire.MessageID
+	sender      string
+	hops        int // before this bridge
+	counted     inFlightKey
+	follows     bool        // the target must not accept the message ahead of a refused one; see wire.FollowingProducer
+	wildcard    bool        // see sentToWildcard
+	registered  bool        // tracked by the dedup
+	skipped     bool        // this subscription did not forward the message
+	undelivered error       // if set, the message is dead-lettered with this cause instead of acknowledged
+	duplicates  []*transfer // copies that other subscriptions delivered
 }
 
 // settle applies the target's response to a message and to its duplicates.
@@ -236,6 +228,11 @@ func (f *flow) settled(p *transfer, err error) {
 	}
 	switch {
 	case err == nil:
+		if p.undelivered != nil && !d.warned {
+			d.warned = true
+			f.near.Logger.Warn("A bridge has changed: pending messages that it cannot deliver go to the dead letter queue",
+				"connector", f.terms.Name, "broker", f.from.Broker().BrokerName, "subscription", d.info.SubscriptionName, "error", p.undelivered)
+		}
 		f.consume(p)
 		if !p.skipped {
 			f.mu.forwarded++
@@ -245,12 +242,13 @@ func (f *flow) settled(p *transfer, err error) {
 		}
 	case p.isPermanent(err):
 		f.reportProblemLocked("message " + p.id.String() + " is dead-lettered: " + err.Error())
-		f.acknowledge(f.from, p.consumer, p.dest, p.id, wire.AckPoison, err)
+		p.undelivered = err
+		f.consume(p)
 	case isTopic(*p.dest) && !d.durable(): // skip the message, because a pause closes the subscription and would lose the following messages too
 		f.reportProblemLocked(destination(p.dest).String() + ": " + err.Error())
 		p.skipped = true
 		f.consume(p)
-	case errors.Is(err, errUnlistedQueue):
+	case errors.Is(err, errUnlistedQueue), errors.Is(err, errUndecided):
 		f.pause(d, err)
 	default:
 		if _, refused := err.(*peer.Refused); !refused { // a connection other than f.to has failed; its error may wrap a refusal
@@ -267,15 +265,17 @@ func (f *flow) settled(p *transfer, err error) {
 	}
 }
 
-// consume acknowledges a message, which removes it from the source broker. If the source is
+// consume acknowledges or dead-letters a message. No other function removes one from the source. If the source is
 // Quorate, a skipped message is acknowledged as unmatched, so that it is counted separately.
 // ActiveMQ has no such acknowledgement for a single message.
 func (f *flow) consume(p *transfer) {
 	ackType := wire.AckIndividual
-	if p.skipped && isQuorate(f.from) {
+	if p.undelivered != nil {
+		ackType = wire.AckPoison
+	} else if p.skipped && isQuorate(f.from) {
 		ackType = wire.AckUnmatched
 	}
-	f.acknowledge(f.from, p.consumer, p.dest, p.id, ackType, nil)
+	f.acknowledge(f.from, p.consumer, p.dest, p.id, ackType, p.undelivered)
 }
 
 // isPermanent reports whether a retry would fail again: the message is too large, the target's

@@ -1,0 +1,162 @@
+package bridge
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// sendNames sends each topic its own name.
+func (s *testBroker) sendNames(topics ...string) {
+	c := s.client()
+	for _, name := range topics {
+		s.send(c, "/topic/"+name, name)
+	}
+}
+
+// expectDeadLetters waits until the bridge has deleted a subscription, and checks the whole dead letter queue.
+func (s *testBroker) expectDeadLetters(old Durable, texts ...string) {
+	s.t.Helper()
+	c := s.client()
+	dead := s.consume(c, client.Spec{Destination: "/queue/ActiveMQ.DLQ"})
+	s.receive(dead, texts...)
+	s.await("the deletion", func() bool { return !slices.Contains(s.durables(), old) })
+	s.send(c, "/queue/ActiveMQ.DLQ", "end")
+	s.receive(dead, "end")
+	if err := dead.Unsubscribe(s.ctx()); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func TestOwedPartOfAWildcardIsDeadLettered(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*Terms){
+		"excluded":    func(t *Terms) { t.Excluded = topics("t.never", "t.b.>") },
+		"renamed too": func(t *Terms) { t.Name, t.Excluded = "renamed", topics("t.never", "t.b.>") },
+		"one level":   func(t *Terms) { t.Included = topics("t.*") },
+		"both lists":  func(t *Terms) { t.Included, t.Excluded = topics("t.a"), topics("t.never", "t.b.c") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				never := func(t *Terms) { t.Excluded = topics("t.never") }
+				sub := l.target.resume("ann", "t.>")
+				l.up(never)
+				l.source.awaitBridgeTopics("t.>")
+				l.down()
+				old := l.source.durables()[0]
+				l.source.sendNames("t.never", "t.b.c", "t.a", "t.a,t.b.c")
+				l.up(never, change)
+				l.target.receive(sub, "t.a", "t.a,t.b.c")
+				l.source.expectDeadLetters(old, "t.b.c", "t.a,t.b.c")
+
+				l.down()
+				l.source.sendNames("t.never", "t.b.c", "t.a")
+				l.up(never, change)
+				l.target.receive(sub, "t.a")
+				l.down()
+				l.source.expectDeadLetters(old)
+			})
+		})
+	}
+}
+
+// The subscription of release 0.3 has no scope. An upgrade must not dead-letter the topics that were always excluded.
+func TestOwedScopeStartsAtTheUpgrade(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), start(t, "b")
+	b.asActiveMQ()
+	sub := b.resume("ann", "t.>")
+	a.subscribe("NC_b_inbound_a", "t.>", wire.ConsumerInfo{SubscriptionName: "NC-DS_a_t.>"})
+	for _, step := range []struct{ excluded, dead []string }{{[]string{"t.b"}, nil}, {[]string{"t.b", "t.c"}, []string{"t.c"}}} {
+		old := a.durables()[0]
+		a.sendNames(append(step.excluded, "t.a")...)
+		a.network.Update([]Connector{connector(b, func(t *Terms) { t.Excluded = topics(step.excluded...) })})
+		b.receive(sub, "t.a")
+		a.expectDeadLetters(old, step.dead...)
+		a.network.Update(nil)
+	}
+}
+
+func TestOwedMessageAboveALoweredTTL(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		first, sub := start(t, "first"), l.target.resume("ann", "t")
+		l.up(twoHops)
+		first.connect(l.source, twoHops)
+		first.awaitBridgeTopics("t")
+		l.down()
+		old := l.source.durables()[0]
+		first.send(first.client(), "/topic/t", "distant")
+		l.source.awaitPending(old.Client, 1)
+		l.outage("t", []string{"near"})
+		l.target.receive(sub, "near")
+		l.source.expectDeadLetters(old, "distant")
+	})
+}
+
+// The old subscription is empty when its topic moves.
+func TestOwedTopicIsCollectedForALateConnector(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"included t.b", "included t.>", "excluded t.b", "excluded t.>"} {
+		t.Run(name, func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				list, topic, _ := strings.Cut(name, " ")
+				sub, far := l.target.resume("ann", topic), l.target
+				if l.fetched {
+					far = l.source
+				}
+				l.up()
+				l.source.awaitBridgeTopics(topic)
+				old, narrowed := l.source.durables()[0], connector(far, duplex, func(t *Terms) { t.Included = topics("t.a") })
+				if list == "excluded" {
+					narrowed = connector(far, duplex, func(t *Terms) { t.Excluded = topics("t.b") })
+				}
+				other := func(t *Terms) { t.Name, t.Duplex, t.Included = "other", true, topics("t.b") }
+				down := &testBroker{address: far.Serve(func(_ context.Context, conn net.Conn) { conn.Close() })}
+				l.owner().network.Update([]Connector{narrowed, connector(down, other)})
+				l.owner().awaitTrouble("other connectors")
+				l.source.sendNames("t.b")
+				l.owner().network.Update([]Connector{narrowed, connector(far, other)})
+				if list == "excluded" {
+					l.source.expectDeadLetters(old, "t.b")
+				} else {
+					l.target.receive(sub, "t.b")
+					l.source.expectDeadLetters(old)
+				}
+				l.owner().await("a clean status", func() bool { return l.owner().network.Bridges()[0].Trouble == "" })
+			})
+		})
+	}
+}
+
+func TestOwedBacklogOfAReplacedCluster(t *testing.T) {
+	t.Parallel()
+	for topic, want := range map[string]struct{ received, dead []string }{
+		"t.*": {received: []string{"t.a", "t.b"}},
+		"t.>": {received: []string{"t.a", "t.b"}},
+		"t.b": {[]string{"t.b"}, []string{"t.a"}},
+	} {
+		t.Run(topic, func(t *testing.T) {
+			t.Parallel()
+			a, b := start(t, "a"), start(t, "b")
+			l := link{a, b, false}
+			b.subscribe("ann", "t.*", wire.ConsumerInfo{})
+			l.up()
+			a.awaitBridgeTopics("t.*")
+			l.down()
+			old := a.durables()[0]
+			b.unsubscribe("ann", "ann")
+			b.cluster.Store(new("replacement"))
+			a.sendNames("t.a", "t.b")
+			l.up()
+			a.awaitTrouble("waits for a subscriber")
+			b.receive(b.resume("ann", topic), want.received...)
+			a.expectDeadLetters(old, want.dead...)
+			a.await("a clean status", func() bool { return a.network.Bridges()[0].Trouble == "" })
+		})
+	}
+}
