@@ -51,7 +51,6 @@ func (b *Bridge) runOnce(ctx context.Context) error {
 	}
 	connected, disconnect := context.WithCancel(ctx)
 	var upkeep sync.WaitGroup
-	upkeep.Go(b.near.warnOrphans)
 	upkeep.Go(func() { b.drainLeftovers(connected, flows) })
 	upkeep.Go(func() { b.verifySubscribers(connected, flows[0]) })
 	err = b.watch(ctx, flows)

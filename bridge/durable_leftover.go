@@ -232,19 +232,3 @@ func (b *Bridge) inherits(l leftover, topics []message.Destination, known bool) 
 	}
 	return mine, ""
 }
-
-// warnOrphans logs this broker's subscriptions for a remote broker to which no bridge leads. It logs
-// nothing while the remote broker of a bridge is unknown.
-func (n *Near) warnOrphans() {
-	all := n.Durable()
-	for _, b := range n.registry.all() {
-		far := b.State().Broker
-		all = slices.DeleteFunc(all, func(d Durable) bool { return far == "" || strings.Contains(d.Client, "_"+far+inbound+"_") })
-	}
-	for _, d := range all {
-		if isBridgeSubscription(d.Name) && strings.HasSuffix(d.Client, inbound+"_"+n.Name) {
-			n.Logger.Warn("A durable subscription collects messages that no bridge forwards: add its network connector again, or delete the subscription",
-				"client", d.Client, "subscription", d.Name)
-		}
-	}
-}

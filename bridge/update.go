@@ -51,7 +51,6 @@ func (n *Network) Update(connectors []Connector) {
 	n.logMissing(logline.NetworkStarted, names, n.names)
 	n.names = names
 	n.near.registry.replace(next, names) // only now, because the subscriptions of a bridge that is not listed may be drained
-	n.near.warnOrphans()
 	for _, b := range added {
 		n.start(b)
 	}

@@ -3,14 +3,19 @@ package node
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/bridge"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/openwire"
 )
 
@@ -18,12 +23,15 @@ import (
 // own bridges.
 type networks struct {
 	*bridge.Network
-	serving sync.WaitGroup // handlers of the bridges' connections to this broker
+	serving sync.WaitGroup // handlers of the bridges' connections to this broker, and watchBacklogs
+	unwatch context.CancelFunc
 }
 
 // startBridges starts a bridge to each broker in the networkConnectors.
 func (n *Node) startBridges(b *broker.Broker) *networks {
-	all := &networks{}
+	ctx, unwatch := context.WithCancel(context.Background())
+	all := &networks{unwatch: unwatch}
+	all.serving.Go(func() { watchBacklogs(ctx, b, n.log) })
 	o := openwire.Options{BrokerName: n.cfg.BrokerName, URL: n.brokerURL(), Version: n.version, Leased: n.replica.Leased, Now: n.env.Now, Logger: n.log,
 		Inactivity: -1, Steal: true, UserIDs: n.cfg.Messaging.UserIDs, Inner: true}
 	all.Network = bridge.New(bridge.Near{Name: n.cfg.BrokerName, Cluster: n.brokerID(), URL: n.brokerURL(), Logger: n.log,
@@ -38,6 +46,39 @@ func (n *Node) startBridges(b *broker.Broker) *networks {
 	return all
 }
 
+// watchBacklogs logs the backlog of a bridge that is unread at two checks in a row, and again whenever it has doubled. The
+// connector may have belonged to another broker, so the check does not depend on the configuration.
+func watchBacklogs(ctx context.Context, b *broker.Broker, log *slog.Logger) {
+	logged := map[string]uint64{} // by client ID
+	for sleep.For(ctx, time.Minute) == nil {
+		unread := unreadBacklogs(b)
+		maps.DeleteFunc(logged, func(id string, _ uint64) bool { return unread[id] == 0 })
+		for _, id := range slices.Sorted(maps.Keys(unread)) {
+			if last, seen := logged[id]; !seen {
+				logged[id] = 0
+			} else if unread[id] >= 2*last {
+				logged[id] = unread[id]
+				log.Warn("Durable subscriptions collect messages that no bridge forwards: check the network connectors of both brokers, or delete the subscriptions if their bridge is no longer needed",
+					"client", id, "messages", unread[id])
+			}
+		}
+	}
+}
+
+// unreadBacklogs counts the pending messages of the bridges' subscriptions that have no consumer, by client ID.
+func unreadBacklogs(b *broker.Broker) map[string]uint64 {
+	unread := map[string]uint64{}
+	b.Walk(func(f *broker.Found) bool {
+		if f.Durable() && strings.HasPrefix(f.Counted().Durable.Name, "NC-DS_") {
+			if s := f.Stats(); s.Consumers == 0 && s.Pending > 0 {
+				unread[s.Durable.Client] += s.Pending
+			}
+		}
+		return true
+	})
+	return unread
+}
+
 func networkConnectors(cfg *config.Config) (all []bridge.Connector) {
 	for i := range cfg.Networks {
 		c := &cfg.Networks[i]
@@ -50,6 +91,7 @@ func networkConnectors(cfg *config.Config) (all []bridge.Connector) {
 // leadership.
 func (ns *networks) abort() {
 	if ns != nil {
+		ns.unwatch()
 		ns.Cut()
 		ns.serving.Wait()
 	}
@@ -58,6 +100,7 @@ func (ns *networks) abort() {
 // stop stops the bridges gracefully. The receiver may be nil.
 func (ns *networks) stop() {
 	if ns != nil {
+		ns.unwatch()
 		ns.Stop()
 		ns.serving.Wait()
 	}

@@ -1,15 +1,21 @@
 package node
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/ca"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
 )
 
 // securedBrokerXML configures a broker with password logins and a TLS connector that requires a
@@ -65,5 +71,45 @@ func TestNetworkWithLogins(t *testing.T) {
 	near.await("the status shows both bridges", func(st console.Status) bool {
 		good, bad := st.Bridges[0], st.Bridges[1]
 		return good.Forwarded == 1 && good.Broker == "far" && good.Connected && !bad.Connected && strings.Contains(bad.Trouble, "password is invalid")
+	})
+}
+
+type idleConsumer struct{}
+
+func (idleConsumer) Deliver(*broker.Delivery) {}
+func (idleConsumer) Close(error)              {}
+
+// The broker has no connector. Another broker has removed its duplex connector.
+func TestUnreadBacklogOfABridgeIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, topic := solo.Start(t, broker.Config{}).Broker, message.Destination{Kind: message.Topic, Name: "t"}
+		for id, name := range map[string]string{"removed": "NC-DS_a_t", "connected": "NC-DS_b_t", "application": "s"} {
+			conn, err := b.Connect(broker.ConnInfo{ClientID: id}, idleConsumer{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			sub, err := conn.Subscribe(broker.Spec{Destination: topic, DurableName: name})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if id != "connected" {
+				sub.Close(nil)
+			}
+		}
+		var log strings.Builder
+		ctx, stop := context.WithCancel(t.Context())
+		go watchBacklogs(ctx, b, slog.New(slog.NewTextHandler(&log, nil)))
+		for range 5 {
+			if _, err := b.Post(ctx, &message.Message{Destination: topic, Persistent: true}); err != nil {
+				t.Error(err)
+			}
+			time.Sleep(time.Minute + time.Second)
+		}
+		stop()
+		synctest.Wait()
+		if got := log.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "client=removed messages=2") || !strings.Contains(got, "client=removed messages=4") {
+			t.Errorf("the log has:\n%s", got)
+		}
 	})
 }
