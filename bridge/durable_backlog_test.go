@@ -160,3 +160,22 @@ func TestOwedBacklogOfAReplacedCluster(t *testing.T) {
 		})
 	}
 }
+
+func TestOwedMessagesKeepTheirOrderInAReplacement(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		wide, narrow := l.target.resume("ann", "t.>"), l.target.resume("bob", "t.a")
+		l.up()
+		l.source.awaitBridgeTopics("t.>")
+		old, here, sent := l.source.durables()[0], l.source.client(), 5
+		l.outage("t.a", numbers(1, sent), twoHops)
+		l.source.await("the replacement", func() bool {
+			replaced := !slices.Contains(l.source.durables(), old)
+			l.source.send(here, "/topic/t.a", numbers(sent+1, sent+5)...)
+			sent += 5
+			return replaced
+		})
+		l.target.receive(wide, numbers(1, sent)...)
+		l.target.receive(narrow, numbers(1, sent)...)
+		l.source.expectDeadLetters(old)
+	})
+}
