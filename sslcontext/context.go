@@ -62,7 +62,7 @@ type Context struct {
 	host     string          // host name that other nodes verify in the certificate; empty if there are no other nodes
 	files    filewatch.Files // state of the files at the first load
 	material atomic.Pointer[material]
-	clients  sync.Map // the verified chain of each open revocable
+	peers    sync.Map // the keys are *peer; see track
 }
 
 // Open reads the files. An error is a *FileError.
@@ -126,10 +126,10 @@ func (c *Context) config(t *Terms, conn net.Conn) *tls.Config {
 			return nil
 		}
 		chain, err := m.verify(s.PeerCertificates, time.Now())
-		if err != nil || m.revoked == nil {
+		if err != nil {
 			return err
 		}
-		return c.track(conn, chain)
+		return c.track(conn, cfg, chain)
 	}
 	return cfg
 }
@@ -139,14 +139,8 @@ func (m *material) verify(chain []*x509.Certificate, now time.Time) ([]*x509.Cer
 	return m.trustedChain(chain, m.pool, now, x509.ExtKeyUsageClientAuth)
 }
 
-// verifyChain verifies that a certificate chain is trusted, not revoked, and valid for at least one
-// of uses. If roots is nil, the system CAs are used.
-func (m *material) verifyChain(chain []*x509.Certificate, roots *x509.CertPool, now time.Time, uses ...x509.ExtKeyUsage) error {
-	_, err := m.trustedChain(chain, roots, now, uses...)
-	return err
-}
-
-// trustedChain is verifyChain, and also returns the certificates from the leaf to the trusted one.
+// trustedChain verifies that a certificate chain is trusted, not revoked, and valid for at least one of uses. It
+// returns the certificates from the leaf to the trusted one. If roots is nil, the system CAs are used.
 func (m *material) trustedChain(chain []*x509.Certificate, roots *x509.CertPool, now time.Time, uses ...x509.ExtKeyUsage) ([]*x509.Certificate, error) {
 	leaf := chain[0]
 	if m.trusts(leaf) {

@@ -10,24 +10,60 @@ import (
 
 // Client returns the TLS configuration for outgoing connections. The server's CA must be in the
 // trustStore, or among the system CAs if there is no trustStore. The configuration does not verify
-// the host name; [Dial] does that.
+// the host name; [Dial] does that. [Context.Watch] closes a connection from Dial when the server's
+// certificate is revoked.
 func (c *Context) Client() *tls.Config {
 	return &tls.Config{
 		MinVersion:                  tls.VersionTLS12,
 		DynamicRecordSizingDisabled: true,
 		InsecureSkipVerify:          true, // VerifyConnection verifies the chain instead
 		VerifyConnection: func(s tls.ConnectionState) error {
-			m := c.material.Load()
-			roots := m.pool
-			if m.trusted == nil {
-				roots = nil
+			_, err := c.serverChain(s)
+			return err
+		},
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			if q, ok := hello.Conn.(*contextQuery); ok {
+				q.answer = c
 			}
-			return m.verifyChain(s.PeerCertificates, roots, time.Now(), x509.ExtKeyUsageServerAuth)
+			return c.nodeServerConfig(hello.Conn), nil
 		},
 		GetClientCertificate: func(r *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return c.material.Load().clientCertificate(r), nil
 		},
 	}
+}
+
+// serverChain verifies a server's certificate chain. The result is that of trustedChain.
+func (c *Context) serverChain(s tls.ConnectionState) ([]*x509.Certificate, error) {
+	m := c.material.Load()
+	roots := m.pool
+	if m.trusted == nil {
+		roots = nil
+	}
+	return m.trustedChain(s.PeerCertificates, roots, time.Now(), x509.ExtKeyUsageServerAuth)
+}
+
+// A contextQuery asks a tls.Config for the Context that has created it. No callback of a TLS client receives
+// the connection, so the query uses GetConfigForClient, which crypto/tls calls only in a server.
+type contextQuery struct {
+	net.Conn
+	answer *Context
+}
+
+// trackServer is track for an outgoing connection. It does nothing unless conf comes from a Context with revocation lists.
+func trackServer(conn net.Conn, conf *tls.Config, s tls.ConnectionState) error {
+	q := &contextQuery{Conn: conn}
+	if conf.GetConfigForClient != nil {
+		_, _ = conf.GetConfigForClient(&tls.ClientHelloInfo{Conn: q}) // the result is for a server
+	}
+	if q.answer == nil || q.answer.settings.Revoked == "" {
+		return nil
+	}
+	chain, err := q.answer.serverChain(s)
+	if err != nil {
+		return err
+	}
+	return q.answer.track(conn, conf, chain)
 }
 
 // clientCertificate selects the certificate to present to a server. If none matches the request, it
@@ -49,21 +85,26 @@ func (m *material) clientCertificate(r *tls.CertificateRequestInfo) *tls.Certifi
 func (c *Context) Mutual() *tls.Config {
 	conf := c.Client()
 	conf.MinVersion = tls.VersionTLS13 // both ends run Quorate
-	conf.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.material.Load().nodeServerConfig(), nil }
 	return conf
 }
 
-func (m *material) nodeServerConfig() *tls.Config {
-	return &tls.Config{
+func (c *Context) nodeServerConfig(conn net.Conn) *tls.Config {
+	m := c.material.Load()
+	cfg := &tls.Config{
 		MinVersion:                  tls.VersionTLS13,
 		DynamicRecordSizingDisabled: true,
 		Certificates:                m.certificates,
 		ClientAuth:                  tls.RequireAnyClientCert,
 		SessionTicketsDisabled:      true, // a resumed session could outlive the peer's certificate
-		VerifyConnection: func(s tls.ConnectionState) error {
-			return m.verifyChain(s.PeerCertificates, m.pool, time.Now(), x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
-		},
 	}
+	cfg.VerifyConnection = func(s tls.ConnectionState) error {
+		chain, err := m.trustedChain(s.PeerCertificates, m.pool, time.Now(), x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
+		if err != nil {
+			return err
+		}
+		return c.track(conn, cfg, chain)
+	}
+	return cfg
 }
 
 // Alert returns the TLS alert from the peer that err contains, or nil. With TLS 1.3, a client may
@@ -97,8 +138,8 @@ func Dial(c net.Conn, conf *tls.Config, host string) (Conn, error) {
 				return err
 			}
 		}
-		if host == "" {
-			return nil
+		if err := trackServer(c, conf, s); err != nil || host == "" {
+			return err
 		}
 		return Named(s.PeerCertificates[0], host)
 	}

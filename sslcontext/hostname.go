@@ -44,7 +44,7 @@ func (c *Context) CheckAsPeer(host string) error {
 	for _, own := range m.certificates {
 		chain, err := x509.ParseCertificates(slices.Concat(own.Certificate...))
 		if err == nil {
-			err = m.verifyChain(chain, m.pool, time.Now(), x509.ExtKeyUsageServerAuth)
+			_, err = m.trustedChain(chain, m.pool, time.Now(), x509.ExtKeyUsageServerAuth)
 		}
 		if err == nil {
 			err = Named(own.Leaf, host)

@@ -12,10 +12,11 @@ import (
 	"github.com/quorate/quorate/filewatch"
 )
 
-// Watch reloads the files when they change, until ctx is done. It closes the connections of revoked clients.
-// Watch also logs a warning when a certificate is about to expire.
+// Watch reloads the files when they change, until ctx is done. It closes the connections of revoked peers.
+// Watch also logs each of [Context.Remarks] once, including those that apply at the start.
 func (c *Context) Watch(ctx context.Context, log *slog.Logger) {
 	w := c.watcher(log)
+	w.warn(time.Now())
 	t := time.NewTicker(filewatch.Period)
 	defer t.Stop()
 	for {
@@ -38,7 +39,7 @@ type watcher struct {
 }
 
 func (c *Context) watcher(log *slog.Logger) *watcher {
-	return &watcher{c: c, log: log, files: c.files, logged: c.Remarks(time.Now())}
+	return &watcher{c: c, log: log, files: c.files}
 }
 
 // poll reloads the files if they have changed, and logs new warnings. If any file is unusable, the
@@ -47,6 +48,10 @@ func (w *watcher) poll(now time.Time) {
 	if w.files.Changed(w.c.settings.paths()) && w.read() {
 		w.files.Take()
 	}
+	w.warn(now)
+}
+
+func (w *watcher) warn(now time.Time) {
 	remarks := w.c.Remarks(now)
 	for _, r := range remarks {
 		if !slices.Contains(w.logged, r) {
@@ -67,7 +72,7 @@ func (w *watcher) read() bool {
 	}
 	w.lastError = ""
 	changes := m.changes(w.c.material.Swap(m))
-	w.c.closeRevoked()
+	w.c.closeRevoked(w.log)
 	const most = 10
 	switch {
 	case changes == nil:

@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
+	"runtime"
 	"slices"
 	"time"
 )
@@ -161,27 +164,47 @@ func (r revocations) expiryWarnings(now time.Time) (out []string) {
 	return out
 }
 
-// A revocable is an accepted connection, below TLS, that ends when its client's certificate is revoked.
+// A revocable is a connection, below TLS, that reports its own end and logs why it is aborted.
 type revocable interface {
 	Context() context.Context // ends with the connection
 	Abort(reason error)
 }
 
-// track records the verified chain of a connection for closeRevoked. It fails if a reload has revoked the chain
-// during the handshake.
-func (c *Context) track(conn net.Conn, chain []*x509.Certificate) error {
-	if r, ok := conn.(revocable); ok {
-		c.clients.Store(r, chain)
-		context.AfterFunc(r.Context(), func() { c.clients.Delete(r) })
+// A peer is a connection, below TLS, with the verified chain of its other end.
+type peer struct {
+	conn  net.Conn
+	chain []*x509.Certificate
+}
+
+// track records a connection for closeRevoked. It fails if a reload has revoked the chain during the handshake.
+//
+// Only a revocable reports its end. Any other connection is forgotten when the garbage collector frees cfg, so
+// cfg must belong to that TLS connection alone, and conn must not refer to the TLS connection.
+func (c *Context) track(conn net.Conn, cfg *tls.Config, chain []*x509.Certificate) error {
+	if conn != nil && c.settings.Revoked != "" {
+		p := &peer{conn, chain}
+		c.peers.Store(p, nil)
+		if r, ok := conn.(revocable); ok {
+			context.AfterFunc(r.Context(), func() { c.peers.Delete(p) })
+		} else {
+			runtime.AddCleanup(cfg, c.peers.Delete, any(p))
+		}
 	}
 	return c.material.Load().revoked.anyListed(chain)
 }
 
-// closeRevoked closes the connections of revoked clients. An expired list or certificate closes none.
-func (c *Context) closeRevoked() {
-	for conn, chain := range c.clients.Range {
-		if err := c.material.Load().revoked.anyListed(chain.([]*x509.Certificate)); err != nil {
-			conn.(revocable).Abort(err)
+// closeRevoked closes the connections of revoked peers. An expired list or certificate closes none.
+func (c *Context) closeRevoked(log *slog.Logger) {
+	for key := range c.peers.Range {
+		p := key.(*peer)
+		err := c.material.Load().revoked.anyListed(p.chain)
+		if err == nil {
+			continue
+		}
+		if r, ok := p.conn.(revocable); ok {
+			r.Abort(err)
+		} else if p.conn.Close() == nil { // an error means that the connection had already ended
+			log.Warn("Closed a connection with a revoked certificate", "remote", p.conn.RemoteAddr(), "reason", err)
 		}
 	}
 }

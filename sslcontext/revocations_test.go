@@ -8,10 +8,15 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"io"
+	"log/slog"
 	"math/big"
+	"net"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/ca"
@@ -84,4 +89,74 @@ func TestClientRefusesARevokedBroker(t *testing.T) {
 			}
 		}
 	}
+}
+
+// nodeContext returns the context of a node whose CA has revoked nothing yet. Its files are in dir.
+func nodeContext(t *testing.T, dir string, root, own *ca.Pair) *Context {
+	t.Helper()
+	c, err := Open(Settings{KeyStore: File{Path: ca.File(t, dir, "own.pem", own.PEM(t))},
+		TrustStore: File{Path: ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))},
+		Revoked:    ca.File(t, dir, "crl.pem", root.Revoke(t, time.Now().Add(time.Hour)))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// connect opens a connection whose server discards its input.
+func connect(t *testing.T, client, server *tls.Config) Conn {
+	t.Helper()
+	a, b := net.Pipe()
+	t.Cleanup(func() { a.Close() })
+	go func() { _, _ = io.Copy(io.Discard, tls.Server(b, server)) }()
+	c, err := Dial(a, client, "localhost")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// Only one end learns of the revocation, because a revoked peer cannot be trusted to disconnect.
+func TestRevocationClosesBothDirections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		root, dir := ca.New(t, "root"), t.TempDir()
+		own, revoked := nodeContext(t, dir, root, root.Issue(t, "own")), root.Issue(t, "revoked")
+		go own.Watch(t.Context(), slog.New(slog.DiscardHandler))
+		conns := map[*ca.Pair]map[string]Conn{}
+		for _, p := range []*ca.Pair{revoked, root.Issue(t, "good")} {
+			other := nodeContext(t, t.TempDir(), root, p)
+			conns[p] = map[string]Conn{
+				"to the node":   connect(t, own.Mutual(), other.Mutual()),
+				"from the node": connect(t, other.Mutual(), own.Mutual()),
+				"to the server": connect(t, own.Client(), other.Config(Terms{})),
+			}
+		}
+		synctest.Wait()
+		runtime.GC() // must not forget an open connection
+		ca.File(t, dir, "crl.pem", root.Revoke(t, time.Now().Add(time.Hour), revoked))
+		time.Sleep(10 * time.Second)
+		for p, all := range conns {
+			for name, c := range all {
+				if _, err := c.Write([]byte(".")); (err != nil) != (p == revoked) {
+					t.Errorf("write %s %s: %v", name, p.Cert.Subject, err)
+				}
+			}
+		}
+	})
+}
+
+func TestRemarksAreLoggedAtTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		root := ca.New(t, "root")
+		c := nodeContext(t, t.TempDir(), root, root.Issue(t, "own", ca.Expired))
+		var log strings.Builder
+		go c.Watch(t.Context(), slog.New(slog.NewTextHandler(&log, nil)))
+		for _, wait := range []time.Duration{0, time.Minute} {
+			time.Sleep(wait)
+			synctest.Wait()
+			if strings.Count(log.String(), "Certificates need attention") != 1 {
+				t.Errorf("the log after %v: %s", wait, &log)
+			}
+		}
+	})
 }

@@ -161,6 +161,7 @@ func TestFilesChange(t *testing.T) {
 			t.Errorf("the server presents %s, want %s; the log has %q, want %q", got, want, log.String(), wantLog)
 		}
 	}
+	look("first", "Certificates need attention")
 	look("first", "")
 	ca.File(t, dir, "broker.pem", root.Issue(t, "second, which is longer").PEM(t))
 	look("first", "") // the file may still be being written
