@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -29,6 +30,7 @@ type record struct {
 
 	Sources []string       `json:"sources,omitempty"` // by module; see userSource. Earlier releases omit it.
 	Names   map[int]string `json:"names,omitempty"`   // by module, if a certificate has another name there than User
+	Homes   []string       `json:"homes,omitempty"`   // of the modules that accepted the login; see userHome. Earlier releases omit it.
 }
 
 // The classes of login modules.
@@ -66,6 +68,36 @@ func userSource(c Checker) string {
 	case *tokens:
 		text += fmt.Sprint(c.verifier.Issuer, c.verifier.Audiences)
 	}
+	return shortHash(text)
+}
+
+// userHome identifies the set of users in which a name stands for one person. Unlike userSource, it omits what may
+// differ between nodes: the addresses of a directory, and the location of a file outside the configuration directory.
+// The result is empty for a module that never looks up a recorded name.
+func userHome(c Checker) string {
+	var source string
+	switch c := c.(type) {
+	case *Files:
+		source = c.source
+	case *Certificates:
+		source = c.source
+	case *Directory:
+		return shortHash(externalModule + c.userBase())
+	default:
+		return ""
+	}
+	if source == "" || filepath.IsAbs(source) {
+		source = filepath.Base(c.name())
+	}
+	return shortHash(listModule + source)
+}
+
+// userBase returns the search base for users in a form that can be compared.
+func (d *Directory) userBase() string {
+	return strings.ToLower(strings.ReplaceAll(d.users.base, " ", ""))
+}
+
+func shortHash(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:4])
 }
@@ -85,6 +117,9 @@ func (id *Identity) record() record {
 			}
 			if _, is := m.Check.(*Certificates); is && id.method.answers[i].user != id.User {
 				r.Names[i] = id.method.answers[i].user
+			}
+			if home := userHome(m.Check); home != "" {
+				r.Homes = append(r.Homes, home)
 			}
 			class = strings.ToUpper(class)
 		}
@@ -147,13 +182,32 @@ func (g *Guard) resume(r record) *Identity {
 	return nil
 }
 
+// Replaced reports whether [Guard.Resume] would look up the user in text in another users file or below another LDAP
+// base than at the login. The user of that name there may be another person. Resume itself allows this, because it
+// also admits the clients of other nodes while a change reaches one node after another.
+func (g *Guard) Replaced(text string) bool {
+	r := parseRecord(text)
+	id := g.resume(r)
+	if id == nil || len(r.Homes) == 0 {
+		return false
+	}
+	return slices.ContainsFunc(id.record().Homes, func(home string) bool { return !slices.Contains(r.Homes, home) })
+}
+
 // Refresher returns a function that asks the LDAP servers for the current form of text, a result of
 // [Identity.Record]. [Guard.Resume] refuses that form if the user was removed. Refresher returns nil
-// unless the recorded groups came from LDAP.
+// unless the recorded groups came from LDAP, or a login now needs an LDAP module that the recorded one did not.
 func (g *Guard) Refresher(text string) func(context.Context) (string, error) {
 	r := parseRecord(text)
-	var servers Modules
-	chain := g.passwordModules()
+	servers, required := r.groupServers(g.passwordModules()), g.unaskedDirectories(r)
+	if len(servers)+len(required) == 0 {
+		return nil
+	}
+	return func(ctx context.Context) (string, error) { return r.refreshed(ctx, servers, required) }
+}
+
+// groupServers returns the LDAP modules from which the recorded groups came.
+func (r record) groupServers(chain Modules) (servers Modules) {
 	for i, m := range chain {
 		if classOf(m.Check) != externalModule || !r.acceptedBy(chain, i) {
 			continue
@@ -163,32 +217,66 @@ func (g *Guard) Refresher(text string) func(context.Context) (string, error) {
 		}
 		servers = append(servers, m)
 	}
-	if len(servers) == 0 {
-		return nil
-	}
-	return func(ctx context.Context) (string, error) { return r.refreshed(ctx, servers) }
+	return servers
 }
 
-func (r record) refreshed(ctx context.Context, servers Modules) (string, error) {
+// unaskedDirectories returns the LDAP modules that a login of the user must now pass, but that did not accept the recorded login.
+func (g *Guard) unaskedDirectories(r record) (required Modules) {
+	id := g.resume(r)
+	if id == nil {
+		return nil
+	}
+	for i, a := range id.method.answers {
+		if m := id.method.chain[i]; a.verdict == abstained && isDirectory(m.Check) && (m.Flag == Required || m.Flag == Requisite) {
+			required = append(required, m)
+		}
+	}
+	return required
+}
+
+// refreshed returns the record with the groups that servers report. The required modules must have the user. They
+// add no groups, because their user of that name may be another person.
+func (r record) refreshed(ctx context.Context, servers, required Modules) (string, error) {
 	if !ldapSlots.acquire(netip.Prefix{}, ctx.Done()) {
 		return "", ctx.Err()
 	}
 	defer ldapSlots.release()
-	r.Groups = nil
-	found := map[int]answer{}
-	for i, m := range servers {
-		d := m.Check.(*Directory)
-		switch groups, err := d.authenticate(ctx, r.User, ""); {
-		case err == nil:
-			r.Groups, found[i] = append(r.Groups, groups...), answer{verdict: passed}
-		case !errors.Is(err, errBadCredentials):
-			return "", fmt.Errorf("LDAP server %s: %w", d.name(), err)
-		}
+	removed := record{User: r.User, Modules: externalModule}.String() // no module has accepted this login
+	found, err := required.lookUp(ctx, r.User)
+	switch {
+	case err != nil:
+		return "", err
+	case r.Guest || len(found) < len(required): // a guest's name is only a claim
+		return removed, nil
+	case len(servers) == 0:
+		return r.String(), nil
+	}
+	if found, err = servers.lookUp(ctx, r.User); err != nil {
+		return "", err
 	}
 	if r.acceptedByFewer(externalModule, len(found)) || servers.run(r.User, func(i int, _ Checker) answer { return found[i] }) == nil {
-		r.Groups, r.Modules = nil, strings.ToLower(r.Modules)
+		return removed, nil
+	}
+	r.Groups = nil
+	for i := range servers {
+		r.Groups = append(r.Groups, found[i].groups...)
 	}
 	return r.String(), nil
+}
+
+// lookUp returns the answers of the modules that have a user, by position. All modules must be LDAP modules.
+func (m Modules) lookUp(ctx context.Context, user string) (map[int]answer, error) {
+	found := map[int]answer{}
+	for i, module := range m {
+		d := module.Check.(*Directory)
+		switch groups, err := d.authenticate(ctx, user, ""); {
+		case err == nil:
+			found[i] = answer{verdict: passed, groups: groups}
+		case !errors.Is(err, errBadCredentials):
+			return nil, fmt.Errorf("LDAP server %s: %w", d.name(), err)
+		}
+	}
+	return found, nil
 }
 
 // passwordModules returns the login modules for clients without a certificate.
@@ -218,9 +306,8 @@ func (g *Guard) SharesModuleOf(id *Identity) bool {
 func shareUsers(a, b Checker) bool {
 	switch a := a.(type) {
 	case *Directory:
-		base := func(d *Directory) string { return strings.ToLower(strings.ReplaceAll(d.users.base, " ", "")) }
 		b, ok := b.(*Directory)
-		return ok && (strings.HasSuffix(base(a), base(b)) || strings.HasSuffix(base(b), base(a)))
+		return ok && (strings.HasSuffix(a.userBase(), b.userBase()) || strings.HasSuffix(b.userBase(), a.userBase()))
 	case *tokens:
 		b, ok := b.(*tokens)
 		return ok && a.verifier.Issuer == b.verifier.Issuer

@@ -186,3 +186,37 @@ func TestRefreshWithSeveralDirectories(t *testing.T) {
 		}
 	}
 }
+
+func TestReplaced(t *testing.T) {
+	file := func(source string) Module {
+		m := filesWith(t, source, "ann=pw", "")
+		m.Check.(*Files).source = source
+		return m
+	}
+	directory := func(url, base string) Module {
+		return Module{Sufficient, &Directory{server: server{urls: []string{url}}, users: lookup{base: base}}}
+	}
+	staff := directory("ldap://a", "ou=staff,dc=x")
+	for name, c := range map[string]struct {
+		then Module
+		now  Modules
+		want bool
+	}{
+		"another file":         {file("staff"), Modules{file("partners")}, true},
+		"another subdirectory": {file("staff/users"), Modules{file("partners/users")}, true},
+		"another node's path":  {file(t.TempDir() + "/users"), Modules{file(t.TempDir() + "/users")}, false},
+		"an added file":        {file("staff"), Modules{file("partners"), file("staff")}, false},
+		"another base":         {staff, Modules{directory("ldap://a", "ou=partners,dc=x")}, true},
+		"another address":      {staff, Modules{directory("ldap://b", "ou=Staff, dc=x")}, false},
+		"an added directory":   {staff, Modules{directory("ldap://a", "ou=partners,dc=x"), staff}, false},
+	} {
+		id := Identity{User: "ann", Principal: "ann", Named: true, method: loginMethod{chain: Modules{c.then}, answers: []answer{{verdict: passed}}}}
+		g := &Guard{Login: c.now}
+		if got := g.Replaced(id.Record()); got != c.want || g.Resume(id.Record()) == nil {
+			t.Errorf("%s: replaced: %v, resumed as %v", name, got, g.Resume(id.Record()))
+		}
+		if g.Replaced(`{"user":"ann","modules":"L"}`) {
+			t.Errorf("%s: a record of release 0.3 counts as replaced", name)
+		}
+	}
+}

@@ -425,6 +425,7 @@ type jobSender struct {
 
 	lookups map[string]*groupLookup // by stored record
 	since   time.Time               // when lookups was emptied
+	askedOf *access.Guard           // the guard at that time
 	awaited <-chan struct{}         // after errJobWaits, closed when the lookup ends; may be nil
 }
 
@@ -440,8 +441,12 @@ const groupsMaxAge = time.Minute
 // refresh returns a record with its user's current LDAP groups. It returns errJobWaits until they are
 // known, so that a slow server does not delay the jobs for other destinations.
 func (s *jobSender) refresh(r *master, record string) (string, error) {
-	if time.Since(s.since) >= groupsMaxAge {
-		s.lookups, s.since = map[string]*groupLookup{}, time.Now()
+	var guard *access.Guard
+	if r.cfg.Access != nil {
+		guard = r.cfg.Access()
+	}
+	if guard != s.askedOf || time.Since(s.since) >= groupsMaxAge {
+		s.lookups, s.since, s.askedOf = map[string]*groupLookup{}, time.Now(), guard
 	}
 	l := s.lookups[record]
 	if l == nil {
@@ -487,8 +492,17 @@ func lookUpGroups(r *master, record string) *groupLookup {
 // errPermissionsPending postpones deferred work until the permissions are known.
 var errPermissionsPending = errors.New("the permissions have not been loaded from the LDAP server yet")
 
-// maySend returns an error if the owner of the job m may no longer send its occurrence due.
+// maySend returns an error if the owner of the job m may no longer send its occurrence due. It makes a refused
+// occurrence persistent. The default dead letter policy would otherwise destroy a stored job after a change of logins.
 func (s *jobSender) maySend(r *master, m, due *message.Message) error {
+	err := s.checkOwner(r, m, due)
+	if err != nil && KindOf(err) == KindSecurity {
+		due.Persistent = true
+	}
+	return err
+}
+
+func (s *jobSender) checkOwner(r *master, m, due *message.Message) error {
 	value, _ := m.Property(propOwner)
 	sender, _ := value.([]byte)
 	if record, ok := strings.CutPrefix(string(sender), byOperator); ok {
@@ -529,6 +543,9 @@ func (s *jobSender) maySend(r *master, m, due *message.Message) error {
 		s.conn = r.internalConn("") // the connection owns no resources, and ends with the term as master
 	}
 	if guard != s.guard || record != s.record {
+		if guard.Replaced(record) {
+			return errorf(KindSecurity, "", "The login module of user %s was replaced after the message was scheduled.", clip(name))
+		}
 		p := r.principalFor(record)
 		p.anyTopic = true
 		s.conn.principal.Store(p)
@@ -548,7 +565,8 @@ func (c *localConn) mayManage(right access.Right, m *message.Message) error {
 		return nil
 	}
 	if owner, ok := m.Property(propOwner); ok {
-		if user := c.principal.Load().user; user.Proven() && owner == user.User {
+		_, record := jobOwner(m)
+		if p := c.principal.Load(); p.user.Proven() && owner == p.user.User && !p.guard.Replaced(record) {
 			return nil
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/testkit/issuer"
 	"github.com/quorate/quorate/internal/testkit/slapd"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
 
@@ -180,4 +181,56 @@ func TestWillWaitsForLDAPPermissions(t *testing.T) {
 		time.Sleep(time.Minute)
 		r.wantBodies("t.q", "will")
 	})
+}
+
+// fileLogins returns a required module whose users are all in the group w.
+func fileLogins(t *testing.T, file string) access.Modules {
+	f, _, err := access.NewFiles(file, []byte("ann=pw\nbob=pw"), "groups", []byte("w=ann,bob"), func(s string) (string, error) { return s, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	return access.Modules{{Flag: access.Required, Check: f}}
+}
+
+func TestJobsAfterAChangeOfLoginModules(t *testing.T) {
+	var ldapOnly Config
+	withPermissions(&ldapOnly)
+	withLDAPUsers(t, &ldapOnly, map[string]string{"ann": "r"})
+	staff, directory := fileLogins(t, "staff"), ldapOnly.Access().Login.(access.Modules)
+	for name, c := range map[string]struct {
+		now        access.Modules
+		sent, dead []string
+	}{
+		"replaced":          {fileLogins(t, "partners"), nil, []string{"ann", "bob"}},
+		"LDAP is required":  {slices.Concat(staff, directory), []string{"ann"}, []string{"bob"}},
+		"the file suffices": {access.Modules{{Flag: access.Sufficient, Check: staff[0].Check}, directory[0]}, []string{"ann", "bob"}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var guard atomic.Pointer[access.Guard]
+			r, q := newRig(t, func(c *Config) { withPermissions(c); guard.Store(c.Access()); c.Access = guard.Load }), queueNamed("t.q")
+			r.login("root").send(persistent(q, "first"), nil)
+			guard.Store(&access.Guard{Login: staff, Permissions: guard.Load().Permissions})
+			for i, user := range []string{"bob", "ann", "bob"} {
+				m := scheduledTo(q, user)
+				m.Persistent = i < 2 || c.dead == nil
+				r.connectAs(ConnInfo{ClientID: fmt.Sprint(i), User: user, Password: "pw"}).send(m, nil)
+			}
+			r.until("the jobs are stored", func() bool { return r.b.Usage().Jobs == 3 })
+			for range 3 { // the first job fires before the change, and fills the scheduler's cache
+				before := r.b.Usage().Jobs
+				r.fireFirstJob()
+				r.until("the job has fired", func() bool { return r.b.Usage().Jobs < before })
+				guard.Store(&access.Guard{Login: c.now, Permissions: guard.Load().Permissions})
+			}
+			owned := scheduledTo(q, "x")
+			owned.Properties = []message.Property{{Name: propOwner, Value: "ann"}, {Name: propOwner, Value: staff.Login(&access.Attempt{User: "ann", Password: "pw"}).Record()}}
+			if err := r.login("ann").c.impl.(*localConn).mayManage(access.Delete, owned); (err == nil) != slices.Contains(c.sent, "ann") {
+				t.Errorf("ann removes an earlier job of that name: %v", err)
+			}
+			r.wantBodies(q.Name, append([]string{"first", "bob"}, c.sent...)...)
+			if c.dead != nil {
+				r.wantBodies("ActiveMQ.DLQ", c.dead...)
+			}
+		})
+	}
 }
