@@ -35,6 +35,9 @@ func Connect(ctx context.Context, t *Target, address string, base *tls.Config) (
 		return nil, err
 	}
 	conn, err := sharedDialer.DialContext(ctx, "tcp", address)
+	if err == nil {
+		conn, err = t.Stores.Watched(conn, cfg)
+	}
 	if err != nil {
 		return nil, err
 	}

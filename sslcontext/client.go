@@ -2,9 +2,14 @@ package sslcontext
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"log/slog"
+	"net"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -42,17 +47,60 @@ func (c *Client) Apply(cfg *tls.Config) error {
 	}
 	anyHost, roots := c.AnyHost, cfg.RootCAs
 	cfg.InsecureSkipVerify = cfg.InsecureSkipVerify || anyHost // VerifyConnection verifies the chain instead
-	cfg.VerifyConnection = func(s tls.ConnectionState) (err error) {
-		chains := s.VerifiedChains
-		if anyHost {
-			chains, err = verifyIssuer(s.PeerCertificates, roots)
-		}
+	cfg.VerifyConnection = func(s tls.ConnectionState) error {
+		chains, err := serverChains(s, roots, anyHost)
 		for _, chain := range chains {
 			err = cmp.Or(err, m.revoked.checkKnown(chain, time.Now()))
 		}
 		return err
 	}
 	return nil
+}
+
+// Watched returns conn as a connection that ends when the server's certificate is revoked. The caller runs the
+// handshake on the result, with cfg. That configuration must come from [Client.Apply] and serve no other connection.
+// After an error, conn is closed.
+func (c *Client) Watched(conn net.Conn, cfg *tls.Config) (net.Conn, error) {
+	if c.Revoked == "" || cfg == nil {
+		return conn, nil
+	}
+	lists, err := Open(Settings{Revoked: c.Revoked})
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	verify, anyHost := cfg.VerifyConnection, c.AnyHost
+	cfg.VerifyConnection = func(s tls.ConnectionState) error {
+		chains, err := serverChains(s, cfg.RootCAs, anyHost)
+		return cmp.Or(err, verify(s), lists.track(conn, cfg, slices.Concat(chains...)))
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	w := &watchedConn{Conn: conn, cfg: cfg, stop: stop}
+	w.watcher.Go(func() { lists.Watch(ctx, slog.New(slog.DiscardHandler)) }) // the next handshake reports the reason
+	return w, nil
+}
+
+// A watchedConn owns the goroutine that polls its revocation lists.
+type watchedConn struct {
+	net.Conn
+	cfg     *tls.Config // kept reachable for track
+	stop    func()
+	watcher sync.WaitGroup
+}
+
+// Close closes the connection and ends the polling.
+func (w *watchedConn) Close() error {
+	defer w.watcher.Wait()
+	w.stop()
+	return w.Conn.Close()
+}
+
+// serverChains returns the verified chains of a broker's certificate.
+func serverChains(s tls.ConnectionState, roots *x509.CertPool, anyHost bool) ([][]*x509.Certificate, error) {
+	if anyHost {
+		return verifyIssuer(s.PeerCertificates, roots)
+	}
+	return s.VerifiedChains, nil
 }
 
 // verifyIssuer verifies a broker's certificate chain without checking the host name.
