@@ -26,7 +26,6 @@
 package duplex
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -203,23 +202,6 @@ func (c *Conn[T]) End(cause error) {
 		c.conn.Close()
 		c.stopWriting()
 	})
-}
-
-// EndWith closes the connection when ctx ends. The handler defers the result, so that a panic that the
-// server recovers does not leave the client's deliveries and client id with a dead connection.
-func (c *Conn[T]) EndWith(ctx context.Context) (returned func()) {
-	stop := context.AfterFunc(ctx, func() { c.End(nil) })
-	return func() {
-		stop()
-		select {
-		case <-c.Over:
-		default: // the panicking goroutine may hold the lock, and must go on to log the panic
-			context.AfterFunc(ctx, func() {
-				c.End(nil)
-				c.CleanUp()
-			})
-		}
-	}
 }
 
 func (c *Conn[T]) hangUp() { c.AfterFlush(c.speaker.HangUp) }

@@ -2,10 +2,13 @@ package duplex
 
 import (
 	"context"
+	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/budget"
 )
 
@@ -59,4 +62,30 @@ func TestPanicOfAConversionReturnsItsMemory(t *testing.T) {
 			t.Error("the conversions of other clients must wait")
 		}
 	})
+}
+
+func TestPanicThatMayLeaveALockHeldEndsTheProcess(t *testing.T) {
+	const variable = "QUORATE_TEST_PANIC"
+	cases := map[string]func(*textConn){
+		"handler in the broker": func(c *textConn) {
+			defer c.EndWith(context.Background())()
+			_, _ = new(broker.Conn).Begin()
+		},
+		"writer in the broker": func(c *textConn) {
+			defer c.survivePanic(new(error))
+			_, _ = new(broker.Conn).Begin()
+		},
+	}
+	if cause := cases[os.Getenv(variable)]; cause != nil {
+		defer func() { _ = recover() }() // like transport.Server
+		cause(newTextConn(t))
+		return
+	}
+	for name := range cases {
+		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+		child.Env = append(os.Environ(), variable+"="+name)
+		if out, err := child.CombinedOutput(); err == nil || !strings.Contains(string(out), "panic: internal error") {
+			t.Errorf("%s: the process ended with %v and the output %s", name, err, out)
+		}
+	}
 }

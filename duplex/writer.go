@@ -2,9 +2,7 @@ package duplex
 
 import (
 	"errors"
-	"fmt"
 	"os"
-	"runtime/debug"
 	"sync"
 	"syscall"
 	"time"
@@ -197,27 +195,6 @@ func (c *Conn[T]) writeBatch(batch []T, beatDue, last bool) (err error) {
 		c.Buf = append(c.Buf, c.writer.beat...)
 	}
 	return c.Flush()
-}
-
-// survivePanic closes the connection after a panic, and sets err. A stored message that an encoder cannot handle
-// would otherwise end each master in turn. The process still ends if the panic has left the lock held, because
-// the broker would wait for that lock forever.
-func (c *Conn[T]) survivePanic(err *error) {
-	log, ok := c.conn.(faultLog)
-	if !ok { // nothing would report the panic
-		return
-	}
-	p := recover()
-	if p == nil {
-		return
-	}
-	cause := fmt.Errorf("internal error: a goroutine of the connection panicked: %v\n%s", p, debug.Stack())
-	stuck := time.AfterFunc(finalWriteTimeout, func() { panic(cause) })
-	c.Because(cause)
-	stuck.Stop()
-	log.Fault(cause)
-	c.End(cause)
-	*err = cause
 }
 
 // writeLast writes the final item and gives the client time to read it. It does not close the
