@@ -40,6 +40,7 @@ type usage struct {
 	discarding                          atomic.Bool
 
 	usedWithSpace atomic.Int64 // the usage of the store when a disk became full, or the current one; see mayCopy
+	backfills     atomic.Int64 // bytes that backfills have proposed, until the log has applied them
 
 	mu         sync.Mutex
 	changed    chan struct{} // closed at the next refresh; nil unless a sender is waiting

@@ -23,6 +23,7 @@ const (
 	backfillMessages = 500     // maximum messages in one batch, and in the pages of all cursors together
 	backfillBytes    = 1 << 20 // maximum bytes in one batch, and in the pages of all cursors together
 	backfillDigests  = 1 << 20 // copied messages that one backfill remembers
+	backfillOverhead = 64      // bytes that the store counts for a message beside its header and body
 
 	backfillHold = 5 * time.Second // maximum time for which a backfill holds sends before it proposes its last batch
 )
@@ -228,7 +229,7 @@ func (f *backfill) catchUp(p *retainedReplay) error {
 // would have earlier messages.
 func (s *Subscription) checkBackfillSpace(want *store.Subscription, old *mailbox) error {
 	r := s.conn.r
-	if !s.mayRecover() || !r.usage.store.nearlyFull(0) {
+	if !s.mayRecover() || !r.usage.nearlyFull(0) {
 		return nil
 	}
 	box := r.standIn(message.Destination{Kind: message.Topic, Name: want.Topic}, want)
@@ -522,18 +523,15 @@ func (f *backfill) takes(from *mailbox, m *message.Message) bool {
 	return err == nil && slices.ContainsFunc(rt.toTopics, func(l leg) bool { return from.subscribesTo(l.to.Name) && l.takes(m) && wanted(l.to) })
 }
 
-// add adds a message to the batch, or sets f.err if there is no space for it.
+// add adds a message to the batch, or sets f.err if the subscription has no space for it.
 func (f *backfill) add(m *message.Message, header []byte) {
 	box, size := f.box, len(header)+len(m.Body)
-	if f.r.usage.store.nearlyFull(int64(f.bytes + size)) {
-		f.err = noBackfillSpace(box)
-	} else if box.bounded(false) { // no other message is routed to the subscription yet
+	if box.bounded(false) { // no other message is routed to the subscription yet
 		if o := box.full(volume{int64(len(f.copies)), int64(f.bytes)}, volume{1, int64(size)}); o != nil {
 			f.err = o.refuse("subscribe")
 		}
 	}
 	if f.err == nil {
-		f.r.usage.take(int64(size))
 		f.batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id, Lane: store.Lane(box.lane(m))}}, Header: header, Body: m.Body})
 		f.copies, f.bytes = append(f.copies, m), f.bytes+size
 	}
@@ -569,8 +567,10 @@ func backfillDigest(b []byte) [16]byte {
 // nearlyFull reports whether storing the additional bytes would leave less than a tenth of the
 // capacity. A backfill fails at that point. Otherwise a user who has only the read permission could
 // fill the store, and so block all producers, by creating a few retroactive subscriptions.
-func (s *diskUsage) nearlyFull(bytes int64) bool {
-	return s.full.Load() || min(s.left.Load(), s.disk.Load())-bytes <= (s.used.Load()+bytes)/9
+// nearlyFull measures the store itself, because a backfill logs many batches between two refreshes.
+func (u *usage) nearlyFull(bytes int64) bool {
+	used := u.r.cfg.Store.Usage().Used + u.r.branches.storedBytes.Load() + bytes
+	return u.store.full.Load() || min(u.r.cfg.Limits.Store-used, u.store.disk.Load()-bytes) <= used/9
 }
 
 func (f *backfill) flushIfFull() error {
@@ -588,6 +588,14 @@ func (f *backfill) flush() error {
 	}
 	if f.err != nil {
 		return f.err
+	}
+	if size := int64(f.bytes + len(f.copies)*backfillOverhead); size > 0 {
+		defer r.usage.backfills.Add(-size)
+		if r.usage.nearlyFull(r.usage.backfills.Add(size)) {
+			f.err = noBackfillSpace(box)
+			return f.err
+		}
+		r.usage.take(size)
 	}
 	batch, copies := f.batch, f.copies
 	f.batch, f.copies, f.bytes = store.Batch{}, nil, 0

@@ -1,6 +1,8 @@
 package broker_test
 
 import (
+	"crypto/rand"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -116,5 +118,28 @@ func TestSelectorsReadTheDestinationOfTheCopy(t *testing.T) {
 		c.subscribe(broker.Spec{Destination: queue("Consumer.X.VirtualTopic.A"), Selector: "JMSDestination NOT LIKE '%,%'"})
 		c.send(nil, stored(topic("VirtualTopic.A,audit"), "listed"))
 		c.expect("listed")
+	})
+}
+
+// No refresh of the usage happens between the batches, because the simulated clock stands still.
+func TestBackfillLeavesATenthOfTheStore(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n := solo.Start(t, broker.Config{Limits: broker.Limits{Store: 13 << 20}})
+		c, err := dial(t, n.Clients(), broker.ConnInfo{ClientID: "id"})
+		check(t, err)
+		spec := broker.Spec{Destination: topic("t"), DurableName: "old", Pull: true}
+		c.subscribe(spec)
+		for i := range 4 {
+			m := stored(topic("t"), fmt.Sprint(i))
+			m.Body = make([]byte, 1<<20)
+			rand.Read(m.Body)
+			c.send(nil, m)
+		}
+		spec.DurableName, spec.Retroactive, spec.Backfill = "fits", true, true
+		c.subscribe(spec)
+		spec.DurableName = "takes the store to 92%"
+		if _, err := c.Subscribe(spec); broker.KindOf(err) != broker.KindResourceLimit {
+			t.Errorf("got %v, want a refusal", err)
+		}
 	})
 }
