@@ -194,7 +194,10 @@ func (b *sessionBatch) create(t *session.Target) error {
 	switch box := b.mailbox(t); {
 	case err != nil:
 	case box != nil:
-		err = c.awaitBackfill(box)
+		if err = c.awaitBackfill(box); err == nil && t.Group != "" && t.Action == session.Create {
+			_, others := b.members(t)
+			err = box.checkStrategy(t.From.Name, others || box.stats.consumers.Load() > 0)
+		}
 	case spec.durable():
 		err = b.createDurable(t, &spec, all)
 	case t.From.Kind == message.Queue:
@@ -212,6 +215,18 @@ func (b *sessionBatch) create(t *session.Target) error {
 		b.effects = append(b.effects, func([]store.Outcome) { c.replaceSubscription(t.Replaces, b.mailbox(t)) })
 	}
 	return nil
+}
+
+// checkStrategy refuses a member of a shared MQTT subscription whose connector maps the filter to another topic, because the
+// member would replace the subscription. A subscription without a backlog may follow a changed strategy, unless it is used.
+func (b *mailbox) checkStrategy(topic string, used bool) error {
+	const virtual = "VirtualTopic."
+	s := b.durable
+	if s == nil || !IsShared(s) || !namesMQTTSubscription(s.Name) || topic != virtual+s.Topic && s.Topic != virtual+topic || !used && b.pending() == 0 {
+		return nil
+	}
+	return errorf(KindInvalidArgument, "subscribe", "the shared subscription %s reads the topic %s, but the subscription strategy of this connector needs %s: use another group or connector, or delete the subscription",
+		clip(b.name), clip(s.Topic), clip(topic))
 }
 
 // admit checks the limits for a new subscription, and for the consumer that the caller will open.

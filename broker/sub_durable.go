@@ -127,6 +127,9 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			if c.migrates() && *box.durable != want { // the application may have changed it since the command's survey
 				return nil, errorf(KindInUse, op, "subscription %s has another topic, selector or noLocal flag, which a migration or import does not replace: run the command again", clip(want.Name))
 			}
+			if err := box.checkStrategy(want.Topic, false); err != nil {
+				return nil, err
+			}
 			// A refused replacement must leave the old subscription in place.
 			if err := s.admitDurable(&want, &held, &box.charge); err != nil {
 				return nil, err
