@@ -28,7 +28,7 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 	if a.TransactionID != nil && (result == broker.Consumed || result == broker.Expired && !distributed) {
 		var err error
 		if tx, err = c.transaction(l, a.TransactionID); err != nil {
-			c.answer(r, unlessIgnored(err))
+			c.answer(r, l.dropWork(a.TransactionID, err, true))
 			return
 		}
 		if id, local := a.TransactionID.(*wire.LocalTransactionID); local && c.reconnected && result == broker.Consumed {
@@ -86,6 +86,9 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 		k.clearSuspect(set.last)
 	case set.incomplete && tx != nil:
 		tx.Fail(invalid("consumer %v acknowledged %d messages, but not all of them are assigned to it (overlapping XA branches of one consumer need jms.transactedIndividualAck=true)", a.ConsumerID, a.MessageCount))
+		if _, distributed := a.TransactionID.(*wire.XATransactionID); distributed {
+			k.noteOverlap(k.c.delivery(a.FirstMessageID.BrokerSequenceID), set.list)
+		}
 		set = ackSet{}
 	}
 	if n := len(set.list) - 1; n >= 0 { // settle the last delivery separately below, so that its callback sends the response

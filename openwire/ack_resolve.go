@@ -29,6 +29,7 @@ type ackState struct {
 	resent       resentIndex
 	redeliveries redeliveries
 	stray        strayAcks
+	overlaps     overlaps
 }
 
 // delivered records the priority of a delivery.

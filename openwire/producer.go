@@ -72,7 +72,7 @@ func (c *connection) publish(l *sessionQueue, r request, w *wire.Message) {
 	if w.TransactionID != nil {
 		var txErr error
 		if tx, txErr = c.transaction(l, w.TransactionID); txErr != nil {
-			done(unlessIgnored(txErr))
+			done(l.dropWork(w.TransactionID, txErr, false))
 			return
 		}
 	}

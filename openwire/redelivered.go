@@ -105,7 +105,7 @@ func (c *connection) handleDuplicate(k *consumer, a *wire.MessageAck) broker.Out
 		return broker.Outcome{Result: broker.Kept}
 	case k.fresh(delivery):
 		return broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate after it re-entered this queue"}
-	case k.acksIndividuallyInTransactions() && c.agreed.Version >= textViewVersion:
+	case (k.acksIndividuallyInTransactions() || k.followsOverlap(k.copyOf(a, a.LastMessageID).from)) && c.agreed.Version >= textViewVersion:
 		c.aliases.add(keyOf(a.LastMessageID))
 		return broker.Outcome{Result: broker.Returned}
 	case delivery == 0:

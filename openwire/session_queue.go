@@ -17,6 +17,8 @@ type sessionQueue struct {
 	conn   *broker.Conn // nil before the login
 	number int64        // of the session
 	txs    map[wire.LocalTransactionID]*broker.Tx
+
+	dropped map[wire.XATransactionID]bool // see dropWork; true if the work includes an acknowledgement
 }
 
 func newSessionQueue(conn *broker.Conn) *sessionQueue {

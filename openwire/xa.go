@@ -57,7 +57,8 @@ func xaErrorOr(code int, err error) error {
 		}
 	}
 	text := err.Error()
-	return &exception{class: "javax.transaction.xa.XAException", text: fmt.Sprintf("%s xaErrorCode:%d", text[:min(len(text), maxExceptionText/2)], code)}
+	return &exception{class: "javax.transaction.xa.XAException", awaitsManager: awaitsManager(err),
+		text: fmt.Sprintf("%s xaErrorCode:%d", text[:min(len(text), maxExceptionText/2)], code)}
 }
 
 func xid(id *wire.XATransactionID) store.Xid {
@@ -114,7 +115,41 @@ func unlessIgnored(err error) error {
 
 // awaitsManager reports whether err names a branch that its transaction manager has yet to end or forget.
 func awaitsManager(err error) bool {
-	return errors.Is(err, broker.ErrPrepared) || errors.Is(err, broker.ErrForced) || errors.Is(err, broker.ErrForcedBack)
+	var e *exception
+	return errors.As(err, &e) && e.awaitsManager || errors.Is(err, broker.ErrPrepared) || errors.Is(err, broker.ErrForced) || errors.Is(err, broker.ErrForcedBack)
+}
+
+// dropWork returns the answer to a send or an acknowledgement whose transaction is unavailable for the reason err. If an
+// earlier branch still has the id, dropWork records the loss for checkDropped.
+func (l *sessionQueue) dropWork(tx wire.TransactionID, err error, ack bool) error {
+	if id, ok := tx.(*wire.XATransactionID); ok && awaitsManager(err) {
+		if l.dropped == nil {
+			l.dropped = make(map[wire.XATransactionID]bool)
+		}
+		if len(l.dropped) >= maxTracked {
+			return fatal(invalid("%d open XA branches have the id of a prepared one: use each Xid once", len(l.dropped)))
+		}
+		l.dropped[*id] = l.dropped[*id] || ack
+	}
+	return unlessIgnored(err)
+}
+
+// checkDropped refuses a step that would confirm the work that dropWork has recorded. Only a client that has reused the
+// id sees the refusal:
+//
+//   - Sends make the End fail. A client that replays a prepared branch has had the answer to its End.
+//   - Acknowledgements, which no client replays, make the prepare or the one-phase commit fail instead. After a
+//     failed End, a Java consumer would acknowledge the messages in its next branch without a redelivery.
+func (l *sessionQueue) checkDropped(id *wire.XATransactionID, step wire.TransactionStep) error {
+	acked, dropped := l.dropped[*id]
+	if !dropped || step == wire.Begin || step == wire.End && acked {
+		return nil
+	}
+	delete(l.dropped, *id)
+	if step == wire.End || step == wire.CommitOnePhase || step == wire.Prepare && acked {
+		return fmt.Errorf("transaction %s has the id of an earlier one, so its work has no effect: use each Xid once: %w", xid(id), broker.ErrPrepared)
+	}
+	return nil
 }
 
 // transactXA handles a TransactionInfo for an XA branch.
@@ -122,10 +157,14 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 	c.xaReplay.usesXA.Store(true)
 	x := xid(id)
 	done := func(err error) { c.answer(r, xaError(err)) }
+	if err := l.checkDropped(id, info.Step); err != nil {
+		done(err)
+		return
+	}
 	switch info.Step {
 	case wire.Begin:
 		_, err := c.branch(l, id)
-		if replayed := c.xaReplay.takeBegin(id); !replayed && awaitsManager(err) {
+		if replayed := c.xaReplay.takeBegin(id); !replayed && errors.Is(err, errIgnored) && awaitsManager(err) {
 			done(err) // the prepare of new work would report the outcome of the earlier branch
 		} else {
 			c.answer(r, unlessIgnored(err))

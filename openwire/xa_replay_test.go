@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -255,4 +256,36 @@ func TestReplayedBranchStaysRollbackOnly(t *testing.T) {
 			reader.receive("first", "second")
 		})
 	}
+}
+
+func TestWorkUnderThePreparedIDIsNotConfirmed(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		x, p := branchID("x"), login(t, address, "c")
+		p.sendInBranch(x, "first")
+		p.steps(x, wire.Prepare, "vote 0")
+		n.Failover()
+		p = login(t, address, "c", failover(true))
+		p.sendAndEnd(x, "second", "-6")
+		p.steps(x, wire.Prepare, "vote 0") // a replay may wait for this answer
+
+		p.send("in", "1")
+		p.consume("in", 1, 10)
+		a := ack(wire.AckStandard, p.receive("1")...)
+		a.TransactionID = x
+		for _, step := range []wire.TransactionStep{wire.Prepare, wire.CommitOnePhase} {
+			p.mustSucceed(a)
+			p.steps(x, wire.End, "done", step, "-6")
+		}
+
+		other := login(t, address, "other")
+		m := other.message("out", "third")
+		m.TransactionID = x
+		if text := other.mustFail(m).Message; !strings.HasSuffix(text, "xaErrorCode:-6") {
+			t.Errorf("got %q, want XAER_PROTO", text)
+		}
+		other.steps(x, wire.End, "-6", wire.CommitTwoPhase, "done")
+		other.consume("out", 1, 10)
+		other.receive("first")
+	})
 }

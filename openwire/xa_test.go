@@ -207,7 +207,7 @@ func TestIDOfAPreparedBranchIsRefusedAfterTheReplay(t *testing.T) {
 		p.steps(x, wire.Prepare, "vote 0")
 		p.conn.Close()
 		p = login(t, address, "c", func(i *wire.ConnectionInfo) { i.FailoverReconnect = true })
-		p.sendInBranch(x, "once")
+		p.sendAndEnd(x, "once", "-6")
 		p.send("out", "ends the replay")
 		p.steps(x, wire.Begin, "-6", wire.CommitTwoPhase, "done")
 		p.consume("out", 1, 10)
@@ -228,11 +228,17 @@ func TestBridgeCannotBeginABranch(t *testing.T) {
 // sendInBranch begins a branch, sends a message in it and ends the branch.
 func (p *peer) sendInBranch(x *wire.XATransactionID, text string) {
 	p.t.Helper()
+	p.sendAndEnd(x, text, "done")
+}
+
+// sendAndEnd is sendInBranch with the expected response to End.
+func (p *peer) sendAndEnd(x *wire.XATransactionID, text, ended string) {
+	p.t.Helper()
 	p.steps(x, wire.Begin, "done")
 	m := p.message("out", text)
 	m.TransactionID = x
 	p.mustSucceed(m)
-	p.steps(x, wire.End, "done")
+	p.steps(x, wire.End, ended)
 }
 
 // TestSharedBranch has two connections join one XA branch. Either one connection fails and replays
