@@ -58,13 +58,15 @@ func openIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, erro
 // newIndex returns an unopened index and the options for opening it.
 func newIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, *pebble.Options) {
 	ix := &index{dir: dir, aborted: make(chan struct{}), compactions: newCompactionScheduler()}
-	if ix.damage.init(o, fail); o.Peers != nil {
+	if ix.damage.init(o, fail); o.Peers != nil || o.spill {
 		fs = watchedFS{fs, &ix.damage}
+	}
+	if o.Peers != nil {
 		ix.splits.Store(new(kindSplits()))
 	}
 	ix.retained.fs, ix.retained.damage = fs, &ix.damage
 	ix.catalog.dir = dir
-	return ix, indexOptions(fs, o, &ix.catalog, &pebbleLogger{log: o.Logger, fail: fail, aborted: ix.aborted, full: &ix.full, compactions: ix.compactions, damage: &ix.damage, patient: o.noWriteStall})
+	return ix, indexOptions(fs, o, &ix.catalog, &pebbleLogger{log: o.Logger, fail: fail, aborted: ix.aborted, full: &ix.full, compactions: ix.compactions, damage: &ix.damage, patient: o.spill})
 }
 
 // openIndexNoCompaction opens an index with compactions still disabled.
@@ -142,7 +144,7 @@ func (ix *index) unlessAborted(f func() error) error {
 func indexOptions(fs vfs.FS, o Options, c *catalog, l *pebbleLogger) *pebble.Options {
 	po := &pebble.Options{
 		CacheSize:                   o.Cache,
-		FS:                          &indexFS{fs, l.Fatalf, l.aborted, l.full, o.Spare, o.reserveAlways, c},
+		FS:                          &indexFS{fs, l.Fatalf, l.aborted, l.full, o.Spare, o.spill, c},
 		DisableConsistencyCheck:     o.incomplete,
 		DisableWAL:                  true,
 		FormatMajorVersion:          formatVersion,
@@ -156,7 +158,7 @@ func indexOptions(fs vfs.FS, o Options, c *catalog, l *pebbleLogger) *pebble.Opt
 		Logger:                      l,
 		EventListener:               l.events(),
 	}
-	if o.noWriteStall {
+	if o.spill {
 		po.MemTableStopWritesThreshold, po.L0StopWritesThreshold = math.MaxInt16, math.MaxInt16
 	}
 	po.FlushSplitBytes = 8 << 20

@@ -1,7 +1,9 @@
 package store
 
 import (
+	"bytes"
 	"errors"
+	"math/rand/v2"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -89,5 +91,28 @@ func TestSpillWithADamagedTable(t *testing.T) {
 				t.Error(n, err)
 			}
 		})
+	}
+}
+
+// Pebble's own check would search the whole message for a flipped bit, which takes minutes for a large one.
+func TestSpillChecksBlocksBeforePebble(t *testing.T) {
+	fs, body := vfs.NewMem(), make([]byte, 4096)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
+	s := openTestSpill(t, SpillOptions{FS: errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpOpen && strings.HasSuffix(op.Path, ".sst") {
+			if data, err := readFile(fs, op.Path); err == nil && bytes.Contains(data, body) {
+				return damages["changed"](fs, op.Path, data, body)
+			}
+		}
+		return nil
+	}))})
+	if err := s.Append(1, SpillPlace{Seq: 1}, nil, body); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.mu.ix.db.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.count(1); !errors.As(err, new(*SpillLostError)) || !strings.Contains(err.Error(), "checksum mismatch at offset") {
+		t.Fatal(err)
 	}
 }

@@ -66,10 +66,9 @@ type Options struct {
 	// MessageID returns the id under which a lost message with the given header is reported.
 	MessageID func(header []byte) string
 
-	incomplete    bool  // the index opens although tables or retained segments are missing
-	minGarbage    int64 // default minGarbage; tests lower it
-	noWriteStall  bool  // the caller limits unflushed data itself; see Spill.throttle
-	reserveAlways bool  // memtable flushes also respect the reserved space
+	incomplete bool  // the index opens although tables or retained segments are missing
+	minGarbage int64 // default minGarbage; tests lower it
+	spill      bool  // Spill.throttle limits the unflushed data, and memtable flushes also respect the reserved space
 }
 
 // maxUnwritten returns the bytes of pending bodies at which a generation closes. By default that is

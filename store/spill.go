@@ -153,7 +153,7 @@ func (s *Spill) openLocked() error {
 	}
 	failed := new(atomic.Pointer[error])
 	if err == nil {
-		o := Options{FS: fs, Logger: s.o.Logger, Cache: 1 << 20, MemTable: s.memTableSize(), OpenTables: s.o.OpenTables, noWriteStall: true, Spare: s.o.Spare, reserveAlways: true}.withDefaults()
+		o := Options{FS: fs, Logger: s.o.Logger, Cache: 1 << 20, MemTable: s.memTableSize(), OpenTables: s.o.OpenTables, Spare: s.o.Spare, spill: true}.withDefaults()
 		s.mu.ix, err = openIndex(fs, dir, o, func(err error) { failed.CompareAndSwap(nil, &err) })
 	}
 	if err != nil {
