@@ -84,7 +84,7 @@ func (w *writer) setMessageID(m *wire.Message) error {
 		if known {
 			w.renewIdentity(m)
 		}
-		m.MessageID = m.MessageID.Tagged(w.conn.ID().Value + " " + m.Destination.Name)
+		m.MessageID = migratedID(m.MessageID, w.conn.ID().Value+" "+m.Destination.Name)
 		return nil
 	}
 	known = known || w.mayBeDuplicate(m)
@@ -95,6 +95,33 @@ func (w *writer) setMessageID(m *wire.Message) error {
 		return m.ShowIdentity()
 	}
 	return nil
+}
+
+// migratedMark ends the tag of a migrated message. Other tags have no capital letter.
+const migratedMark = "M"
+
+// splitTag splits the connection id of a tagged identity at the end of the tag.
+func splitTag(id *wire.MessageID) (tag, rest string) {
+	rest = "-" + id.Untagged().ProducerID.ConnectionID
+	return strings.TrimSuffix(id.ProducerID.ConnectionID, rest), rest
+}
+
+// migratedID is id.Tagged(route) with the migratedMark.
+func migratedID(id *wire.MessageID, route string) *wire.MessageID {
+	id = id.Tagged(route)
+	tag, rest := splitTag(id)
+	id.ProducerID.ConnectionID = tag + migratedMark + rest
+	return id
+}
+
+// mayBeShared reports whether another message may have the untagged identity. Quorate tags a copy, and an id that
+// belongs to another connection. Earlier releases used the id that a sender chose as the identity.
+func mayBeShared(id *wire.MessageID) bool {
+	if id.Untagged() == id {
+		return id.ProducerSequenceID == 0 && id.TextView != ""
+	}
+	tag, _ := splitTag(id)
+	return !strings.HasSuffix(tag, migratedMark)
 }
 
 // renewIdentity gives a message a new identity and keeps its JMSMessageID.
@@ -111,14 +138,14 @@ func (w *writer) renewIdentity(m *wire.Message) {
 // message, and would therefore discard it. An ActiveMQ queue forgets a message that a bridge or a
 // migration has consumed. An ActiveMQ topic does not, and neither does Quorate.
 func (w *writer) mayBeDuplicate(m *wire.Message) bool {
+	if w.subscribed || mayBeShared(m.MessageID) { // an earlier run may have sent another message with this identity
+		return true
+	}
 	bridged, tagged := pathContains(m.BrokerPath, w.conn), m.MessageID.Untagged() != m.MessageID
 	if len(w.copies) > 0 && (bridged || tagged || w.unmarked) { // the queues that receive copies had the message and may still have its identity
 		return true
 	}
-	if w.queue != nil {
-		return w.unmarked && !tagged || len(m.BrokerPath) > 0 // a bridge may forward it again, to a broker that remembers it
-	}
-	return w.subscribed && (bridged || w.unmarked || tagged)
+	return w.queue != nil && (w.unmarked && !tagged || len(m.BrokerPath) > 0) // a bridge may forward it again, to a broker that remembers it
 }
 
 // pathContains reports whether a broker path contains the broker of a connection.

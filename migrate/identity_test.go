@@ -248,3 +248,50 @@ func TestRollbackNoticesAReturnedMessage(t *testing.T) {
 		})
 	}
 }
+
+// ActiveMQ discards a message whose identity an earlier run has sent.
+func TestIDReusedAcrossRollbacks(t *testing.T) {
+	for _, place := range []*wire.Destination{queue("q"), topic("t")} {
+		from, to, o := startBrokers(t)
+		o.To = to.asActiveMQ("new")
+		from.pending("c", "s", "t")
+		first := text(place, "first")
+		from.send(first)
+		move(t, o)
+		id, info := first.MessageID, &wire.ConsumerInfo{Destination: place, SubscriptionName: "s"}
+		if place.Kind == wire.TypeQueue {
+			id, info.SubscriptionName = id.Tagged("another connection"), "" // as the broker does for an application
+		}
+		from.sendWithID(text(place, "second"), id)
+		move(t, o)
+		if got := to.consumeAll(to.client("c"), info); len(got) != 2 || messageKey(got[0]) == messageKey(got[1]) {
+			t.Errorf("%s has the identities %q", place.Name, joinKeys(got, messageKey))
+		}
+	}
+}
+
+// The record of an interrupted run does not prove the arrival of another message with the same id.
+func TestIDReusedAfterInterruption(t *testing.T) {
+	for _, asActiveMQ := range []bool{false, true} {
+		from, to, o := startBrokers(t)
+		o.asActiveMQ = asActiveMQ
+		from.pending("c", "s", "t")
+		first := text(topic("t"), "first")
+		from.send(first)
+		if !runUntilKilled(t, o, "committed", 1) {
+			t.Fatal("the run was not interrupted")
+		}
+		from.sendWithID(text(topic("t"), "second"), first.MessageID)
+		move(t, o)
+		to.expectPending("c", "s", "t", "first", "second")
+	}
+}
+
+func (s *testBroker) sendWithID(m *wire.Message, id *wire.MessageID) {
+	s.t.Helper()
+	conn := s.client("")
+	conn.assignID(m).MessageID = id
+	if err := conn.Ask(testContext(s.t), m); err != nil {
+		s.t.Fatal(err)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"time"
@@ -31,6 +32,8 @@ type record struct {
 	matched  bool              // the old broker still had the batch's branch or one of its messages
 	keys     []string          // the old broker's key of each published message, whose identity may have been renewed
 	copies   *record           // lists the copies that the new broker made of the batch; nil if it made none
+
+	checksums string // the end of ids after checksumPrefix; set by readRecord
 }
 
 // message encodes the record as a message. The message has no timestamp, because a
@@ -51,6 +54,29 @@ func joinKeys(all []*wire.MessageDispatch, key func(*wire.MessageDispatch) strin
 	return ids.String()
 }
 
+// checksumPrefix starts the last line of a subscription's record, which has a checksum for each message. That line is
+// no message key, so earlier releases ignore it.
+const checksumPrefix = "checksums"
+
+// checksum distinguishes messages that have the same key. The result begins with a space.
+func checksum(d *wire.MessageDispatch) string {
+	return fmt.Sprintf(" %08x", crc32.Update(crc32.ChecksumIEEE([]byte(messageKey(d))), crc32.IEEETable, d.Message.Content))
+}
+
+func checksumLine(all []*wire.MessageDispatch) string {
+	line := []byte(checksumPrefix)
+	for _, d := range all {
+		line = append(line, checksum(d)...)
+	}
+	return string(line) + "\n"
+}
+
+// proves reports whether a record that lists the key of d stands for d, and not for another message with that key.
+// The records of earlier releases have no checksums.
+func (r *record) proves(d *wire.MessageDispatch) bool {
+	return r.checksums == "" || strings.Contains(r.checksums, checksum(d))
+}
+
 func readRecord(m *wire.Message) (*record, error) {
 	r := &record{name: m.CorrelationID, id: m.MessageID}
 	ids, err := wire.DecodeText(m.Content)
@@ -58,6 +84,7 @@ func readRecord(m *wire.Message) (*record, error) {
 		return nil, fmt.Errorf("decode a record in %s: %w", Records, err)
 	}
 	r.ids = string(ids)
+	_, r.checksums, _ = strings.Cut(r.ids, "\n"+checksumPrefix)
 	properties, err := wire.DecodeMap(m.Properties)
 	if err != nil {
 		return nil, fmt.Errorf("decode a record in %s: %w", Records, err)

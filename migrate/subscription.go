@@ -218,7 +218,7 @@ func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writ
 			if rec != nil {
 				rec.matched = true
 			}
-			return rec != nil
+			return rec != nil && rec.proves(d)
 		})
 		if err := m.copyBatch(ctx, s, r, w, b, fresh); err != nil {
 			return err
@@ -233,7 +233,7 @@ func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *
 		return err
 	}
 	m.lastBatch = len(fresh)
-	sent := &record{name: newBatchName(), from: r.conn.String(), place: s.place(), messages: len(fresh), ids: joinKeys(fresh, copyKey)}
+	sent := &record{name: newBatchName(), from: r.conn.String(), place: s.place(), messages: len(fresh), ids: joinKeys(fresh, copyKey) + checksumLine(fresh)}
 	if len(fresh) > 0 {
 		if err := w.write(ctx, fresh, sent); err != nil {
 			return err

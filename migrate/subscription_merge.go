@@ -214,6 +214,7 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 	b, g := &batch{}, newMerger(streams)
 	sent := &record{name: newBatchName(), from: m.from.String(), place: place}
 	var lines strings.Builder
+	var originals []*wire.MessageDispatch
 	for exhausted := false; !exhausted && !b.full(); {
 		d, leading := g.next()
 		if d == nil {
@@ -247,7 +248,7 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 			s.addReceipts(entry, sent)
 		}
 		lines.WriteString(recordLines(entry))
-		sent.keys = append(sent.keys, key)
+		sent.keys, originals = append(sent.keys, key), append(originals, d)
 		if repeated := w.published.add(&wire.Destination{}, entry.Message); repeated || extra != nil {
 			// A subscription may have this identity from an earlier batch. ActiveMQ would then
 			// discard the message as a duplicate, also for the receivers.
@@ -256,7 +257,7 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 		b.add(entry)
 		exhausted = g.advance(leading)
 	}
-	sent.messages, sent.ids = len(b.messages), lines.String()+receiverLines(streams)
+	sent.messages, sent.ids = len(b.messages), lines.String()+receiverLines(streams)+checksumLine(originals)
 	return m.deliver(ctx, w, streams, b, sent)
 }
 

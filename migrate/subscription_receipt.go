@@ -46,7 +46,9 @@ func (s *stream) addReceipts(d *wire.MessageDispatch, r *record) {
 func (s *stream) needs(d *wire.MessageDispatch) bool {
 	receipts := s.receipts[messageKey(d)]
 	return slices.ContainsFunc(topicsOf(d), func(topic string) bool {
-		return !slices.ContainsFunc(receipts, func(r receipt) bool { return r.topic == topic || r.topic == "" })
+		return !slices.ContainsFunc(receipts, func(r receipt) bool {
+			return (r.topic == topic || r.topic == "") && (!r.restored || r.record.proves(d))
+		})
 	})
 }
 
