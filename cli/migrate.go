@@ -79,11 +79,11 @@ If the target is an ActiveMQ:
 	f.BoolVar(&m.dryRun, "dry-run", false, "only list the contents of the source broker")
 	f.BoolVar(&m.allowCopies, "allow-copies", false, "move messages to an ActiveMQ even if it then delivers them to additional subscriptions or queues")
 	f.BoolVar(&m.asJSON, "json", false, "print the result as JSON, and progress to standard error")
-	f.BoolVarP(&m.from.quiet, "quiet", "q", false, "print only the result, without progress")
+	f.BoolVarP(&m.from.quiet, "quiet", "q", false, "print no progress, and print warnings to standard error")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		m.from.url = args[0]
 		m.from.out = c.OutOrStdout()
-		if m.asJSON {
+		if m.asJSON || m.from.quiet {
 			m.from.out = c.ErrOrStderr()
 		}
 		m.from.paint = paintFor(m.from.out)
@@ -121,7 +121,7 @@ func (m *migration) run(ctx context.Context, out io.Writer) error {
 		return exit(130)
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nmoved %s; run the same command again to continue", err, plural(m.sum(), "message"))
+		return fmt.Errorf("%w\nmoved at least %s; run the same command again to continue", err, plural(m.sum(), "message"))
 	}
 	return m.printResult(out, left, time.Since(began))
 }
@@ -143,9 +143,7 @@ func (m *migration) printPlan(p *migrate.Plan) {
 // options converts the flags to the options of package migrate.
 func (m *migration) options(ctx context.Context) (migrate.Options, error) {
 	o := migrate.Options{Takes: m.matches, Moved: m.count, AllowCopies: m.allowCopies, CountSubscriptions: m.dryRun, Say: func(text string) {
-		if !m.from.quiet {
-			m.from.println(m.from.paint.colour(yellow, withTrustHint(text)))
-		}
+		m.from.println(m.from.paint.colour(yellow, withTrustHint(text)))
 	}}
 	if len(m.queues)+len(m.exclude) == 0 {
 		o.Takes = nil

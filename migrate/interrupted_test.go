@@ -247,6 +247,30 @@ func TestCancelReleasesBatch(t *testing.T) {
 	}
 }
 
+// A run that is cancelled during a commit counts the batch, because no later run finds it.
+func TestCancelCountsLastBatch(t *testing.T) {
+	for _, c := range []struct {
+		place      *wire.Destination
+		asActiveMQ bool
+	}{{queue("q"), false}, {topic("t"), false}, {topic("t"), true}} {
+		from, _, o := startBrokers(t)
+		from.pending("c", "s", "t")
+		from.fill(c.place, 1)
+		ctx, cancel := context.WithCancel(testContext(t))
+		moved := 0
+		o.asActiveMQ, o.Moved = c.asActiveMQ, func(_ string, messages, _ int) { moved += messages }
+		o.interrupt = func(step string) error {
+			if step == "sent" {
+				cancel()
+			}
+			return nil
+		}
+		if _, err := Run(ctx, o); !errors.Is(err, context.Canceled) || moved != 1 {
+			t.Errorf("%s: Run counted %d messages and returned %v", c.place.Name, moved, err)
+		}
+	}
+}
+
 func TestCancelBeforeReconnectReleasesBatch(t *testing.T) {
 	from, to, o := startBrokers(t)
 	from.fill(queue("q"), 10)

@@ -179,6 +179,21 @@ func Run(ctx context.Context, o Options) (_ *Plan, err error) {
 	}
 }
 
+// withBatchGrace returns a context for the last steps of a batch, which ends a few seconds after ctx. A commit that
+// is cancelled can still succeed, and no run would count its messages.
+func withBatchGrace(ctx context.Context) (context.Context, func()) {
+	const grace = 5 * time.Second
+	late, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		_ = sleep.For(late, grace) // an error means that the batch is finished
+		cancel()
+	})
+	return late, func() {
+		stop()
+		cancel()
+	}
+}
+
 // cleanUp commits or rolls back the last batch after the command was cancelled, so that the batch's
 // messages are available at one of the brokers. If cleanUp fails, the next run commits or rolls
 // back the batch.

@@ -115,6 +115,8 @@ func (m *mover) moveBatch(ctx context.Context, r *consumer, w *writer, b *batch)
 	for _, d := range b.messages {
 		m.history.markMoved(w.queue, d.Message)
 	}
+	ctx, done := withBatchGrace(ctx)
+	defer done()
 	if err := m.afterStep("sent"); err != nil {
 		return err
 	}

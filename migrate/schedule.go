@@ -417,6 +417,8 @@ func (m *mover) removeJob(ctx context.Context, id string) (err error) {
 // scheduleBatch schedules the jobs at the new broker, the earliest first, and removes them from the
 // staging queue.
 func (m *mover) scheduleBatch(ctx context.Context, r *consumer, b *batch, jobs []*job) error {
+	ctx, done := withBatchGrace(ctx)
+	defer done()
 	if !m.to.isQuorate() || m.opt.asActiveMQ {
 		return m.scheduleEach(ctx, r, b, jobs)
 	}

@@ -240,6 +240,8 @@ func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *
 		}
 	}
 	m.confirmed += len(b.messages)
+	ctx, done := withBatchGrace(ctx)
+	defer done()
 	if err := m.afterStep("sent"); err != nil {
 		return err
 	}

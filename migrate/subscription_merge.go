@@ -294,6 +294,8 @@ func (m *mover) deliver(ctx context.Context, w *writer, streams []*stream, b *ba
 			return err
 		}
 	}
+	ctx, done := withBatchGrace(ctx)
+	defer done()
 	if err := m.afterStep("sent"); err != nil {
 		return err
 	}
