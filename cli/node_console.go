@@ -40,6 +40,9 @@ SIGHUP reopens the log file. If the node has no log file or runs in a terminal, 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, report, err := s.load(args)
 		if err != nil {
+			if located, unknown := s.locate(args); unknown == nil {
+				logExit(located, err)
+			}
 			return err
 		}
 		world := world
@@ -49,11 +52,24 @@ SIGHUP reopens the log file. If the node has no log file or runs in a terminal, 
 		}
 		err = runNode(c.Context(), world, cfg, report)
 		if errors.Is(err, node.ErrAgain) {
-			return daemon.Reexec()
+			err = daemon.Reexec()
 		}
+		logExit(cfg, err)
 		return err
 	}
 	return c
+}
+
+// logExit adds the error that ends a node to the configured log file, which standard error does not reach.
+func logExit(cfg *config.Config, cause error) {
+	_, running := errors.AsType[*daemon.RunningError](cause) // the file belongs to the running node
+	if cause == nil || running || cfg.Log.File == "" {
+		return
+	}
+	if log, closeLog, err := logline.Open(cfg.Log.Format, "error", cfg.Log.File); err == nil {
+		defer closeLog()
+		log.Error("The node exits", logline.ComponentKey, "quorate.node", "error", cause)
+	}
 }
 
 // runNode runs a node until it is stopped or fails.
@@ -85,6 +101,12 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 		return fmt.Errorf("log: %w", err)
 	}
 	defer closeLog()
+	if err := checkStoreKept(cfg); err != nil {
+		return err
+	}
+	if err := recordSingleStore(cfg); err != nil { // a node must start on a full disk
+		log.Warn("Cannot record the store directory", "error", err)
+	}
 	configLog := log.With(logline.ComponentKey, "quorate.config")
 	for _, f := range report.Warnings() {
 		configLog.Warn(report.Text(f))

@@ -186,3 +186,50 @@ func TestLiveNode(t *testing.T) {
 		}
 	})
 }
+
+func TestGrowingNodeKeepsItsStore(t *testing.T) {
+	ports, err := proc.Ports(3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var peers []string
+	for _, port := range ports {
+		peers = append(peers, "127.0.0.1:"+strconv.Itoa(port))
+	}
+	data, old := t.TempDir(), filepath.Join(t.TempDir(), "old")
+	must(t, "start", "--wait", "2m", "--data", data, "--store", old, "--stomp", "127.0.0.1:0")
+	defer quorate(t, "stop", "--data", data) // in case the test fails early
+	grown := func(args ...string) []string {
+		return append(args, "--data", data, "--store", filepath.Join(data, "new"), "--stomp", "127.0.0.1:0", "--peers", strings.Join(peers, ","), "--bind", peers[0])
+	}
+	refused := func(store string, args ...string) {
+		t.Helper()
+		if out, errs, code := quorate(t, grown(args...)...); code != 1 || !strings.Contains(out+errs, "has a store in "+store) {
+			t.Fatalf("%s: exit code %d: %s%s", args, code, out, errs)
+		}
+	}
+	refused(old, "start", "--dry-run") // restart runs this check before it stops the node
+	must(t, "stop", "--data", data)
+	refused(old, "start", "--wait", "2m")
+	must(t, append(grown("start", "--dry-run"), "--store", old)...)
+
+	unrecorded := filepath.Join(data, "kahadb")
+	if err := os.Rename(old, unrecorded); err != nil {
+		t.Fatal(err)
+	}
+	refused(unrecorded, "start", "--dry-run")
+	if err := os.Rename(unrecorded, unrecorded+".old"); err != nil {
+		t.Fatal(err)
+	}
+	must(t, grown("start", "--dry-run")...)
+}
+
+func TestLogFileHasStartError(t *testing.T) {
+	data := t.TempDir()
+	log := filepath.Join(data, "own.log")
+	out, _, code := quorate(t, "start", "--wait", "2m", "--data", data, "--log-file", log, "--store", filepath.Join(log, "store"), "--stomp", "127.0.0.1:0")
+	text, err := os.ReadFile(log)
+	if code != 1 || !strings.Contains(out, "log "+log) || !strings.Contains(string(text), "not a directory") {
+		t.Errorf("exit code %d: %s\nlog (%v): %s", code, out, err, text)
+	}
+}

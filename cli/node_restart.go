@@ -95,6 +95,9 @@ func checkStart(ctx context.Context, cfg *config.Config) error {
 	if _, err := node.Messaging(cfg); err != nil {
 		return err
 	}
+	if err := checkStoreKept(cfg); err != nil {
+		return err
+	}
 	if dir := filepath.Dir(cfg.Log.File); dir != cfg.DataDir { // a start creates the data directory
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 			return fmt.Errorf("log: %s is not a directory", dir)

@@ -247,7 +247,7 @@ func start(ctx context.Context, out io.Writer, cfg *config.Config, args []string
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
-	fmt.Fprintf(out, "starting node, process %d, log %s\n", cmd.Process.Pid, name)
+	fmt.Fprintf(out, "starting node, process %d, log %s\n", cmd.Process.Pid, cmp.Or(cfg.Log.File, name))
 	return awaitReady(ctx, out, cfg, ended, wait, func() { tail(out, name, before) })
 }
 

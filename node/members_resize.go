@@ -79,7 +79,8 @@ func (n *Node) whyAlone(st *replica.Status) string {
 	dir := n.cfg.Store.Dir
 	return fmt.Sprintf("this node and %s each have their own messages, but a cluster can start from only one store. "+
 		"This node has %d messages, in %s. If the other nodes are serving clients, or you want to keep one of their stores, set this store aside by running: "+
-		"quorate stop --data %s && mv %s %s; then start it as before. To keep this store, do the same on the other nodes instead",
+		"quorate stop --data %s && mv %s %s; then start it as before. To keep this store, do the same on the other nodes instead. "+
+		"To add the messages of a store that was set aside to the cluster, run: quorate store salvage DIR --after 0 --to URL",
 		strings.Join(names, " and "), n.store.Usage().Messages, dir, shellQuote(n.cfg.DataDir), shellQuote(dir), shellQuote(dir+".old"))
 }
 
