@@ -31,7 +31,7 @@ func printHandover(out io.Writer, h *console.Handover) {
 	if h.Discarded == 0 {
 		fmt.Fprintln(out, "discarded: nothing")
 	} else {
-		fmt.Fprintf(out, "discarded: %s (%s)\n", plural(int(h.Discarded), "non-persistent message"), printable(h.Reason))
+		fmt.Fprintf(out, "discarded: %s (%s)\n", plural(int(h.Discarded), "message"), printable(h.Reason))
 	}
 	for _, warning := range h.Warnings() {
 		fmt.Fprintln(out, "warning:", printable(warning))

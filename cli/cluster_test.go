@@ -101,3 +101,12 @@ func TestStatusShowsWhetherDamageIsRepaired(t *testing.T) {
 		}
 	}
 }
+
+// The backlog of a temporary queue or a non-durable subscription can be persistent.
+func TestDiscardedMessagesMayBePersistent(t *testing.T) {
+	var out strings.Builder
+	printHandover(&out, &console.Handover{Discarded: 2})
+	if !strings.Contains(out.String(), "discarded: 2 messages") {
+		t.Error(out.String())
+	}
+}

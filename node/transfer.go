@@ -189,7 +189,7 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 		}
 	} else if handedOver {
 		n.log.Warn("The transfer of leadership has failed after the clients were disconnected", "error", err, "discarded", report.Discarded)
-		err = fmt.Errorf("%w; the clients were disconnected and can reconnect, and %d non-persistent messages were discarded", err, report.Discarded)
+		err = fmt.Errorf("%w; the clients were disconnected and can reconnect, and %d messages were discarded", err, report.Discarded)
 	}
 	if request.byOperator && err != nil && !handedOver {
 		n.announcePreference() // after a handover, the next promotion does so
@@ -257,13 +257,7 @@ func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool
 		defer cancel()
 		run(ctx)
 	}
-	// A bridge or the expiry may wait for unreadable notes, whose repair may need this transfer. PrepareStop ends that wait.
-	stuck := time.AfterFunc(liveness.Timeout(exportTimeout), r.broker.PrepareStop)
-	r.networks.stop() // first, while their messages in flight can still be acknowledged
-	if r.stopExpiry != nil {
-		r.stopExpiry()
-	}
-	stuck.Stop()
+	r.stopBridgesAndExpiry() // first, while the messages in flight can still be acknowledged
 	if r.connectors != nil {
 		for _, c := range r.connectors.all {
 			c.server.Pause()
@@ -288,6 +282,16 @@ func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool
 		}
 	})
 	return report, excess, true
+}
+
+// stopBridgesAndExpiry stops the node's own clients of the broker. They may wait for unreadable notes, whose repair
+// may need this transfer. PrepareStop ends that wait.
+func (r *master) stopBridgesAndExpiry() {
+	defer time.AfterFunc(liveness.Timeout(exportTimeout), r.broker.PrepareStop).Stop()
+	r.networks.stop()
+	if r.stopExpiry != nil {
+		r.stopExpiry()
+	}
 }
 
 // beginHandover waits for the acknowledgements. A slow disk gets only a small handover to write.
@@ -341,7 +345,7 @@ func (n *Node) recordTransfer(report console.Handover) {
 		args = append(args, "reason", report.Reason)
 	}
 	if report.Discarded > 0 {
-		n.log.Warn("Planned transfer: non-persistent messages were discarded", args...)
+		n.log.Warn("Planned transfer: messages were discarded", args...)
 	} else {
 		n.log.Info("Planned transfer: no message was discarded", args...)
 	}

@@ -8,10 +8,15 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/store"
 )
 
 // A successor that cannot open its ports passes the messages on to the master after it.
@@ -86,4 +91,55 @@ func TestSuccessorThatStopsPassesTheMessagesOn(t *testing.T) {
 	expectTransfer(t, all[0].Transfer(t.Context(), all[1].name))
 	<-all[1].Done()
 	expectQueue([]*testNode{all[0], all[2]}, "/queue/a", "kept")
+}
+
+// An unreadableStore fails every read of stored messages.
+type unreadableStore struct{ *store.Store }
+
+func (unreadableStore) Load(store.QueueID, store.Pos, int, int) ([]store.Stored, error) {
+	return nil, store.ErrCorrupt
+}
+
+type idleOutlet struct{}
+
+func (idleOutlet) Deliver(*broker.Delivery) {}
+func (idleOutlet) Close(error)              {}
+
+func TestUnreadableNotesDoNotHoldUpATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		connect := func(b *broker.Broker) *broker.Conn {
+			c, err := b.Connect(broker.ConnInfo{ClientID: "c"}, idleOutlet{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return c
+		}
+		first := solo.Start(t, broker.Config{})
+		if err := connect(first.Broker).Note("c", "note", nil); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		first.Broker.Stop(broker.ErrUnknown)
+
+		r := &master{broker: broker.New(broker.Config{Store: unreadableStore{first.Store}})}
+		if err := r.broker.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		defer r.broker.Stop(broker.ErrUnknown)
+		c, ended := connect(r.broker), make(chan struct{})
+		r.stopExpiry = func() {
+			_, _ = c.Notes("c") // the expiry of a session waits here
+			close(ended)
+		}
+		began, limit := time.Now(), liveness.Timeout(exportTimeout)
+		go r.stopBridgesAndExpiry()
+		select {
+		case <-ended:
+			if waited := time.Since(began); waited < limit {
+				t.Errorf("the wait for the notes has ended after only %v", waited)
+			}
+		case <-time.After(2 * limit):
+			t.Error("the transfer still waits for the notes")
+		}
+	})
 }
