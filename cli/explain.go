@@ -114,7 +114,7 @@ func (x *explanation) print(out io.Writer, all bool) error {
 	fmt.Fprintf(&b, "read from    %s\n", file)
 	fmt.Fprintf(&b, "policy       %s\n", entryText(x.Policy, "none: the defaults apply"))
 	for _, o := range x.Others {
-		fmt.Fprintf(&b, "             %s also matches but does not apply: only the most specific entry applies, or the last of equally specific entries\n", entryText(o, ""))
+		fmt.Fprintf(&b, "             %s also matches but does not apply: only one entry applies, in ActiveMQ's order of precedence\n", entryText(o, ""))
 	}
 	if x.Redelivery.From != "" {
 		fmt.Fprintf(&b, "redelivery   %s\n", entryText(x.Redelivery, ""))

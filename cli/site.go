@@ -48,7 +48,7 @@ func printSite(out io.Writer, s *console.Site) error {
 	case s.Fetching:
 		state = "receiving a snapshot"
 	case s.Last == 0:
-		state = "the lag is unknown: the primary site has not responded since this node started"
+		state = "the lag is unknown: the primary site has not reported its position since this node started"
 	case s.Unknown || s.Problem != "":
 		state = fmt.Sprintf("the lag is unknown: the primary site does not respond. This node has all messages that were confirmed until %s (%v ago). "+
 			"Any later messages are missing", formatTime(time.Now().Add(-late)), late)

@@ -7,7 +7,7 @@ import (
 
 // Messaging configures how the broker handles messages. Resource limits are in Usage.
 type Messaging struct {
-	Policies      []Policy // in file order; only the most specific match applies
+	Policies      []Policy // in file order; only one match applies
 	DefaultPolicy *Policy  // applies if no policy matches; nil means the defaults
 
 	Redeliveries      []Redelivery // entries of the redeliveryPlugin, matched like the policies

@@ -47,6 +47,9 @@ func explain(cfg *config.Config, report *config.Report, c *broker.Config, d mess
 		if sizes["policy."+v.Name] {
 			s.Value, s.Default = asSize(s.Value), asSize(s.Default)
 		}
+		if v.Name == "enableAudit" && p.Entry.At != "" { // as in ActiveMQ, any entry turns it on
+			s.Default = "true"
+		}
 		x.Settings = append(x.Settings, s)
 	}
 	for _, w := range c.Virtual.Explain(d) {

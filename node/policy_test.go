@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/message"
 )
 
@@ -168,5 +169,15 @@ func TestBadSelector(t *testing.T) {
 	_, err := Messaging(load(t, "testdata/selector.xml"))
 	if err == nil || !strings.HasPrefix(err.Error(), `selector.xml:8: refused: <filteredDestination queue="b">: selector "colour =": offset 8`) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// The default of enableAudit depends on whether an entry applies.
+func TestExplainedDefaultOfAudit(t *testing.T) {
+	for file, want := range map[string]string{"testdata/messaging.xml": "true", "": "false"} {
+		x, err := Explain(load(t, file), new(config.Report), message.Destination{Kind: message.Queue, Name: "orders.eu"})
+		if err != nil || !slices.Contains(x.Settings, console.ExplainedSetting{Name: "enableAudit", Value: want, Default: want}) {
+			t.Errorf("%q: %v, %v", file, x.Settings, err)
+		}
 	}
 }

@@ -40,7 +40,11 @@ func (o *outage) observe(n *Node, st *replica.Status) {
 		o.began, o.timer = time.Now(), time.NewTimer(outageWarnDelay)
 	case !o.logged && time.Since(o.began) >= outageWarnDelay:
 		o.logged = true
-		n.log.Warn("There is no master, so clients cannot connect: " + n.whyNoMaster(st))
+		if st.Failed != nil || st.Refused != "" { // the other nodes may have a master
+			n.log.Warn("This node cannot serve clients: " + n.whyNoMaster(st))
+		} else {
+			n.log.Warn("There is no master, so clients cannot connect: " + n.whyNoMaster(st))
+		}
 	}
 }
 

@@ -11,8 +11,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
+	"github.com/quorate/quorate/store"
 )
 
 // write creates files and their parent directories. Each file contains its own base name.
@@ -108,5 +111,28 @@ func TestRecoverWithoutExchange(t *testing.T) {
 	}
 	if got, want := files(t, dir), "IDENTITY=IDENTITY log/1=1 store/2=2"; got != want {
 		t.Errorf("got %s\nwant %s", got, want)
+	}
+}
+
+func TestBrokersOwnRecordsAreNoBacklog(t *testing.T) {
+	s := solo.Start(t, broker.Config{})
+	s.Broker.Stop(broker.ErrUnknown)
+	apply := func(b *store.Batch) {
+		done := make(chan error, 1)
+		s.Store.Propose(b, func(_ store.Result, err error) { done <- err })
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, client := range map[string]string{"own": "", "durable": "c"} {
+		var create, send store.Batch
+		create.CreateQueue(store.KindSubscription, name, &store.Subscription{Client: client, Name: name, Topic: "t"})
+		apply(&create)
+		q, _ := s.Store.Lookup(store.KindSubscription, name)
+		send.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: q.ID}}, Header: []byte("h")})
+		apply(&send)
+	}
+	if got := backlogs(s.Store); len(got) != 1 || got[0].Name != "durable" {
+		t.Errorf("got %+v", got)
 	}
 }

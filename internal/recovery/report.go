@@ -19,7 +19,7 @@ import (
 type Report struct {
 	Stores   []*Store   `json:"stores"`
 	Best     string     `json:"best"`               // directory of the chosen store
-	Messages uint64     `json:"messages"`           // pending messages in the best store, including scheduled messages
+	Messages uint64     `json:"messages"`           // pending messages of the best store's queues and durable subscriptions
 	Newest   *time.Time `json:"newest,omitempty"`   // when the newest pending message was sent
 	Nodes    int        `json:"nodes"`              // size of the former cluster
 	Missing  []string   `json:"missing"`            // nodes for which no intact store was given
@@ -87,7 +87,9 @@ func newReport(disk FS, best *Store, fresh string, all []*Store) (r *Report, err
 	if err := replica.Replay(log, s, log.LastIndex()); err != nil {
 		return nil, err
 	}
-	r.Messages = uint64(s.Usage().Messages)
+	for _, q := range backlogs(s) {
+		r.Messages += q.Depth
+	}
 	if r.Newest, err = newest(s); err != nil {
 		return nil, err
 	}
@@ -114,13 +116,18 @@ func (r *Report) findMissing(t *seat.Table, all []*Store) {
 	r.Complete = len(r.Missing) < t.Replicas/2+1 && !r.GivenUp && !r.Diverged
 }
 
+// backlogs returns the queues and durable subscriptions that have pending messages. A subscription without a client id
+// holds the broker's own records.
+func backlogs(s *store.Store) []store.QueueInfo {
+	return slices.DeleteFunc(s.Queues(), func(q store.QueueInfo) bool {
+		return q.Depth == 0 || q.Subscription != nil && q.Subscription.Client == ""
+	})
+}
+
 // newest returns when the newest pending message was sent, or nil if there is none.
 func newest(s *store.Store) (*time.Time, error) {
 	var last int64
-	for _, q := range s.Queues() {
-		if q.Depth == 0 {
-			continue
-		}
+	for _, q := range backlogs(s) {
 		for lane := range store.Lanes {
 			found, err := s.Load(q.ID, store.Pos{Lane: store.Lane(lane), Seq: q.Last - 1}, 1, 1)
 			if err != nil {
