@@ -100,6 +100,7 @@ service: {annotations: {a: 1}}, persistence: {storageClass: "1"}, usersSecret: "
 	before := pods.run()
 
 	upgrade.run("persistence.size=20480Mi")
+	upgrade.expect(1, "would have no quorum", "replicas=1")
 	upgrade.expect(1, "cannot shrink", "persistence.size=20G")
 	upgrade.expect(1, "cannot change their class", "persistence.storageClass=other")
 	refusal := upgrade.expect(1, "kubectl", "persistence.size=1Ti")

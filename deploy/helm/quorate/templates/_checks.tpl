@@ -20,6 +20,9 @@ These checks and values.schema.json refuse such values first.
 {{- end }}
 {{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- if and (eq (int $.Values.replicas) 1) (gt (int .spec.replicas) 1) }}
+{{- fail (printf "replicas: %s has %d pods, and one pod would have no quorum: use 3 or 5. To undo an unfinished resize from one pod, scale the StatefulSet to 1 first" $name (int .spec.replicas)) }}
+{{- end }}
 {{- /* The chart of 0.3 listed a replaced variable twice. A patch that removes one entry removes both. */}}
 {{- if not (hasKey (.metadata.annotations | default dict) "quorate/unique-env") }}
 {{- $names := list }}
