@@ -20,7 +20,7 @@
     <policyMap>
       <policyEntries>
 
-        <!-- Only the most specific entry applies: orders.eu inherits nothing from this entry. -->
+        <!-- Only one entry applies: orders.eu inherits nothing from this entry. -->
         <policyEntry queue=">" gcInactiveDestinations="true" inactiveTimeoutBeforeGC="3600000"/>
 
         <!-- Delivery by priority and in strict order. Each queue has its own dead letter queue, such as DLQ.orders.eu. -->

@@ -49,7 +49,7 @@ export function policySection(destination) {
   function draw(x) {
     update(entry, el("span", {}, x.policy.from ? entryText(x.policy) : "no entry matches, so the defaults apply"));
     update(notes, ...[
-      ...(x.otherPolicies ?? []).map((o) => `Also matches, but does not apply: ${entryText(o)}. Only the most specific entry applies.`),
+      ...(x.otherPolicies ?? []).map((o) => `Also matches, but does not apply: ${entryText(o)}. Only one entry applies.`),
       ...(x.redeliveryPolicy.from ? [`Redelivery policy: ${entryText(x.redeliveryPolicy)}`] : []),
       ...(x.routing ?? []).map((r) => ["Routing:", r.verb, r.other, r.when, r.from && `(${r.from})`].filter(Boolean).join(" ")),
     ].map((text) => el("li", {}, text)));
