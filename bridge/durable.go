@@ -93,8 +93,8 @@ func (t *table) restore(s *wire.ConsumerInfo) *demand {
 	d.misnamed = !strings.HasSuffix(s.SubscriptionName, "_"+s.Destination.Name)
 	stored, current := markOf(s.SubscriptionName, s.Destination.Name), t.markOfNew(*s.Destination)
 	d.created, d.adopted = stored.scope, current.otherCluster(stored)
-	d.superseded = d.adopted || stored.scope != current.scope
-	d.relisted = stored.scope != scope{} && stored.lists != current.lists
+	d.superseded = d.adopted || t.scoped && stored.scope != current.scope
+	d.relisted = t.scoped && stored.scope != scope{} && stored.lists != current.lists
 	d.replaced = d.misnamed
 	return d
 }

@@ -179,3 +179,30 @@ func TestOwedMessagesKeepTheirOrderInAReplacement(t *testing.T) {
 		l.source.expectDeadLetters(old)
 	})
 }
+
+// anyDemand reports whether a demand of the last flow of the first bridge passes a test.
+func (s *testBroker) anyDemand(test func(*demand) bool) bool {
+	f := s.network.near.registry.all()[0].lastFlow()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(f.mu.demands.each()), test)
+}
+
+// A master of release 0.3 would delete the subscription with its prepared sends.
+func TestScopeSurvivesAnEarlierMaster(t *testing.T) {
+	t.Parallel()
+	l := link{start(t, "source"), start(t, "target"), true}
+	sub, oneLevel := l.target.resume("ann", "t.>"), func(t *Terms) { t.Included = topics("t.*") }
+	l.up(oneLevel)
+	l.source.awaitBridgeTopics("t.>")
+	l.down()
+	l.source.cluster.Store(new("")) // as in 0.3
+	l.source.sendNames("t.never.listed", "t.a")
+	l.up(oneLevel)
+	l.target.receive(sub, "t.a")
+	if !l.target.anyDemand(func(d *demand) bool { return d.restored && d.needed }) {
+		t.Error("the bridge replaces the subscription")
+	}
+	l.down()
+	l.source.expectDeadLetters(Durable{})
+}
