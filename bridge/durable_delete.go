@@ -76,7 +76,7 @@ func (f *flow) scheduleProbe(d *demand) {
 	}
 	d.scheduled = true
 	topic := destination(d.info.Destination)
-	time.AfterFunc(probeInterval, func() {
+	time.AfterFunc(max(probeInterval, d.delay), func() {
 		held := f.awaitsConnector(d, topic) // locks other flows
 		f.update(d, func() {
 			if held && !d.held {
@@ -134,7 +134,9 @@ func (f *flow) delete(d *demand) {
 			return
 		}
 		if d.phase, d.drained = closed, false; err != nil {
-			f.pause(d, err)
+			// Only the next probe waits. During a pause, the successors would overtake the remaining messages.
+			f.reportProblemLocked(destination(d.info.Destination).String() + ": " + err.Error())
+			d.delay = nextDelay(d.delay)
 		} else {
 			d.exists, d.restored = false, false
 		}

@@ -208,6 +208,9 @@ func TestPreparedSendSurvivesAReplacedSubscription(t *testing.T) {
 				all := a.durables()
 				return len(all) == 1 && all[0].Topic == "news.>" || strings.Contains(a.network.Bridges()[0].Trouble, "cannot be delivered yet")
 			})
+			if a.anyDemand(func(d *demand) bool { return d.paused }) {
+				t.Error("the old subscription pauses, so later messages overtake the committed one")
+			}
 			ask(step(wire.CommitTwoPhase))
 			a.awaitBridgeTopics("news.>")
 			a.send(a.client(), "/topic/news.x", "later")
