@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -71,7 +72,8 @@ func truncateAttr(a slog.Attr) slog.Attr {
 	case slog.KindGroup:
 		a.Value = slog.GroupValue(truncateAttrs(a.Value.Group())...)
 	case slog.KindString, slog.KindAny:
-		if text := a.Value.String(); len(text) > limits.LogValue && a.Key != stackKey {
+		_, address := a.Value.Any().(net.Addr) // JSON would print its fields
+		if text := a.Value.String(); address || len(text) > limits.LogValue && a.Key != stackKey {
 			a.Value = slog.StringValue(truncate(text, limits.LogValue))
 		}
 	}

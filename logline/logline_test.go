@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"log/slog"
+	"net"
 	"regexp"
 	"strings"
 	"testing"
@@ -107,5 +108,13 @@ func TestTable(t *testing.T) {
 			t.Errorf("%q: duplicate line, empty When, or not an ActiveMQ component", l.Format)
 		}
 		seen[key] = true
+	}
+}
+
+func TestAddressIsTextInJSON(t *testing.T) {
+	var b bytes.Buffer
+	slog.New(New(&b, "json", slog.LevelInfo)).Info("closed", "remote", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9})
+	if !strings.Contains(b.String(), `"remote":"127.0.0.1:9"`) {
+		t.Error(b.String())
 	}
 }
