@@ -72,24 +72,18 @@ func userSource(c Checker) string {
 }
 
 // userHome identifies the set of users in which a name stands for one person. Unlike userSource, it omits what may
-// differ between nodes: the addresses of a directory, and the location of a file outside the configuration directory.
+// differ between nodes: the addresses of a directory, and every part of a path that depends on the installation.
 // The result is empty for a module that never looks up a recorded name.
 func userHome(c Checker) string {
-	var source string
 	switch c := c.(type) {
 	case *Files:
-		source = c.source
+		return shortHash(listModule + cmp.Or(c.home, filepath.Base(c.file)))
 	case *Certificates:
-		source = c.source
+		return shortHash(listModule + cmp.Or(c.home, filepath.Base(c.file)))
 	case *Directory:
 		return shortHash(externalModule + c.userBase())
-	default:
-		return ""
 	}
-	if source == "" || filepath.IsAbs(source) {
-		source = filepath.Base(c.name())
-	}
-	return shortHash(listModule + source)
+	return ""
 }
 
 // userBase returns the search base for users in a form that can be compared.

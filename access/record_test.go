@@ -188,11 +188,7 @@ func TestRefreshWithSeveralDirectories(t *testing.T) {
 }
 
 func TestReplaced(t *testing.T) {
-	file := func(source string) Module {
-		m := filesWith(t, source, "ann=pw", "")
-		m.Check.(*Files).source = source
-		return m
-	}
+	file := func(name string) Module { return configuredFile(t, "conf", name) }
 	directory := func(url, base string) Module {
 		return Module{Sufficient, &Directory{server: server{urls: []string{url}}, users: lookup{base: base}}}
 	}
@@ -217,6 +213,31 @@ func TestReplaced(t *testing.T) {
 		}
 		if g.Replaced(`{"user":"ann","modules":"L"}`) {
 			t.Errorf("%s: a record of release 0.3 counts as replaced", name)
+		}
+	}
+}
+
+// configuredFile returns the module of a login.config in dir. Its only user is ann.
+func configuredFile(t *testing.T, dir, users string, more ...Option) Module {
+	t.Helper()
+	c := Configured{Options: append(more, Option{Name: usersOption, Value: users}, Option{Name: groupsOption, Value: "groups"})}
+	f, _, err := c.files(Reading{Dir: dir, Decrypt: func(_, v string) (string, error) { return v, nil },
+		Read: func(string) ([]byte, error) { return []byte("ann=pw"), nil }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Module{Sufficient, f}
+}
+
+// The same login.config names the same users, however a node spells the path of its configuration.
+func TestPathOfTheConfigurationReplacesNoModule(t *testing.T) {
+	root := t.TempDir()
+	for users, more := range map[string][]Option{"../secrets/users": nil, "secrets/users": nil, "users": {{Name: "baseDir", Value: root + "/conf/secrets"}}} {
+		recorded := Modules{configuredFile(t, root+"/conf", users, more...)}.Login(&Attempt{User: "ann", Password: "pw"}).Record()
+		for _, dir := range []string{root + "/link", "conf", "."} {
+			if g := (&Guard{Login: Modules{configuredFile(t, dir, users, more...)}}); g.Replaced(recorded) || g.Resume(recorded) == nil {
+				t.Errorf("%s in %s: the user is refused", users, dir)
+			}
 		}
 	}
 }
