@@ -494,10 +494,13 @@ var errPermissionsPending = errors.New("the permissions have not been loaded fro
 
 // maySend returns an error if the owner of the job m may no longer send its occurrence due. It makes a refused
 // occurrence persistent. The default dead letter policy would otherwise destroy a stored job after a change of logins.
+// An endless job stays in the store, and its dead letters would fill it.
 func (s *jobSender) maySend(r *master, m, due *message.Message) error {
 	err := s.checkOwner(r, m, due)
 	if err != nil && KindOf(err) == KindSecurity {
-		due.Persistent = true
+		plan, _ := r.plan(m) // nil if the limit for repetitions has been lowered
+		endless := plan != nil && (plan.Repeat < 0 || plan.Cron != "")
+		due.Persistent = due.Persistent || !endless
 	}
 	return err
 }

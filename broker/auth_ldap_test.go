@@ -234,3 +234,25 @@ func TestJobsAfterAChangeOfLoginModules(t *testing.T) {
 		})
 	}
 }
+
+// A removed user's non-persistent heartbeat must not fill the store with dead letters.
+func TestRefusedRepetitionStaysNonPersistent(t *testing.T) {
+	var guard atomic.Pointer[access.Guard]
+	r, q := newRig(t, func(c *Config) { withPermissions(c); guard.Store(c.Access()); c.Access = guard.Load }), queueNamed("t.q")
+	repeated, once, sender := scheduledTo(q, "repeated"), scheduledTo(q, "once"), r.login("root")
+	repeated = repeated.With(propPeriod, int64(7200_000)).With(propRepeat, int64(-1))
+	repeated.Persistent, once.Persistent = false, false
+	sender.send(repeated, nil)
+	sender.send(once, nil)
+	r.until("the jobs are stored", func() bool { return r.b.Usage().Jobs == 2 })
+	guard.Store(guard.Load().WithoutPermissions())
+	jobs, err := r.b.Jobs(store.JobPos{}, 2)
+	for i := 0; err == nil && i < len(jobs); i++ {
+		err = r.b.Reschedule(t.Context(), jobs[i].ID, time.Now())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.until("the jobs have fired", func() bool { return r.b.Usage().Jobs == 1 })
+	r.wantBodies("ActiveMQ.DLQ", "once")
+}
