@@ -44,6 +44,16 @@ func (c *edgeLine) Durables() []store.Subscription { return callDurables.query(c
 func (c *edgeLine) OwnDurables() []store.Subscription { return callOwnDurables.query(c, none{}) }
 
 func (c *edgeLine) RemoveDurable(client, name string, done func(error)) {
+	e := c.ec.e
+	e.mu.Lock()
+	earlier := !e.sessions
+	e.mu.Unlock()
+	if earlier && c.info.Via != "" { // a bridge relies on checkDrained, which a master of 0.3 lacks
+		q := callRemoveDurable.request(c, [2]string{client, name})
+		q.done = done
+		e.finish(q, &answer{flags: relaywire.AnswerRefused, err: errorf(KindInUse, "unsubscribe", "the subscription of a bridge stays until the master runs this version")})
+		return
+	}
 	callRemoveDurable.run(c, [2]string{client, name}, done)
 }
 

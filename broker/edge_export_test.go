@@ -159,3 +159,10 @@ func (e *Edge) KnownGroups() (n int) {
 
 // GroupBytes returns the memory that the master counts for message groups.
 func (b *Broker) GroupBytes() int64 { return b.current().registry.resources.groupBytes.Load() }
+
+// AssumeEarlierMaster makes the edge treat its current master as one of release 0.3.
+func (e *Edge) AssumeEarlierMaster() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.sessions = false
+}

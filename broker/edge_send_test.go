@@ -581,3 +581,18 @@ func TestMigrationLeavesNoBlockedSend(t *testing.T) {
 		}
 	})
 }
+
+// A master of 0.3 would delete the subscription with its prepared sends.
+func TestBridgeDeletesNothingAtAnEarlierMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		for via, want := range map[string]broker.Kind{"": broker.KindNotFound, "other": broker.KindInUse} {
+			c, err := dial(t, k.a.Broker(), broker.ConnInfo{Via: via})
+			check(t, err)
+			k.a.AssumeEarlierMaster()
+			done := make(chan error, 1)
+			c.RemoveDurable("client", "name", func(err error) { done <- err })
+			wantKind(t, await(t, done), want)
+		}
+	})
+}
