@@ -146,7 +146,6 @@ func (g *Guard) NeedsPassword(withTLS bool) bool {
 type Certificates struct {
 	file     string
 	source   string            // see filePair
-	home     string            // see filePair
 	subjects map[string]string // by user, as written in the file
 	users    map[string]string // by subject
 	patterns []pattern

@@ -125,7 +125,7 @@ func (c *Configured) files(from Reading) (Checker, []Remark, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	files.source, files.home = f.source, f.home
+	files.source = f.source
 	return files, remarks, nil
 }
 
@@ -138,14 +138,13 @@ func (c *Configured) certificates(from Reading) (Checker, []Remark, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	certificates.source, certificates.home = f.source, f.home
+	certificates.source = f.source
 	return certificates, remarks, nil
 }
 
 // A filePair is a users file and a groups file.
 type filePair struct {
 	source string // the path of the users file without the directory of login.config, which may differ between nodes
-	home   string // the users file as login.config names it, if that is a plain path below its own directory
 	names  [2]string
 	data   [2][]byte
 	open   func(string) (string, error) // decrypts a value
@@ -160,8 +159,6 @@ func (c *Configured) readFilePair(from Reading, users, groups string) (f filePai
 	dir := from.Dir
 	if base, ok := c.Option("baseDir"); ok {
 		dir = base
-	} else if name, _ := c.Option(users); fs.ValidPath(name) && filepath.IsLocal(name) {
-		f.home = name
 	}
 	for i, option := range []string{users, groups} {
 		name, ok := c.Option(option)

@@ -205,7 +205,6 @@ func (g Guest) name() string { return guestModule }
 type Files struct {
 	file      string // path of the users file
 	source    string // see filePair
-	home      string // see filePair
 	passwords map[string]secret
 	decoy     decoy
 	groupsOf  map[string][]string

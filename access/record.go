@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -30,7 +29,6 @@ type record struct {
 
 	Sources []string       `json:"sources,omitempty"` // by module; see userSource. Earlier releases omit it.
 	Names   map[int]string `json:"names,omitempty"`   // by module, if a certificate has another name there than User
-	Homes   []string       `json:"homes,omitempty"`   // of the modules that accepted the login; see userHome. Earlier releases omit it.
 }
 
 // The classes of login modules.
@@ -68,30 +66,6 @@ func userSource(c Checker) string {
 	case *tokens:
 		text += fmt.Sprint(c.verifier.Issuer, c.verifier.Audiences)
 	}
-	return shortHash(text)
-}
-
-// userHome identifies the set of users in which a name stands for one person. Unlike userSource, it omits what may
-// differ between nodes: the addresses of a directory, and every part of a path that depends on the installation.
-// The result is empty for a module that never looks up a recorded name.
-func userHome(c Checker) string {
-	switch c := c.(type) {
-	case *Files:
-		return shortHash(listModule + cmp.Or(c.home, filepath.Base(c.file)))
-	case *Certificates:
-		return shortHash(listModule + cmp.Or(c.home, filepath.Base(c.file)))
-	case *Directory:
-		return shortHash(externalModule + c.userBase())
-	}
-	return ""
-}
-
-// userBase returns the search base for users in a form that can be compared.
-func (d *Directory) userBase() string {
-	return strings.ToLower(strings.ReplaceAll(d.users.base, " ", ""))
-}
-
-func shortHash(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:4])
 }
@@ -111,9 +85,6 @@ func (id *Identity) record() record {
 			}
 			if _, is := m.Check.(*Certificates); is && id.method.answers[i].user != id.User {
 				r.Names[i] = id.method.answers[i].user
-			}
-			if home := userHome(m.Check); home != "" {
-				r.Homes = append(r.Homes, home)
 			}
 			class = strings.ToUpper(class)
 		}
@@ -174,18 +145,6 @@ func (g *Guard) resume(r record) *Identity {
 		return l.Plain.resume(r)
 	}
 	return nil
-}
-
-// Replaced reports whether [Guard.Resume] would look up the user in text in another users file or below another LDAP
-// base than at the login. The user of that name there may be another person. Resume itself allows this, because it
-// also admits the clients of other nodes while a change reaches one node after another.
-func (g *Guard) Replaced(text string) bool {
-	r := parseRecord(text)
-	id := g.resume(r)
-	if id == nil || len(r.Homes) == 0 {
-		return false
-	}
-	return slices.ContainsFunc(id.record().Homes, func(home string) bool { return !slices.Contains(r.Homes, home) })
 }
 
 // Refresher returns a function that asks the LDAP servers for the current form of text, a result of
@@ -300,8 +259,9 @@ func (g *Guard) SharesModuleOf(id *Identity) bool {
 func shareUsers(a, b Checker) bool {
 	switch a := a.(type) {
 	case *Directory:
+		base := func(d *Directory) string { return strings.ToLower(strings.ReplaceAll(d.users.base, " ", "")) }
 		b, ok := b.(*Directory)
-		return ok && (strings.HasSuffix(a.userBase(), b.userBase()) || strings.HasSuffix(b.userBase(), a.userBase()))
+		return ok && (strings.HasSuffix(base(a), base(b)) || strings.HasSuffix(base(b), base(a)))
 	case *tokens:
 		b, ok := b.(*tokens)
 		return ok && a.verifier.Issuer == b.verifier.Issuer

@@ -492,20 +492,8 @@ func lookUpGroups(r *master, record string) *groupLookup {
 // errPermissionsPending postpones deferred work until the permissions are known.
 var errPermissionsPending = errors.New("the permissions have not been loaded from the LDAP server yet")
 
-// maySend returns an error if the owner of the job m may no longer send its occurrence due. It makes a refused
-// occurrence persistent. The default dead letter policy would otherwise destroy a stored job after a change of logins.
-// An endless job stays in the store, and its dead letters would fill it.
+// maySend returns an error if the owner of the job m may no longer send its occurrence due.
 func (s *jobSender) maySend(r *master, m, due *message.Message) error {
-	err := s.checkOwner(r, m, due)
-	if err != nil && KindOf(err) == KindSecurity {
-		plan, _ := r.plan(m) // nil if the limit for repetitions has been lowered
-		endless := plan != nil && (plan.Repeat < 0 || plan.Cron != "")
-		due.Persistent = due.Persistent || !endless
-	}
-	return err
-}
-
-func (s *jobSender) checkOwner(r *master, m, due *message.Message) error {
 	value, _ := m.Property(propOwner)
 	sender, _ := value.([]byte)
 	if record, ok := strings.CutPrefix(string(sender), byOperator); ok {
@@ -546,9 +534,6 @@ func (s *jobSender) checkOwner(r *master, m, due *message.Message) error {
 		s.conn = r.internalConn("") // the connection owns no resources, and ends with the term as master
 	}
 	if guard != s.guard || record != s.record {
-		if guard.Replaced(record) {
-			return errorf(KindSecurity, "", "The login module of user %s was replaced after the message was scheduled.", clip(name))
-		}
 		p := r.principalFor(record)
 		p.anyTopic = true
 		s.conn.principal.Store(p)
@@ -568,8 +553,7 @@ func (c *localConn) mayManage(right access.Right, m *message.Message) error {
 		return nil
 	}
 	if owner, ok := m.Property(propOwner); ok {
-		_, record := jobOwner(m)
-		if p := c.principal.Load(); p.user.Proven() && owner == p.user.User && !p.guard.Replaced(record) {
+		if user := c.principal.Load().user; user.Proven() && owner == user.User {
 			return nil
 		}
 	}

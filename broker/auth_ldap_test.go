@@ -15,7 +15,6 @@ import (
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/testkit/issuer"
 	"github.com/quorate/quorate/internal/testkit/slapd"
-	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
 
@@ -201,7 +200,7 @@ func TestJobsAfterAChangeOfLoginModules(t *testing.T) {
 		now        access.Modules
 		sent, dead []string
 	}{
-		"replaced":          {fileLogins(t, "partners"), nil, []string{"ann", "bob"}},
+		"a renamed file":    {fileLogins(t, "renamed"), []string{"ann", "bob"}, nil},
 		"LDAP is required":  {slices.Concat(staff, directory), []string{"ann"}, []string{"bob"}},
 		"the file suffices": {access.Modules{{Flag: access.Sufficient, Check: staff[0].Check}, directory[0]}, []string{"ann", "bob"}, nil},
 	} {
@@ -212,7 +211,6 @@ func TestJobsAfterAChangeOfLoginModules(t *testing.T) {
 			guard.Store(&access.Guard{Login: staff, Permissions: guard.Load().Permissions})
 			for i, user := range []string{"bob", "ann", "bob"} {
 				m := scheduledTo(q, user)
-				m.Persistent = i < 2 || c.dead == nil
 				r.connectAs(ConnInfo{ClientID: fmt.Sprint(i), User: user, Password: "pw"}).send(m, nil)
 			}
 			r.until("the jobs are stored", func() bool { return r.b.Usage().Jobs == 3 })
@@ -222,37 +220,10 @@ func TestJobsAfterAChangeOfLoginModules(t *testing.T) {
 				r.until("the job has fired", func() bool { return r.b.Usage().Jobs < before })
 				guard.Store(&access.Guard{Login: c.now, Permissions: guard.Load().Permissions})
 			}
-			owned := scheduledTo(q, "x")
-			owned.Properties = []message.Property{{Name: propOwner, Value: "ann"}, {Name: propOwner, Value: staff.Login(&access.Attempt{User: "ann", Password: "pw"}).Record()}}
-			if err := r.login("ann").c.impl.(*localConn).mayManage(access.Delete, owned); (err == nil) != slices.Contains(c.sent, "ann") {
-				t.Errorf("ann removes an earlier job of that name: %v", err)
-			}
 			r.wantBodies(q.Name, append([]string{"first", "bob"}, c.sent...)...)
 			if c.dead != nil {
 				r.wantBodies("ActiveMQ.DLQ", c.dead...)
 			}
 		})
 	}
-}
-
-// A removed user's non-persistent heartbeat must not fill the store with dead letters.
-func TestRefusedRepetitionStaysNonPersistent(t *testing.T) {
-	var guard atomic.Pointer[access.Guard]
-	r, q := newRig(t, func(c *Config) { withPermissions(c); guard.Store(c.Access()); c.Access = guard.Load }), queueNamed("t.q")
-	repeated, once, sender := scheduledTo(q, "repeated"), scheduledTo(q, "once"), r.login("root")
-	repeated = repeated.With(propPeriod, int64(7200_000)).With(propRepeat, int64(-1))
-	repeated.Persistent, once.Persistent = false, false
-	sender.send(repeated, nil)
-	sender.send(once, nil)
-	r.until("the jobs are stored", func() bool { return r.b.Usage().Jobs == 2 })
-	guard.Store(guard.Load().WithoutPermissions())
-	jobs, err := r.b.Jobs(store.JobPos{}, 2)
-	for i := 0; err == nil && i < len(jobs); i++ {
-		err = r.b.Reschedule(t.Context(), jobs[i].ID, time.Now())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.until("the jobs have fired", func() bool { return r.b.Usage().Jobs == 1 })
-	r.wantBodies("ActiveMQ.DLQ", "once")
 }

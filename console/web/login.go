@@ -196,7 +196,11 @@ func (k *cachedLogin) identify(id *access.Identity, inRealm bool) {
 
 // resume sets the user from a model.User.Record, and reports whether that user can still log in.
 func (k *cachedLogin) resume(record string) bool {
-	guard, text, inRealm := guardOf(record, k.guard, k.realm)
+	guard := k.guard
+	text, inRealm := strings.CutPrefix(record, ofRealm)
+	if inRealm {
+		guard = k.realm
+	}
 	if guard == nil || text == "" {
 		return false
 	}
@@ -212,14 +216,6 @@ func (k *cachedLogin) resume(record string) bool {
 // ofRealm starts the model.User.Record of a user of the console's realm.
 const ofRealm = "realm "
 
-// guardOf returns the guard that has the user of a model.User.Record, and the record in that guard's form.
-func guardOf(record string, guard, realm *access.Guard) (_ *access.Guard, text string, inRealm bool) {
-	if text, inRealm = strings.CutPrefix(record, ofRealm); inRealm {
-		guard = realm
-	}
-	return guard, text, inRealm
-}
-
 // recordedLogin returns the current permissions for a model.User.Record or the name of defaultAdmin, and reports
 // whether that user can still log in.
 func (s *Server) recordedLogin(record string) (cachedLogin, bool) {
@@ -234,7 +230,10 @@ func (s *Server) recordedLogin(record string) (cachedLogin, bool) {
 // Refresher is access.Guard.Refresher for a model.User.Record. guard has the broker's users and realm the
 // console's. Both may be nil.
 func Refresher(record string, guard, realm *access.Guard) func(context.Context) (string, error) {
-	guard, text, inRealm := guardOf(record, guard, realm)
+	text, inRealm := strings.CutPrefix(record, ofRealm)
+	if inRealm {
+		guard = realm
+	}
 	if guard == nil {
 		return nil
 	}

@@ -56,17 +56,6 @@ func TestRecordedUserNeedsACurrentRole(t *testing.T) {
 	if maySend(record, with("users"), with("admins"), nil) || maySend(ofRealm+record, with("admins"), with("monitor"), nil) {
 		t.Error("a user without the role may send")
 	}
-	inFile := func(name string) *access.Guard {
-		f, _, err := access.NewFiles(name, []byte("ann=pw"), "groups", []byte("operators=ann"), func(s string) (string, error) { return s, nil })
-		if err != nil {
-			t.Fatal(err)
-		}
-		return &access.Guard{Login: access.Modules{{Flag: access.Required, Check: f}}}
-	}
-	ofStaff := inFile("staff").Login.Login(&access.Attempt{User: "ann", Password: "pw"}).Record()
-	if !maySend(ofStaff, inFile("staff"), nil, nil) || maySend(ofStaff, inFile("partners"), nil, nil) {
-		t.Error("a job does not stay with the user of its own file")
-	}
 	only := func(path, role string) webaccess.Constraint {
 		return webaccess.Constraint{Paths: []webaccess.PathSpec{webaccess.PathSpec(path)}, Authenticate: true, Roles: []string{role}}
 	}

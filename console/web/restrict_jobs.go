@@ -25,9 +25,6 @@ func MaySend(cfg Config, record string) bool {
 	}
 	s := &Server{cfg: cfg.withDefaults()}
 	k, known := s.recordedLogin(user)
-	if guard, text, _ := guardOf(user, k.guard, k.realm); guard != nil && guard.Replaced(text) {
-		return false
-	}
 	if user == anonymous.Name {
 		k.user = s.withoutLogin(r)
 	}
