@@ -54,28 +54,38 @@ func (b *Broker) InBin() []Discard {
 		return nil
 	}
 	var all []Discard
-	for _, q := range r.cfg.Store.InBin() {
+	limit, newer := r.configuredBinLimit(), int64(0)
+	for _, q := range slices.Backward(r.cfg.Store.InBin()) {
+		keep, size := r.cfg.Bin.Keep, int64(q.Bytes)
+		if newer+size > limit { // see expiredBinEntries
+			keep = min(keep, binGrace)
+		}
+		if size <= limit {
+			newer += size
+		}
 		if q.Depth > 0 {
-			all = append(all, r.discard(&q))
+			all = append(all, discardOf(&q, keep))
 		}
 	}
+	slices.Reverse(all)
 	return all
 }
 
 // Discarded returns the bin entry with the given id, and reports whether it exists.
 func (b *Broker) Discarded(id uint64) (Discard, bool) {
-	r, q, err := b.lookupBinEntry("read bin entry", id)
-	if err != nil {
-		return Discard{}, false
+	for _, d := range b.InBin() { // the expiry depends on the newer entries
+		if d.ID == id {
+			return d, true
+		}
 	}
-	return r.discard(q), true
+	return Discard{}, false
 }
 
-func (r *master) discard(q *store.QueueInfo) Discard {
+func discardOf(q *store.QueueInfo, keep time.Duration) Discard {
 	at := time.UnixMilli(q.Binned.Wall)
 	d := Discard{
 		ID: uint64(q.ID), Destination: message.Destination{Kind: message.Queue, Name: q.Name}, How: q.Binned.How, User: q.Binned.User,
-		At: at, Until: at.Add(r.cfg.Bin.Keep), Messages: q.Depth, Bytes: q.Bytes,
+		At: at, Until: at.Add(keep), Messages: q.Depth, Bytes: q.Bytes,
 	}
 	if d.Durable = q.Subscription; d.Durable != nil {
 		d.Destination = message.Destination{Kind: message.Topic, Name: d.Durable.Topic}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/store"
 )
 
@@ -767,4 +768,30 @@ func TestRestoreRefusesTheNameOfASharedSubscription(t *testing.T) {
 	a.subscribe(Spec{Destination: topic, DurableName: "n", Group: SharedBy("app", true)})
 	_, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID)
 	wantKind(t, err, KindInUse)
+}
+
+func TestBinReportsAnEarlyExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const keep = 24 * time.Hour
+		r := newRig(t, func(c *Config) { c.Bin = Bin{Keep: keep, Bytes: 3000} })
+		for _, size := range []int{2000, 2000, 4000} {
+			m := persistent(queueNamed("q"), "m")
+			m.Body = make([]byte, size)
+			r.connect("").send(m, nil)
+			_, box, err := r.b.lookupQueue("purge", "q")
+			r.must(err)
+			x := exit{box: box, reason: ReasonPurged, toBin: true} // Purge would refuse to exceed the limit
+			r.must(r.b.current().activate(t.Context(), "purge", feature.Bin))
+			r.must(errorOf(r.b.current().proposeAndWait(t.Context(), "purge", x.batch(), func(out store.Outcome, _ error) { x.applied(&out) })))
+		}
+		all := r.b.InBin()
+		for i, want := range []time.Duration{binGrace, keep, binGrace} {
+			if d, _ := r.b.Discarded(all[i].ID); d != all[i] || d.Until.Sub(d.At) != want {
+				t.Errorf("entry %d is kept for %v, want %v", i, d.Until.Sub(d.At), want)
+			}
+		}
+		if time.Sleep(binGrace + time.Minute); !slices.Equal(r.b.InBin(), all[1:2]) {
+			t.Errorf("the bin has %+v", r.b.InBin())
+		}
+	})
 }
