@@ -424,6 +424,7 @@ func (r *master) eachSelected(ctx context.Context, op string, s *Selection, z *b
 	if after.Seq != 0 {
 		q.After = placeOf(after)
 	}
+	locked := r.lockedPlaces(z.box) // the machine lacks those of an earlier master
 	for {
 		page, err := r.browse(ctx, op, z.box, q)
 		if err != nil {
@@ -436,6 +437,7 @@ func (r *master) eachSelected(ctx context.Context, op string, s *Selection, z *b
 		}
 		var selected []Seen
 		for _, m := range page.Messages {
+			m.busy = m.busy || locked[m.at]
 			if left > 0 && !m.at.Since(mark) && match(m.entry()) && (z.filter == nil || z.filter(m.Message)) {
 				if selected = append(selected, m); z.copies || !m.busy {
 					left--
@@ -472,10 +474,6 @@ func (r *master) survey(ctx context.Context, op string, s *Selection, z *bulkOp)
 	})
 	if s.Most > 0 && v.messages == int64(s.Most) {
 		skipped.Busy = 0
-	} else if match, _, _, _ := s.matcher(op, z.box); err == nil && !z.copies {
-		var locked int
-		locked, err = r.countLocked(z.box, match)
-		skipped.Busy += locked
 	}
 	review.Expected = skipped
 	return v, skipped, err
@@ -531,27 +529,36 @@ func (r *master) standIn(d message.Destination, durable *store.Subscription) *ma
 	return (&mailbox{id: ^store.QueueID(0), name: d.Name, dest: d, durable: durable, shard: r.shards[0]}).withPolicy(r, d)
 }
 
-// countLocked counts the matching messages that prepared XA branches have locked. Scans skip them.
-func (r *master) countLocked(box *mailbox, match func(*queue.Entry) bool) (n int, err error) {
+// lockedPlaces returns the places of the messages that prepared XA branches have locked.
+func (r *master) lockedPlaces(box *mailbox) map[queue.Place]bool {
+	locked := map[queue.Place]bool{}
 	for _, b := range r.holding(box) {
 		for _, t := range r.cfg.Store.Touches(b.Xid) {
-			if t.Queue != box.id {
-				continue
+			if t.Queue == box.id {
+				locked[queue.Place{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}] = true
 			}
-			page, err := r.cfg.Store.Load(box.id, store.Pos{Lane: t.Pos.Lane, Seq: t.Pos.Seq - 1}, 1, 1)
-			if err != nil {
-				return n, err
-			}
-			if len(page) == 0 || page[0].Pos != t.Pos {
-				continue
-			}
-			m, err := message.DecodeHeader(page[0].Header)
-			if err != nil {
-				return n, err
-			}
-			if match(box.entryAt(queue.Place{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}, m)) {
-				n++
-			}
+		}
+	}
+	return locked
+}
+
+// countLocked counts the matching messages among lockedPlaces. The scan of a bulk operation skips them.
+func (r *master) countLocked(box *mailbox, match func(*queue.Entry) bool) (n int, err error) {
+	for at := range r.lockedPlaces(box) {
+		pos := store.Pos{Lane: store.Lane(at.Lane), Seq: store.Seq(at.Seq)}
+		page, err := r.cfg.Store.Load(box.id, store.Pos{Lane: pos.Lane, Seq: pos.Seq - 1}, 1, 1)
+		if err != nil {
+			return n, err
+		}
+		if len(page) == 0 || page[0].Pos != pos {
+			continue
+		}
+		m, err := message.DecodeHeader(page[0].Header)
+		if err != nil {
+			return n, err
+		}
+		if match(box.entryAt(at, m)) {
+			n++
 		}
 	}
 	return n, nil

@@ -702,3 +702,19 @@ func TestRecoveredBranchOutlastsAFailedRead(t *testing.T) {
 	a.mustCommit()
 	a.expect("1")
 }
+
+func TestDryRunSkipsALockedMessageOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		a, _ := r.prepared(false)
+		a.c.Close()
+		for range 2 {
+			synctest.Wait()
+			preview := &Review{DryRun: true}
+			if _, err := r.b.Remove(WithReview(t.Context(), preview), "in", Selection{}); err != ErrDryRun || preview.Expected != (Change{Done: 2, Busy: 1}) {
+				t.Errorf("preview: %+v, %v", preview.Expected, err)
+			}
+			r.failover()
+		}
+	})
+}
