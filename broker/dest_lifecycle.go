@@ -326,11 +326,23 @@ func (r *master) sweep() {
 	}
 	if r.cfg.IdleDurables > 0 {
 		for _, b := range r.registry.boxes() {
-			if b.durable != nil && !b.active.Load() && b.lastUse.idle(r.now()-r.cfg.IdleDurables.Milliseconds()) {
+			if b.durable != nil && !b.active.Load() && b.lastUse.idle(r.now()-r.offlineTime(b.durable)) {
 				r.collectDurable(b)
 			}
 		}
 	}
+}
+
+// sessionGrace is the time in which mqtt.ExpireSessions deletes an abandoned session together with its subscriptions. If
+// sweep came first, a returning client would resume a session that lacks its messages.
+const sessionGrace = 5 * time.Minute
+
+// offlineTime is how long sweep keeps a durable subscription without a consumer, in milliseconds.
+func (r *master) offlineTime(s *store.Subscription) int64 {
+	if namesMQTTSubscription(s.Name) {
+		return r.cfg.IdleDurables.Milliseconds() + sessionGrace.Milliseconds()
+	}
+	return r.cfg.IdleDurables.Milliseconds()
 }
 
 // inactiveTime is how long a destination may be unused, in milliseconds.

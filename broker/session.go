@@ -194,7 +194,7 @@ func (b *sessionBatch) create(t *session.Target) error {
 	switch box := b.mailbox(t); {
 	case err != nil:
 	case box != nil:
-		if err = c.awaitBackfill(box); err == nil && t.Group != "" && t.Action == session.Create {
+		if err = c.awaitBackfill(box); err == nil && t.Group != "" {
 			_, others := b.members(t)
 			err = box.checkStrategy(t.From.Name, others || box.stats.consumers.Load() > 0)
 		}
@@ -225,7 +225,7 @@ func (b *mailbox) checkStrategy(topic string, used bool) error {
 	if s == nil || !IsShared(s) || !namesMQTTSubscription(s.Name) || topic != virtual+s.Topic && s.Topic != virtual+topic || !used && b.pending() == 0 {
 		return nil
 	}
-	return errorf(KindInvalidArgument, "subscribe", "the shared subscription %s reads the topic %s, but the subscription strategy of this connector needs %s: use another group or connector, or delete the subscription",
+	return errorf(KindInUse, "subscribe", "the shared subscription %s reads the topic %s, but the subscription strategy of this connector needs %s: use another group or connector, or delete the subscription",
 		clip(b.name), clip(s.Topic), clip(topic))
 }
 
@@ -333,6 +333,9 @@ func (b *sessionBatch) deleteMailbox(box *mailbox) error {
 		}
 		if !box.beginDelete() {
 			return inUse(box.durable)
+		}
+		if c.info.Trusted && c.info.ClientID != "" { // the broker ends an abandoned session
+			x.reason = ReasonSubscriptionExpired
 		}
 		ended = func(out store.Outcome, err error) { r.durableDeleted(x, &out, err) }
 	} else {

@@ -94,12 +94,7 @@ func (c *connection) connect(p *wire.Connect) error {
 	}
 	bc.Info().Login.Decide(err)
 	if err != nil {
-		c.detachOnce.Do(func() {}) // disable detachSession, so that the end of this refused connection does not change the session
-		bc.Close()
-		if isFailover(err) {
-			return err
-		}
-		return c.refuse(err)
+		return c.refuseSession(err)
 	}
 	c.reader.SetLimit(c.opt.MaxPacket)
 	c.keepAlive(time.Duration(p.KeepAlive) * time.Second)
@@ -131,6 +126,16 @@ func (c *connection) refuse(err error) error {
 	}
 	c.PushLast(item{packet: ack})
 	return err
+}
+
+// refuseSession is refuse for a client that has logged in.
+func (c *connection) refuseSession(err error) error {
+	c.detachOnce.Do(func() {}) // disable detachSession, so that the end of this refused connection does not change the session
+	c.bc.Close()
+	if isFailover(err) {
+		return err
+	}
+	return c.refuse(err)
 }
 
 // keepAlive sets the read timeout to one and a half times the client's keep-alive interval

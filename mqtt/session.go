@@ -3,6 +3,7 @@ package mqtt
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -87,7 +88,12 @@ func (c *connection) commit(change session.Change, ends bool) (refused []error, 
 type edit struct {
 	session.Change
 	refusal error
+	rejoins bool // a stored session returns to a shared subscription
 }
+
+// errCannotRejoin refuses a session whose shared subscription is in use with another strategy. MQTT cannot report the
+// failure of one resumed subscription, so a connected client would miss its messages without notice.
+var errCannotRejoin = errors.New("cannot resume the session")
 
 // commitEdits logs all edits that are not refused as one entry.
 func (c *connection) commitEdits(edits []*edit) error {
@@ -107,7 +113,9 @@ func (c *connection) commitEdits(edits []*edit) error {
 			return err
 		}
 		for i, e := range owners {
-			e.refusal = cmp.Or(e.refusal, refused[i])
+			if e.refusal = cmp.Or(e.refusal, refused[i]); e.rejoins && broker.KindOf(e.refusal) == broker.KindInUse {
+				return fmt.Errorf("%w: %w", errCannotRejoin, e.refusal)
+			}
 		}
 	}
 }
@@ -130,7 +138,11 @@ func (c *connection) openSession(p *wire.Connect, old *storedSession) (err error
 	} else {
 		err = c.replaceSession(old, next)
 	}
-	if err != nil {
+	if errors.Is(err, errCannotRejoin) {
+		c.opt.Logger.Warn("Cannot resume a subscription of an MQTT session", "client", c.clientID, "error", err)
+		c.bc.RevokeWill()
+		return c.refuseSession(err)
+	} else if err != nil {
 		return err
 	}
 	if c.version >= wire.V5 {
@@ -211,7 +223,7 @@ func (c *connection) continueSession(old *storedSession, next session.Session) e
 			next.Subscriptions[s.filter] = v
 		}
 		if !s.exists && !s.live() {
-			edits = append(edits, &edit{Change: session.Change{Targets: []session.Target{c.targetOf(s, session.Resume)}}})
+			edits = append(edits, &edit{Change: session.Change{Targets: []session.Target{c.targetOf(s, session.Resume)}}, rejoins: s.group != ""})
 		}
 	}
 	notes.Rewrite(old.notes, next.Notes())

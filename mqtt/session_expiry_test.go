@@ -1,7 +1,10 @@
 package mqtt
 
 import (
+	"bytes"
 	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -227,4 +230,28 @@ func TestSharedSubscriptionChangesItsOnlyMember(t *testing.T) {
 		synctest.Wait()
 		c.wantAllExpired()
 	})
+}
+
+func TestAbandonedSessionEndsWithItsMessages(t *testing.T) {
+	const timeout = 2 * time.Second
+	for _, filter := range []string{"t", "$share/g/t"} {
+		logged := new(bytes.Buffer)
+		inCluster(t, filter, broker.Config{IdleDurables: timeout, Logger: slog.New(slog.NewTextHandler(logged, nil))}, func(c *cluster) {
+			go ExpireSessions(c.t.Context(), c.Broker, Options{Abandoned: timeout})
+			p := c.login(c.a, "device", keepSession)
+			p.subscribe(1, filter)
+			for _, offline := range []time.Duration{8 * timeout, 3 * defaultSweepPeriod} {
+				p.Close()
+				synctest.Wait()
+				c.login(c.a, "publisher").publish("t", "old")
+				pass(offline)
+				if p = c.begin(c.a, "device", keepSession); want[*wire.Connack](p).Present {
+					p.receive("t", "old")
+				}
+			}
+			if synctest.Wait(); !strings.Contains(logged.String(), "subscription_expired") {
+				c.t.Errorf("the log lacks the reason: %s", logged)
+			}
+		})
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/mqtt/wire"
@@ -31,8 +32,28 @@ func TestSharedSubscriptionKeepsItsBacklogAcrossStrategies(t *testing.T) {
 				c.t.Fatalf("a member with another strategy got %v", codes)
 			}
 			login(virtual, "publisher").publish("t", "backlog")
-			leave(login(!virtual, "member"))
-			login(virtual, "member").receive("t", "backlog")
+			refuse := func(change ...func(*wire.Connect)) {
+				c.t.Helper()
+				c.virtual = !virtual
+				p := c.begin(c.a, "member", append(change, keepSession)...)
+				if ack := want[*wire.Connack](p); ack.Code == wire.Accepted {
+					c.t.Error("the session was resumed with another strategy")
+				}
+				leave(p)
+			}
+			refuse()
+			refuse(mqtt5(0)) // the end of a refused connection must not end the session
+			sweepAfter(c.t, c.Broker, Options{}, time.Hour)
+			member = login(virtual, "member")
+			member.receive("t", "backlog")
+			leave(member)
+
+			other := login(virtual, "other")
+			other.subscribe(1, filter)
+			leave(other)
+			refuse() // the subscription is empty, but collects for the other member
+			login(virtual, "publisher").publish("t", "later")
+			login(virtual, "other").receive("t", "later")
 		})
 	}
 }
