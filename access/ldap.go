@@ -80,7 +80,7 @@ func (c *Configured) ldap(from Reading) (Checker, []Remark, error) {
 	if err := from.Trust(d.tls); err != nil {
 		return nil, nil, err
 	}
-	return d, nil, d.validate(yes("expandRoles"))
+	return d, nil, cmp.Or(d.checkMechanism(text("authentication")), d.validate(yes("expandRoles")))
 }
 
 // validate rejects settings with which no user, or every user, could log in.

@@ -33,6 +33,8 @@ type DirectorySettings struct {
 	LegacyGroupMapping                                                       bool
 	GroupObjectClass, UserObjectClass, GroupNameAttribute, UserNameAttribute string
 
+	Authentication string // only checked, because every bind is a simple one
+
 	RefreshInterval time.Duration // a negative value polls every mapPollInterval, in place of ActiveMQ's change notifications
 	RefreshDisabled bool          // read the permissions only once
 }
@@ -66,7 +68,7 @@ func NewDirectoryMap(s DirectorySettings, trust func(*tls.Config) error) (*Direc
 	if err != nil {
 		return nil, err
 	}
-	if err := trust(at.tls); err != nil {
+	if err := errors.Join(at.checkMechanism(s.Authentication), trust(at.tls)); err != nil {
 		return nil, err
 	}
 	at.user, at.password = s.ConnectionUsername, s.ConnectionPassword

@@ -125,6 +125,7 @@ func TestDirectoryMapIsNotAwaited(t *testing.T) {
 func TestDirectoryMapIsRefused(t *testing.T) {
 	for want, change := range map[string]func(*DirectorySettings){
 		"connectionURL \"x\"":             func(s *DirectorySettings) { s.ConnectionURL = "x" },
+		"passwords unencrypted":           func(s *DirectorySettings) { s.Authentication = "GSSAPI" },
 		"both required":                   func(s *DirectorySettings) { s.ConnectionPassword = "" },
 		"queueSearchBase \"queues\"":      func(s *DirectorySettings) { s.QueueSearchBase = "queues" },
 		"readPermissionGroupSearchFilter": func(s *DirectorySettings) { s.ReadPermissionGroupSearchFilter = "(cn=read" },

@@ -48,6 +48,16 @@ func newServer(urls, protocol string) (server, error) {
 	return s, nil
 }
 
+// checkMechanism refuses a SASL mechanism on a connection without TLS. Every bind is a simple one, which would
+// expose the password that the mechanism protects.
+func (s *server) checkMechanism(name string) error {
+	plain := !s.startTLS && strings.Contains(s.name(), "ldap://")
+	if plain && name != "" && !strings.EqualFold(name, "none") && !strings.EqualFold(name, "simple") {
+		return fmt.Errorf("authentication %q is not supported, and a simple bind would send passwords unencrypted: use ldaps://, or set authentication to simple", name)
+	}
+	return nil
+}
+
 // absoluteDN appends the root to a relative distinguished name.
 func (s *server) absoluteDN(name string) string { return strings.Trim(name+","+s.root, ",") }
 

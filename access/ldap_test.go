@@ -235,6 +235,8 @@ func TestDirectoryIsRefused(t *testing.T) {
 		`connectionURL="http://x"`: "use ldap://HOST",
 		`connectionURL="ldap://x"`: "userSearchMatching has no {0}",
 		`connectionURL="ldap://x" userSearchMatching="(uid={0})" roleName=cn`: "no roleSearchMatching",
+		`connectionURL="ldaps://x ldap://y" authentication="DIGEST-MD5"`:      "passwords unencrypted",
+		`connectionURL="ldaps://x" authentication="DIGEST-MD5"`:               "userSearchMatching has no {0}",
 		`connectionURL="ldap://x" userSerchMatching="(uid={0})"`:              "unknown option userSerchMatching",
 	} {
 		r := realms(t, `x { org.apache.activemq.jaas.LDAPLoginModule required `+options+`; };`)

@@ -247,7 +247,10 @@ func (l *loader) ldapAuthorizationMap(e *element, path string) {
 	a := &l.target.access
 	l.attributesAndChildren(e, path)
 	var err error
-	if a.ldapMap, err = access.NewDirectoryMap(a.ldap, l.applyJavaTrust); err != nil {
+	if a.ldap.Authentication, err = l.expandAndDecrypt(e.attr("authentication")); err == nil {
+		a.ldapMap, err = access.NewDirectoryMap(a.ldap, l.applyJavaTrust)
+	}
+	if err != nil {
 		l.finding(e, Refused, err.Error())
 	}
 }
