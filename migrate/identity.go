@@ -176,12 +176,21 @@ func (conn *connection) markTagged(ctx context.Context) error {
 	return r.close(ctx)
 }
 
-// generatedJobID matches the job ids that are not message ids. Quorate and ActiveMQ 5.17 and later
-// generate such ids.
+// earlyVersion matches ActiveMQ 5.15.0 to 5.15.3.
+var earlyVersion = regexp.MustCompile(`^5\.15\.[0-3]$`)
+
+// jobIDIsMessageID reports whether the broker is known to use the id of a scheduled message as its job id. ActiveMQ
+// 5.15.8 and later append their own counter to the producer's id, so a job id can equal the id of another message.
+// The counter restarts with the broker.
+func (conn *connection) jobIDIsMessageID() bool {
+	return !conn.isQuorate() && earlyVersion.MatchString(conn.Offered().ProviderVersion)
+}
+
+// generatedJobID matches the unique job ids that Quorate generates, and ActiveMQ for the repetitions of a cron job.
 var generatedJobID = regexp.MustCompile(`^ID:job-|-\d+:\d+$`)
 
 // scheduledID returns the message id of a scheduled message at the new broker. If the job id is the
-// message's original id, as in ActiveMQ up to 5.16, scheduledID returns the job id. Otherwise it
+// message's original id (see jobIDIsMessageID), scheduledID returns the job id. Otherwise it
 // returns the id that the message has in the staging queue [Waiting].
 func scheduledID(job string, waiting *wire.MessageID) *wire.MessageID {
 	id := &wire.MessageID{ProducerID: waiting.ProducerID, ProducerSequenceID: waiting.ProducerSequenceID}

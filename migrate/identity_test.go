@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -293,5 +294,39 @@ func (s *testBroker) sendWithID(m *wire.Message, id *wire.MessageID) {
 	conn.assignID(m).MessageID = id
 	if err := conn.Ask(testContext(s.t), m); err != nil {
 		s.t.Fatal(err)
+	}
+}
+
+// Two interrupted runs leave two records with one key.
+func TestIDReusedInTwoInterruptedRuns(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.pending("c", "s", "t")
+	first := text(topic("t"), "first")
+	from.send(first)
+	interrupted := runUntilKilled(t, o, "sent", 1)
+	from.sendWithID(text(topic("t"), "second"), first.MessageID)
+	if !interrupted || !runUntilKilled(t, o, "sent", 1) {
+		t.Fatal("a run was not interrupted")
+	}
+	move(t, o)
+	to.expectPending("c", "s", "t", "first", "second")
+}
+
+// A recent ActiveMQ forms a job id from the producer's id and its own counter, so it can equal the id of another message.
+func TestJobIDIsNoMessageID(t *testing.T) {
+	to := start(t, broker.Config{})
+	m := &mover{opt: &Options{}, from: to.client(""), to: to.client("")}
+	staged := &wire.MessageDispatch{Message: m.to.assignID(text(stagingQueue, "job"))}
+	staged.Message.OriginalDestination = queue("q")
+	j := &job{id: "ID:host-1-2-3:1:1:1:5", delay: 3_600_000, listed: staged.Message}
+	w, err := m.scheduledMessage(staged, j, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if w.MessageID.String() == j.id {
+		t.Error("the job id has become the message id")
+	}
+	if err := m.scheduleOne(testContext(t), staged, j, map[string]bool{w.MessageID.String(): true}); err != nil || len(to.jobs()) != 1 {
+		t.Errorf("the broker has %d of 1 jobs; %v", len(to.jobs()), err)
 	}
 }

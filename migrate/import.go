@@ -158,7 +158,7 @@ func (im *importer) importStore(ctx context.Context) error {
 		}
 	}
 	if n := len(im.store.Jobs); n > 0 {
-		if err := im.importPlace("scheduled messages", n, func(r *Imported) error { return im.importJobs(ctx, r) }); err != nil {
+		if err := im.importPlace(jobsPlace, n, func(r *Imported) error { return im.importJobs(ctx, r) }); err != nil {
 			return err
 		}
 	}

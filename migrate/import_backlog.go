@@ -159,6 +159,7 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 	for _, ref := range b.Messages {
 		m, err := im.read(ref)
 		if err == nil {
+			im.ledger.flagJobDelivery(m)
 			err = s.add(ctx, content.KeyOf(b.Target, m), m)
 		}
 		if err != nil {
@@ -228,7 +229,7 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 			s.refuse(m, err)
 			continue
 		}
-		if err := s.add(ctx, im.ledger.jobKey(stored.ID, rescheduled.Destination, m.Timestamp), rescheduled); err != nil {
+		if err := s.add(ctx, im.ledger.jobKey(stored.ID, rescheduled.Destination, m), rescheduled); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"bytes"
 	"context"
 	"strconv"
 
@@ -24,7 +25,8 @@ func (m *mover) readImported(ctx context.Context, state *brokerState) (err error
 	return err
 }
 
-// checkImported returns errImported if the ledger has one of the messages of a target.
+// checkImported returns errImported if the ledger has one of the messages of a target. It flags the possible
+// duplicates of imported jobs.
 func (m *mover) checkImported(t content.Target, all []*wire.MessageDispatch) error {
 	if m.imported == nil {
 		return nil
@@ -33,6 +35,7 @@ func (m *mover) checkImported(t content.Target, all []*wire.MessageDispatch) err
 		if d.Message.MessageID != nil && m.imported.has(content.KeyOf(t, d.Message)) {
 			return errImported
 		}
+		m.imported.flagJobDelivery(d.Message)
 	}
 	return nil
 }
@@ -40,7 +43,7 @@ func (m *mover) checkImported(t content.Target, all []*wire.MessageDispatch) err
 // checkImportedJobs returns errImported if the ledger has one of the jobs.
 func (m *mover) checkImportedJobs(all []*job) error {
 	for _, j := range all {
-		if to := j.listed.OriginalDestination; m.imported != nil && to != nil && m.imported.has(m.imported.jobKey(j.id, to, j.listed.Timestamp)) {
+		if to := j.listed.OriginalDestination; m.imported != nil && to != nil && m.imported.has(m.imported.jobKey(j.id, to, j.listed)) {
 			return errImported
 		}
 	}
@@ -48,12 +51,25 @@ func (m *mover) checkImportedJobs(all []*job) error {
 }
 
 // jobKey returns the ledger key of a scheduled message. It includes the destination, because jobs
-// for different destinations can have the same id. An AMQP sender can reuse an id, so the key of such a job also
-// includes the message's timestamp, unless version 0.3 has imported the job.
-func (g *ledger) jobKey(id string, to *wire.Destination, sent int64) content.Key {
+// for different destinations can have the same id. An AMQP sender or a restarted ActiveMQ can reuse an id, so the key
+// also includes the message's timestamp, or else its body, unless version 0.3 has imported the job.
+func (g *ledger) jobKey(id string, to *wire.Destination, m *wire.Message) content.Key {
 	key := content.NewKey("job", id, destinationURI(to))
-	if scheduledID(id, &wire.MessageID{}).TextView == "" || g.has(key) {
+	_, _, counted := wire.ParseMessageID(id)
+	if !counted && scheduledID(id, &wire.MessageID{}).TextView == "" || g.has(key) {
 		return key
 	}
-	return content.NewKey("job", id, destinationURI(to), strconv.FormatInt(sent, 10))
+	if m.Timestamp == 0 {
+		return content.NewKey("job", id, destinationURI(to), "0", string(m.Content))
+	}
+	return content.NewKey("job", id, destinationURI(to), strconv.FormatInt(m.Timestamp, 10))
+}
+
+// flagJobDelivery sets the redelivered flag of a message from the old broker's scheduler, if an earlier run has imported
+// jobs. Both brokers may have delivered that job. The job's key is unknown, because a delivery can change the destination
+// and the timestamp.
+func (g *ledger) flagJobDelivery(m *wire.Message) {
+	if g.hadJobs && bytes.Contains(m.Properties, []byte(propJob)) {
+		m.RedeliveryCounter = max(m.RedeliveryCounter, 1)
+	}
 }

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -105,7 +106,7 @@ func TestImportOfWildcardQueues(t *testing.T) {
 	}
 }
 
-// Up to ActiveMQ 5.16, the job id is the message id, which an AMQP sender can reuse. Each machine has its own scheduler.
+// In ActiveMQ 5.15.3, the job id is the message id, which an AMQP sender can reuse. Each machine has its own scheduler.
 func TestImportOfJobsWithAReusedMessageID(t *testing.T) {
 	t.Parallel()
 	to := start(t, broker.Config{})
@@ -120,5 +121,41 @@ func TestImportOfJobsWithAReusedMessageID(t *testing.T) {
 		if _, err := Import(testContext(t), o); err != nil || len(to.jobs()) != 2 {
 			t.Fatalf("the broker has %d of 2 jobs; %v", len(to.jobs()), err)
 		}
+	}
+}
+
+// The counter in a job id starts again with each start of ActiveMQ, and a failover: producer keeps its id.
+func TestImportOfJobsWithAReusedCounter(t *testing.T) {
+	t.Parallel()
+	to := start(t, broker.Config{})
+	for i, m := range []struct {
+		body string
+		sent int64
+	}{{"a", 1}, {"a", 2}, {"a", 0}, {"b", 0}} {
+		stored := text(queue("later"), m.body)
+		stored.Timestamp = m.sent
+		to.importTwice(&content.Store{Reader: listStore{stored}, Jobs: []content.Job{{ID: "ID:host-1-2-3:1:1:1:1", Next: time.Now().Add(time.Hour).UnixMilli()}}})
+		if n := len(to.jobs()); n != i+1 {
+			t.Fatalf("the broker has %d of %d jobs", n, i+1)
+		}
+	}
+}
+
+// ActiveMQ runs again after an import, and delivers an imported job to its queue.
+func TestDeliveryOfAnImportedJobIsFlagged(t *testing.T) {
+	t.Parallel()
+	from, to, o := startBrokers(t)
+	to.importTwice(&content.Store{Reader: listStore{text(queue("q"), "job")}, Jobs: []content.Job{{ID: "a", Next: time.Now().Add(time.Hour).UnixMilli()}}})
+	id := wire.Property{Name: propJob, Value: "a"}
+	to.importTwice(&content.Store{Reader: listStore{text(queue("q"), "plain"), text(queue("q"), "imported", id)},
+		Backlogs: []*content.Backlog{{Target: content.Target{Queue: "q"}, Messages: []content.Ref{{}, {Position: 1}}}}})
+	from.send(text(queue("q"), "migrated", id))
+	move(t, o)
+	var flags []bool
+	for _, d := range to.consumeAll(to.client(""), &wire.ConsumerInfo{Destination: queue("q")}) {
+		flags = append(flags, d.RedeliveryCounter > 0)
+	}
+	if want := []bool{false, true, true}; !slices.Equal(flags, want) {
+		t.Errorf("the redelivered flags are %v, want %v", flags, want)
 	}
 }

@@ -108,12 +108,8 @@ func (im *importer) adoptSubscription(ctx context.Context, b *content.Backlog) e
 		}
 		key, repeated := im.ledger.distinct(content.KeyOf(b.Target, m))
 		d := &wire.MessageDispatch{Message: m, Destination: m.Destination}
-		r := arrived[copyKey(d)]
-		if r == nil && !repeated {
-			r = arrived[messageKey(d)]
-		}
-		if r != nil {
-			keys, r.matched = append(keys, key), true
+		if matchRecords(arrived[copyKey(d)], d) || !repeated && matchRecords(arrived[messageKey(d)], d) {
+			keys = append(keys, key)
 		}
 	}
 	im.ledger.beginPlace() // the import of the backlog derives the same keys
@@ -141,7 +137,7 @@ func (im *importer) adoptStagedJobs(ctx context.Context) error {
 			if im.records.byName[j.id] != nil {
 				jobs[i] = nil
 			} else if to := j.listed.OriginalDestination; to != nil {
-				keys = append(keys, im.ledger.jobKey(j.id, to, j.listed.Timestamp))
+				keys = append(keys, im.ledger.jobKey(j.id, to, j.listed))
 			}
 		}
 		im.markInDoubt(jobs)

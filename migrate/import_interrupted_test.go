@@ -87,6 +87,21 @@ func TestImportAfterAnInterruptedSubscription(t *testing.T) {
 	}
 }
 
+func TestImportOfAnIDReusedAfterInterruption(t *testing.T) {
+	t.Parallel()
+	from, to, o := startBrokers(t)
+	from.pending("c", "s", "t")
+	first, second := text(topic("t"), "first"), text(topic("t"), "second")
+	from.send(first)
+	if !runUntilKilled(t, o, "sent", 1) {
+		t.Fatal("nothing was sent")
+	}
+	second.MessageID = first.MessageID
+	to.importTwice(&content.Store{Reader: listStore{first, second},
+		Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}, {Position: 1}}}}})
+	to.expectPending("c", "s", "t", "first", "second")
+}
+
 func (s *testBroker) jobs() (all []*job) {
 	s.t.Helper()
 	if err := s.client("").eachJob(testContext(s.t), func(j *job) { all = append(all, j) }); err != nil {

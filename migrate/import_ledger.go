@@ -27,6 +27,9 @@ const (
 	journalsPlace = "journals"
 )
 
+// jobsPlace is the record.place of imported scheduled messages. Brokers store this text.
+const jobsPlace = "scheduled messages"
+
 // A ledger holds the contents of the queue [Ledger] in memory.
 type ledger struct {
 	// keys holds two facts for each key, in one map to save memory. The lowest bit is set if the
@@ -35,6 +38,7 @@ type ledger struct {
 	keys      map[content.Key]uint32
 	place     uint32
 	hasOrigin bool // the origin record has been read
+	hadJobs   bool // an earlier run has imported scheduled messages
 	replicas  []importedReplica
 	journals  []importedJournals
 }
@@ -134,6 +138,7 @@ func (g *ledger) load(r *record) error {
 			return fmt.Errorf("the record %s has the invalid key %.40q", r.name, text)
 		}
 		g.keys[content.Key(b)] = 1
+		g.hadJobs = g.hadJobs || r.place == jobsPlace || r.place == stagedPlace
 	}
 	return nil
 }

@@ -77,6 +77,14 @@ func (r *record) proves(d *wire.MessageDispatch) bool {
 	return r.checksums == "" || strings.Contains(r.checksums, checksum(d))
 }
 
+// matchRecords marks the records that list the key of d as matched, and reports whether one proves that d has arrived.
+func matchRecords(listing []*record, d *wire.MessageDispatch) (arrived bool) {
+	for _, r := range listing {
+		r.matched, arrived = true, arrived || r.proves(d)
+	}
+	return arrived
+}
+
 func readRecord(m *wire.Message) (*record, error) {
 	r := &record{name: m.CorrelationID, id: m.MessageID}
 	ids, err := wire.DecodeText(m.Content)
@@ -165,11 +173,12 @@ func (rs *records) filter(wanted func(place string) bool) (selected []*record) {
 // ids returns the keys of the messages that have arrived at the new broker although the old broker
 // may still have them. It also returns the records that list those keys. It considers only the
 // records for whose place the function wanted returns true.
-func (rs *records) ids(wanted func(place string) bool) (arrived map[string]*record, selected []*record) {
-	arrived, selected = map[string]*record{}, rs.filter(wanted)
+func (rs *records) ids(wanted func(place string) bool) (arrived map[string][]*record, selected []*record) {
+	arrived, selected = map[string][]*record{}, rs.filter(wanted)
 	for _, r := range selected {
 		for id := range strings.Lines(r.ids) {
-			arrived[strings.TrimSuffix(id, "\n")] = r
+			id = strings.TrimSuffix(id, "\n")
+			arrived[id] = append(arrived[id], r)
 		}
 	}
 	return arrived, selected

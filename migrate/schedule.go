@@ -96,7 +96,7 @@ func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 
 var overdueJobs = Left{"scheduled messages", "some repeating messages are overdue at the old broker, for example because their queue is full: let that broker deliver them, and run this again"}
 
-// chooseJobs selects the next batch from the jobs that list yields. Up to ActiveMQ 5.16 several
+// chooseJobs selects the next batch from the jobs that list yields. At ActiveMQ, several
 // jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
 // by that id removes an arbitrary one of those jobs, so they move together or not at all.
 func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error) {
@@ -449,7 +449,7 @@ func (m *mover) scheduleBatch(ctx context.Context, r *consumer, b *batch, jobs [
 // scheduleEach replaces scheduleBatch if the new broker is ActiveMQ. It sends each job without a
 // transaction, because ActiveMQ schedules a transacted message only after the commit, and loses the
 // message if the broker is killed in between. A job that an interrupted run has already scheduled
-// is recognized by its job id, which up to ActiveMQ 5.16 is the message id.
+// is recognized by its job id, if that is the message id.
 func (m *mover) scheduleEach(ctx context.Context, r *consumer, b *batch, jobs []*job) error {
 	scheduled, first := map[string]bool{}, true
 	if err := m.to.eachJob(ctx, func(j *job) { scheduled[j.id] = true }); err != nil {
@@ -476,7 +476,7 @@ func (m *mover) scheduleOne(ctx context.Context, staged *wire.MessageDispatch, j
 	if err == nil {
 		restamp(w, now)
 	}
-	if err == nil && !scheduled[w.MessageID.String()] {
+	if err == nil && (!m.to.jobIDIsMessageID() || !scheduled[w.MessageID.String()]) {
 		err = m.to.Ask(ctx, w)
 	}
 	if err != nil {
@@ -501,7 +501,11 @@ func (m *mover) scheduledMessage(staged *wire.MessageDispatch, j *job, now time.
 	if err != nil {
 		return nil, err
 	}
-	w.ProducerID, w.MessageID = m.to.producer, scheduledID(j.id, staged.Message.MessageID)
+	original := ""
+	if m.from != nil && m.from.jobIDIsMessageID() { // an import has no connection to the old broker
+		original = j.id
+	}
+	w.ProducerID, w.MessageID = m.to.producer, scheduledID(original, staged.Message.MessageID)
 	return w, nil
 }
 

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -214,11 +213,7 @@ func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writ
 			return m.records.deleteFinished(ctx, r.conn, left)
 		}
 		fresh := slices.DeleteFunc(slices.Clone(b.messages), func(d *wire.MessageDispatch) bool {
-			rec := cmp.Or(arrived[copyKey(d)], arrived[messageKey(d)])
-			if rec != nil {
-				rec.matched = true
-			}
-			return rec != nil && rec.proves(d)
+			return matchRecords(arrived[copyKey(d)], d) || matchRecords(arrived[messageKey(d)], d)
 		})
 		if err := m.copyBatch(ctx, s, r, w, b, fresh); err != nil {
 			return err
