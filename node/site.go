@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/backup"
@@ -245,7 +246,7 @@ func (f *standby) checkPrimaryStopped(ctx context.Context) error {
 			err := remote.Ask(httptrace.WithClientTrace(ctx, trace), http.MethodGet, "/cluster", &st)
 			switch {
 			case err == nil:
-			case isUnreachable(err) && !(connected.Load() && os.IsTimeout(err)):
+			case isUnreachable(err) && !connected.Load():
 				err = nil
 			default:
 				err = fmt.Errorf("%s is running, but it is unknown whether it serves clients (%w)", l.Name, err)
@@ -264,15 +265,10 @@ func (f *standby) checkPrimaryStopped(ctx context.Context) error {
 	return doubt
 }
 
-// isUnreachable reports whether err means that no server responded. A server that rejects a login
-// or a certificate is reachable.
+// isUnreachable reports whether the error of a request that has not connected means that no server responded.
 func isUnreachable(err error) bool {
 	var failed net.Error
-	if !errors.As(err, &failed) {
-		return false
-	}
-	var op *net.OpError
-	return !errors.As(err, &op) || op.Op != "remote error" && op.Op != "local error" // TLS alerts
+	return errors.As(err, &failed) && !errors.Is(err, syscall.ECONNRESET) // a quick reset fails the dial
 }
 
 // siteTimeout is the time without a response after which the replication lag is unknown. An idle

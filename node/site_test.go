@@ -88,7 +88,14 @@ func TestPrimaryCheckWithUnknownState(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stopped.Close()
-	for _, c := range []struct{ url, want string }{{refusing.URL, "401"}, {strange.URL, "certificate"}, {"http://" + stopped.LocalAddr().String(), ""}} {
+	resetting := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if c, _, err := http.NewResponseController(w).Hijack(); err == nil {
+			_ = c.(*net.TCPConn).SetLinger(0)
+			_ = c.Close()
+		}
+	}))
+	defer resetting.Close()
+	for _, c := range []struct{ url, want string }{{refusing.URL, "401"}, {resetting.URL, "it is unknown"}, {strange.URL, "certificate"}, {"http://" + stopped.LocalAddr().String(), ""}} {
 		f := &standby{leaders: []site.Leader{{Name: "first", Source: &backup.Remote{Client: &http.Client{}, URL: c.url}}}}
 		if err := f.checkPrimaryStopped(t.Context()); (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)
