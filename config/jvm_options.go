@@ -75,6 +75,15 @@ func (l *loader) maximumHeap(word, text string) {
 	l.report.add(Finding{What: word, Verdict: Mapped, Reason: "sets the node's memory limit, like --memory", key: "broker.memory"})
 }
 
+// reportOverriddenHeap corrects the finding of -Xmx if the memory limit has another source.
+func (l *loader) reportOverriddenHeap() {
+	for i := range l.report.Findings {
+		if f := &l.report.Findings[i]; f.Verdict == Mapped && strings.HasPrefix(f.What, "-Xmx") && l.heap != l.target.cfg.MemoryLimit {
+			f.Verdict, f.Reason, f.option = Ignored, "--memory, GOMEMLIMIT or a lower limit of the container takes precedence", true
+		}
+	}
+}
+
 // javaSize parses a size in Java's notation, such as 512m or 1G.
 func javaSize(text string) (int64, bool) {
 	shift := 0

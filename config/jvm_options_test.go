@@ -3,6 +3,7 @@ package config
 import (
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"testing"
 )
@@ -41,6 +42,17 @@ func TestOptions(t *testing.T) {
 		if len(got) > 1 || c.want == "" && len(got) > 0 || !strings.Contains(strings.Join(got, ""), c.want) || strings.Contains(strings.Join(got, ""), "hidden") {
 			t.Errorf("%s: want %q, got %q", c.option, c.want, got)
 		}
+	}
+}
+
+func TestOverriddenHeapSize(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(500 * mib)) // as GOMEMLIMIT does
+	cfg, report, err := Load(Sources{Options: []string{"-Xmx777m"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if all := report.Options(); cfg.MemoryLimit != 500*mib || len(all) != 1 || !strings.Contains(all[0].Reason, "GOMEMLIMIT") {
+		t.Errorf("the limit is %d, and the report has %+v", cfg.MemoryLimit, report.Findings)
 	}
 }
 

@@ -319,6 +319,7 @@ func (l *loader) limits() {
 	if cfg.MemoryLimit == 0 {
 		cfg.MemoryLimit = memoryLimit(l.heap)
 	}
+	l.reportOverriddenHeap()
 	l.divideMemory()
 	for _, u := range []struct {
 		key     string

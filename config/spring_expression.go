@@ -20,7 +20,8 @@ type expression struct {
 	l         *loader
 	rest      string
 	depth     int
-	undefined string // the last name that had no value
+	numbers   []*string // the values that are integer literals
+	undefined string    // the last name that had no value
 }
 
 // expand replaces ${…} in text, and then #{…} in the result, as Spring does. An unsupported
@@ -110,6 +111,9 @@ func (x *expression) sum() (*string, error) {
 	for err == nil && x.take("+") {
 		var more *string
 		if more, err = x.operand(); value != nil && more != nil {
+			if slices.Contains(x.numbers, value) && slices.Contains(x.numbers, more) {
+				return nil, errExpression // Spring adds numbers
+			}
 			both := *value + *more
 			value = &both
 		}
@@ -139,6 +143,7 @@ func (x *expression) operand() (*string, error) {
 		return x.javaCall()
 	default:
 		if _, err := strconv.Atoi(name); err == nil {
+			x.numbers = append(x.numbers, &name)
 			return &name, nil
 		}
 		if all := x.l.propertiesOf(strings.TrimPrefix(name, "@")); all != nil {
