@@ -14,8 +14,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
+
+func TestMain(m *testing.M) {
+	liveness.Extend() // otherwise a client disconnects when ActiveMQ pauses for a second
+	os.Exit(m.Run())
+}
 
 // classes prepares ActiveMQ and returns its class path.
 func classes(t *testing.T) string {
