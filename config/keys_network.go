@@ -30,7 +30,7 @@ var networkKeys = []Key{
 		set: boolean(func(t *target) *bool { return &t.network.Start }),
 		Doc: "`false` disables the connector."},
 	{Name: "network.networkTTL", XML: []string{pathNetwork + "@networkTTL"}, Type: "number", Without: "1", Since: version02, set: setNetworkTTL,
-		Doc: "Number of brokers that a message or a subscription may pass through. -1 means no limit. A message never visits the same broker twice."},
+		Doc: "Number of brokers that a message or a subscription may pass through. -1 means no limit. Only `replayWhenNoConsumers` returns a message to an earlier broker."},
 	{Name: "network.messageTTL", XML: []string{pathNetwork + "@messageTTL"}, Type: "number", Without: "`networkTTL`", Since: version02,
 		set: integer(func(t *target) *int { return &t.network.MessageTTL }, -1, math.MaxInt32),
 		Doc: "Like `networkTTL`, for messages only."},
