@@ -6,6 +6,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/console/internal/params"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/message"
@@ -73,7 +75,7 @@ func (r *route) serve(client http.ResponseWriter, req *http.Request) {
 	var out any
 	e := r.equivalent(req)
 	run := func() error {
-		err := c.s.May(r.role, r.summary)
+		err := cmp.Or(c.s.May(r.role, r.summary), params.CheckQuery(req))
 		if id := req.Header.Get(requestIDHeader); err == nil && id != "" && e.Do != "" {
 			err = c.once(id)
 		}

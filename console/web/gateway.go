@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/console/internal/params"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/payload"
@@ -67,7 +68,7 @@ func (g *gateway) serve(w *budget.Exchange, r *http.Request, s *model.Session) e
 	case !s.User.Client:
 		err = s.May(model.Operator, "send and receive messages")
 	}
-	if err == nil {
+	if err = cmp.Or(err, params.CheckQuery(r)); err == nil {
 		switch r.Method {
 		case http.MethodPost, http.MethodPut:
 			err = g.post(w, r, s)
@@ -201,8 +202,12 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 // and otherwise the request body.
 func postedBody(r *http.Request) ([]byte, error) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	if kind == "application/x-www-form-urlencoded" || kind == "multipart/form-data" {
-		if err := r.ParseMultipartForm(maxMessageBody); err != nil && !errors.Is(err, http.ErrNotMultipart) {
+	switch kind {
+	case "application/x-www-form-urlencoded":
+		err := params.ParseForm(r)
+		return []byte(r.Form.Get("body")), err
+	case "multipart/form-data":
+		if err := r.ParseMultipartForm(maxMessageBody); err != nil {
 			return nil, fmt.Errorf("%w: invalid form: %w", model.ErrBad, err)
 		}
 		if file, _, err := r.FormFile("body"); err == nil {

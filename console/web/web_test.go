@@ -392,6 +392,27 @@ func TestMessages(t *testing.T) {
 	}
 }
 
+// TestUnreadableParametersAreRefused checks that a request does not run without one of its parameters.
+func TestUnreadableParametersAreRefused(t *testing.T) {
+	s := open(t, true)
+	s.Send(t, "orders", "1")
+	const form, orders = "application/x-www-form-urlencoded", "/api/message/orders?type=queue"
+	for _, r := range []request{
+		{method: "POST", path: orders, body: "body=a;b", contentType: form},
+		{method: "POST", path: orders, body: "body=100%", contentType: form},
+		{method: "POST", path: orders + "&body=a;b"},
+		{method: "POST", path: orders + ";colour=red", body: "text", contentType: "text/plain"},
+		{method: "GET", path: orders + "&destination=a;b"},
+		{method: "DELETE", path: "/api/v1/queues/orders/groups?group=a;b"},
+		{method: "DELETE", path: "/api/v1/queues/orders/selectors?selector=a+LIKE+'b%'"},
+	} {
+		r.user = "admin"
+		if code, body := s.do(r); code != 400 || !strings.Contains(body, "%3B") {
+			t.Errorf("%s %s %s: %d %s", r.method, r.path, r.body, code, body)
+		}
+	}
+}
+
 // TestUnsubscribeKeepsNextMessage checks that a client that unsubscribes does not consume a message
 // it never received.
 func TestUnsubscribeKeepsNextMessage(t *testing.T) {

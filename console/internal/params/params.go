@@ -1,0 +1,30 @@
+// Package params refuses HTTP requests with unreadable parameters. Package net/http skips such a parameter, so the
+// request would send an empty message, or delete all items instead of one.
+package params
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"github.com/quorate/quorate/console/model"
+)
+
+// CheckQuery returns an error if a parameter in the URL is unreadable.
+func CheckQuery(r *http.Request) error {
+	_, err := url.ParseQuery(r.URL.RawQuery)
+	return refusal(err)
+}
+
+// ParseForm is [http.Request.ParseForm] for a request with a URL-encoded body.
+func ParseForm(r *http.Request) error {
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded") // a malformed charset is harmless
+	return refusal(r.ParseForm())
+}
+
+func refusal(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: read parameters: %w (in a value, write ; as %%3B and %% as %%25)", model.ErrBad, err)
+}
