@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net/http"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -31,7 +32,14 @@ func (j *jetty) restrictions() {
 		j.header(p, o)
 	}
 	p.RequireTLS = slices.ContainsFunc(j.ofClass("SecuredRedirectHandler"), attached)
-	p.Forwarded = len(j.ofClass("ForwardedRequestCustomizer")) > 0
+	for _, o := range j.ofClass("ForwardedRequestCustomizer") {
+		p.Forwarded = true
+		for _, property := range []string{"forwardedForHeader", "forwardedHeader"} {
+			if !slices.Contains([]string{"", "x-forwarded-for", "forwarded"}, strings.ToLower(j.text(o, property))) {
+				j.refuse(o, property+" is not supported: address lists check only X-Forwarded-For and Forwarded")
+			}
+		}
+	}
 }
 
 // attachedHandlers returns a function that reports whether the server uses a handler, and marks the
@@ -248,6 +256,9 @@ func (j *jetty) webApplications(p *webaccess.Policy, attached func(*jettyObject)
 	}
 }
 
+// stockFilter matches the servlet filters of ActiveMQ's own console, which do not restrict access.
+var stockFilter = regexp.MustCompile(`^(org\.apache\.activemq\.web\.|com\.opensymphony\.|org\.springframework\.web\.filter\.(RequestContext|CharacterEncoding)Filter$)`)
+
 // deploymentDescriptor reads the web.xml of /admin or /api, if the installation has one.
 func (j *jetty) deploymentDescriptor(p *webaccess.Policy, o *jettyObject, context, path string) {
 	root, err := j.l.readXML(path)
@@ -260,14 +271,20 @@ func (j *jetty) deploymentDescriptor(p *webaccess.Policy, o *jettyObject, contex
 	each(root, "security-constraint", func(e *element) {
 		j.l.finding(e, Refused, "constraints in web.xml are not supported: write them as a ConstraintMapping in jetty.xml")
 	})
+	each(root, "filter", func(e *element) {
+		if context == "/api" || !stockFilter.MatchString(childText(e, "filter-class")) {
+			j.refuseElement(e)
+		}
+	})
 	if context != "/api" {
 		return
 	}
-	each(root, "filter", j.refuseElement)
 	each(root, "init-param", func(e *element) {
 		switch name, value := childText(e, "param-name"), childText(e, "param-value"); {
 		case name == "restrictorClass":
 			j.refuseElement(e)
+		case name == "topic" && !strings.EqualFold(value, "true"):
+			j.l.finding(e, Refused, "the parameter topic is not supported, so a message without a type would go to a topic: add type=queue to the requests, and remove the parameter")
 		case name == "policyLocation" && !strings.Contains(value, "jolokia.conf}"):
 			j.jolokiaLocation = strings.NewReplacer("${prop:", "${", "${env:", "${").Replace(value)
 		}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -146,10 +147,12 @@ func (l *loader) withoutCertificate() {
 // checkClientAuth validates the TLS settings of a connector against the stores.
 func (l *loader) checkClientAuth(context *sslcontext.Context, c *Connector) {
 	f := Finding{Line: c.line, What: "connector " + c.Name, Verdict: Refused}
-	trusted := l.target.ssl.TrustStore.Path != ""
+	trusted, unsupported := l.target.ssl.TrustStore.Path != "", l.unsupportedTLS(c)
 	switch err := context.Check(*c.TLS); {
 	case err != nil:
 		f.Reason = err.Error()
+	case unsupported != "":
+		f.Reason = unsupported
 	case c.TLS.Need && !trusted:
 		f.Reason = "needClientAuth is true, but there is no trustStore, so no client could connect"
 	case c.TLS.Want && !trusted:
@@ -158,6 +161,26 @@ func (l *loader) checkClientAuth(context *sslcontext.Context, c *Connector) {
 		return
 	}
 	l.report.add(f)
+}
+
+var verifiesClientHost = regexp.MustCompile(`(?i)[?&]transport\.verifyHostName=true`)
+
+// unsupportedTLS returns the reason why a connector would admit clients that ActiveMQ's refuses, or "".
+func (l *loader) unsupportedTLS(c *Connector) string {
+	revocation, _ := l.property("com.sun.net.ssl.checkRevocation")
+	versions, _ := l.property("jdk.tls.server.protocols")
+	ciphers, _ := l.property("jdk.tls.server.cipherSuites")
+	switch certified := c.TLS.Need || c.TLS.Want; {
+	case certified && verifiesClientHost.MatchString(c.URI):
+		return "transport.verifyHostName=true is not supported: a client certificate is accepted from any host"
+	case certified && strings.EqualFold(revocation, "true") && l.target.ssl.Revoked == "":
+		return "-Dcom.sun.net.ssl.checkRevocation is not supported: set crlPath in the <sslContext>"
+	case versions != "" && !strings.Contains(versions, "TLSv1.2") && c.TLS.Protocols == nil:
+		return "-Djdk.tls.server.protocols is not supported: set transport.enabledProtocols in the connector's URI"
+	case ciphers != "" && c.TLS.Ciphers == nil:
+		return "-Djdk.tls.server.cipherSuites is not supported: set transport.enabledCipherSuites in the connector's URI"
+	}
+	return ""
 }
 
 // resource resolves a file name as Spring does: in the working directory, or on Java's class path,

@@ -1,0 +1,31 @@
+package config
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/internal/testkit/ca"
+)
+
+func TestUnsupportedTLSRestrictionsAreRefused(t *testing.T) {
+	root := ca.New(t, "root")
+	files := map[string]string{"key.pem": string(root.Issue(t, "node").PEM(t)), "trust.pem": string(ca.Certificates(root.Cert))}
+	for _, c := range []struct{ query, option, refusal string }{
+		{"needClientAuth=true&amp;transport.verifyHostName=true", "", "verifyHostName"},
+		{"needClientAuth=true&amp;transport.verifyHostName=false", "", ""},
+		{"transport.verifyHostName=true", "-Dcom.sun.net.ssl.checkRevocation=true", ""},
+		{"needClientAuth=true", "-Dcom.sun.net.ssl.checkRevocation=true", "crlPath"},
+		{"", "-Djdk.tls.server.protocols=TLSv1.3", "enabledProtocols"},
+		{"", "-Djdk.tls.server.protocols=TLSv1.2", ""},
+		{"transport.enabledProtocols=TLSv1.3", "-Djdk.tls.server.protocols=TLSv1.3", ""},
+		{"", "-Djdk.tls.server.cipherSuites=TLS_AES_256_GCM_SHA384", "enabledCipherSuites"},
+	} {
+		files["activemq.xml"] = `<broker><sslContext><sslContext keyStore="key.pem" trustStore="trust.pem"/></sslContext>` +
+			`<transportConnectors><transportConnector uri="ssl://localhost:1?` + c.query + `"/></transportConnectors></broker>`
+		write(t, files)
+		_, _, err := Load(Sources{File: "activemq.xml", Options: strings.Fields(c.option)})
+		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
