@@ -11,8 +11,9 @@ import (
 type rule struct {
 	verdict Verdict
 	reason  string
-	leaf    bool // attributes and children are not examined
-	silent  bool // enter adds the finding for the element itself
+	unless  []string // values with which a refused attribute restricts nothing, and is ignored
+	leaf    bool     // attributes and children are not examined
+	silent  bool     // enter adds the finding for the element itself
 	enter   func(l *loader, e *element, path string)
 }
 

@@ -22,7 +22,7 @@ var connectorAttributes = map[string]rule{
 	"auditNetworkProducers":        mapped("duplicates from other brokers are always detected"),
 	"publishedAddressPolicy":       ignored("see openwire.addresses and openwire.connectUrl"),
 	"disableAsyncDispatch":         ignored("a slow consumer never blocks other consumers"),
-	"autoStart":                    ignored("the connector always starts when the node becomes master"),
+	"autoStart":                    {verdict: Refused, unless: []string{"true"}, reason: "every connector starts: remove this one to keep its port closed"},
 	"displayStackTrace":            ignored("errors have no stack traces"),
 }
 
@@ -66,6 +66,7 @@ func connectorRules(attributes map[string]rule) {
 	for name, r := range connectorAttributes {
 		attributes[pathConnector+"@"+name] = r
 	}
+	attributes[pathOption+"jetty.config"] = refused("the file is not read, and it may restrict access to the port")
 	for names, reason := range connectorOptions {
 		for name := range strings.FieldsSeq(names) {
 			for _, prefix := range []string{"", "transport."} {

@@ -46,7 +46,7 @@ func messagingElements() map[string]rule {
 		pathPolicy + "/dispatchPolicy/strictOrderDispatchPolicy":             mapped("all subscribers receive messages in log order; for redeliveries, see strictOrderDispatch"),
 		pathPolicy + "/dispatchPolicy/priorityDispatchPolicy":                mapped("useConsumerPriority, which is on by default, prefers consumers with a higher priority"),
 		pathPolicy + "/dispatchPolicy/priorityNetworkDispatchPolicy":         mapped("only one connector forwards to a subscriber that several connectors can reach: see suppressDuplicateTopicSubscriptions"),
-		pathPolicy + "/dispatchPolicy/clientIdFilterDispatchPolicy":          ignored("a subscriber receives every message that matches its selector, regardless of its client id"),
+		pathPolicy + "/dispatchPolicy/clientIdFilterDispatchPolicy":          refused("not supported, so every subscriber would receive the messages for one client id: use a queue for each client"),
 		pathPolicy + "/messageGroupMapFactory":                               group(),
 		pathPolicy + "/messageGroupMapFactory/simpleMessageGroupMapFactory":  mapped(groupMap),
 		pathPolicy + "/messageGroupMapFactory/cachedMessageGroupMapFactory":  mapped(groupMap),

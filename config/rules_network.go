@@ -10,7 +10,7 @@ func networkElements() map[string]rule {
 		pathNetworks + "/bean":                      ignored("Java beans cannot be loaded"),
 		pathNetwork + "/durableDestinations":        ignored("durable subscriptions are detected automatically"),
 		pathNetwork + "/bridgeFactory":              ignored("Java beans cannot be loaded"),
-		pathNetwork + "/sslContext":                 ignored("the broker's <sslContext> applies"),
+		pathNetwork + "/sslContext":                 refused("not supported, and the bridge would trust other certificates: use the broker's <sslContext>"),
 	}
 	for _, list := range networkLists {
 		elements[list] = honoured((*loader).networkList)
@@ -28,7 +28,12 @@ func (l *loader) networkList(e *element, path string) {
 	n := l.target.network
 	n.into = map[string]*[]Destination{pathExcluded: &n.Excluded, pathIncluded: &n.Included, pathStatic: &n.Static}[path]
 	l.attributesAndChildren(e, path)
+	if path == pathIncluded && len(e.children) > 0 && len(n.Included) == 0 {
+		l.finding(e, Refused, "the list has no queue or topic, so every destination would be forwarded")
+	}
 }
+
+const selectsForwarded = "it may select the forwarded destinations, which must be listed as <queue> and <topic>"
 
 const noView = "it only affects JMX, which Quorate does not have"
 
@@ -39,7 +44,7 @@ var networkAttributes = map[string]rule{
 	pathNetwork + "@dispatchAsync":                  ignored(singleDispatchMode),
 	pathNetwork + "@useCompression":                 ignored("messages are forwarded without additional compression"),
 	pathNetwork + "@syncDurableSubs":                mapped("durable subscriptions are always synchronized when a bridge connects"),
-	pathNetwork + "@destinationFilter":              ignored("use dynamicallyIncludedDestinations to select the forwarded destinations"),
+	pathNetwork + "@destinationFilter":              {verdict: Refused, unless: []string{">", "activemq.advisory.consumer.>"}, reason: "not supported: use dynamicallyIncludedDestinations to select the forwarded destinations"},
 	pathNetwork + "@advisoryPrefetchSize":           ignored("advisories are always consumed immediately"),
 	pathNetwork + "@advisoryAckPercentage":          ignored("advisories are always consumed immediately"),
 	pathNetwork + "@advisoryForFailedForward":       ignored("messages that the remote broker refuses are logged"),

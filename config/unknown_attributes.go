@@ -50,6 +50,10 @@ func unknownAttributeRisk(e *element, name, path string) string {
 		if !slices.ContainsFunc(e.attrs, func(a attribute) bool { return byXML[path+"@"+a.name] != nil }) {
 			return "no other attribute sets the limit: set limit"
 		}
+	case pathNetwork:
+		if slices.Contains(networkLists, path+"/"+nearest(name, knownUnder(path, "/"))) {
+			return selectsForwarded
+		}
 	case pathVirtualTopic:
 		if e.attr("name") == "" {
 			return "without a name every topic is virtual"

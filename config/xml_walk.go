@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -199,6 +200,11 @@ func (l *loader) value(f *Finding, path, value string, unknown func()) {
 	}
 	if r, ok := attributeRule(path); ok {
 		f.Verdict, f.Reason = r.verdict, r.reason
+		if r.unless != nil {
+			if text, err := l.expand(value); err == nil && slices.Contains(r.unless, strings.ToLower(strings.TrimSpace(text))) {
+				f.Verdict, f.Reason = Ignored, "this value always applies"
+			}
+		}
 		l.report.add(*f)
 		return
 	}
@@ -298,6 +304,8 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = "unknown plugin; it may be a security setting" + hint
 	case isSecurityPath(parent):
 		f.Reason = "unknown element in <" + within + ">; it may affect authentication or permissions" + hint
+	case e.name != "description" && slices.Contains(networkLists, parent), parent == pathNetwork && slices.Contains(networkLists, parent+"/"+n):
+		f.Reason = "unknown element in <" + within + ">; " + selectsForwarded + hint
 	case misplaced(e.name) == "" && mayRoute(e, parent):
 		f.Reason = "unknown element in <" + within + ">; without it, messages may not reach their destinations" + hint
 	case parent != "beans" && e.name == "property":
