@@ -38,6 +38,8 @@ type durableState struct {
 	scheduled  bool      // the timer for the next probe is running
 	held       bool      // see awaitsConnector
 	probing    bool      // a probe, which checks whether the subscription is empty, was sent
+	round      int       // how many probes have found the subscription empty since it was opened
+	overdue    int       // messages of earlier rounds that are still in flight
 	replaced   bool      // consumers no longer join the demand
 	successors []*demand // the demands that took over its consumers
 	drained    bool      // the subscription was empty after its successors had subscribed

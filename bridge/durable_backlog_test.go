@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -178,6 +179,24 @@ func TestOwedMessagesKeepTheirOrderInAReplacement(t *testing.T) {
 		l.target.receive(narrow, numbers(1, sent)...)
 		l.source.expectDeadLetters(old)
 	})
+}
+
+// The whole backlog is in flight, so the source reports an empty subscription.
+func TestReplacementWaitsForAFullTarget(t *testing.T) {
+	t.Parallel()
+	cfg, p := broker.Config{Name: "target", Limits: broker.Limits{SendTimeout: 5 * probeInterval}}, broker.DefaultPolicy()
+	p.QueueMessages = 10
+	cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+	l := link{start(t, "source"), startWith(t, cfg, 0), false}
+	sub := l.target.resume("ann", "t")
+	l.up()
+	l.source.awaitBridgeTopics("t")
+	old := l.source.durables()[0]
+	l.outage("t", numbers(1, 30), twoHops)
+	l.source.awaitTrouble("is Full")
+	l.source.send(l.source.client(), "/topic/t", "31")
+	l.target.receive(sub, numbers(1, 31)...)
+	l.source.expectDeadLetters(old)
 }
 
 // anyDemand reports whether a demand of the last flow of the first bridge passes a test.

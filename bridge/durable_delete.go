@@ -36,7 +36,7 @@ func (f *flow) stepDurable(d *demand) {
 	case d.drained:
 		f.delete(d)
 	case read:
-		d.info.BrokerPath = d.path
+		d.info.BrokerPath, d.round = d.path, 0
 		f.subscribe(d)
 	}
 }
@@ -118,7 +118,14 @@ func (f *flow) onEmpty(id *wire.ConsumerID) {
 	if d == nil || !d.probing || d.phase != open || d.mustClose {
 		return
 	}
-	d.probing, d.drained = false, !d.wanted()
+	// A successor would overtake the messages in flight if the target refused them. A busy topic always has some, so it
+	// suffices that the target has confirmed those of the last round.
+	keepsUp := d.inFlight == 0 || d.round > 0 && d.overdue == 0
+	d.probing, d.round, d.overdue = false, d.round+1, d.inFlight
+	if d.wanted() && !keepsUp {
+		return
+	}
+	d.drained = !d.wanted()
 	f.mu.demands.evict(d)
 	f.applyChanges()
 }

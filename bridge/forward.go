@@ -146,7 +146,7 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 			"the queue gets each message twice if the other broker has the same virtual destination", "topic", sent.Name, "queue", in.Destination.Name)
 	}
 	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
-		hops: len(in.Message.BrokerPath), counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
+		hops: len(in.Message.BrokerPath), round: d.round, counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
 }
 
 // mayMeetOtherParts reports whether a subscriber of d may get a message that a rule has routed from another subscription or
@@ -195,6 +195,7 @@ type transfer struct {
 	id          *wire.MessageID
 	sender      string
 	hops        int // before this bridge
+	round       int // that of the demand at the delivery
 	counted     inFlightKey
 	follows     bool        // the target must not accept the message ahead of a refused one; see wire.FollowingProducer
 	wildcard    bool        // see sentToWildcard
@@ -223,6 +224,9 @@ func (f *flow) settled(p *transfer, err error) {
 	d := p.demand
 	d.inFlight--
 	f.mu.inFlight--
+	if p.round < d.round {
+		d.overdue--
+	}
 	if f.mu.inFlightTo[p.counted]--; f.mu.inFlightTo[p.counted] <= 0 {
 		delete(f.mu.inFlightTo, p.counted)
 	}
