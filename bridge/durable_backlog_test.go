@@ -225,3 +225,17 @@ func TestScopeSurvivesAnEarlierMaster(t *testing.T) {
 	l.down()
 	l.source.expectDeadLetters(Durable{})
 }
+
+// Each new subscription gets the retroactive buffer again, and the target may have forgotten the first copies.
+func TestRetroactiveMessageOfANewSubscriptionIsFlagged(t *testing.T) {
+	t.Parallel()
+	cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
+	p.AlwaysRetroactive, p.Recovery, p.RecoverySize = true, broker.RecoverCount, 2
+	cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+	l := link{startWith(t, cfg, 0), start(t, "target"), false}
+	sub := l.target.resume("ann", "t")
+	l.outage("t", []string{"earlier"})
+	l.target.receiveFlagged(sub, "earlier", true)
+	l.source.sendNames("t")
+	l.target.receiveFlagged(sub, "t", false)
+}

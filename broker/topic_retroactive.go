@@ -246,9 +246,15 @@ func (s *Subscription) recoverUnused() {
 func (s *Subscription) bufferedFor(box *mailbox) (all []*message.Message) {
 	names, _ := box.dest.Split() // Subscribe has reported the error
 	add := func(m *message.Message, _ int64) {
-		if selects(s.selector, m) {
-			all = append(all, m)
+		if !selects(s.selector, m) {
+			return
 		}
+		if s.spec.Via != "" { // an earlier subscription of the bridge may have forwarded the message
+			w := wireOf(m)
+			w.Resent = true
+			m = withWire(m, w)
+		}
+		all = append(all, m)
 	}
 	for _, t := range s.conn.r.registry.recovering(names) {
 		if v := t.retroactive.Load(); v != nil && s.recovers(t) { // a reload may have removed the buffer
