@@ -330,3 +330,22 @@ func TestJobIDIsNoMessageID(t *testing.T) {
 		t.Errorf("the broker has %d of 1 jobs; %v", len(to.jobs()), err)
 	}
 }
+
+func TestIDAndBodyReused(t *testing.T) {
+	for _, together := range []bool{false, true} {
+		from, to, o := startBrokers(t)
+		from.pending("c", "s", "t")
+		first, second := text(topic("t"), "m"), text(topic("t"), "m", wire.Property{Name: "order", Value: "2"})
+		from.send(first)
+		second.Timestamp = first.Timestamp
+		if o.asActiveMQ = together; !together {
+			second.Timestamp++
+			runUntilKilled(t, o, "sent", 1)
+		}
+		from.sendWithID(second, first.MessageID)
+		move(t, o)
+		if n := len(from.pending("c", "s", "t")) + len(to.pending("c", "s", "t")); n != 2 {
+			t.Errorf("together=%t: the brokers have %d of 2 messages", together, n)
+		}
+	}
+}

@@ -145,10 +145,14 @@ func (im *importer) importStore(ctx context.Context) error {
 		return err
 	}
 	first := len(im.results)
+	im.ledger.inBranches = map[content.Key]int{}
 	// XA branches are imported first, so that the messages that they have acknowledged are at the
 	// head of their queues and subscriptions.
 	for _, b := range im.store.Branches {
 		if err := im.importPlace(b.String(), len(b.Sends)+len(b.Acks), func(r *Imported) error { return im.importBranch(ctx, b, r) }); err != nil {
+			return err
+		}
+		if err := im.countAcks(b); err != nil {
 			return err
 		}
 	}

@@ -51,6 +51,18 @@ func (im *importer) importBranch(ctx context.Context, b *content.Branch, r *Impo
 	return nil
 }
 
+// countAcks adds the acknowledged messages of a branch to ledger.inBranches.
+func (im *importer) countAcks(b *content.Branch) error {
+	for _, op := range b.Acks {
+		m, err := im.read(op.Message)
+		if err != nil {
+			return err
+		}
+		im.ledger.inBranches[content.KeyOf(op.Target, m)]++
+	}
+	return nil
+}
+
 // tornText is in the refusal of a branch that a change of master has interrupted.
 const tornText = "part of the XA branch was lost"
 

@@ -46,8 +46,10 @@ func (im *importer) adoptRecord(ctx context.Context, b *content.Branch, place st
 		if err != nil {
 			return err
 		}
-		keys = append(keys, content.KeyOf(op.Target, m))
+		key, _ := im.ledger.distinct(content.KeyOf(op.Target, m))
+		keys = append(keys, key)
 	}
+	im.ledger.beginPlace() // the import of the batch derives the same keys
 	if err := im.ledger.write(ctx, &writer{conn: im.to}, place, nil, keys); err != nil {
 		return err
 	}

@@ -374,3 +374,28 @@ func TestBranchAcknowledgesItsOwnMessage(t *testing.T) {
 		t.Errorf("the queue has %q, want the pending message", got)
 	}
 }
+
+// LevelDB's dead letter queue holds the copies of a virtual topic's message under one id. A branch has some of them.
+func TestImportOfAnIDInABranchAndItsQueue(t *testing.T) {
+	t.Parallel()
+	for _, step := range []string{"application", "prepared", "sent"} {
+		from, to, o := startBrokers(t)
+		q, x := content.Target{Queue: "q"}, wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
+		b := &content.Branch{ID: x, Acks: []content.Operation{{Target: q}}}
+		if step != "application" {
+			from.fill(queue("q"), 2)
+			runUntilKilled(t, o, step, 1)
+			own, _, err := from.client("").listPrepared(testContext(t))
+			if err != nil || len(own) != 1 {
+				t.Fatal(own, err)
+			}
+			b.ID, b.Acks = *own[0], append(b.Acks, b.Acks...)
+		}
+		to.importTwice(&content.Store{Reader: listStore{text(queue("q"), "m")}, Branches: []*content.Branch{b},
+			Backlogs: []*content.Backlog{{Target: q, Messages: []content.Ref{{}}}}})
+		want := map[string]string{"application": "m", "prepared": "m m m", "sent": "0 1 m"}[step]
+		if got := strings.Join(to.drain("q"), " "); got != want {
+			t.Errorf("%s: the queue has %q, want %q", step, got, want)
+		}
+	}
+}

@@ -35,12 +35,13 @@ type ledger struct {
 	// keys holds two facts for each key, in one map to save memory. The lowest bit is set if the
 	// broker's ledger has the key. The other bits are the number of the last place (queue,
 	// subscription or XA branch) in which this run saw the key.
-	keys      map[content.Key]uint32
-	place     uint32
-	hasOrigin bool // the origin record has been read
-	hadJobs   bool // an earlier run has imported scheduled messages
-	replicas  []importedReplica
-	journals  []importedJournals
+	keys       map[content.Key]uint32
+	place      uint32
+	inBranches map[content.Key]int // how often the earlier XA branches of the current store have acknowledged each key
+	hasOrigin  bool                // the origin record has been read
+	hadJobs    bool                // an earlier run has imported scheduled messages
+	replicas   []importedReplica
+	journals   []importedJournals
 }
 
 // An importedReplica records the import of a LevelDB store.
@@ -149,9 +150,9 @@ func (g *ledger) beginPlace() { g.place++ }
 
 // distinct returns key, or a key derived from it if an earlier message of the current queue or
 // subscription had the same key. A derived key is needed because a queue can hold the same message
-// twice.
+// twice. The messages that XA branches have acknowledged come first.
 func (g *ledger) distinct(key content.Key) (_ content.Key, repeated bool) {
-	for g.keys[key]>>1 == g.place {
+	for earlier := g.inBranches[key]; earlier > 0 || g.keys[key]>>1 == g.place; earlier-- {
 		key, repeated = content.NewKey("again", string(key[:])), true
 	}
 	g.keys[key] = g.place<<1 | g.keys[key]&1

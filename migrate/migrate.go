@@ -62,7 +62,7 @@ type mover struct {
 	records    *records
 	imported   *ledger                     // the import ledger of the new broker; nil if that broker has none
 	busy       map[[2]string]bool          // durable subscriptions that are in use at the new broker
-	listedJobs map[string]bool             // the ids in the old broker's latest list of jobs
+	listedJobs map[string][]uint32         // the old broker's latest list of jobs: their checksums by job id
 	defined    map[[2]string]*Subscription // durable subscriptions of the new broker
 	emptied    map[[2]string]bool          // durable subscriptions that need no record of an interrupted run any more
 	missing    missingRecipients

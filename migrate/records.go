@@ -60,7 +60,7 @@ const checksumPrefix = "checksums"
 
 // checksum distinguishes messages that have the same key. The result begins with a space.
 func checksum(d *wire.MessageDispatch) string {
-	return fmt.Sprintf(" %08x", crc32.Update(crc32.ChecksumIEEE([]byte(messageKey(d))), crc32.IEEETable, d.Message.Content))
+	return fmt.Sprintf(" %08x", crc32.Update(crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %d", messageKey(d), d.Message.Timestamp)), crc32.IEEETable, d.Message.Content))
 }
 
 func checksumLine(all []*wire.MessageDispatch) string {

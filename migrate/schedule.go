@@ -57,10 +57,10 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 		return err
 	}
 	r.batchLimit = m.batchLimit
-	for err == nil {
+	for resumed := true; err == nil; resumed = false {
 		// The first iteration handles the messages that an interrupted run has left in the staging
 		// queue.
-		if err = m.moveStagedJobs(ctx, r); err != nil {
+		if err = m.moveStagedJobs(ctx, r, resumed); err != nil {
 			break
 		}
 		if jobs, err = m.nextJobs(ctx); err != nil || len(jobs) == 0 {
@@ -96,16 +96,23 @@ func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 
 var overdueJobs = Left{"scheduled messages", "some repeating messages are overdue at the old broker, for example because their queue is full: let that broker deliver them, and run this again"}
 
+var cronRepetitions = Left{"scheduled messages", "the old broker is still repeating the last run of a cron schedule: let it finish, or delete that job there, and run this again"}
+
 // chooseJobs selects the next batch from the jobs that list yields. At ActiveMQ, several
 // jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
 // by that id removes an arbitrary one of those jobs, so they move together or not at all.
 func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error) {
-	m.dueSoon, m.listedJobs = 0, map[string]bool{}
+	m.dueSoon, m.listedJobs = 0, map[string][]uint32{}
 	shared, excluded, stays := false, map[string]bool{}, map[string]bool{}
 	bytes := 0
 	moves := func(j *job) bool { // a temporary destination stays with its connection
 		to := j.listed.OriginalDestination
 		return m.opt.includes(to) && (to == nil || to.Kind == wire.TypeQueue || to.Kind == wire.TypeTopic || strings.Contains(to.Name, ","))
+	}
+	leave := func(j *job, why Left) {
+		if stays[j.id] = true; !slices.Contains(m.plan.Left, why) {
+			m.plan.Left = append(m.plan.Left, why)
+		}
 	}
 	choose := func(j *job) {
 		jobs, bytes = append(jobs, j), bytes+approxSize(j.listed)
@@ -114,18 +121,16 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 		}
 	}
 	err = list(func(j *job) {
-		shared, m.listedJobs[j.id] = shared || m.listedJobs[j.id], true
+		shared, m.listedJobs[j.id] = shared || m.listedJobs[j.id] != nil, append(m.listedJobs[j.id], j.checksum())
 		switch {
 		case !moves(j):
 			excluded[j.id] = true
 		case m.missing.mayReceive(j.listed.OriginalDestination):
-			if stays[j.id] = true; !slices.Contains(m.plan.Left, m.missing.left()) {
-				m.plan.Left = append(m.plan.Left, m.missing.left())
-			}
+			leave(j, m.missing.left())
+		case j.repeatsCronRun():
+			leave(j, cronRepetitions)
 		case j.behind(time.Now()) > maxOverdue:
-			if !slices.Contains(m.plan.Left, overdueJobs) {
-				m.plan.Left = append(m.plan.Left, overdueJobs)
-			}
+			leave(j, overdueJobs)
 		case j.isDue(time.Now()):
 			stays[j.id] = true
 			m.dueSoon++
@@ -320,12 +325,19 @@ func (m *mover) nextStaged(ctx context.Context, r *consumer) (b *batch, jobs []*
 }
 
 // takeJob removes a staged job from the old scheduler. It returns false for a job that the old
-// broker has delivered or cancelled, or is about to deliver.
-func (m *mover) takeJob(ctx context.Context, j *job) (taken bool, err error) {
+// broker has delivered or cancelled, or is about to deliver. resumed means that the job was staged
+// before the latest list was read.
+func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, err error) {
 	if j.from != m.from.String() {
 		return false, fmt.Errorf("a migration of scheduled messages from %s was interrupted: finish that migration first", j.from)
 	}
-	listed := m.listedJobs[j.id]
+	sums, own := m.listedJobs[j.id], j.checksum()
+	if resumed && slices.ContainsFunc(sums, func(sum uint32) bool { return sum != own }) {
+		// A restarted ActiveMQ reuses job ids, so a removal could hit a job that is not staged. The listed jobs
+		// are staged again, together.
+		return !slices.Contains(sums, own) && m.records.byName[j.id] == nil, nil
+	}
+	listed := len(sums) > 0
 	if untouched := m.records.byName[j.id]; untouched != nil {
 		if !listed || j.isDue(time.Now()) {
 			return false, nil
@@ -367,7 +379,7 @@ func (m *mover) markInDoubt(taken []*job) {
 
 // moveStagedJobs removes the jobs in the staging queue from the old scheduler, and schedules them
 // at the new broker.
-func (m *mover) moveStagedJobs(ctx context.Context, r *consumer) error {
+func (m *mover) moveStagedJobs(ctx context.Context, r *consumer, resumed bool) error {
 	for {
 		b, jobs, err := m.nextStaged(ctx, r)
 		if err != nil || len(jobs) == 0 {
@@ -375,7 +387,7 @@ func (m *mover) moveStagedJobs(ctx context.Context, r *consumer) error {
 		}
 		moved := 0
 		for i, j := range jobs {
-			switch taken, err := m.takeJob(ctx, j); {
+			switch taken, err := m.takeJob(ctx, j, resumed); {
 			case err != nil:
 				return err
 			case taken:

@@ -3,6 +3,8 @@ package migrate
 import (
 	"cmp"
 	"fmt"
+	"hash/crc32"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -80,6 +82,21 @@ func readJob(m *wire.Message) (*job, error) {
 		}
 	}
 	return j, nil
+}
+
+// checksum distinguishes jobs that have the same id.
+func (j *job) checksum() uint32 {
+	head := fmt.Appendf(nil, "%v %d", j.listed.OriginalDestination, j.listed.Timestamp)
+	return crc32.Update(crc32.ChecksumIEEE(head), crc32.IEEETable, j.listed.Content)
+}
+
+// repetitionID matches the job id that ActiveMQ generates for the repetitions of a cron job.
+var repetitionID = regexp.MustCompile(`^ID:.*-\d+-\d+-\d+:\d+$`)
+
+// repeatsCronRun reports whether ActiveMQ has created the job for the repetitions of one run of a cron job. ActiveMQ
+// lists it with the properties of the cron job, and without its remaining deliveries.
+func (j *job) repeatsCronRun() bool {
+	return j.cron != "" && j.repeat != 0 && repetitionID.MatchString(j.id)
 }
 
 // maxMillis limits the times of a job to 10,000 years, in milliseconds.

@@ -72,6 +72,8 @@ func TestOverdueRepeatingJobStays(t *testing.T) {
 		"cron":               {job{cron: "0 6 * * *", remaining: -1}, 2 * time.Second, 0, 1, 0},
 		"rapid":              {job{period: 1, remaining: 1000}, 2 * time.Hour, 0, 0, 1},
 		"cron, not due":      {job{cron: "0 6 * * *", remaining: -1}, -time.Hour, 1, 0, 0},
+		"cron with repeat":   {job{id: "ID:vm-39869-1798701728566-4:1:1:1:1", cron: "0 6 * * *", repeat: 5}, -time.Hour, 1, 0, 0},
+		"its repetitions":    {job{id: "ID:vm-39869-1798701728566-4:1", cron: "0 6 * * *", repeat: 5}, -time.Hour, 0, 0, 1},
 		"once, hours late":   {job{}, 2 * time.Hour, 1, 0, 0},
 		"rapid, just listed": {job{period: 1, remaining: -1}, 10 * time.Millisecond, 1, 0, 0},
 	} {
@@ -191,6 +193,34 @@ func TestFailoverDuringTheListOfJobs(t *testing.T) {
 		lists.Store(1 << 30)
 		if stayed := len(from.jobs()); err == nil && len(plan.Left) == 0 && stayed > 0 {
 			t.Errorf("failover in list %d: the run reports that nothing is left, but the old broker has %d jobs", nth, stayed)
+		}
+	}
+}
+
+// ActiveMQ restarts during an interruption, and gives the id of a staged job to a new job.
+func TestJobIDReusedAfterInterruption(t *testing.T) {
+	for _, step := range []string{"held", "removed"} {
+		from, to, o := startBrokers(t)
+		restarted, hour := start(t, broker.Config{Name: "old"}), wire.Property{Name: propDelay, Value: int64(3_600_000)}
+		var current atomic.Pointer[testBroker]
+		current.Store(from)
+		o.From.URL = "tcp://" + from.node.Serve(func(ctx context.Context, conn net.Conn) {
+			_ = openwire.Serve(ctx, conn, current.Load().node.Broker, openwire.Options{BrokerName: "old"}) // the client reports any error
+		})
+		from.send(text(queue("q"), "first", hour))
+		restarted.send(text(queue("q"), "second", hour))
+		if from.jobs()[0].id != restarted.jobs()[0].id || !runUntilKilled(t, o, step, 1) {
+			t.Fatal("the ids differ, or the run was not interrupted")
+		}
+		current.Store(restarted) // after "held", an application has cancelled the first job
+		move(t, o)
+		var got []string
+		for _, j := range to.jobs() {
+			got = append(got, string(j.listed.Content[4:]))
+		}
+		slices.Sort(got)
+		if want := map[string]string{"held": "second", "removed": "first second"}[step]; strings.Join(got, " ") != want {
+			t.Errorf("after %q the jobs are %q, want %q", step, got, want)
 		}
 	}
 }

@@ -221,7 +221,7 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 			break
 		}
 		key := messageKey(d)
-		if err := g.checkSameBody(d); err != nil {
+		if err := g.checkSameMessage(d); err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(leading, func(s *stream) bool { return s.needs(s.head()) }) {

@@ -99,12 +99,14 @@ func (g *merger) receivers(key string) (all []*stream, copies []*wire.MessageDis
 	return all, copies
 }
 
-// checkSameBody returns a refusal if another message has the key of d, because the merge would publish only one of them.
-func (g *merger) checkSameBody(d *wire.MessageDispatch) error {
+// checkSameMessage returns a refusal if another message has the key of d, because the merge would publish only one of them.
+func (g *merger) checkSameMessage(d *wire.MessageDispatch) error {
 	key := messageKey(d)
 	for _, s := range g.streams {
 		for _, other := range s.buffered[key] {
-			if !bytes.Equal(other.Message.Content, d.Message.Content) {
+			first := s.buffered[key][0] // the copies of different subscriptions or topics can differ in the broker's properties
+			if !bytes.Equal(other.Message.Content, d.Message.Content) || other.Message.Timestamp != d.Message.Timestamp ||
+				copyKey(other) == copyKey(first) && !bytes.Equal(other.Message.Properties, first.Message.Properties) {
 				return &peer.Refused{Message: fmt.Sprintf("different messages have the id %s: let the application of %s consume its messages at the old broker, "+
 					"stop the application, and run this again", d.Message.MessageID, s.sub)}
 			}
