@@ -251,7 +251,7 @@ func countInBin(e *queue.Entry) uint32 {
 func (b *mailbox) markSeen(list []*queue.Entry) {
 	for _, e := range list {
 		if !e.Volatile {
-			b.shard.batch.SetCount(b.id, b.pos(e), max(e.Count, 1))
+			b.shard.logCount(b.id, b.pos(e), max(e.Count, 1))
 			b.shard.mark(b)
 		}
 	}

@@ -488,7 +488,7 @@ func (s *shard) retryMove(b dlqMove) {
 // finishMove completes a move and calls its callback.
 func (s *shard) finishMove(b *dlqMove) {
 	if n := countInBin(b.entry); n > 0 && b.binned != 0 {
-		s.batch.SetCount(b.bin, store.Pos{Seq: b.binned}, n)
+		s.logCount(b.bin, store.Pos{Seq: b.binned}, n)
 	}
 	s.settleMoved(b.exit())
 	if b.then != nil {

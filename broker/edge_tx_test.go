@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -346,4 +347,31 @@ func TestResumedDeliveryIsReplacedAtTheByteLimit(t *testing.T) {
 			c.expect("2")
 		})
 	}
+}
+
+// A settlement outside a transaction can cover more messages than the store allows in one batch.
+func TestSettlementAboveTheOperationsOfATransaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = 101_000
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		for range n {
+			check(t, c.Send(stored(q, "m"), nil, nil))
+		}
+		c.alive()
+		s := c.subscribe(broker.Spec{Destination: q, Pull: true})
+		for count, result := range []broker.Result{broker.Tried, broker.Consumed} {
+			check(t, s.Flow(n, -1, func() {}))
+			all := c.expect(slices.Repeat([]string{"m"}, n)...)
+			if got := all[n-1].Count; got != uint32(count) {
+				t.Errorf("the last message has %d failed deliveries, want %d", got, count)
+			}
+			check(t, finish(t, func(done func(error)) { s.Settle(0, all[n-1].ID, broker.Outcome{Result: result}, nil, done) }))
+			synctest.Wait()
+			k.Crash()
+		}
+		if left := k.pending("q"); left != 0 {
+			t.Errorf("%d acknowledged messages are pending", left)
+		}
+	})
 }

@@ -166,7 +166,7 @@ func (s *shard) handle(ev *event) {
 			}
 			if ev.failed > 0 {
 				e.Count, e.Redelivered, e.Inherited = ev.failed, true, false
-				s.batch.SetCount(ev.box.id, ev.box.pos(e), e.Count)
+				s.logCount(ev.box.id, ev.box.pos(e), e.Count)
 			}
 			m.Arrive(e)
 		}
@@ -425,7 +425,7 @@ func (s *shard) perform(box *mailbox) {
 		case queue.DeadLetter:
 			s.moveToDLQ(box, f.Entry, f.Cause)
 		case queue.Count:
-			s.batch.SetCount(box.id, box.pos(f.Entry), f.Entry.Count)
+			s.logCount(box.id, box.pos(f.Entry), f.Entry.Count)
 			s.counted = append(s.counted, box)
 			box.addUnlogged(1)
 		case queue.Delay:
@@ -511,6 +511,14 @@ func (s *shard) discarded(box *mailbox, f *queue.Effect) {
 func (s *shard) flush() {
 	s.moves.propose(s)
 	s.flushCounts()
+}
+
+// logCount adds a delivery count to the batch of the round.
+func (s *shard) logCount(q store.QueueID, p store.Pos, count uint32) {
+	if s.batch.Len() >= maxSettledAtOnce {
+		s.flushCounts()
+	}
+	s.batch.SetCount(q, p, count)
 }
 
 // flushCounts logs the delivery counts that changed.

@@ -167,8 +167,15 @@ func (s *Subscription) settle(o *op, sel selection, how Outcome, tx *Tx, d *Deli
 	}
 }
 
+// maxSettledAtOnce limits the removals or the delivery counts in one batch outside a transaction. Consumers can hold more
+// deliveries than store.Options.MaxTransactionOps.
+const maxSettledAtOnce = 50_000
+
 // consume logs the removal of the acknowledged messages.
 func (s *Subscription) consume(o *op) {
+	if o.ack.size() > maxSettledAtOnce {
+		s.consumeInParts(o.ack, o.ack.outcome)
+	}
 	o.applied, o.undo = ackApplied, undoAck
 	b := new(store.Batch)
 	if o.ack.remove(b) == 0 {
@@ -177,6 +184,20 @@ func (s *Subscription) consume(o *op) {
 		return
 	}
 	s.conn.propose(o, b)
+}
+
+// consumeInParts moves the messages of a into requests of their own. The pipeline completes a later request after them, and
+// passes it a failure of the log.
+func (s *Subscription) consumeInParts(a *ackSet, how Outcome) {
+	for entries := range slices.Chunk(a.entries, maxSettledAtOnce) {
+		part := newAckOp("settle", nil)
+		*part.ack = ackSet{source: a.source, entries: entries, outcome: how}
+		s.consume(part)
+	}
+	for i := range a.more {
+		s.consumeInParts(&a.more[i], how)
+	}
+	a.entries, a.more = nil, nil
 }
 
 // A settlement returns its credit at once and is never blocked, so consumers could outrun the log without
@@ -416,6 +437,15 @@ func (a *ackSet) add(d *Delivery) {
 		}
 	}
 	a.more = append(a.more, ackSet{source: l, entries: []*queue.Entry{e}})
+}
+
+// size returns the number of messages from all sources.
+func (a *ackSet) size() int {
+	n := len(a.entries)
+	for i := range a.more {
+		n += len(a.more[i].entries)
+	}
+	return n
 }
 
 // remove adds the removal of the stored messages to a batch, and returns their number.
