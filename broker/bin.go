@@ -390,7 +390,7 @@ func (r *master) binExpiryLoop() {
 // if a message reaches it first, because the message has not had its time in the bin.
 func (r *master) binExpiry(all []store.QueueInfo) *store.Batch {
 	batch, ids := new(store.Batch), r.expiredBinEntries(all)
-	for i := 0; len(ids) > 0; i++ {
+	for i := 0; len(ids) > 0 && batch.Len() < maxBatchOps; i++ { // the next scan finds the rest
 		if all[i].ID != ids[0] {
 			continue
 		}

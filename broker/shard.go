@@ -515,7 +515,7 @@ func (s *shard) flush() {
 
 // logCount adds a delivery count to the batch of the round.
 func (s *shard) logCount(q store.QueueID, p store.Pos, count uint32) {
-	if s.batch.Len() >= maxSettledAtOnce {
+	if s.batch.Len() >= maxBatchOps {
 		s.flushCounts()
 	}
 	s.batch.SetCount(q, p, count)

@@ -167,13 +167,13 @@ func (s *Subscription) settle(o *op, sel selection, how Outcome, tx *Tx, d *Deli
 	}
 }
 
-// maxSettledAtOnce limits the removals or the delivery counts in one batch outside a transaction. Consumers can hold more
-// deliveries than store.Options.MaxTransactionOps.
-const maxSettledAtOnce = 50_000
+// maxBatchOps limits a batch whose operations need not be atomic. The deliveries of a consumer and the entries of the bin
+// can outnumber store.Options.MaxTransactionOps.
+const maxBatchOps = 50_000
 
 // consume logs the removal of the acknowledged messages.
 func (s *Subscription) consume(o *op) {
-	if o.ack.size() > maxSettledAtOnce {
+	if o.ack.size() > maxBatchOps {
 		s.consumeInParts(o.ack, o.ack.outcome)
 	}
 	o.applied, o.undo = ackApplied, undoAck
@@ -189,7 +189,7 @@ func (s *Subscription) consume(o *op) {
 // consumeInParts moves the messages of a into requests of their own. The pipeline completes a later request after them, and
 // passes it a failure of the log.
 func (s *Subscription) consumeInParts(a *ackSet, how Outcome) {
-	for entries := range slices.Chunk(a.entries, maxSettledAtOnce) {
+	for entries := range slices.Chunk(a.entries, maxBatchOps) {
 		part := newAckOp("settle", nil)
 		*part.ack = ackSet{source: a.source, entries: entries, outcome: how}
 		s.consume(part)
