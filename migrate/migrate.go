@@ -126,7 +126,7 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 		return nil, err
 	}
 	if !conn.isQuorate() {
-		o.warn("ActiveMQ does not list a scheduled message that is older than its time to live: if applications send such messages, check the stopped broker's files with 'quorate import --dry-run'")
+		o.warn("ActiveMQ does not list a scheduled message that is older than its time to live, and may not list a queue that its scheduler has created: if applications schedule messages, check the stopped broker's files with 'quorate import --dry-run'")
 	}
 	if p.hasTopics {
 		o.warn("MQTT retained messages are not moved: if the old broker's topics have any, publish them again at the new broker")
