@@ -124,6 +124,17 @@ func destinationOp(name, result, description string, do func(v *view, d message.
 	return operation{name, args, result, description, func(v *view, of any, given []any) (any, error) { return do(v, of.(stats).Destination, given) }}
 }
 
+// queueOp is destinationOp for an operation that finds its queue by name. A temporary queue can have
+// the name of another queue.
+func queueOp(name, result, description string, do func(v *view, d message.Destination, args []any) (any, error), args ...argument) operation {
+	return destinationOp(name, result, description, func(v *view, d message.Destination, given []any) (any, error) {
+		if d.Kind != message.Queue {
+			return nil, errors.New("this operation is not supported on temporary queues")
+		}
+		return do(v, d, given)
+	}, args...)
+}
+
 var destinationOperations = []operation{
 	destinationOp("resetStatistics", kindVoid, "Resets statistics.", func(v *view, d message.Destination, _ []any) (any, error) { return nil, v.s.ResetStatistics(d) }),
 	destinationOp("browse", kindRows, "Returns the pending messages.", func(v *view, d message.Destination, _ []any) (any, error) { return v.browse(d, "") }),
@@ -179,10 +190,7 @@ func bulkOp(name, description string, one bool, do func(v *view, queue string, s
 	if one {
 		result = kindBool
 	}
-	return destinationOp(name, result, description, func(v *view, d message.Destination, given []any) (any, error) {
-		if d.Kind != message.Queue {
-			return nil, errors.New("this operation is not supported on temporary queues")
-		}
+	return queueOp(name, result, description, func(v *view, d message.Destination, given []any) (any, error) {
 		sel, to := broker.Selection{}, ""
 		for i, a := range args {
 			switch a {
@@ -259,21 +267,21 @@ var queueOperations = []operation{
 	bulkOp("copyMatchingMessagesTo", "Copies up to maximumMessages messages that match a selector.", false, copyMessages, selectArg, toArg, limitArg),
 	bulkOp("retryMessage", "Moves a dead-lettered message back to its original destination.", true, retryMessages, messageArg),
 	bulkOp("retryMessages", "Moves all dead-lettered messages back to their original destinations.", false, retryMessages),
-	destinationOp("purge", kindVoid, "Removes all messages.", func(v *view, d message.Destination, _ []any) (any, error) { return nil, v.s.Purge(v.ctx, d.Name) }),
-	destinationOp("pause", kindVoid, "Pauses deliveries.", func(v *view, d message.Destination, _ []any) (any, error) {
+	queueOp("purge", kindVoid, "Removes all messages.", func(v *view, d message.Destination, _ []any) (any, error) { return nil, v.s.Purge(v.ctx, d.Name) }),
+	queueOp("pause", kindVoid, "Pauses deliveries.", func(v *view, d message.Destination, _ []any) (any, error) {
 		return nil, v.s.Pause(v.ctx, d.Name, true)
 	}),
-	destinationOp("resume", kindVoid, "Resumes deliveries.", func(v *view, d message.Destination, _ []any) (any, error) {
+	queueOp("resume", kindVoid, "Resumes deliveries.", func(v *view, d message.Destination, _ []any) (any, error) {
 		return nil, v.s.Pause(v.ctx, d.Name, false)
 	}),
-	destinationOp("removeMessageGroup", kindVoid, "Releases a message group from its consumer.", func(v *view, d message.Destination, args []any) (any, error) {
+	queueOp("removeMessageGroup", kindVoid, "Releases a message group from its consumer.", func(v *view, d message.Destination, args []any) (any, error) {
 		if stringArg(args[0]) == "" {
 			return nil, nil
 		}
 		_, err := v.s.DropGroup(v.ctx, d.Name, stringArg(args[0]))
 		return nil, err
 	}, argument{"groupName", kindText}),
-	destinationOp("removeAllMessageGroups", kindVoid, "Releases all message groups from their consumers.", func(v *view, d message.Destination, _ []any) (any, error) {
+	queueOp("removeAllMessageGroups", kindVoid, "Releases all message groups from their consumers.", func(v *view, d message.Destination, _ []any) (any, error) {
 		_, err := v.s.DropGroup(v.ctx, d.Name, "")
 		return nil, err
 	}),

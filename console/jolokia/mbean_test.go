@@ -249,3 +249,26 @@ func TestMoveToSameQueue(t *testing.T) {
 		t.Errorf("the queue has %v messages, want 1", n)
 	}
 }
+
+// TestTemporaryQueueIsNotItsNamesake checks that the MBean of a temporary queue, whose name a client
+// chooses, does not change the queue of the same name.
+func TestTemporaryQueueIsNotItsNamesake(t *testing.T) {
+	s, ask := open(t)
+	s.Send(t, "orders", "hello")
+	c, err := s.Broker.Connect(broker.ConnInfo{Protocol: "openwire"}, idleClient{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.TempDestination(message.TempQueue, "orders"); err != nil {
+		t.Fatal(err)
+	}
+	for _, operation := range []string{"purge", "resume", "pause", "removeMessageGroup/a", "removeAllMessageGroups", "retryMessages"} {
+		if status, _ := ask("/exec/" + bean + ",destinationType=TempQueue,destinationName=orders/" + operation); status != 409 {
+			t.Errorf("%s: status %d", operation, status)
+		}
+	}
+	if _, got := ask("/read/" + bean + ",destinationType=Queue,destinationName=orders/QueueSize,Paused"); fmt.Sprint(got) != "map[Paused:false QueueSize:1]" {
+		t.Errorf("the queue has %v", got)
+	}
+}
