@@ -13,6 +13,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -76,6 +77,9 @@ func (r *route) serve(client http.ResponseWriter, req *http.Request) {
 	e := r.equivalent(req)
 	run := func() error {
 		err := cmp.Or(c.s.May(r.role, r.summary), params.CheckQuery(req))
+		if err == nil {
+			err = r.checkUnusedInput(req)
+		}
 		if id := req.Header.Get(requestIDHeader); err == nil && id != "" && e.Do != "" {
 			err = c.once(id)
 		}
@@ -109,6 +113,28 @@ func (r *route) serve(client http.ResponseWriter, req *http.Request) {
 	default:
 		writeJSON(w, http.StatusOK, out)
 	}
+}
+
+// checkUnusedInput refuses a parameter or body that a destructive route would ignore. The caller may have
+// meant it as a filter or a condition.
+func (r *route) checkUnusedInput(req *http.Request) error {
+	if _, listed := reviewed[r.method+" "+strings.TrimPrefix(r.path, previewPrefix)]; !listed && r.method != http.MethodDelete {
+		return nil
+	}
+	for name := range req.URL.Query() {
+		if name != "on" && name != forceParameter.name && !slices.ContainsFunc(r.query, func(p parameter) bool { return p.name == name }) {
+			return fmt.Errorf("%w: this route has no parameter %.100q: see %s/openapi.json", model.ErrBad, name, prefix)
+		}
+	}
+	if r.in != nil || req.Body == nil {
+		return nil
+	}
+	d := json.NewDecoder(http.MaxBytesReader(nil, req.Body, 1<<10))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&struct{}{}); err != nil && !errors.Is(err, io.EOF) {
+		return fmt.Errorf("%w: the body for this route must be empty or {}: %w", model.ErrBad, err)
+	}
+	return nil
 }
 
 func writeJSON(w http.ResponseWriter, code int, body any) {

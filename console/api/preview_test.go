@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/api"
 	"github.com/quorate/quorate/internal/testkit/station"
+	"github.com/quorate/quorate/message"
 )
 
 func TestPreviewsChangeNothing(t *testing.T) {
@@ -45,4 +46,30 @@ func TestRefusedAndIncompleteRequestsFail(t *testing.T) {
 	u.want(507, "POST", "/preview/queues/q/purge", "")
 	u.want(507, "POST", "/queues/q/purge", "")
 	u.want(204, "POST", "/queues/q/purge?force=true", "")
+}
+
+// TestUnknownInputDestroysNothing sends requests whose filter the route does not have.
+func TestUnknownInputDestroysNothing(t *testing.T) {
+	u := newUser(t)
+	u.Send(t, "orders", "1")
+	for _, r := range [][3]string{
+		{"POST", "/purge", `{"selector":"a=1"}`},
+		{"POST", "/purge?selector=a%3D1"},
+		{"POST", "/purge?dryRun=true"},
+		{"POST", "/remove?selector=a%3D1", `{"all":true}`},
+		{"DELETE", "/groups?name=a"},
+		{"DELETE", "/selectors", `{"selector":"a=1"}`},
+		{"DELETE", "?if-empty=true"},
+	} {
+		if code := u.call(r[0], "/queues/orders"+r[1], r[2], nil); code != 400 {
+			t.Errorf("%q: status %d", r, code)
+		}
+		if q, _ := u.Broker.Destination(message.Destination{Kind: message.Queue, Name: "orders"}); q.Pending != 1 {
+			t.Errorf("%q removed the message", r)
+			u.Send(t, "orders", "1")
+		}
+	}
+	for _, empty := range []string{"", "{ }\n", "null"} {
+		u.want(204, "POST", "/queues/orders/purge?on=master&force=true", empty)
+	}
 }
