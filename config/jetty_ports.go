@@ -103,6 +103,9 @@ func (j *jetty) openTLS(o *jettyObject) (*sslcontext.Context, *sslcontext.Terms)
 		j.refuse(o, "endpointIdentificationAlgorithm is not supported: client certificates are not compared with host names")
 	}
 	j.narrowTLS(o, terms)
+	if why := j.l.unsupportedJavaTLS(terms, s.Revoked, "include"); why != "" {
+		j.refuse(o, why)
+	}
 	if s.KeyStore.Path == "" {
 		j.refuse(o, "the connector uses TLS, and keyStorePath is missing")
 	}

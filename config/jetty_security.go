@@ -32,8 +32,15 @@ func (j *jetty) restrictions() {
 		j.header(p, o)
 	}
 	p.RequireTLS = slices.ContainsFunc(j.ofClass("SecuredRedirectHandler"), attached)
+	p.Forwarded = len(j.ofClass("ForwardedRequestCustomizer")) > 0
+	if len(p.AddressLists) > 0 {
+		j.refuseOtherForwardingHeaders()
+	}
+}
+
+// refuseOtherForwardingHeaders applies to a console that restricts the addresses of its clients.
+func (j *jetty) refuseOtherForwardingHeaders() {
 	for _, o := range j.ofClass("ForwardedRequestCustomizer") {
-		p.Forwarded = true
 		for _, property := range []string{"forwardedForHeader", "forwardedHeader"} {
 			if !slices.Contains([]string{"", "x-forwarded-for", "forwarded"}, strings.ToLower(j.text(o, property))) {
 				j.refuse(o, property+" is not supported: address lists check only X-Forwarded-For and Forwarded")
@@ -285,6 +292,8 @@ func (j *jetty) deploymentDescriptor(p *webaccess.Policy, o *jettyObject, contex
 			j.refuseElement(e)
 		case name == "topic" && !strings.EqualFold(value, "true"):
 			j.l.finding(e, Refused, "the parameter topic is not supported, so a message without a type would go to a topic: add type=queue to the requests, and remove the parameter")
+		case name == "destination":
+			j.l.finding(e, Refused, "the parameter destination is not supported, so a message would go to the destination in its path: name the destination in the requests, and remove the parameter")
 		case name == "policyLocation" && !strings.Contains(value, "jolokia.conf}"):
 			j.jolokiaLocation = strings.NewReplacer("${prop:", "${", "${env:", "${").Replace(value)
 		}

@@ -81,7 +81,11 @@ func TestUnknownProtectionIsRefused(t *testing.T) {
 			files: map[string]string{"admin/WEB-INF/web.xml": "<web-app><filter><filter-class>org.example.Gate</filter-class></filter></web-app>"}},
 		{beans: jettyBean("w", "webapp.WebAppContext", "contextPath", "/api", "resourceBase", "api"), want: "type=queue",
 			files: map[string]string{"api/WEB-INF/web.xml": "<web-app><servlet><init-param><param-name>topic</param-name><param-value>false</param-value></init-param></servlet></web-app>"}},
-		{beans: jettyBean("f", "server.ForwardedRequestCustomizer", "forwardedForHeader", "X-Real-IP"), want: "forwardedForHeader"},
+		{beans: jettyBean("f", "server.ForwardedRequestCustomizer", "forwardedForHeader", "X-Real-IP"), want: "forwardedForHeader",
+			files: jolokia(`<restrict><remote><host>127.0.0.1</host></remote></restrict>`)},
+		{beans: jettyBean("f", "server.ForwardedRequestCustomizer", "forwardedHeader", "X-Via") + jettyBean("l", "server.handler.IPAccessHandler", "white", "10.1."), want: "forwardedHeader"},
+		{beans: jettyBean("w", "webapp.WebAppContext", "contextPath", "/api", "resourceBase", "api"), want: "parameter destination",
+			files: map[string]string{"api/WEB-INF/web.xml": "<web-app><init-param><param-name>destination</param-name><param-value>in</param-value></init-param></web-app>"}},
 		{files: serverFiles("", `<Get name="handler"/>`), want: "<Get>"},
 		{files: jolokia(`<restrict><filter/></restrict>`), want: "jolokia-access.xml:1: refused: <filter>"},
 		{files: jolokia(`<restrict><deny><mbean><name>a:b=c</name><method>x</method></mbean></deny></restrict>`), want: "<method>"},
@@ -91,6 +95,12 @@ func TestUnknownProtectionIsRefused(t *testing.T) {
 		if _, _, err := loadConsole(t, c.beans, c.files); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("want a refusal with %q, got %v", c.want, err)
 		}
+	}
+}
+
+func TestForwardingHeaderWithoutAddressList(t *testing.T) {
+	if _, _, err := loadConsole(t, jettyBean("f", "server.ForwardedRequestCustomizer", "forwardedForHeader", "X-Real-IP"), nil); err != nil {
+		t.Error(err)
 	}
 }
 

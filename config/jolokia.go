@@ -38,7 +38,11 @@ func (l *loader) jolokiaPolicy() {
 		var root *element
 		l.target.access.files = append(l.target.access.files, candidates[i]) // even if it does not exist yet
 		if root, err = l.readXML(candidates[i]); err == nil {
-			l.consolePolicy().Jolokia = l.jolokiaSections(root)
+			p := l.consolePolicy()
+			p.Jolokia = l.jolokiaSections(root)
+			if p.Forwarded && p.Jolokia.Hosts != nil && len(p.AddressLists) == 0 {
+				l.jetty.refuseOtherForwardingHeaders()
+			}
 			return
 		}
 	}

@@ -10,6 +10,7 @@ func networkElements() map[string]rule {
 		pathNetworks + "/bean":                      ignored("Java beans cannot be loaded"),
 		pathNetwork + "/durableDestinations":        ignored("durable subscriptions are detected automatically"),
 		pathNetwork + "/bridgeFactory":              ignored("Java beans cannot be loaded"),
+		pathNetwork + "/connectionFilter":           refused("Java beans cannot be loaded, so every broker in the uri would get a bridge: list only the permitted brokers"),
 		pathNetwork + "/sslContext":                 refused("not supported, and the bridge would trust other certificates: use the broker's <sslContext>"),
 	}
 	for _, list := range networkLists {
@@ -28,7 +29,9 @@ func (l *loader) networkList(e *element, path string) {
 	n := l.target.network
 	n.into = map[string]*[]Destination{pathExcluded: &n.Excluded, pathIncluded: &n.Included, pathStatic: &n.Static}[path]
 	l.attributesAndChildren(e, path)
-	if path == pathIncluded && len(e.children) > 0 && len(n.Included) == 0 {
+	if trimmedText(e) != "" && len(*n.into) == 0 {
+		l.finding(e, Refused, "the list has only text; "+selectsForwarded)
+	} else if path == pathIncluded && len(e.children) > 0 && len(n.Included) == 0 {
 		l.finding(e, Refused, "the list has no queue or topic, so every destination would be forwarded")
 	}
 }

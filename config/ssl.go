@@ -167,18 +167,25 @@ var verifiesClientHost = regexp.MustCompile(`(?i)[?&]transport\.verifyHostName=t
 
 // unsupportedTLS returns the reason why a connector would admit clients that ActiveMQ's refuses, or "".
 func (l *loader) unsupportedTLS(c *Connector) string {
+	if (c.TLS.Need || c.TLS.Want) && verifiesClientHost.MatchString(c.URI) {
+		return "transport.verifyHostName=true is not supported: a client certificate is accepted from any host"
+	}
+	return l.unsupportedJavaTLS(c.TLS, l.target.ssl.Revoked, "transport.enabled")
+}
+
+// unsupportedJavaTLS returns the reason to refuse a system property that would restrict a TLS port, or "".
+// prefix starts the names of the port's own settings for protocols and cipher suites.
+func (l *loader) unsupportedJavaTLS(terms *sslcontext.Terms, crlPath, prefix string) string {
 	revocation, _ := l.property("com.sun.net.ssl.checkRevocation")
 	versions, _ := l.property("jdk.tls.server.protocols")
 	ciphers, _ := l.property("jdk.tls.server.cipherSuites")
-	switch certified := c.TLS.Need || c.TLS.Want; {
-	case certified && verifiesClientHost.MatchString(c.URI):
-		return "transport.verifyHostName=true is not supported: a client certificate is accepted from any host"
-	case certified && strings.EqualFold(revocation, "true") && l.target.ssl.Revoked == "":
-		return "-Dcom.sun.net.ssl.checkRevocation is not supported: set crlPath in the <sslContext>"
-	case versions != "" && !strings.Contains(versions, "TLSv1.2") && c.TLS.Protocols == nil:
-		return "-Djdk.tls.server.protocols is not supported: set transport.enabledProtocols in the connector's URI"
-	case ciphers != "" && c.TLS.Ciphers == nil:
-		return "-Djdk.tls.server.cipherSuites is not supported: set transport.enabledCipherSuites in the connector's URI"
+	switch {
+	case (terms.Need || terms.Want) && strings.EqualFold(revocation, "true") && crlPath == "":
+		return "-Dcom.sun.net.ssl.checkRevocation is not supported: set crlPath next to the key store"
+	case versions != "" && !strings.Contains(versions, "TLSv1.2") && terms.Protocols == nil:
+		return "-Djdk.tls.server.protocols is not supported: set " + prefix + "Protocols for this port"
+	case ciphers != "" && terms.Ciphers == nil:
+		return "-Djdk.tls.server.cipherSuites is not supported: set " + prefix + "CipherSuites for this port"
 	}
 	return ""
 }

@@ -29,3 +29,20 @@ func TestUnsupportedTLSRestrictionsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestJavaTLSRestrictionsOfConsoleAreRefused(t *testing.T) {
+	beans := `<bean class="org.eclipse.jetty.server.ServerConnector"><constructor-arg ref="f"/></bean>` +
+		jettyBean("f", "util.ssl.SslContextFactory$Server", "keyStorePath", "key.pem", "needClientAuth", "true")
+	if _, _, err := loadConsole(t, beans, map[string]string{"key.pem": string(ca.New(t, "root").Issue(t, "node").PEM(t))}); err != nil {
+		t.Fatal(err)
+	}
+	for option, want := range map[string]string{
+		"-Dcom.sun.net.ssl.checkRevocation=true":               "crlPath",
+		"-Djdk.tls.server.protocols=TLSv1.3":                   "includeProtocols",
+		"-Djdk.tls.server.cipherSuites=TLS_AES_256_GCM_SHA384": "includeCipherSuites",
+	} {
+		if _, _, err := Load(Sources{File: "conf/activemq.xml", Options: []string{option}}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", option, err)
+		}
+	}
+}

@@ -306,6 +306,8 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = "unknown element in <" + within + ">; it may affect authentication or permissions" + hint
 	case e.name != "description" && slices.Contains(networkLists, parent), parent == pathNetwork && slices.Contains(networkLists, parent+"/"+n):
 		f.Reason = "unknown element in <" + within + ">; " + selectsForwarded + hint
+	case (parent == pathNetwork || parent == pathConnector) && slices.Contains([]string{"autoStart", "staticBridge", "destinationFilter"}, e.name):
+		f.Reason = "it may restrict the connector, and must be an attribute of <" + within + ">"
 	case misplaced(e.name) == "" && mayRoute(e, parent):
 		f.Reason = "unknown element in <" + within + ">; without it, messages may not reach their destinations" + hint
 	case parent != "beans" && e.name == "property":
