@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -352,7 +351,7 @@ func (m *maker) findExisting(ctx context.Context, all []*Copy) (existingFiles, e
 		return nil, err
 	}
 	for _, name := range names {
-		if !strings.HasSuffix(name, partial) {
+		if _, err := time.Parse(nameLayout+partial, name); err != nil { // other programs use the suffix too
 			continue
 		}
 		m.leftovers = append(m.leftovers, name)

@@ -349,7 +349,7 @@ func printBackupDigest(ctx context.Context, out io.Writer, b *backup.Copy, dir s
 	ctx, stop := interruptible(ctx)
 	defer stop()
 	at := b.End().Position
-	sum, err := b.Digest(ctx, vfs.Default, filepath.Join(dir, "digest"), at)
+	sum, err := b.Digest(ctx, vfs.Default, filepath.Join(dir, "quorate-digest.tmp"), at)
 	if err != nil {
 		return err
 	}

@@ -131,3 +131,22 @@ func TestArchiveHasNoLog(t *testing.T) {
 		t.Errorf("exit code %d: %s", code, errs)
 	}
 }
+
+func TestBackupKeepsOtherFiles(t *testing.T) {
+	disk, store, dir := vfs.NewMem(), t.TempDir(), t.TempDir()
+	h := lone.Start(t, disk)
+	h.Send(5)
+	h.Stop()
+	_, err := vfs.Clone(disk, vfs.Default, lone.Dir, store)
+	others := []string{dir + "/database.partial/tables", dir + "/digest/2026"}
+	if err = errors.Join(err, os.MkdirAll(others[0], 0o700), os.MkdirAll(others[1], 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "backup", dir, "--store", store)
+	must(t, "backup", "check", dir, "--digest")
+	for _, name := range others {
+		if !exists(name) {
+			t.Errorf("%s was deleted", name)
+		}
+	}
+}
