@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"slices"
 	"sync"
@@ -21,7 +22,17 @@ type ackTracker struct {
 
 	inFlight sync.WaitGroup
 	mu       sync.Mutex
-	unknown  map[string]struct{} // IDs of the messages whose acknowledgement has an unknown outcome
+	unknown  map[deliveryKey]struct{} // the messages whose acknowledgement has an unknown outcome
+}
+
+// A deliveryKey recognizes the redelivery of a message. The id is not enough, because copies share it and a sender can reuse it.
+type deliveryKey struct {
+	id, sent, destination, original string
+	body                            [sha256.Size]byte
+}
+
+func keyOf(d *client.Delivery) deliveryKey {
+	return deliveryKey{d.Header("message-id"), d.Header("timestamp"), d.Header("destination"), d.Header("original-destination"), sha256.Sum256(d.Body)}
 }
 
 // ack adds a message to the current batch, and sends the batch when it is full.
@@ -70,7 +81,6 @@ func (b *ackTracker) ackInTransaction(all []*client.Delivery) {
 // outcomeHandler registers an acknowledgement as in flight, and returns the callback that records
 // its outcome.
 func (b *ackTracker) outcomeHandler(d *client.Delivery) func(error) {
-	id := d.Header("message-id")
 	b.inFlight.Add(1)
 	return func(err error) {
 		defer b.inFlight.Done()
@@ -82,9 +92,9 @@ func (b *ackTracker) outcomeHandler(d *client.Delivery) func(error) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if b.unknown == nil {
-			b.unknown = map[string]struct{}{}
+			b.unknown = map[deliveryKey]struct{}{}
 		}
-		b.unknown[id] = struct{}{}
+		b.unknown[keyOf(d)] = struct{}{}
 	}
 }
 
@@ -95,7 +105,7 @@ func (b *ackTracker) isRepeat(d *client.Delivery) bool {
 	id := d.Header("message-id")
 	if d.Redelivered() {
 		for i, o := range b.batched {
-			if o.Header("message-id") == id {
+			if o.Header("message-id") == id && keyOf(o) == keyOf(d) {
 				b.batched = slices.Delete(b.batched, i, i+1)
 				return true
 			}
@@ -103,9 +113,13 @@ func (b *ackTracker) isRepeat(d *client.Delivery) bool {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	_, known := b.unknown[id]
+	if len(b.unknown) == 0 {
+		return false
+	}
+	key := keyOf(d)
+	_, known := b.unknown[key]
 	if known {
-		delete(b.unknown, id)
+		delete(b.unknown, key)
 		b.unconfirmed.Add(^uint64(0))
 	}
 	return known

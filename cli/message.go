@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -135,6 +136,9 @@ func messageSendCommand() *cobra.Command {
 	correlation := c.Flags().String("correlation-id", "", "JMSCorrelationID of the message")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		kind, name := splitName(args[0])
+		if strings.HasPrefix(kind, "temp-") {
+			return usagef("%q is a %s: expected a queue or a topic", args[0], kind)
+		}
 		m := api.NewMessage{CorrelationID: *correlation, Properties: map[string]any{}}
 		for _, p := range *properties {
 			n, v, ok := strings.Cut(p, "=")
@@ -151,6 +155,9 @@ func messageSendCommand() *cobra.Command {
 				return err
 			}
 			m.Text = string(raw)
+		}
+		if !utf8.ValidString(m.Text) { // JSON would replace the invalid bytes
+			return usagef("the body is not UTF-8 text: convert it, or send it with a client that supports bytes")
 		}
 		where := "queues"
 		if kind == "topic" {

@@ -11,8 +11,11 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/migrate"
 	"github.com/quorate/quorate/openwire"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // TestActiveMQsOptions runs producer and consumer over OpenWire with ActiveMQ's option names.
@@ -83,4 +86,29 @@ func TestQuietMigrationPrintsWarnings(t *testing.T) {
 	if out, errs, code := quorate(t, "migrate", url, "--dry-run", "-q"); code != 0 || !strings.Contains(errs, warning) || strings.Contains(out, warning) {
 		t.Errorf("exit code %d\noutput: %s\nerrors: %s", code, out, errs)
 	}
+}
+
+// An AMQP sender can reuse a message id, and all pending messages have the redelivered flag after a failover.
+func TestConsumerPrintsMessagesWithOneID(t *testing.T) {
+	n := solo.Start(t, broker.Config{})
+	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })
+	stored := &content.Store{Reader: redeliveries{"a", "b", "c"},
+		Backlogs: []*content.Backlog{{Target: content.Target{Queue: "q"}, Messages: []content.Ref{{}, {Position: 1}, {Position: 2}}}}}
+	if _, err := migrate.Import(t.Context(), migrate.ImportOptions{To: migrate.Broker{URL: url}, Stores: []*content.Store{stored}}); err != nil {
+		t.Fatal(err)
+	}
+	if got := must(t, "consumer", "--broker-url", url, "--destination", "q", "--count", "3", "--ackMode", transacted, "--print", "--timeout", "30s"); got != "a\nb\nc\n" {
+		t.Errorf("printed %q", got)
+	}
+}
+
+// redeliveries reads its bodies as redelivered messages with one JMSMessageID.
+type redeliveries []string
+
+func (redeliveries) Close() {}
+
+func (r redeliveries) Read(ref content.Ref) (*wire.Message, error) {
+	return &wire.Message{Kind: wire.TypeBytesMessage, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Content: []byte(r[ref.Position]),
+		MessageID:  &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:p"}, ProducerSequenceID: ref.Position + 1, TextView: "ID:order"},
+		Persistent: true, RedeliveryCounter: 1}, nil
 }
