@@ -229,6 +229,9 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 			s.refuse(m, err)
 			continue
 		}
+		if repetitionID.MatchString(stored.ID) { // the repetitions of all runs of a cron job share one stored message
+			(&writer{conn: im.to}).renewIdentity(rescheduled)
+		}
 		if err := s.add(ctx, im.ledger.jobKey(stored.ID, rescheduled.Destination, m), rescheduled); err != nil {
 			return err
 		}

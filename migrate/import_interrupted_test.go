@@ -399,3 +399,17 @@ func TestImportOfAnIDInABranchAndItsQueue(t *testing.T) {
 		}
 	}
 }
+
+// A Java consumer would dead-letter the second delivery of one identity.
+func TestImportedCronRepetitionsDiffer(t *testing.T) {
+	to := start(t, broker.Config{Now: time.Now})
+	to.importTwice(&content.Store{Reader: listStore{text(queue("q"), "m")}, Jobs: []content.Job{{ID: "ID:h-1-2-3:1"}, {ID: "ID:h-1-2-3:2"}}})
+	r, err := to.client("").subscribe(testContext(t), &wire.ConsumerInfo{Destination: queue("q"), PrefetchSize: 2})
+	var got [2]*wire.MessageDispatch
+	for i := 0; i < len(got) && err == nil; i++ {
+		got[i], err = r.next(testContext(t))
+	}
+	if err != nil || messageKey(got[0]) == messageKey(got[1]) {
+		t.Errorf("the deliveries have one identity, or are missing: %v", err)
+	}
+}

@@ -463,14 +463,14 @@ func (m *mover) scheduleBatch(ctx context.Context, r *consumer, b *batch, jobs [
 // message if the broker is killed in between. A job that an interrupted run has already scheduled
 // is recognized by its job id, if that is the message id.
 func (m *mover) scheduleEach(ctx context.Context, r *consumer, b *batch, jobs []*job) error {
-	scheduled, first := map[string]bool{}, true
+	scheduled := map[string]bool{}
 	if err := m.to.eachJob(ctx, func(j *job) { scheduled[j.id] = true }); err != nil {
 		return err
 	}
 	for i, j := range slices.Backward(jobs) {
 		if j != nil {
-			// An interrupted run may have scheduled the first job, and ActiveMQ may list it under another id.
-			j.inDoubt, first = j.inDoubt || first && j.removed.IsZero(), false
+			// An interrupted run may have scheduled any job that it has removed, and ActiveMQ may list it under another id.
+			j.inDoubt = j.inDoubt || j.removed.IsZero()
 			if err := m.scheduleOne(ctx, b.messages[i], j, scheduled); err != nil {
 				return err
 			}

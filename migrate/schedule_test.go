@@ -224,3 +224,22 @@ func TestJobIDReusedAfterInterruption(t *testing.T) {
 		}
 	}
 }
+
+// The batches of a resumed run can differ from those of the interrupted run.
+func TestJobScheduledTwiceIsFlagged(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.asActiveMQ = true
+	for i := range 60 {
+		from.send(text(queue("q"), strings.Repeat("m", i+1), wire.Property{Name: propDelay, Value: int64(3_600_000)}))
+	}
+	runUntilKilled(t, o, "scheduled", 5)
+	move(t, o)
+	unflagged := map[int]int{}
+	for _, j := range to.jobs() {
+		if n := len(j.listed.Content); j.listed.RedeliveryCounter == 0 {
+			if unflagged[n]++; unflagged[n] > 1 {
+				t.Errorf("the job of %d bytes exists twice without the redelivered flag", n)
+			}
+		}
+	}
+}
