@@ -253,10 +253,9 @@ func (t *table) storesPartOf(dest wire.Destination) bool {
 	return false
 }
 
-// assign adds a consumer to the demands that cover it, or creates a new demand, and returns those
-// demands. A durable subscriber can join only durable demands. Any consumer can join a durable
-// demand.
-func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand {
+// assign adds a consumer to the demands that cover it, or creates a new demand. A durable
+// subscriber can join only durable demands. Any consumer can join a durable demand.
+func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) {
 	durable := t.needsDurable(info, dest)
 	all := slices.DeleteFunc(t.covering(dest), func(d *demand) bool {
 		revives := durable && dest == *d.info.Destination && !t.covered(d) && !d.misnamed && !d.superseded
@@ -275,7 +274,6 @@ func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand
 		}
 		t.invalidate(d)
 	}
-	return all
 }
 
 func (t *table) needsDurable(info *wire.ConsumerInfo, dest wire.Destination) bool {

@@ -34,15 +34,14 @@ type durableState struct {
 	path    []*wire.BrokerID // the brokers beyond the target that lead to the consumers
 
 	// The steps of a deletion. See durable_delete.go.
-	awaiting   bool      // forceDurable: the backlog is not read yet, to give consumers time to reconnect
-	scheduled  bool      // the timer for the next probe is running
-	held       bool      // see awaitsConnector
-	probing    bool      // a probe, which checks whether the subscription is empty, was sent
-	round      int       // how many probes have found the subscription empty since it was opened
-	overdue    int       // messages of earlier rounds that are still in flight
-	replaced   bool      // consumers no longer join the demand
-	successors []*demand // the demands that took over its consumers
-	drained    bool      // the subscription was empty after its successors had subscribed
+	awaiting  bool // forceDurable: the backlog is not read yet, to give consumers time to reconnect
+	scheduled bool // the timer for the next probe is running
+	held      bool // see awaitsConnector
+	probing   bool // a probe, which checks whether the subscription is empty, was sent
+	round     int  // how many probes have found the subscription empty since it was opened
+	overdue   int  // messages of earlier rounds that are still in flight
+	replaced  bool // consumers no longer join the demand
+	drained   bool // the subscription was empty after its successors had subscribed
 }
 
 // listedID is the consumer id of a durable subscriber that is known from a broker's list and not from an advisory.
@@ -226,7 +225,7 @@ func (t *table) review(d *demand) {
 	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected && !t.masked(d) ||
 		d.adopted && !t.passive && !d.unlisted && !d.replaced && !d.wanted() && !t.covered(d)
 	if d.needed {
-		d.probing, d.replaced, d.drained, d.successors = false, false, false, nil
+		d.probing, d.replaced, d.drained = false, false, false
 	}
 	covers, masks := exact && d.exists, exact && !d.exists && d.hasDistantSubscriber()
 	if covers != d.covers || masks != d.masks {
@@ -275,19 +274,21 @@ func (t *table) evict(d *demand) {
 	clear(d.durables)
 	d.exactCount, d.replaced = 0, true
 	t.invalidate(d)
-	successors := map[*demand]bool{}
 	for _, p := range all {
 		for dest := range t.destinations(p.info) {
-			if !d.includes(dest) {
-				continue
-			}
-			for _, s := range t.assign(p.info, dest) {
-				if s != d && !successors[s] {
-					successors[s], d.successors = true, append(d.successors, s)
-				}
+			if d.includes(dest) {
+				t.assign(p.info, dest)
 			}
 		}
 	}
+}
+
+// awaitsSuccessor reports whether a consumer may still depend on d, because its own demand has no subscription yet. A refused
+// demand has only consumers of its whole destination; see split.
+func (t *table) awaitsSuccessor(d *demand) bool {
+	return t.findOverlapping(*d.info.Destination, func(s *demand) bool {
+		return s.wanted() && !s.exists && s.phase != open && (!s.refused || d.includes(*s.info.Destination))
+	}) != nil
 }
 
 // allMembers returns the consumers and the durable subscribers of a demand.

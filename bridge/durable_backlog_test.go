@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -197,6 +198,26 @@ func TestReplacementWaitsForAFullTarget(t *testing.T) {
 	l.source.send(l.source.client(), "/topic/t", "31")
 	l.target.receive(sub, numbers(1, 31)...)
 	l.source.expectDeadLetters(old)
+}
+
+// The source has no room for a second subscription, so the old one serves bob after its own subscriber has left.
+func TestReplacementWaitsForEveryRefusedSubscription(t *testing.T) {
+	t.Parallel()
+	l := link{startWith(t, broker.Config{Name: "source", Limits: broker.Limits{Quotas: &limits.Quotas{Durables: 1}}}, 0), start(t, "target"), false}
+	l.target.subscribe("ann", "t.>", wire.ConsumerInfo{})
+	l.up()
+	l.source.awaitBridgeTopics("t.>")
+	l.outage("t.a", nil, twoHops)
+	l.source.awaitTrouble("t.>")
+	sub, here, sent := l.target.resume("bob", "t.a"), l.source.client(), 0
+	l.target.unsubscribe("ann", "ann")
+	l.source.await("the second attempt", func() bool {
+		retried := l.source.anyDemand(func(d *demand) bool { return d.info.Destination.Name == "t.a" && (d.exists || d.delay > minRetryDelay) })
+		sent++
+		l.source.send(here, "/topic/t.a", numbers(sent, sent)...)
+		return retried
+	})
+	l.target.receive(sub, numbers(1, sent)...)
 }
 
 // anyDemand reports whether a demand of the last flow of the first bridge passes a test.

@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -85,8 +84,7 @@ func (f *flow) scheduleProbe(d *demand) {
 				f.mu.problem = ""
 			}
 			d.scheduled, d.held = false, held
-			unready := func(s *demand) bool { return s.wanted() && !s.exists && s.phase != open }
-			if d.phase == open && !d.needed && !held && (f.mu.informed || f.drains && d.excluded) && !f.mu.ending && !slices.ContainsFunc(d.successors, unready) {
+			if d.phase == open && !d.needed && !held && (f.mu.informed || f.drains && d.excluded) && !f.mu.ending && !f.mu.demands.awaitsSuccessor(d) {
 				f.probe(d)
 			}
 		})

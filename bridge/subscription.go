@@ -134,12 +134,17 @@ func (t *table) predecessor(d *demand) *demand {
 	if isTopic(dest) {
 		return nil
 	}
+	return t.findOverlapping(dest, func(o *demand) bool { return o.ending() && o.number <= d.awaits })
+}
+
+// findOverlapping returns a demand that passes a test and has a name in common with dest, or nil.
+func (t *table) findOverlapping(dest wire.Destination, test func(*demand) bool) *demand {
 	others := t.covering(dest)
 	if hasWildcardChar(dest.Name) {
 		others = slices.Collect(t.each())
 	}
 	for _, o := range others {
-		if other := o.info.Destination; o.ending() && o.number <= d.awaits && other.Kind == dest.Kind && wildcard.Overlap(other.Name, dest.Name) {
+		if other := o.info.Destination; test(o) && other.Kind == dest.Kind && wildcard.Overlap(other.Name, dest.Name) {
 			return o
 		}
 	}
