@@ -184,7 +184,7 @@ func (f *roleLoop) shutdown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, max(n.cfg.StopTimeout, time.Second))
 	defer cancel()
 	if f.master != nil {
-		f.master.networks.stop() // stop the bridges first, while their messages in flight can still be acknowledged
+		f.master.stopBridgesAndExpiry() // stop the bridges first, while their messages in flight can still be acknowledged
 	}
 	electing := f.resign(ctx)
 	f.demote(n.replica.Status(), broker.ErrUnknown)
