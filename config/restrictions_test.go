@@ -35,7 +35,7 @@ func TestRestrictionsAreNotIgnored(t *testing.T) {
 			t.Errorf("%s is accepted, with %d ports and the networks %v", inside, len(cfg.Transports), cfg.Networks)
 		}
 	}
-	harmless := connector(`uri="tcp://localhost:1" autoStart="true"`) + network(`destinationFilter=">"`, `<dynamicallyIncludedDestinations/>`)
+	harmless := connector(`uri="tcp://localhost:1" autoStart="true"`) + network(`destinationFilter=">"`, `<dynamicallyIncludedDestinations><description>all</description></dynamicallyIncludedDestinations>`)
 	if cfg, report := reportOf(t, "<broker>"+harmless+"</broker>"); cfg == nil {
 		t.Error(report)
 	}

@@ -1,5 +1,7 @@
 package config
 
+import "slices"
+
 // networkElements returns the rules for the elements of network connectors.
 func networkElements() map[string]rule {
 	elements := map[string]rule{
@@ -31,7 +33,7 @@ func (l *loader) networkList(e *element, path string) {
 	l.attributesAndChildren(e, path)
 	if trimmedText(e) != "" && len(*n.into) == 0 {
 		l.finding(e, Refused, "the list has only text; "+selectsForwarded)
-	} else if path == pathIncluded && len(e.children) > 0 && len(n.Included) == 0 {
+	} else if path == pathIncluded && len(n.Included) == 0 && slices.ContainsFunc(e.children, func(c *element) bool { return c.name != "description" }) {
 		l.finding(e, Refused, "the list has no queue or topic, so every destination would be forwarded")
 	}
 }
