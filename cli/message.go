@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -129,7 +130,7 @@ func printMessages(out io.Writer, all []api.Message) error {
 func messageSendCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "send DESTINATION [TEXT]", Short: "Send one message", Args: cobra.RangeArgs(1, 2),
-		Long: "Sends one persistent message. DESTINATION is queue://NAME, topic://NAME, or the name of a queue.\nIf TEXT is omitted, the body is read from standard input.",
+		Long: "Sends one persistent message. DESTINATION is queue://NAME, topic://NAME, or the name of a queue.\nIf TEXT is omitted, the body is read from standard input. A body that is not UTF-8 is sent as bytes.",
 	}
 	s := socketsOf(c)
 	properties := c.Flags().StringArray("property", nil, "message property as name=value; may be repeated")
@@ -157,7 +158,7 @@ func messageSendCommand() *cobra.Command {
 			m.Text = string(raw)
 		}
 		if !utf8.ValidString(m.Text) { // JSON would replace the invalid bytes
-			return usagef("the body is not UTF-8 text: convert it, or send it with a client that supports bytes")
+			m.Text, m.Base64 = "", base64.StdEncoding.EncodeToString([]byte(m.Text))
 		}
 		where := "queues"
 		if kind == "topic" {

@@ -177,7 +177,7 @@ func (o restoreRun) restoreStream(ctx context.Context, out io.Writer, in io.Read
 	if err := backup.Vacant(vfs.Default, dir); err != nil { // fail before reading the whole archive
 		return err
 	}
-	tmp := filepath.Clean(dir) + ".unpacked"
+	tmp := filepath.Clean(dir) + ".quorate-unpack.tmp"
 	defer func() { err = errors.Join(err, os.RemoveAll(tmp)) }()
 	if err := os.RemoveAll(tmp); err != nil { // the leftovers of a killed command could be mistaken for the contents of an empty archive
 		return err

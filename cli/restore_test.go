@@ -110,7 +110,7 @@ func TestNoArchive(t *testing.T) {
 	if err = errors.Join(err, node.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := backup.Unpack(t.Context(), vfs.Default, dir+".unpacked", &archive); err != nil {
+	if _, err := backup.Unpack(t.Context(), vfs.Default, dir+".quorate-unpack.tmp", &archive); err != nil {
 		t.Fatal(err)
 	}
 	if err := (restoreRun{}).restoreStream(t.Context(), io.Discard, strings.NewReader(""), "", dir); !errors.Is(err, backup.ErrDamaged) {
@@ -120,7 +120,7 @@ func TestNoArchive(t *testing.T) {
 	silent, w := io.Pipe()
 	defer w.Close()
 	time.AfterFunc(time.Millisecond, interrupt)
-	if err := (restoreRun{}).restoreStream(ctx, io.Discard, silent, "", dir); err == nil || exists(dir+".unpacked") {
+	if err := (restoreRun{}).restoreStream(ctx, io.Discard, silent, "", dir); err == nil || exists(dir+".quorate-unpack.tmp") {
 		t.Errorf("interrupted: %v", err)
 	}
 }

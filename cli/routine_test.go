@@ -63,10 +63,8 @@ func TestSearchCommands(t *testing.T) {
 	}
 }
 
-func TestSendRefusesWhatItWouldAlter(t *testing.T) {
-	for _, args := range [][]string{{"q", "caf\xe9"}, {"temp-queue://q", "reply"}} {
-		if _, errs, code := quorate(t, "message", "send", args[0], args[1], "--data", t.TempDir()); code != 2 {
-			t.Errorf("%q: exit status %d: %s", args, code, errs)
-		}
+func TestSendRefusesATemporaryQueue(t *testing.T) {
+	if _, errs, code := quorate(t, "message", "send", "temp-queue://q", "reply", "--data", t.TempDir()); code != 2 {
+		t.Errorf("exit status %d: %s", code, errs)
 	}
 }
