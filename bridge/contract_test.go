@@ -302,3 +302,17 @@ func (b *Bridge) lastFlow() *flow {
 	defer b.mu.Unlock()
 	return b.mu.flows[len(b.mu.flows)-1]
 }
+
+// A non-durable subscription gets the retroactive buffer at each reconnect.
+func TestRetroactiveMessageOfANonDurableSubscriptionIsFlagged(t *testing.T) {
+	t.Parallel()
+	cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
+	p.Recovery, p.RecoverySize = broker.RecoverCount, 2
+	cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+	l := link{startWith(t, cfg, 0), start(t, "target"), false}
+	sub := l.target.consume(l.target.client(), client.Spec{Destination: "/topic/t", Headers: headers("activemq.retroactive", "true")})
+	l.outage("t", []string{"earlier"})
+	l.target.receiveFlagged(sub, "earlier", true)
+	l.source.sendNames("t")
+	l.target.receiveFlagged(sub, "t", false)
+}

@@ -153,7 +153,13 @@ func (v *retroactiveBuffer) replay(s *Subscription, topic string, deliver func(m
 	}
 	delete(s.buffered, topic)
 	for _, k := range v.kept {
-		if !s.spec.NoLocal || s.conn.localID() != k.from {
+		switch {
+		case s.spec.NoLocal && s.conn.localID() == k.from:
+		case s.spec.Via != "": // an earlier subscription of the bridge may have forwarded the message
+			w := wireOf(k.msg)
+			w.Resent = true
+			deliver(withWire(k.msg, w), 0)
+		default:
 			deliver(k.msg, 0)
 		}
 	}
@@ -246,15 +252,9 @@ func (s *Subscription) recoverUnused() {
 func (s *Subscription) bufferedFor(box *mailbox) (all []*message.Message) {
 	names, _ := box.dest.Split() // Subscribe has reported the error
 	add := func(m *message.Message, _ int64) {
-		if !selects(s.selector, m) {
-			return
+		if selects(s.selector, m) {
+			all = append(all, m)
 		}
-		if s.spec.Via != "" { // an earlier subscription of the bridge may have forwarded the message
-			w := wireOf(m)
-			w.Resent = true
-			m = withWire(m, w)
-		}
-		all = append(all, m)
 	}
 	for _, t := range s.conn.r.registry.recovering(names) {
 		if v := t.retroactive.Load(); v != nil && s.recovers(t) { // a reload may have removed the buffer
