@@ -340,6 +340,7 @@ func (d *demand) removeConsumer(id wire.ConsumerID) {
 // consumer's options that filter messages.
 func (t *table) new(consumer *wire.ConsumerInfo, dest wire.Destination, durable bool) *demand {
 	info := *consumer
+	info.SubscriptionName, info.BlankSubscription = "", false
 	if isTopic(dest) {
 		info = wire.ConsumerInfo{BrokerPath: info.BrokerPath, NetworkSubscription: info.NetworkSubscription, Retroactive: info.Retroactive}
 		for _, other := range t.byName[dest] { // a hub must not need one subscription for each of its spokes

@@ -79,6 +79,7 @@ func TestDemand(t *testing.T) {
 		want  string
 	}{
 		"consumers share one":  {steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a"},
+		"a queue with a name":  {steps: func(s *scenario) { s.addConsumer(1, "queue://a/=s") }, want: "queue://a"},
 		"one consumer remains": {steps: func(s *scenario) { s.addConsumer(1, "queue://a"); s.addConsumer(2, "queue://a"); s.removeConsumer(1) }, want: "queue://a"},
 		"no consumer remains": {steps: func(s *scenario) {
 			s.addConsumer(1, "queue://a")

@@ -54,8 +54,9 @@ const staticID = ""
 // unknownBroker is an element of a broker path whose identifier is unknown or differs between consumers.
 var unknownBroker = &wire.BrokerID{Value: "?"}
 
+// isDurable reports whether a consumer is a durable subscriber. ActiveMQ ignores the subscription name of a queue's consumer.
 func isDurable(info *wire.ConsumerInfo) bool {
-	return info.SubscriptionName != "" || info.BlankSubscription
+	return (info.SubscriptionName != "" || info.BlankSubscription) && (info.Destination == nil || isTopic(*info.Destination))
 }
 
 func isListed(info *wire.ConsumerInfo) bool { return *info.ConsumerID == listedID }
