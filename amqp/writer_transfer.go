@@ -233,7 +233,7 @@ func (w *writer) encodeFrames(s *session, p *outgoingMessage) {
 			}
 		}
 		c.mu.Lock()
-		s.window--
+		s.window -= min(s.window, 1) // a Flow may have closed the window during the encoding
 		s.nextOutgoing++
 		if p.message == nil {
 			w.release(p)

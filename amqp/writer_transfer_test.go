@@ -51,3 +51,13 @@ func TestSessionsTakeTurnsForMemory(t *testing.T) {
 		}
 	})
 }
+
+// A Flow can close the window after the writer has chosen a message.
+func TestWindowClosesDuringEncoding(t *testing.T) {
+	s := &session{c: &connection{maxFrame: wire.MinMaxFrameSize}}
+	w := writer{c: s.c}
+	w.encodeFrames(s, &outgoingMessage{message: text("x"), consumer: &consumer{s: s}})
+	if s.window != 0 {
+		t.Errorf("the closed window has grown to %d frames", s.window)
+	}
+}
