@@ -156,6 +156,9 @@ func (c *connection) open(o *wire.Open) error {
 		if mustNotReply(err) {
 			return err
 		}
+		if broker.KindOf(err) == broker.KindResourceLimit {
+			c.Blame(err)
+		}
 		return c.rejectOpen(err)
 	}
 	c.mu.Lock()

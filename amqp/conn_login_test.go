@@ -9,6 +9,7 @@ import (
 
 	client "github.com/Azure/go-amqp"
 
+	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -43,4 +44,17 @@ func TestExternal(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLimitAtLoginIsLogged(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		serve := func(ctx context.Context, conn net.Conn, b *broker.Broker) { _ = Serve(ctx, conn, b, withoutSASL) }
+		solo.WantLoggedLimit(t, serve, func(address, client string) {
+			p := dial(t, address)
+			p.raw([]byte(wire.ProtocolAMQP))
+			p.write(&wire.Open{ContainerID: client})
+			must[string](t)(p.r.Protocol())
+			want[*wire.Open](p)
+		})
+	})
 }

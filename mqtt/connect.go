@@ -120,6 +120,9 @@ func (c *connection) applyConnectProperties(p *wire.Properties) {
 
 // refuse queues a CONNACK that rejects the connection, and returns err.
 func (c *connection) refuse(err error) error {
+	if broker.KindOf(err) == broker.KindResourceLimit {
+		c.Blame(err) // MQTT 3 cannot name the limit to the client
+	}
 	ack := &wire.Connack{Code: connackCodeV3(err)}
 	if c.version >= wire.V5 {
 		ack.Code, ack.Properties = codeIn(wire.TypeConnack, err), reasonProperties(err)

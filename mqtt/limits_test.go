@@ -1,7 +1,9 @@
 package mqtt
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -130,5 +132,16 @@ func TestResumedSessionsCountForTheirUser(t *testing.T) {
 		sender, _ := login(t, address, "sender")
 		sender.publish("b", "1")
 		second.receive("b", "1")
+	})
+}
+
+func TestLimitAtLoginIsLogged(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		serve := func(ctx context.Context, conn net.Conn, b *broker.Broker) { _ = Serve(ctx, conn, b, Options{}) }
+		solo.WantLoggedLimit(t, serve, func(address, client string) {
+			p := dial(t, address, wire.V311)
+			p.send(&wire.Connect{Version: wire.V311, ClientID: client, Clean: true})
+			want[*wire.Connack](p)
+		})
 	})
 }

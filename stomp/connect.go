@@ -39,6 +39,9 @@ func (s *session) connect(f *frame.Frame) error {
 		StopsAtLimit: true, Remote: s.remote, Steal: s.opt.Steal, Gone: s.Over, MaxConsumers: s.opt.MaxConsumers}
 	bc, err := s.broker.Connect(info, s)
 	if err != nil {
+		if broker.KindOf(err) == broker.KindResourceLimit {
+			s.Blame(err)
+		}
 		return err
 	}
 	s.mu.Lock()

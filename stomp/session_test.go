@@ -2,9 +2,11 @@ package stomp
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -418,5 +420,16 @@ func TestRepetitionHasNoDuplicateID(t *testing.T) {
 		if id, ok := c.want("MESSAGE").Get("duplicate-id"); ok {
 			t.Errorf("the repetition has the duplicate-id %q", id)
 		}
+	})
+}
+
+func TestLimitAtLoginIsLogged(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		serve := func(ctx context.Context, conn net.Conn, b *broker.Broker) { _ = Serve(ctx, conn, b, Options{}) }
+		solo.WantLoggedLimit(t, serve, func(address, client string) {
+			c := (&testServer{t: t, address: address}).dial()
+			c.send("CONNECT\nclient-id:" + client + "\n\n^@")
+			_, _ = c.read()
+		})
 	})
 }

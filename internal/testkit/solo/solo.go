@@ -7,12 +7,14 @@ import (
 	"context"
 	"maps"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/testkit/memnet"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -315,3 +317,24 @@ func (n *Node) apply() {
 		p.done(result, nil)
 	}
 }
+
+// WantLoggedLimit checks that a protocol reports a login beyond maxConnectionsPerUser to the operator. The function login
+// logs the same user in at each call, and waits for the answer.
+func WantLoggedLimit(t *testing.T, serve func(context.Context, net.Conn, *broker.Broker), login func(address, client string)) {
+	t.Helper()
+	n := Start(t, broker.Config{Limits: broker.Limits{Quotas: &limits.Quotas{UserConnections: limits.PerUser{Default: 1}}}})
+	faults := make(chan error, 10)
+	address := n.Serve(func(ctx context.Context, conn net.Conn) { serve(ctx, faultConn{conn, faults}, n.Clients()) })
+	login(address, "a")
+	login(address, "b")
+	if len(faults) != 1 || !strings.Contains((<-faults).Error(), "maxConnectionsPerUser") {
+		t.Error("the log does not name the limit once")
+	}
+}
+
+type faultConn struct {
+	net.Conn
+	faults chan error
+}
+
+func (c faultConn) Fault(err error) { c.faults <- err }
