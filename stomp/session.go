@@ -54,6 +54,7 @@ type session struct {
 		subs      map[string][]*subscription // by subscription ID, or by destination if a 1.0 client gave no ID
 		numbers   map[uint64]*subscription
 		delivered uint64                         // the last unacked.order
+		closing   int                            // subscriptions that the writer has yet to close
 		returned  bool                           // an ended subscription has returned messages to their queue
 		tempNames map[message.Destination]string // the inverse of temps
 		replies   []*reply                       // pending replies, in frame order

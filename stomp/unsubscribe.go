@@ -102,9 +102,22 @@ func (s *session) closeAfterWrites(sub *subscription, done func(error)) bool {
 	defer s.mu.Unlock()
 	writes := s.Writes()
 	if writes {
+		s.mu.closing++
 		s.Add(item{closes: sub, closed: done})
 	}
 	return writes
+}
+
+// awaitCloses waits until the writer has closed the ended subscriptions. Until then they hold their unwritten messages
+// and their durable names.
+func (s *session) awaitCloses() {
+	s.Turns.Blocking(&s.requests, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for s.mu.closing > 0 && s.Writes() && !s.Broken {
+			s.Room.Wait()
+		}
+	})
 }
 
 func (sub *subscription) close(done func(error)) {
@@ -122,6 +135,7 @@ func (s *session) removeDurable(f *frame.Frame, name string) error {
 			return nil
 		}
 	}
+	s.awaitCloses()
 	s.bc.RemoveDurable(s.clientID, name, s.doneFunc(r))
 	return nil
 }

@@ -112,3 +112,30 @@ func TestAutoAckBeforeUnsubscribe(t *testing.T) {
 		}
 	})
 }
+
+// The writer closes a subscription in auto mode. A following SUBSCRIBE must not overtake that close.
+func TestResubscribeWhileWriting(t *testing.T) {
+	for name, to := range map[string]string{"queue": "/queue/q", "durable": "/topic/t\nactivemq.subscriptionName:d"} {
+		solo.Run(t, name, func(t *testing.T) {
+			h := newTestServer(t, broker.Limits{}, nil)
+			c, _ := h.serve()
+			subscribe := "SUBSCRIBE\nid:1\nactivemq.prefetchSize:2\ndestination:" + to + "\n\n^@"
+			c.send("CONNECT\naccept-version:1.2\nclient-id:c\n\n^@")
+			c.want(frame.Connected)
+			c.send(subscribe)
+			p := h.login()
+			for _, body := range "123" {
+				synctest.Wait()
+				p.send(fmt.Sprintf("SEND\npersistent:true\ndestination:%s\n\n%c^@", to, body))
+			}
+			synctest.Wait()
+			c.send("UNSUBSCRIBE\nid:1\n\n^@" + subscribe)
+			synctest.Wait()
+			for _, body := range "123" {
+				if f := c.want(frame.Message); string(f.Body) != string(body) {
+					t.Fatalf("got message %s, want %c", f.Body, body)
+				}
+			}
+		})
+	}
+}

@@ -37,6 +37,10 @@ func (w *writer) Encode(it *item) error {
 			return err
 		}
 		it.closes.close(it.closed)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.mu.closing--
+		s.Room.Broadcast()
 		return nil
 	case it.delivery != nil:
 		if err := w.deliver(it); err != nil {
