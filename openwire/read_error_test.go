@@ -190,3 +190,52 @@ func TestAnswersBeforeTheLogin(t *testing.T) {
 		client.Close()
 	})
 }
+
+// A client that does not read must not make the broker queue replies without a limit.
+func TestUnreadRepliesPauseReading(t *testing.T) {
+	for name, command := range map[string]func(*peer) wire.Data{
+		"error":   func(*peer) wire.Data { return &wire.ProducerInfo{} },
+		"recover": func(*peer) wire.Data { return &wire.TransactionInfo{Step: wire.Recover} },
+		"window": func(p *peer) wire.Data {
+			m := p.message("t", "")
+			m.Destination.Kind, m.Persistent, m.ResponseRequired = wire.TypeTopic, false, false
+			p.mustSucceed(&wire.ProducerInfo{ProducerID: m.ProducerID, WindowSize: 1})
+			return m
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client, server := net.Pipe()
+				defer client.Close()
+				n := solo.Start(t, broker.Config{})
+				c := newConnection(server, n.Clients(), Options{Inactivity: -1}.withDefaults())
+				p := &peer{t: t, conn: client, r: wire.NewReader(client), e: wire.NewEncoder(), id: "c"}
+				n.Handle(server, func(context.Context, net.Conn) {
+					c.read()
+					<-c.Over
+					c.CleanUp()
+				})
+				info, _ := c.offered().Info()
+				p.write(info)
+				p.r.Use(c.offered())
+				p.e.Use(c.offered())
+				p.expect(wire.TypeBrokerInfo)
+				p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: p.id}})
+				d := command(p)
+				_ = client.SetWriteDeadline(time.Now().Add(time.Second))
+				for range 3 * maxPendingResponses {
+					b, _ := p.e.Append(nil, d)
+					if _, err := client.Write(b); err != nil {
+						break
+					}
+				}
+				synctest.Wait()
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				if len(c.Queue) > 2*maxPendingResponses {
+					t.Errorf("%d replies are queued", len(c.Queue))
+				}
+			})
+		})
+	}
+}

@@ -48,7 +48,8 @@ func (c *connection) answer(r request, err error) {
 	it := item{command: &wire.ExceptionResponse{Response: wire.Response{CorrelationID: r.id}, Exception: t}, response: true}
 	if !r.response {
 		c.mu.Lock()
-		it = item{command: &wire.ConnectionError{Exception: t, ConnectionID: &wire.ConnectionID{Value: c.id.Value}}}
+		it = item{command: &wire.ConnectionError{Exception: t, ConnectionID: &wire.ConnectionID{Value: c.id.Value}}, counted: true}
+		c.Owed++
 		c.mu.Unlock()
 	}
 	if last {
@@ -61,8 +62,13 @@ func (c *connection) answer(r request, err error) {
 // respond queues a response.
 func (c *connection) respond(d wire.Data) { c.Push(item{command: d, response: true}) }
 
-// send queues a command that is not a response.
-func (c *connection) send(d wire.Data) { c.Push(item{command: d}) }
+// send queues a command that is not a response. It counts like one, because a client can provoke any number of them.
+func (c *connection) send(d wire.Data) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.Owed++
+	c.Add(item{command: d, counted: true})
+}
 
 // callback returns the function that the broker calls with the outcome of a request.
 func (c *connection) callback(r request) func(error) {

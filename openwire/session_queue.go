@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
@@ -31,7 +32,7 @@ type sessionQueues struct {
 	sessions map[int64]*sessionQueue // by session number
 	txs      map[any]*sessionQueue   // the queue of each transaction, by txKey
 	ended    []any                   // keys in txs of ended XA branches, oldest first; another connection may finish them
-	exceeded bool                    // checkLimit has failed: commands are ignored until the error is written
+	exceeded bool                    // checkLimit or checkXid has failed: commands are ignored until the error is written
 
 	unfinished *sync.Map // the keys are the session queues that may have incomplete requests; any goroutine may use it
 }
@@ -163,7 +164,7 @@ func (c *connection) route(d wire.Data) (l *sessionQueue, handled bool) {
 		return c.queues.main, true
 	}
 	l = c.queues.queueFor(d)
-	if err := c.queues.checkLimit(); err != nil {
+	if err := cmp.Or(c.queues.checkLimit(), checkXid(d)); err != nil {
 		c.queues.exceeded = true
 		c.answer(request{}, fatal(err))
 		return l, true

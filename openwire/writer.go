@@ -16,6 +16,7 @@ type item struct {
 	command       wire.Data     // nil means a plain Response
 	correlationID int32         // ID of the command that the plain Response answers
 	response      bool          // the item is a pending response, and needs the lease
+	counted       bool          // the item is no response, but counts toward maxPendingResponses
 	endsList      bool          // command is the last part of a list of durable subscriptions
 	use           *wire.Options // if set, the item only switches the encoder to these options
 }
@@ -35,9 +36,9 @@ type writer struct {
 // Encode appends an item to the buffer.
 func (w *writer) Encode(it *item) (err error) {
 	c := w.c
-	if it.response {
+	if it.response || it.counted {
 		c.Paid++
-		c.Leased = true
+		c.Leased = c.Leased || it.response
 	}
 	switch {
 	case it.use != nil:

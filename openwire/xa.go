@@ -65,6 +65,27 @@ func xid(id *wire.XATransactionID) store.Xid {
 	return store.Xid{Format: id.FormatID, Global: id.GlobalTransactionID, Branch: id.BranchQualifier}
 }
 
+// maxXidBytes bounds the memory of the ids that the connection and the master keep. It is far above the limit of XA,
+// which the prepare enforces with an XAException.
+const maxXidBytes = 1024
+
+// checkXid returns an error if a command names a branch whose id exceeds maxXidBytes.
+func checkXid(d wire.Data) error {
+	var tx wire.TransactionID
+	switch d := d.(type) {
+	case *wire.Message:
+		tx = d.TransactionID
+	case *wire.MessageAck:
+		tx = d.TransactionID
+	case *wire.TransactionInfo:
+		tx = d.TransactionID
+	}
+	if x, ok := tx.(*wire.XATransactionID); ok && len(x.GlobalTransactionID)+len(x.BranchQualifier) > maxXidBytes {
+		return invalid("the Xid is too long: each of its parts may have %d bytes", store.MaxXid)
+	}
+	return nil
+}
+
 // errIgnored means that a command in an XA branch has no effect. There are two cases: the client is
 // replaying the command after a failover although the branch is already prepared or complete, or
 // the branch is rollback-only.
@@ -215,6 +236,9 @@ func (c *connection) respondVote(r request, vote int) {
 
 // recoverBranches sends the list of branches that a transaction manager may have to complete.
 func (c *connection) recoverBranches(r request) {
+	if !r.response {
+		return
+	}
 	all := []wire.Data{}
 	branches := c.bc.Branches()
 	for _, b := range branches[:min(len(branches), math.MaxInt16)] { // the Java client cannot read a longer list; the next scan finds the rest

@@ -289,3 +289,14 @@ func TestWorkUnderThePreparedIDIsNotConfirmed(t *testing.T) {
 		other.receive("first")
 	})
 }
+
+// The master keeps the ids of abandoned branches, so their size needs a limit.
+func TestLongXid(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p, begin := login(t, address, "c"), &wire.TransactionInfo{TransactionID: branchID(strings.Repeat("x", 1<<20))}
+		begin.ResponseRequired = true
+		p.write(begin)
+		p.expect(wire.TypeConnectionError)
+	})
+}
