@@ -219,7 +219,7 @@ func (u *usage) full(stored bool, size int64) *limit {
 		}
 	default:
 		if u.temp.refuses(size) {
-			return u.tempLimit()
+			return u.tempFull()
 		}
 		return u.spillLimit(u.r.admission.limit / 4)
 	}
@@ -249,7 +249,7 @@ func (u *usage) volatileCopyLimit(s *outgoing) *limit {
 // above tempUsage, and before refused messages use up the allowance of admission.fits.
 func (u *usage) spillOverrun() *limit {
 	if u.temp.left.Load() < -u.r.cfg.Limits.Temp/4 {
-		return u.tempLimit()
+		return u.tempFull()
 	}
 	return u.spillLimit(u.r.admission.limit / 2)
 }
@@ -308,6 +308,15 @@ func (u *usage) storeLimit() *limit {
 
 func (u *usage) tempLimit() *limit {
 	return u.temp.limit(&limit{name: "temp", title: "Temp Store", full: "Temp Store is Full", max: u.r.cfg.Limits.Temp, holders: spillHolders})
+}
+
+// tempFull is tempLimit for a blocked send. Its usage includes the writes since the last refresh, if they block the send.
+func (u *usage) tempFull() *limit {
+	l := u.tempLimit()
+	if left := u.temp.left.Load(); left <= 0 {
+		l.used = u.r.cfg.Limits.Temp - left
+	}
+	return l
 }
 
 // limit sets the usage in l, and lowers its maximum if the disk has less free space.

@@ -805,3 +805,18 @@ func TestCommitToAWideTopicDoesNotFillTheStore(t *testing.T) {
 		b.sends(other, 2, 2)
 	})
 }
+
+func TestFullSpillReportsItsCurrentUsage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := spillRig(t, 1000, func(c *Config) { c.Limits = Limits{Temp: 100_000, SendTimeout: -1} })
+		a := r.connect("a")
+		var err error
+		for i := 0; err == nil; i++ {
+			err = a.trySend(numbered(queueNamed("q"), i), nil)
+			synctest.Wait()
+		}
+		if !strings.Contains(err.Error(), "Temp Store is Full, 101% of") {
+			t.Error(err)
+		}
+	})
+}
