@@ -2,6 +2,7 @@ package broker_test
 
 import (
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -373,5 +374,21 @@ func TestSettlementAboveTheOperationsOfATransaction(t *testing.T) {
 		if left := k.pending("q"); left != 0 {
 			t.Errorf("%d acknowledged messages are pending", left)
 		}
+	})
+}
+
+// The log needs one exposure for a connection, however many of its subscriptions a message reaches.
+func TestExposureOfManySubscriptions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		for range 1010 {
+			c.subscribe(broker.Spec{Destination: message.Destination{Kind: message.Topic, Name: "t.>"}, Selector: "x = 1"})
+		}
+		topics := make([]message.Destination, 100)
+		for i := range topics {
+			topics[i] = message.Destination{Kind: message.Topic, Name: "t." + strconv.Itoa(i)}
+		}
+		check(t, finish(t, func(done func(error)) { check(t, c.Send(stored(message.Join(topics), "m"), nil, done)) }))
 	})
 }

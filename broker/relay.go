@@ -441,13 +441,13 @@ func (r *master) storesNonPersistent() bool {
 
 // An exposure collects the relayed connections whose exposure one batch logs.
 type exposure struct {
-	conns []*relayConn
+	conns map[*relayConn]struct{}
 	sets  []*subscriberSet
 }
 
 func (x *exposure) addConn(c *localConn) {
 	if rc, ok := c.out.(*relayConn); ok && !rc.exposed.Load() {
-		x.conns = append(x.conns, rc)
+		put(&x.conns, rc, struct{}{})
 	}
 }
 
@@ -462,15 +462,20 @@ func (x *exposure) addSubscribers(t *topic) {
 	}
 }
 
+// log adds the tags to b. It proposes those that do not fit at once, so that they precede b in the log.
 func (x *exposure) log(b *store.Batch) {
-	for _, rc := range x.conns {
-		b.Tag(store.Tag{Owner: rc.rl.session, Number: exposedConn | rc.number})
+	for rc := range x.conns {
+		if t := (store.Tag{Owner: rc.rl.session, Number: exposedConn | rc.number}); b.Len() < maxBatchOps {
+			b.Tag(t)
+		} else {
+			rc.rl.postTags(t)
+		}
 	}
 }
 
 // logged records that the log has the exposure, so that no later batch repeats it.
 func (x *exposure) logged() {
-	for _, rc := range x.conns {
+	for rc := range x.conns {
 		rc.exposed.Store(true)
 	}
 	for _, set := range x.sets {

@@ -656,6 +656,13 @@ func (b *Broker) Noted(prefix string) map[string][]string {
 
 func (c *localConn) Forget(owner string, names []string, done func(error)) {
 	ret := &c.r.retained
+	if len(names) > maxBatchOps {
+		ret.begin(owner) // Notes must not return between the parts
+		defer ret.end(owner)
+		c.Forget(owner, names[:maxBatchOps], nil) // the pipeline passes a failure of the log to the last part
+		c.Forget(owner, names[maxBatchOps:], done)
+		return
+	}
 	var b store.Batch
 	forget := ret.logForget(&b, owner, names)
 	if b.Len() == 0 {

@@ -362,17 +362,16 @@ func setLatest(all map[string]*retainedEntry, name string, e *retainedEntry, obs
 	return obsolete
 }
 
-// remove deletes messages from the store atomically. If a failover interrupts the removal, the next
-// master repeats it.
+// remove deletes messages from the store, in order: a message precedes the empty one that has cleared it. If a
+// failover interrupts the removal, the next master repeats it.
 func (ret *retainedStore) remove(obsolete []store.Pos) {
-	if len(obsolete) == 0 {
-		return
+	for part := range slices.Chunk(obsolete, maxBatchOps) {
+		var b store.Batch
+		for _, p := range part {
+			b.Remove(ret.box.id, p)
+		}
+		ret.r.cfg.Store.Propose(&b, func(store.Result, error) {})
 	}
-	var b store.Batch
-	for _, p := range obsolete {
-		b.Remove(ret.box.id, p)
-	}
-	ret.r.cfg.Store.Propose(&b, func(store.Result, error) {})
 }
 
 // retains reports whether a message asks to become the retained message of its topics. JMS sets the

@@ -525,3 +525,26 @@ func TestUnreadableNotesStopOnlyTheQueuesThatNeedThem(t *testing.T) {
 		c.expect("1")
 	})
 }
+
+// A master can fail before it has removed the empty messages of several large transactions.
+func TestMoreClearedTopicsThanABatchHolds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		box, err := r.b.current().retained.mailbox(t.Context(), "test")
+		for i := 0; i < 101 && err == nil; i++ {
+			var b store.Batch
+			for j := range 1000 {
+				b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id}}, Header: persistent(topicNamed(fmt.Sprint(i, ".", j)), "").AppendHeader(nil)})
+			}
+			err = r.b.current().proposeBatch(&b).wait(t.Context())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.failover()
+		synctest.Wait()
+		if q, _ := r.st.Queue(box.id); q.Depth > 0 {
+			t.Errorf("%d empty messages stay stored", q.Depth)
+		}
+	})
+}

@@ -63,13 +63,20 @@ func (c *connection) loadSession() (*storedSession, error) {
 	return old, nil
 }
 
+// maxChangeOps is the store's limit on the operations of one log entry. A target takes up to three, and a new note two.
+const maxChangeOps = 100_000
+
 // commit logs a change as one entry, and waits for it. If refused is not nil, it has an error or nil for
 // each target, and nothing has changed. ends means that the change ends the session.
 func (c *connection) commit(change session.Change, ends bool) (refused []error, err error) {
 	if change.Empty() {
 		return nil, nil
 	}
+	if ends && 3*len(change.Targets)+2*len(change.Add)+len(change.Remove) > maxChangeOps {
+		return c.commitInSteps(change, ends)
+	}
 	if c.opt.stepwise {
+		c.oldMaster.Store(true)
 		return c.commitInSteps(change, ends)
 	}
 	result := make(chan []error, 1)
@@ -77,6 +84,7 @@ func (c *connection) commit(change session.Change, ends bool) (refused []error, 
 		c.bc.ChangeSession(change, func(refused []error, err error) { result <- refused; done(err) })
 	})
 	if errors.Is(err, errors.ErrUnsupported) {
+		c.oldMaster.Store(true)
 		return c.commitInSteps(change, ends)
 	} else if err != nil {
 		return nil, err

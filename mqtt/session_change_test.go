@@ -308,3 +308,23 @@ func TestCleanTakeoverDuringSubscribe(t *testing.T) {
 		}
 	})
 }
+
+// The subscriptions and exchanges of a session can outnumber the operations of one log entry.
+func TestCleanStartEndsAHugeSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		asClient(t.Context(), n.Broker, Options{}.withDefaults(), "a", asOwner, func(c *connection) {
+			for id := range uint16(50_500) {
+				_ = c.bc.Note("a", session.ReceivedNote(id+1, 0), nil)
+				_ = c.bc.Note("a", position{Queue: 9, Seq: uint64(id) + 1, ID: id + 1}.ReleasedNote(), nil)
+			}
+			_ = c.forget("a")
+		})
+		if _, ack := login(t, address, "a"); ack.Code != wire.Success {
+			t.Errorf("CONNACK has code %d", ack.Code)
+		}
+		if left := len(n.Broker.Noted("")["a"]); left > 0 {
+			t.Errorf("%d notes remain", left)
+		}
+	})
+}

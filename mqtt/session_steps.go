@@ -13,9 +13,8 @@ import (
 // commitInSteps is commit through a master of release 0.3, which needs one log entry for each step. The new
 // notes come first and the old notes go last, so loadSession finds every subscription after an interruption.
 // A session or subscription that ends is marked during the steps. After a refusal, the caller repeats the rest of
-// the change.
+// the change. A session that is too large for one log entry also ends in steps.
 func (c *connection) commitInSteps(change session.Change, ends bool) (refused []error, err error) {
-	c.oldMaster.Store(true)
 	if c.bc.TakenOver() {
 		return nil, broker.ErrNotMaster
 	}
