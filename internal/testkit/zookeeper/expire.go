@@ -55,8 +55,23 @@ func (e *Ensemble) Expire(ip string) (int, error) {
 }
 
 // close reconnects to a session with the session's password, as its client would, and closes the
-// session.
+// session. The client can take the session back in between, which ends the connection without an answer.
 func (e *Ensemble) close(s *server, id int64) error {
+	const contests = 10
+	err := e.takeAndClose(s, id)
+	for i := 0; i < contests && disconnected(err); i++ {
+		if err = e.takeAndClose(s, id); errors.Is(err, errSessionEnded) {
+			return nil // only the answer was lost
+		}
+	}
+	return err
+}
+
+func disconnected(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+}
+
+func (e *Ensemble) takeAndClose(s *server, id int64) error {
 	c, err := net.DialTimeout("tcp", e.addr(s), time.Second)
 	if err != nil {
 		return err
@@ -73,7 +88,7 @@ func (e *Ensemble) close(s *server, id int64) error {
 	hello = binary.BigEndian.AppendUint32(hello, 16)
 	hello = append(hello, password(id)...)
 	answer, err := exchange(c, hello)
-	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+	if disconnected(err) {
 		return errSessionEnded // or the session has moved to another server
 	}
 	if err != nil {
