@@ -40,7 +40,11 @@ type Keeper interface {
 // ExpireSessions periodically deletes the expired sessions of offline clients. It returns when ctx
 // is done.
 func ExpireSessions(ctx context.Context, b Keeper, o Options) {
-	t := time.NewTicker(cmp.Or(o.SweepPeriod, defaultSweepPeriod))
+	period := defaultSweepPeriod
+	if o.Abandoned > 0 { // a deletion can be two scans late
+		period = min(period, max(o.Abandoned/4, time.Second))
+	}
+	t := time.NewTicker(cmp.Or(o.SweepPeriod, period))
 	defer t.Stop()
 	s := newSweeper(b, o)
 	for {
