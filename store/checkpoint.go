@@ -123,12 +123,12 @@ func decodeCheckpointMeta(b []byte) (metaRecord, error) {
 	if len(b) < checkpointHead+4 || string(b[:4]) != checkpointTag {
 		return bad("not a checkpoint")
 	}
-	if v := binary.LittleEndian.Uint32(b[4:]); v != checkpointV {
-		return metaRecord{}, fmt.Errorf("%w: checkpoint has version %d, this release supports %d", otherVersion(uint64(v), checkpointV), v, checkpointV)
-	}
 	body := b[:len(b)-4]
 	if binary.LittleEndian.Uint32(b[len(body):]) != crc32.Checksum(body, castagnoli) {
 		return bad("checksum")
+	}
+	if v := binary.LittleEndian.Uint32(b[4:]); v != checkpointV {
+		return metaRecord{}, fmt.Errorf("%w: checkpoint has version %d, this release supports %d", otherVersion(uint64(v), checkpointV), v, checkpointV)
 	}
 	m := metaRecord{applied: wal.Index(binary.LittleEndian.Uint64(b[8:])), term: binary.LittleEndian.Uint64(b[16:])}
 	if n := binary.LittleEndian.Uint32(b[24:]); int(n) != len(body)-checkpointHead {

@@ -242,3 +242,18 @@ func TestVerifyAndDump(t *testing.T) {
 		t.Errorf("dump does not show the damage:\n%s", out.String())
 	}
 }
+
+func TestDamagedHeaderIsNoOtherVersion(t *testing.T) {
+	h := header{seq: 1, first: 1, oldestSeq: 1}
+	for _, fill := range []byte{0, 2, 0xff} {
+		for from := range 16 {
+			b := h.encode()
+			for i := from; i < len(b); i++ {
+				b[i] = fill
+			}
+			if _, err := decodeHeader("segment", b); !errors.Is(err, ErrCorrupt) {
+				t.Errorf("%#x from offset %d: %v", fill, from, err)
+			}
+		}
+	}
+}

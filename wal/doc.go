@@ -23,7 +23,7 @@
 //
 //	header, 96 bytes
 //	 0  8  magic "QUORWAL\n"
-//	 8  4  version, 1
+//	 8  4  version, 1; a later version must keep the following checksum
 //	12  4  CRC-32C of the header without these four bytes
 //	16  8  sequence number of this segment, as in its name
 //	24  8  salt, random; odd if the file is reused from another segment

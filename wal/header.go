@@ -72,19 +72,11 @@ func decodeHeader(name string, b []byte) (header, error) {
 	if string(b[:8]) != magic {
 		return bad(0, "not a log segment (magic number)")
 	}
-	sum := binary.LittleEndian.Uint32(b[12:])
-	if v := binary.LittleEndian.Uint32(b[8:]); v != version {
-		// Check whether the version field is merely corrupt, so that it is not mistaken for a newer
-		// format.
-		patched := append([]byte(nil), b[:headerLen]...)
-		binary.LittleEndian.PutUint32(patched[8:], version)
-		if headerChecksum(patched) == sum {
-			return bad(8, "version field is corrupt")
-		}
-		return header{}, fmt.Errorf("%w: segment %s has version %d, but this program supports version %d", ErrVersion, name, v, version)
-	}
-	if headerChecksum(b) != sum {
+	if headerChecksum(b) != binary.LittleEndian.Uint32(b[12:]) { // first, so that damage is not mistaken for another format
 		return bad(0, "checksum of the header does not match")
+	}
+	if v := binary.LittleEndian.Uint32(b[8:]); v != version {
+		return header{}, fmt.Errorf("%w: segment %s has version %d, but this program supports version %d", ErrVersion, name, v, version)
 	}
 	u := func(at int) uint64 { return binary.LittleEndian.Uint64(b[at:]) }
 	h := header{
