@@ -62,7 +62,7 @@ type Options struct {
 	// Abandoned is how long a client may be offline before its session is deleted. Zero means no
 	// limit.
 	Abandoned time.Duration
-	// SweepPeriod is how often ExpireSessions looks for expired sessions; one minute if zero.
+	// SweepPeriod is how often ExpireSessions looks for expired sessions; at most a minute if zero.
 	SweepPeriod time.Duration
 	// MaxPacket is the maximum packet size in bytes. The default is 256 MiB, the largest size that
 	// MQTT can encode.
