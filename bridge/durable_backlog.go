@@ -11,7 +11,7 @@ import (
 )
 
 // A durable subscription owes the target every message within the scope that it was created with. Such a message is
-// forwarded, kept or dead-lettered, whatever has changed since. flow.admit decides, and flow.consume removes the message.
+// forwarded, kept or dead-lettered, even after a change. flow.admit decides, and flow.consume removes the message.
 
 var (
 	errExcluded     = errors.New("the network connector excludes the topic")

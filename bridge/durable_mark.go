@@ -21,8 +21,8 @@ type mark struct {
 }
 
 // A scope records which of a subscription's messages the connector forwarded when it created the subscription. The
-// source stores the others too, so only the scope tells a message that was never wanted from one that a change has cut
-// off. The zero scope stands for one hop and unknown lists.
+// source stores the others too, so only the scope distinguishes an unwanted message from one that a change has cut
+// off. The zero scope means one hop and unknown lists.
 type scope struct {
 	hops  string // messageTTL
 	lists string // "x" and a digest for each entry of Terms.omissions

@@ -71,7 +71,7 @@ func checksumLine(all []*wire.MessageDispatch) string {
 	return string(line) + "\n"
 }
 
-// proves reports whether a record that lists the key of d stands for d, and not for another message with that key.
+// proves reports whether a record that lists the key of d refers to d, and not to another message with that key.
 // The records of earlier releases have no checksums.
 func (r *record) proves(d *wire.MessageDispatch) bool {
 	return r.checksums == "" || strings.Contains(r.checksums, checksum(d))
