@@ -114,3 +114,12 @@ func TestFindFails(t *testing.T) {
 		}
 	}
 }
+
+// ActiveMQ's start script passes JOLOKIA_CONF on even if the settings file does not export it.
+func TestJolokiaPolicyOfSettingsFile(t *testing.T) {
+	root := tree(t, map[string]string{"conf/activemq.xml": "", "bin/activemq": "", "bin/setenv": "JOLOKIA_CONF=file:strict.xml"})
+	h, err := Find(Search{Program: filepath.Join(root, "bin/activemq"), Defaults: root})
+	if err != nil || variables(h.Environ)["JOLOKIA_CONF"] != "file:strict.xml" {
+		t.Errorf("got %+v, %v", h, err)
+	}
+}
