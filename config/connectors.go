@@ -147,6 +147,7 @@ func (l *loader) connectorOptions(c *Connector, e *element, line int, query, pat
 		l.value(&f, path+"@uri?"+known, value, func() { l.unknownOption(&f, c, name, path) })
 		switch last := &l.report.Findings[len(l.report.Findings)-1]; {
 		case last.Verdict != Refused, attributes[pathOption+known].verdict == Refused:
+		case last.key == "connector.allowedOrigins", last.key == "connector.protocols": // their defaults admit more clients
 		case last.Reason == errNoTLS.Error():
 			last.Verdict = Ignored
 		case !slices.ContainsFunc(slices.Concat(connectorSSLKeys, connectorProxyKeys), func(k Key) bool { return k.Name == last.key }): // an invalid TLS or PROXY option stays refused, because those options control access

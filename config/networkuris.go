@@ -17,7 +17,7 @@ func (l *loader) uriConnectors(broker *element) {
 		if a.name != networkURIs {
 			continue
 		}
-		if bean := l.beansByID[strings.TrimPrefix(a.value, "#")]; refers(a.value) && bean != nil && l.use(bean) {
+		if bean := l.referredBean(a.value); bean != nil && l.use(bean) {
 			l.addURIConnectors(a.line, values(bean)...)
 		} else {
 			l.addURIConnectors(a.line, a.value)

@@ -63,6 +63,9 @@ func bareName(text string, kind Kind) (string, error) {
 	if refers(name) {
 		return "", errReference
 	}
+	if strings.Contains(name, "#{") {
+		return "", errExpression
+	}
 	for prefix, of := range prefixes {
 		if len(name) < len(prefix) || !strings.EqualFold(name[:len(prefix)], prefix) {
 			continue

@@ -28,6 +28,8 @@ type placeholders struct {
 	environ func(string) (string, bool)
 	builtin map[string]string
 
+	conflicts map[string]string // the values by which a configurer has replaced those that Spring uses
+
 	environFirst bool // the newer configurers check the environment before the files
 	localFirst   bool // localOverride
 	relaxed      bool // the newer configurers also find a.b-c as A_B_C in the environment

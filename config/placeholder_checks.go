@@ -36,6 +36,11 @@ func (l *loader) checkDefinitions() {
 		return
 	}
 	for _, name := range names {
+		if later, ok := l.props.conflicts[name]; ok {
+			if v, _ := l.props.lookup(name); v == later {
+				l.report.add(Finding{What: "${" + name + "}", Verdict: Refused, Reason: "two placeholder configurers give it different values, and ActiveMQ uses the first: remove one of the values"})
+			}
+		}
 		v, ok := l.props.files[name]
 		if _, quoted := unquoted(v); ok && (quoted || trailingComment.MatchString(v)) {
 			l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value has quotes or a trailing comment, which become part of the value, as in ActiveMQ"})

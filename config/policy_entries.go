@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -25,7 +26,7 @@ func (l *loader) policyEntry(e *element, path string) {
 	p.Line = e.line
 	l.target.policy, l.target.chain = &p, HeaderInterceptor{}
 	defer func() { l.target.policy = nil }()
-	l.attributesAndChildren(e, path)
+	l.attributesAndChildren(l.withoutReplaced(e), path)
 	l.checkDependencies(e, &p)
 	m := &l.target.cfg.Messaging
 	if isDefault {
@@ -42,6 +43,25 @@ func (l *loader) policyEntry(e *element, path string) {
 	if len(m.Policies) > maxPolicies {
 		l.finding(e, Refused, fmt.Sprintf("more than %d policies", maxPolicies))
 	}
+}
+
+// withoutReplaced returns a policyEntry without the strategies that a later element of the same name
+// replaces. Their attributes must not carry over to that element.
+func (l *loader) withoutReplaced(e *element) *element {
+	last := map[string]*element{}
+	for _, c := range e.children {
+		last[c.name] = c
+	}
+	out := *e
+	out.children = nil
+	for _, c := range e.children {
+		if strings.HasSuffix(c.name, "Strategy") && last[c.name] != c {
+			l.finding(c, Ignored, "the element on "+l.report.line(last[c.name].line)+" replaces it, as in ActiveMQ")
+			continue
+		}
+		out.children = append(out.children, c)
+	}
+	return &out
 }
 
 // checkDependencies reports policy attributes that have no effect without another attribute.
@@ -151,6 +171,14 @@ func (l *loader) matching(e *element) []Destination {
 			if on {
 				out = append(out, Destination{Kind: Kind(a.name), Name: ">", Line: a.line})
 			}
+		case "destination":
+			bean := l.referredBean(a.value)
+			if bean == nil {
+				return nil // loader.reference has refused the attribute
+			}
+			var named []Destination
+			named, err = l.entryDestinations(&element{children: []*element{bean}})
+			out = append(out, named...)
 		default:
 			continue
 		}
@@ -185,19 +213,21 @@ func (l *loader) entryDestinations(e *element) ([]Destination, error) {
 		if kind != Queue && kind != Topic {
 			return nil, fmt.Errorf("<%s> is neither queue nor topic", clip(c.name))
 		}
-		pattern, err := l.expand(c.attr("physicalName"))
+		list, err := l.expand(c.attr("physicalName"))
 		if err != nil {
 			return nil, err
 		}
-		l.optionsOfDestination(c.line, pattern)
-		name, err := bareName(pattern, kind)
-		if err == nil {
-			err = checkPattern(name)
+		for pattern := range strings.SplitSeq(list, ",") {
+			l.optionsOfDestination(c.line, pattern)
+			name, err := bareName(pattern, kind)
+			if err == nil {
+				err = checkPattern(name)
+			}
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, Destination{Kind: kind, Name: name, Line: c.line})
 		}
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, Destination{Kind: kind, Name: name, Line: c.line})
 	}
 	if out == nil {
 		return nil, errors.New("the element is empty, so the entry would apply to all destinations: expected <queue physicalName=\"…\"/>")

@@ -13,8 +13,8 @@ const javaRouting = "Java beans cannot be loaded, and without this bean the dest
 
 func lossRules(elements, attributes map[string]rule) {
 	elements[pathInterceptors+"/bean"], elements[pathVirtual+"/bean"] = refused(javaRouting), refused(javaRouting)
-	for _, parent := range forwardParents {
-		elements[parent+"/bean"] = rule{silent: true, enter: (*loader).forwardBean}
+	for _, parent := range append([]string{pathDestinations, pathShared + "/deadLetterQueue"}, forwardParents...) {
+		elements[parent+"/bean"] = rule{silent: true, enter: (*loader).destinationBean}
 	}
 	elements[pathPolicyMap+"/entries"] = readAs(pathPolicyMap + "/policyEntries")
 	elements[pathRedeliveryMap+"/entries"] = readAs(pathRedeliveryMap + "/redeliveryPolicyEntries")
@@ -41,16 +41,17 @@ var destinationClasses = map[string]string{
 	"org.apache.activemq.command.ActiveMQTopic": "topic",
 }
 
-// forwardBean reads a bean in <forwardTo>. Only a queue or a topic with its name can be read without Java.
-func (l *loader) forwardBean(e *element, path string) {
+// destinationBean reads a bean in place of a destination. Only a queue or a topic with its name can be read without Java.
+func (l *loader) destinationBean(e *element, path string) {
+	const unreadable = "Java beans cannot be loaded, so this destination would receive nothing: write <queue> or <topic>"
 	kind := destinationClasses[e.attr("class")]
 	if kind == "" || len(e.children) != 1 {
-		l.finding(e, Refused, javaRouting)
+		l.finding(e, Refused, unreadable)
 		return
 	}
 	arg := e.children[0]
 	if arg.name != "constructor-arg" && arg.attr("name") != "physicalName" {
-		l.finding(e, Refused, javaRouting)
+		l.finding(e, Refused, unreadable)
 		return
 	}
 	name := cmp.Or(arg.attr("value"), strings.Join(values(arg), ","))
@@ -105,4 +106,21 @@ func mayRoute(e *element, parent string) bool {
 
 func containsRoute(e *element) bool {
 	return routingName.MatchString(e.name) || e.attr("class") != "" || slices.ContainsFunc(e.children, containsRoute)
+}
+
+// springValues are the elements with which Spring supplies an object.
+var springValues = []string{"bean", "ref", "list", "set", "array", "value"}
+
+// protectsMessages reports whether the content of the element at path may keep messages, or decide
+// who receives them.
+func protectsMessages(path string) bool {
+	within := func(parent string) bool { return strings.HasPrefix(path+"/", parent+"/") }
+	return slices.ContainsFunc([]string{"broker/destinationPolicy", pathDestinations, pathPlugins}, within) &&
+		!slices.ContainsFunc([]string{pathSlow, pathPolicy + "/messageGroupMapFactory"}, within) && path != pathPending
+}
+
+// isAttribute reports whether name is an attribute of the element at path, and does more than tuning.
+func isAttribute(path, name string) bool {
+	r, known := attributes[path+"@"+name]
+	return known && r.verdict == Honoured || byXML[path+"@"+name] != nil && !slices.Contains(tuning, name)
 }

@@ -17,7 +17,7 @@ var securityElements = map[string]bool{
 var securityClass = regexp.MustCompile(`^org\.apache\.activemq\.(security|shiro)\.`)
 
 // securityName matches names that suggest a custom security plugin.
-var securityName = regexp.MustCompile(`(?i)authenti|authori[sz]|security|shiro|plugin$`)
+var securityName = regexp.MustCompile(`(?i)authenti|clientauth|authori[sz]|security|shiro|plugin$`)
 
 // findSecurityElement returns the name of the first ActiveMQ security element in e or its
 // descendants, or "".

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"math"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -14,6 +17,41 @@ import (
 func isConfigurer(e *element) bool {
 	return e.name == "property-placeholder" || e.name == "bean" && strings.Contains(e.attr("class"), "PlaceholderConfigurer") ||
 		e.name == "bean" && strings.Contains(e.attr("class"), "PropertySourcesPlaceholder")
+}
+
+// configurers reads all placeholder configurers into one set of properties, in which a later value
+// replaces an earlier one. Spring uses the earlier value, unless the later configurer has a lower
+// order. configurers records these differences for checkDefinitions.
+func (l *loader) configurers(root *element) {
+	p, lowest := l.props, math.MaxInt32
+	p.conflicts = map[string]string{}
+	for _, e := range root.children {
+		if !isConfigurer(e) {
+			continue
+		}
+		before := p.configured()
+		l.configurer(e)
+		if order, err := strconv.Atoi(e.attr("order") + beanProperty(e, "order")); err == nil && order < lowest {
+			lowest = order
+			continue
+		}
+		for name, value := range p.configured() {
+			if earlier, ok := before[name]; ok && earlier != value {
+				p.conflicts[name] = value
+			}
+		}
+	}
+}
+
+// configured returns the properties of the configurers.
+func (p *placeholders) configured() map[string]string {
+	low, high := p.local, p.files
+	if p.localFirst {
+		low, high = high, low
+	}
+	all := maps.Clone(low)
+	maps.Copy(all, high)
+	return all
 }
 
 // configurer reads a placeholder configurer bean: its source precedence, its property files and its
@@ -43,6 +81,7 @@ func (l *loader) configurerParts(e *element) {
 	case e.name == "property" && value != "" && strings.HasPrefix(e.attr("name"), "location"):
 		l.locations(e, value)
 	case e.name == "property" && strings.HasPrefix(e.attr("name"), "properties") || e.name == "ref":
+		parseProperties([]byte(value), l.props.local)
 		l.propertiesBean(e, cmp.Or(e.attr("ref"), e.attr("bean")))
 	case e.name == "property" && slices.Contains([]string{"placeholderPrefix", "placeholderSuffix", "valueSeparator"}, e.attr("name")):
 		l.report.add(Finding{Line: e.line, What: "property " + e.attr("name"), Verdict: Refused, Reason: "custom placeholder syntax is not supported: write ${name:default}"})
@@ -106,6 +145,9 @@ func (l *loader) locations(e *element, list string) {
 		if err != nil {
 			f.Verdict, f.Reason, f.cause = Ignored, "not read: "+err.Error(), true
 		}
+		if errors.Is(err, errWildcard) {
+			f.Verdict = Refused
+		}
 		l.report.add(f)
 	}
 }
@@ -130,7 +172,7 @@ func (l *loader) readProperties(path string) error {
 	a := &l.target.access
 	if err := readProperties(path, l.props.files); err != nil {
 		a.missing = append(a.missing, path)
-		return err
+		return cmp.Or(checkWildcard(path), err)
 	}
 	a.files = append(a.files, path)
 	return nil

@@ -88,8 +88,10 @@ func (x *expression) choice() (*string, error) {
 		return nil, errExpression
 	}
 	no, err := x.choice()
-	if value != nil && *value == "true" {
-		return yes, err
+	if value != nil {
+		if holds, _ := parseBool(*value); holds {
+			return yes, err
+		}
 	}
 	return no, err
 }

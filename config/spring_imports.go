@@ -1,6 +1,8 @@
 package config
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -53,6 +55,10 @@ func (l *loader) imported(e *element, dir string) []*element {
 		l.addJettyFile(e, root, filepath.Dir(path))
 		return nil
 	}
+	if profile := root.attr("profile"); profile != "" && !l.active(profile) {
+		l.importErrors[e] = fmt.Errorf("its profile %q is not active; select profiles with -Dspring.profiles.active=…", clip(profile))
+		return nil
+	}
 	l.imports(root, filepath.Dir(path))
 	for _, c := range root.children {
 		if l.importedBy[c] == nil {
@@ -62,14 +68,27 @@ func (l *loader) imported(e *element, dir string) []*element {
 	return root.children
 }
 
-var errNoFiles = errors.New("an in-memory document cannot import files")
+var (
+	errNoFiles     = errors.New("an in-memory document cannot import files")
+	errWildcard    = errors.New("wildcards are not supported: name each file")
+	errConsoleFile = errors.New("the file may restrict access to the console")
+)
+
+// checkWildcard returns errWildcard if path is a pattern for which Spring would read files.
+func checkWildcard(path string) error {
+	matches, _ := filepath.Glob(path) // a malformed pattern matches nothing
+	if strings.Contains(path, "**") || len(matches) > 0 && strings.ContainsAny(path, "*?") {
+		return errWildcard
+	}
+	return nil
+}
 
 // importData reads an imported file.
 func (l *loader) importData(resource, dir string) (path string, data []byte, err error) {
 	if path, err = l.props.expand(strings.TrimSpace(resource)); err != nil {
 		return "", nil, err
 	}
-	switch rest, onClassPath := strings.CutPrefix(path, "classpath:"); {
+	switch rest, onClassPath := strings.CutPrefix(strings.Replace(path, "classpath*:", classPath, 1), classPath); {
 	case l.src.document != nil: // an in-memory test document cannot refer to files
 		return "", nil, errNoFiles
 	case onClassPath:
@@ -81,6 +100,7 @@ func (l *loader) importData(resource, dir string) (path string, data []byte, err
 	}
 	if data, err = readFile(path); err != nil {
 		l.target.access.missing = append(l.target.access.missing, path)
+		err = cmp.Or(checkWildcard(path), err)
 	}
 	return path, data, err
 }
@@ -97,6 +117,9 @@ func (l *loader) importFile(resource, dir string) (*element, string, error) {
 	l.target.access.files = append(l.target.access.files, path) // the file may define users
 	root, err := l.parse(data, len(l.report.imported)*fileLineStride)
 	if err != nil {
+		if bytes.Contains(data, []byte("org.eclipse.jetty.")) {
+			err = fmt.Errorf("%w; %w", err, errConsoleFile)
+		}
 		return nil, "", fmt.Errorf("%s: %w", path, err)
 	}
 	l.normalizeCase(&element{children: []*element{root}}, "")
@@ -149,10 +172,8 @@ func (l *loader) active(profile string) bool {
 	if variable, _ := l.env("SPRING_PROFILES_ACTIVE"); chosen == "" {
 		chosen = variable
 	}
-	if chosen == "" {
-		chosen = "default"
-	}
-	active := strings.FieldsFunc(chosen, separated)
+	fallback, _ := l.props.lookup("spring.profiles.default")
+	active := strings.FieldsFunc(cmp.Or(chosen, fallback, "default"), separated)
 	return len(names) == 0 || slices.ContainsFunc(names, func(n string) bool {
 		bare, not := strings.CutPrefix(n, "!")
 		return slices.Contains(active, bare) != not
@@ -163,7 +184,7 @@ func (l *loader) active(profile string) bool {
 func (l *loader) importFinding(e *element) {
 	err := l.importErrors[e]
 	switch {
-	case isBrokenJettyFile(e, err):
+	case isBrokenJettyFile(e, err), errors.Is(err, errConsoleFile), errors.Is(err, errWildcard):
 		l.finding(e, Refused, err.Error())
 	case l.importsJetty(e):
 		l.jetty.interpret()

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -75,6 +76,12 @@ var durationUnits = map[string]string{
 	"hr": "h", "hrs": "h", "hour": "h", "hours": "h", "d": "d", "day": "d", "days": "d", "w": "w", "week": "w", "weeks": "w",
 }
 
+// These forms are refused, because reading them as minutes or as a fraction would expire messages too early.
+var (
+	isoMonths = regexp.MustCompile(`^p[^t]*m`)
+	thousands = regexp.MustCompile(`[1-9]\d*,\d{3}\D`)
+)
+
 // parseDuration parses "2s", "500 ms", "1h30m", "5 min", "1 day", ISO 8601's "PT30S", or a number
 // of milliseconds, which most ActiveMQ attributes use.
 func parseDuration(text string) (time.Duration, error) {
@@ -85,11 +92,11 @@ func parseDuration(text string) (time.Duration, error) {
 		}
 		return time.Duration(n) * time.Millisecond, nil
 	}
-	if iso, ok := strings.CutPrefix(t, "p"); ok {
+	if iso, ok := strings.CutPrefix(t, "p"); ok && !isoMonths.MatchString(t) {
 		t = strings.Replace(iso, "t", "", 1)
 	}
 	d, ok := sumDuration(strings.Join(strings.Fields(t), ""))
-	if !ok || d < 0 {
+	if !ok || d < 0 || thousands.MatchString(t) {
 		return 0, fmt.Errorf("%q is not a duration: expected a number and ms, s, m, h or d, such as %q, or milliseconds", text, "2s")
 	}
 	return d, nil

@@ -41,7 +41,12 @@ func (l *loader) optionsOfDestination(line int, name string) {
 func (l *loader) ignoreQuery(line int, of, query, reason string) {
 	for option := range strings.SplitSeq(query, "&") {
 		if name, _, _ := strings.Cut(option, "="); strings.TrimSpace(name) != "" {
-			l.report.add(Finding{Line: line, What: of + " option " + clip(l.redactDecrypted(strings.TrimSpace(name))), Verdict: Ignored, Reason: reason})
+			f := Finding{Line: line, What: of + " option " + clip(l.redactDecrypted(strings.TrimSpace(name))), Verdict: Ignored, Reason: reason}
+			// Replication over TLS always requires a certificate.
+			if strings.HasSuffix(of, ".bind") && of != "store.bind" && strings.HasSuffix(strings.ToLower(option), "needclientauth=true") {
+				f.Verdict = Refused
+			}
+			l.report.add(f)
 		}
 	}
 }

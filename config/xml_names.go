@@ -136,8 +136,8 @@ func misplaced(name string) string {
 var classNames = map[string]string{
 	"KahaDBStore": "kahaDB", "KahaDBPersistenceAdapter": "kahaDB", "LevelDBStore": "levelDB", "LevelDBPersistenceAdapter": "levelDB",
 	"ElectingLevelDBStore": "replicatedLevelDB", "ReplicatedLevelDBPersistenceAdapter": "replicatedLevelDB",
-	"SubQueueSelectorCacheBrokerPlugin": "virtualSelectorCacheBrokerPlugin",
-	"SpringSslContext":                  "sslContext", "DestinationPathSeparatorBroker": "destinationPathSeparatorPlugin",
+	"SubQueueSelectorCacheBrokerPlugin": "virtualSelectorCacheBrokerPlugin", "DiscardingDeadLetterStrategy": "discarding",
+	"SpringSslContext": "sslContext", "DestinationPathSeparatorBroker": "destinationPathSeparatorPlugin",
 }
 
 // byClass converts a Spring bean of an ActiveMQ class to the equivalent element below path. It

@@ -18,11 +18,7 @@ func (l *loader) beans(root *element) {
 			l.beansByID[id] = e
 		}
 	}
-	for _, e := range root.children {
-		if isConfigurer(e) {
-			l.configurer(e)
-		}
-	}
+	l.configurers(root)
 	for _, e := range root.children {
 		if e.name != "broker" {
 			continue
@@ -48,7 +44,11 @@ func (l *loader) broker(e *element, path string) {
 
 // besideBroker gives the verdict on a top-level element that the broker does not use.
 func (l *loader) besideBroker(e *element) {
-	if l.importedBy[e] != nil { // the finding of its <import> covers it
+	if l.overridesBroker(e) {
+		l.finding(e, Refused, "this bean overrides values of the broker and is not supported: set the values directly")
+		return
+	}
+	if l.importedBy[e] != nil && l.importErrors[e] == nil { // the finding of its <import> covers it
 		return
 	}
 	switch e.name {
@@ -57,8 +57,6 @@ func (l *loader) besideBroker(e *element) {
 		l.importFinding(e)
 	case "bean", "property-placeholder", "properties":
 		switch {
-		case strings.HasSuffix(e.attr("class"), "PropertyOverrideConfigurer"):
-			l.finding(e, Refused, "this bean overrides values of the broker and is not supported: set the values directly")
 		case isEncryptor(e):
 			l.finding(e, Honoured, "")
 		case !isConfigurer(e):
@@ -79,6 +77,27 @@ func (l *loader) besideBroker(e *element) {
 		}
 		l.unknownElement(e, "beans", []string{"broker", "bean", "import"})
 	}
+}
+
+// overridesBroker reports whether a top-level element may change the broker or a bean that it uses.
+func (l *loader) overridesBroker(e *element) bool {
+	class := e.attr("class")
+	if !strings.Contains(class, ".MethodInvoking") {
+		return e.name == "property-override" || strings.HasSuffix(class, "PropertyOverrideConfigurer")
+	}
+	target, method := l.beansByID[beanProperty(e, "targetObject")], beanProperty(e, "targetMethod")
+	return target != nil && (target.name == pathBroker || l.beansUsed[target]) && (strings.HasPrefix(method, "set") || strings.HasPrefix(method, "add"))
+}
+
+// beanProperty returns the text of a bean's property, or the id that the property refers to.
+func beanProperty(bean *element, name string) (text string) {
+	for _, p := range bean.children {
+		if p.attr("name") == name {
+			text = p.attr("value") + p.attr("ref") + childText(p, "value")
+			each(p, "ref", func(r *element) { text = r.attr("bean") + r.attr("local") })
+		}
+	}
+	return text
 }
 
 // known reads an element whose path is in the elements table.
@@ -119,7 +138,12 @@ func (l *loader) childrenOf(e *element, path string) {
 			c = bean
 			l.normalizeCase(&element{name: e.name, children: []*element{c}}, path)
 		}
-		c = byClass(c, path)
+		if converted := byClass(c, path); converted != c {
+			if c.attr("parent") != "" {
+				l.finding(c, Refused, "the properties of a parent bean are not inherited: write them in this bean, and remove parent")
+			}
+			c = converted
+		}
 		p := path + "/" + c.name
 		entry, isDefault := defaultEntries[p]
 		if isDefault {
@@ -177,8 +201,7 @@ func meansSecret(path, name string) bool {
 // reference reads an attribute that refers to a bean in place of an element: plugins="#gate" is
 // equivalent to <plugins> containing that bean.
 func (l *loader) reference(f *Finding, a attribute, path string, r rule) {
-	id, isReference := strings.CutPrefix(strings.TrimSpace(a.value), "#")
-	if bean := l.beansByID[id]; isReference && bean != nil && l.use(bean) {
+	if bean := l.referredBean(a.value); bean != nil && l.use(bean) {
 		e := &element{name: a.name, line: a.line, children: []*element{bean}}
 		l.normalizeCase(e, path+"/"+a.name)
 		l.known(e, path+"/"+a.name)
@@ -189,6 +212,14 @@ func (l *loader) reference(f *Finding, a attribute, path string, r rule) {
 		f.Verdict, f.Reason = Refused, fmt.Sprintf("the referenced bean is not defined: write <%s> as an element", a.name)
 	}
 	l.report.add(*f)
+}
+
+// referredBean returns the bean that a value such as "#gate" refers to, or nil.
+func (l *loader) referredBean(value string) *element {
+	if id, ok := strings.CutPrefix(strings.TrimSpace(value), "#"); ok {
+		return l.beansByID[id]
+	}
+	return nil
 }
 
 // value applies the key or rule for path to a value. It calls unknown if the tables do not have the
@@ -225,7 +256,7 @@ func (l *loader) set(f *Finding, k *Key, path, value string) {
 	switch {
 	case errors.Is(err, errEncrypted) && k.Env != "":
 		err = fmt.Errorf("%w, or %s", err, k.Env)
-	case refers(value) && !k.Secret:
+	case refers(value) && (!k.Secret || l.referredBean(value) != nil): // a password may begin with #
 		err = errReference
 	case err == nil:
 		err = cmp.Or(checkValue(k, expanded), checkDirectoryLogin(k, expanded))
@@ -318,6 +349,10 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = misplacedSecurity(e)
 	case parent != "beans" && securityName.MatchString(e.name):
 		f.Reason = "unknown element in <" + within + ">; it may be a security setting" + hint
+	case protectsMessages(parent) && isAttribute(parent, e.name):
+		f.Reason = "it may prevent the loss of messages, and must be an attribute of <" + within + ">"
+	case protectsMessages(parent) && slices.Contains(springValues, e.name):
+		f.Reason = "it cannot be read, and may decide which messages are kept or who receives them: write ActiveMQ's own elements directly in <" + within + ">"
 	case parent == pathBroker && n != "" && elements[pathBroker+"/"+n].verdict != Ignored:
 		f.Reason = "unknown element" + hint
 	default:
