@@ -564,6 +564,7 @@ func (r *master) collectTopic(t *topic) {
 // removeTopicLocked removes an unused topic from the registry. The registry's lock is held.
 func (r *master) removeTopicLocked(t *topic) {
 	reg := &r.registry
+	t.setRetroactive(nil)
 	delete(reg.topics, t.dest.Name)
 	reg.topicNames.remove(t.dest.Name)
 	reg.resources.release(&t.charge)
@@ -599,10 +600,10 @@ func (r *master) collectDurable(b *mailbox) {
 }
 
 // use records a use of the message's destinations. It reports false if one of them was deleted, in
-// which case the message must be routed again.
+// which case the message must be routed again. Only its consumers use a durable subscription.
 func (s *outgoing) use(r *master) bool {
 	for _, b := range s.boxes {
-		if b.removed.Load() || b.policy().GCInactive && !b.lastUse.use(r.now()) {
+		if b.removed.Load() || b.durable == nil && b.policy().GCInactive && !b.lastUse.use(r.now()) {
 			return false
 		}
 	}

@@ -581,3 +581,30 @@ func TestTopicOfADurableSubscriptionIsLimited(t *testing.T) {
 		})
 	}
 }
+
+func TestSendsDoNotKeepAnOfflineSubscription(t *testing.T) {
+	var c clock
+	r := newRig(t, withGC(&c, func(cfg *Config) { cfg.IdleDurables = time.Hour }))
+	a := r.connect("A")
+	r.must(wait(t, a.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"}).Close))
+	c.advance(2 * time.Hour)
+	a.sends(topicNamed("t"), 1, 1)
+	r.sweep()
+	if left := a.c.Durables(); len(left) > 0 {
+		t.Fatalf("left %+v", left)
+	}
+}
+
+func TestReaderDoesNotRecreateADeletedQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, q := newRig(t, withPermissions), queueNamed("t.q")
+		r.login("root").sends(q, 1, 1)
+		reader := r.login("r")
+		r.duringDelete(q.Name, func() { reader.subscribe(Spec{Destination: q}) })
+		synctest.Wait()
+		if r.b.current().registry.has(q) {
+			t.Fatal("the queue was created again")
+		}
+		wantKind(t, await(t, reader.closed), KindSecurity)
+	})
+}

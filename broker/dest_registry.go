@@ -231,6 +231,15 @@ func (b *mailbox) subscribesTo(topic string) bool {
 	return reaches(b.durable.Topic, topic)
 }
 
+// subscribedNames returns the names and patterns of a durable subscription. The stored list has no prefixes, so
+// Destination.Split would read a name with "://" as another destination.
+func (b *mailbox) subscribedNames() (all []message.Destination) {
+	for name := range strings.SplitSeq(b.durable.Topic, ",") {
+		all = append(all, message.Destination{Kind: message.Topic, Name: name})
+	}
+	return all
+}
+
 // subscribesToAny is subscribesTo for a list of topics. A wildcard must not match across a comma.
 func (b *mailbox) subscribesToAny(topics message.Destination) bool {
 	all, _ := topics.Split() // a malformed list has no parts

@@ -304,6 +304,9 @@ func (s *Subscription) queue(d message.Destination) (*mailbox, error) {
 	if err := checkName(op, d); err != nil {
 		return nil, err
 	}
+	if err := s.conn.mayCreate(d); err != nil { // the queue may have been deleted since Subscribe checked it
+		return nil, err
+	}
 	box, err := s.conn.r.queueFor(s.conn.ctx, op, d, s.creator())
 	if err != nil {
 		return nil, err

@@ -274,7 +274,7 @@ func (f *backfill) replayAhead() error {
 func (f *backfill) retainedReplay(deliver func(*message.Message, int64)) *retainedReplay {
 	p := &retainedReplay{sub: f.sub, fill: f, deliver: deliver}
 	if f.sub.wantsRetained() {
-		p.names, _ = f.box.dest.Split() // Subscribe has reported the error
+		p.names = f.box.subscribedNames()
 	}
 	return p
 }

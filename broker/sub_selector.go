@@ -327,7 +327,7 @@ func (c *selectorCache) consumerAdded(l *source) {
 	}
 	// With SingleSelector, the new selector replaces the cached ones, unless it belongs to a
 	// wildcard consumer of many queues.
-	if cache && cfg.SingleSelector && sel != nil && !l.sub.virtual.watches(l.sub.spec.Destination) {
+	if cache && cfg.SingleSelector && sel != nil && l.isNamed() {
 		for other, k := range q.byText {
 			k.cached = k.cached && other == ""
 		}
@@ -350,6 +350,12 @@ func (c *selectorCache) consumerAdded(l *source) {
 	k.cached, k.inherited = k.cached || cache, false
 	q.bySource[l] = k
 	c.updateLocked(q)
+}
+
+// isNamed reports whether the subscription names the source's queue, and does not merely match it.
+func (l *source) isNamed() bool {
+	all, _ := l.sub.spec.Destination.Split() // Subscribe has reported the error
+	return slices.Contains(all, l.box.dest) && !l.sub.virtual.watches(l.box.dest)
 }
 
 // consumerRemoved updates the cache after a consumer has closed. If the broker is stopping, the

@@ -148,11 +148,13 @@ func TestSelectorCache(t *testing.T) {
 }
 
 func TestWildcardConsumerAddsItsSelector(t *testing.T) {
-	r := cacheRig(t, SelectorCache{Enabled: true, SingleSelector: true})
-	r.visit(cachedQueue, "region = 'eu'")
-	r.visit("Consumer.*.VirtualTopic.orders", "region = 'us'")
-	r.failover()
-	r.wantRegions(cachedQueue, "eu", "us")
+	for _, pattern := range []string{"Consumer.*.VirtualTopic.orders", "Consumer.>,other", "Consumer.B.VirtualTopic.x,Consumer.*.VirtualTopic.orders"} {
+		r := cacheRig(t, SelectorCache{Enabled: true, SingleSelector: true})
+		r.visit(cachedQueue, "region = 'eu'")
+		r.visit(pattern, "region = 'us'")
+		r.failover()
+		r.wantRegions(cachedQueue, "eu", "us")
+	}
 }
 
 func TestSelectorOfConnectedConsumerBridgesFailoverWithoutCache(t *testing.T) {

@@ -84,8 +84,8 @@ func (s *Subscription) removeSource(l *source) bool {
 
 // queueDeleted handles the deletion of the source's queue. Only two kinds of subscription can have
 // a source on a deleted queue. A wildcard subscription drops the source. A subscription that
-// attached during the deletion creates the queue again and attaches to it. The shard calls
-// queueDeleted.
+// attached during the deletion creates the queue again and attaches to it, or loses its connection.
+// The shard calls queueDeleted.
 func (l *source) queueDeleted() {
 	s, r := l.sub, l.sub.conn.r
 	if !s.removeSource(l) {
@@ -98,8 +98,9 @@ func (l *source) queueDeleted() {
 		return
 	}
 	r.wg.Go(func() {
-		if err := s.takeFrom(l.box.dest); err != nil && s.conn.ctx.Err() == nil {
+		if err := s.takeFrom(l.box.dest); err != nil && s.conn.ctx.Err() == nil && !r.handover.sealed.Load() && !s.isClosed() {
 			r.logFailure(err, "A consumer receives no messages: its queue was deleted and cannot be created again", "queue", l.box.name, "client", s.conn.name())
+			s.conn.fail(err)
 		}
 	})
 }
@@ -327,11 +328,12 @@ func (l *source) decline(e *queue.Entry) {
 		return
 	}
 	if l.declined == nil {
-		x, selects := &declined{places: map[queue.Place]struct{}{}, smallest: math.MaxInt}, l.consumer.Match
-		l.declined = x
-		// Consumers with the same selector text share a view of the queue. This consumer now
-		// selects different messages than the others, so it needs a unique text.
-		text := fmt.Sprintf("\x00%d %d", l.sub.conn.id, l.sub.number)
+		l.declined = &declined{places: map[queue.Place]struct{}{}, smallest: math.MaxInt}
+	}
+	// Consumers with the same selector text share a view of the queue. This consumer now selects different
+	// messages than the others, so it needs a unique text. The start or end of a replay replaces that text.
+	if text := fmt.Sprintf("\x00%d %d", l.sub.conn.id, l.sub.number); l.consumer.Selector != text {
+		x, selects := l.declined, l.consumer.Match
 		l.box.machine.Narrow(l.consumer, text, func(e *queue.Entry) bool { return !x.has(e) && (selects == nil || selects(e)) })
 	}
 	l.declined.add(e.Place, e.Size)

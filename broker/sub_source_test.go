@@ -242,3 +242,17 @@ func TestDeclinedMessagesAreBounded(t *testing.T) {
 		t.Error("beyond the limit, exactly the messages from the smallest declined size on are skipped")
 	}
 }
+
+func TestDeclineOutlastsTheEndOfAReplay(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Replay = true })}
+	})
+	bridge, q := r.connect(""), queueNamed("q")
+	s := bridge.subscribe(Spec{Destination: q, Via: "[east]", Selector: "far IS NULL", Replay: "TRUE"})
+	bridge.sends(q, 1, 1)
+	s.Decline(bridge.expect("1")[0], "too large")
+	bridge.nothing(r)
+	r.connect("").subscribe(Spec{Destination: q, Selector: "FALSE"})
+	s.Decline(bridge.expect("1")[0], "too large")
+	bridge.nothing(r)
+}

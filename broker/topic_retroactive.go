@@ -74,7 +74,12 @@ func newRetroactiveBuffer(r *master, d message.Destination, p *Policy) *retroact
 // resizeRetroactive gives the topic the buffer that its policy requires. An existing buffer keeps
 // the messages that fit the new limits. The registry's lock is held, or the topic is new.
 func (t *topic) resizeRetroactive() {
-	next, v := newRetroactiveBuffer(t.r, t.dest, t.policy()), t.retroactive.Load()
+	t.setRetroactive(newRetroactiveBuffer(t.r, t.dest, t.policy()))
+}
+
+// setRetroactive applies the limits of next, or releases the buffer if next is nil.
+func (t *topic) setRetroactive(next *retroactiveBuffer) {
+	v := t.retroactive.Load()
 	if v == nil {
 		t.retroactive.Store(next)
 		return
@@ -250,13 +255,12 @@ func (s *Subscription) recoverUnused() {
 
 // bufferedFor returns the messages that the buffers of its topics have for a durable subscription.
 func (s *Subscription) bufferedFor(box *mailbox) (all []*message.Message) {
-	names, _ := box.dest.Split() // Subscribe has reported the error
 	add := func(m *message.Message, _ int64) {
 		if selects(s.selector, m) {
 			all = append(all, m)
 		}
 	}
-	for _, t := range s.conn.r.registry.recovering(names) {
+	for _, t := range s.conn.r.registry.recovering(box.subscribedNames()) {
 		if v := t.retroactive.Load(); v != nil && s.recovers(t) { // a reload may have removed the buffer
 			v.mu.Lock()
 			v.replay(s, t.dest.Name, add)

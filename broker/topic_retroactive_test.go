@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/access"
 )
 
 func withRecovery(c *clock, change func(*Policy)) func(*Config) {
@@ -141,4 +143,29 @@ func TestNewDurableSubscriptionIsRetroactive(t *testing.T) {
 		c.subscribe(spec)
 		c.nothing(r)
 	}
+}
+
+func TestDeletedTopicReleasesItsBuffer(t *testing.T) {
+	r := newRig(t, withRecovery(new(clock), func(p *Policy) { p.Recovery = RecoverLast }))
+	r.connect("").sends(topicNamed("t"), 1, 1)
+	r.must(r.b.DeleteTopic("t"))
+	if n := r.b.current().usage.memory.Load(); n != 0 {
+		t.Fatalf("%d bytes are in use", n)
+	}
+}
+
+// The name "topic://>" has one element and no wildcard, although a stored list would parse it as ">".
+func TestPrefixInADurableListRecoversNoOtherTopic(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		withRecovery(new(clock), func(p *Policy) { p.Recovery = RecoverLast })(c)
+		withPermissions(c)
+		p, own := c.Access().Permissions, []string{"a"}
+		p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "*", Read: own, Admin: own})
+	})
+	r.login("root").sends(topicNamed("t.secret"), 1, 1)
+	a, spec := r.login("a"), Spec{Destination: topicNamed("own,topic://topic://>"), DurableName: "s"}
+	r.must(wait(t, a.subscribe(spec).Close))
+	spec.Retroactive = true
+	a.subscribe(spec)
+	a.nothing(r)
 }
