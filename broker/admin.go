@@ -178,8 +178,8 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	defer c.Close()
 	operator, _ := ctx.Value(operatorKey{}).(string)
 	c.scheduledBy = byOperator + operator
-	if IsMigrationQueue(m.Destination) {
-		return "", errorf(KindInvalidArgument, "send", "%s %s", m.Destination, internalQueue)
+	if err := checkTarget("send", r.dotted(m.Destination)); err != nil {
+		return "", err
 	}
 	o := *m
 	if o.ID == "" {
@@ -240,6 +240,9 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 	r, box, err := b.lookupQueue(op, name)
 	if err == nil {
 		err = checkTarget(op, to)
+	}
+	if err == nil && (r.managesJobs(r.dotted(to)) || r.answersStatistics(r.dotted(to))) {
+		err = errorf(KindInvalidDestination, op, "%s would execute the messages as requests instead of storing them", to)
 	}
 	if err == nil && r.handover.begun.Load() { // browsers get no messages anymore
 		err = transferError(op)

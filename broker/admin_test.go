@@ -287,3 +287,8 @@ func TestPurgeForgetsPins(t *testing.T) {
 		}
 	})
 }
+
+func TestPostRefusesAListWithAMigrationQueue(t *testing.T) {
+	_, err := newRig(t, nil).b.Post(t.Context(), persistent(queueNamed("q,Quorate.Migration"), "m"))
+	wantKind(t, err, KindInvalidArgument)
+}

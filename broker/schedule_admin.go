@@ -207,13 +207,24 @@ func jobError(op, id string, err error) error {
 // id or the JMSMessageID of the scheduled message, because ActiveMQ 5.15 uses the JMSMessageID as
 // the job id.
 func (c *localConn) jobToRemove(name string) (store.JobID, error) {
-	if n, ok := parseJobName(name); ok {
-		return n, c.mayRemoveJob(n)
+	const op = "remove job"
+	n, isJobID := parseJobName(name)
+	if isJobID && !c.authEnabled() {
+		return n, nil
 	}
 	if err := c.awaitRequests(); err != nil {
 		return 0, err
 	}
-	return c.r.jobOfMessage("remove job", name, func(m *message.Message) error { return c.mayManage(access.Delete, m) })
+	if !isJobID {
+		return c.r.jobOfMessage(op, name, func(m *message.Message) error { return c.mayManage(access.Delete, m) })
+	}
+	j, err := c.r.cfg.Store.Job(n)
+	if errors.Is(err, store.ErrNoJob) {
+		return 0, nil // another user's job could get this id before a removal is applied
+	} else if err != nil {
+		return 0, jobError(op, name, err)
+	}
+	return n, c.mayRemove(&j)
 }
 
 // jobOfMessage returns the job whose message has the JMSMessageID id, or 0 if there is none. It

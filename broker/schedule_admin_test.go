@@ -137,3 +137,34 @@ func TestBrowseReplyToAQueueNamesTheBrowsingUser(t *testing.T) {
 		}
 	})
 }
+
+// Job ids are consecutive, so a request can name a job that is still on its way into the log.
+func TestRemoveOfAMissingJobSparesTheNextOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withPermissions)
+		root, writer := r.login("root"), r.login("w")
+		root.send(scheduledAs("a"), nil)
+		wantKind(t, writer.cancel(jobName(1)), KindSecurity)
+		resume, done := r.log.pause(), make(chan error, 2)
+		r.must(root.c.Send(scheduledAs("b"), nil, func(err error) { done <- err }))
+		go func() { done <- writer.cancel(jobName(2)) }()
+		synctest.Wait()
+		resume()
+		r.must(await(t, done))
+		r.must(await(t, done))
+		r.wantJobs("a", "b")
+	})
+}
+
+func TestCopyExecutesNoRequest(t *testing.T) {
+	r := newRig(t, func(c *Config) { withBin(c); c.Statistics.Enabled = true })
+	c, m := r.connect(""), persistent(queueNamed("q"), "").With(propAction, actionRemoveAll)
+	m.ReplyTo = queueNamed("replies")
+	c.send(scheduledAs("a"), nil)
+	c.send(m, nil)
+	for _, name := range []string{jobDestination, brokerStatistics} {
+		_, err := r.b.Copy(t.Context(), "q", Selection{}, queueNamed(name))
+		r.wantJobs("a")
+		wantKind(t, err, KindInvalidDestination)
+	}
+}
