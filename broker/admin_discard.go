@@ -255,7 +255,7 @@ func (r *master) checkBin(bytes, arriving int64) error {
 	if err := r.checkFeature(feature.Bin); err != nil {
 		return fmt.Errorf("its first use needs all nodes, but %w", err)
 	}
-	if r.usage.store.disk.Load() < binMinFreeSpace {
+	if r.diskNeedsBinSpace() {
 		return errors.New("the disk is full")
 	}
 	free := r.binLimit() - arriving

@@ -113,7 +113,7 @@ func (c *localConn) checkInternalConsumer(spec *Spec, all []message.Destination)
 	return nil
 }
 
-// checkTarget returns an error if an operator may not move or copy messages to d.
+// checkTarget returns an error if an operator may not send, move or copy messages to d.
 func checkTarget(op string, d message.Destination) error {
 	all, _ := d.Split() // checkNames reports the error
 	if slices.ContainsFunc(all, IsMigrationQueue) {
@@ -128,8 +128,9 @@ func checkTarget(op string, d message.Destination) error {
 // A storeClaim applies the store limit to a move or a restore. After one refusal it refuses
 // every message, so that none overtakes a message that was left behind.
 type storeClaim struct {
-	planned int64 // bytes that a dry run would have added
-	refusal error
+	keepFree int64 // disk space that a restore must leave, or the rest of the bin would be deleted
+	planned  int64 // bytes that a dry run would have added
+	refusal  error
 }
 
 // take claims space for writing a message of size bytes, which adds the given number of pending
@@ -139,7 +140,7 @@ func (c *storeClaim) take(ctx context.Context, r *master, size, added int) error
 	s, n := &r.usage.store, int64(size)
 	switch grows := n * int64(max(added, 0)); {
 	case c.refusal != nil:
-	case s.disk.Load()-c.planned < n || grows > 0 && (s.refuses(n) || s.left.Load() <= c.planned):
+	case s.disk.Load()-c.planned < n+c.keepFree || grows > 0 && (s.refuses(n) || s.left.Load() <= c.planned):
 		c.refusal = errorf(KindResourceLimit, "", "the store has no space within its limit of %d bytes: consume messages, free disk space or raise storeUsage", r.usage.storeLimit().max)
 	case ReviewOf(ctx).DryRun:
 		c.planned += grows

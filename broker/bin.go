@@ -303,7 +303,7 @@ func (r *master) restoreJobs(ctx context.Context, op string, from *store.QueueIn
 		return c, err
 	}
 	var after store.Pos
-	var space storeClaim
+	space := storeClaim{keepFree: binMinFreeSpace}
 	for range from.Depth {
 		page, err := r.cfg.Store.Load(from.ID, after, 1, 1)
 		if err != nil || len(page) == 0 {
@@ -361,6 +361,12 @@ const (
 	binMinFreeSpace = 64 << 20    // the bin is emptied when the disks have fewer free bytes for clients
 	maxBinEntries   = 100_000     // limit on bin entries, which every node keeps in memory; a script that deletes queues can create this many
 )
+
+// diskNeedsBinSpace reports whether the disks are too full to keep the bin. It uses the measured space, because
+// the estimate of flow control can be gigabytes too low after a move of large messages.
+func (r *master) diskNeedsBinSpace() bool {
+	return r.cfg.Room != nil && r.cfg.Room().Store < binMinFreeSpace
+}
 
 // binExpiryLoop deletes bin entries that have expired or whose space is needed, until the node
 // stops being master.
@@ -436,7 +442,7 @@ func (r *master) expiredBinEntries(all []store.QueueInfo) (ids []store.QueueID) 
 			sum += n
 		}
 	}
-	tight := r.usage.store.disk.Load() < binMinFreeSpace
+	tight := r.diskNeedsBinSpace()
 	now := r.cfg.Now()
 	for i := range all {
 		q := &all[i]
@@ -483,7 +489,7 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 	if err != nil {
 		return Change{}, err
 	}
-	back := binRestore{r: r, from: q, to: box, review: ReviewOf(ctx)}
+	back := binRestore{r: r, from: q, to: box, review: ReviewOf(ctx), space: storeClaim{keepFree: binMinFreeSpace}}
 	if !back.review.DryRun {
 		box.baseLane()
 		if err := box.awaitCounts(ctx); err != nil {

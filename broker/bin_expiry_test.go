@@ -2,6 +2,8 @@ package broker
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/store"
 )
@@ -20,4 +22,47 @@ func TestExpiryOfMoreBinEntriesThanABatchHolds(t *testing.T) {
 	if err := r.proposeBatch(batch).wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// withLargeMessages returns a rig with 4 MiB in the queue q. Its disk has 3 MiB more than the bin needs, less used.
+func withLargeMessages(t *testing.T, used func(Store) int64) *rig {
+	r := newRig(t, func(c *Config) {
+		withBin(c)
+		st := c.Store
+		c.Room = func() FreeSpace { return FreeSpace{Store: binMinFreeSpace + 3<<20 - used(st)} }
+	})
+	c := r.connect("")
+	for range 8 {
+		m := persistent(queueNamed("q"), "large")
+		m.Body = make([]byte, 1<<19)
+		c.send(m, nil)
+	}
+	time.Sleep(3 * usagePeriod)
+	return r
+}
+
+// Flow control charges the disk for bodies that a move does not even copy.
+func TestMoveDoesNotEmptyTheBin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := withLargeMessages(t, func(Store) int64 { return 0 })
+		r.must(errorOf(r.b.Remove(t.Context(), "q", Selection{Most: 1})))
+		time.Sleep(binPeriod - scarcePeriod)
+		r.must(errorOf(r.b.Move(t.Context(), "q", Selection{}, queueNamed("other"))))
+		time.Sleep(3 * binPeriod)
+		r.restoreAll(Change{Done: 1})
+	})
+}
+
+func TestRestoreLeavesTheSpaceThatTheBinNeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := withLargeMessages(t, func(st Store) int64 { return int64(min(len(st.InBin()), 1)) * st.Usage().Used })
+		r.connect("").send(persistent(queueNamed("other"), "kept"), nil)
+		r.must(r.b.Purge(t.Context(), "q"))
+		r.must(r.b.Purge(t.Context(), "other"))
+		c, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID)
+		time.Sleep(3 * binPeriod)
+		if in := r.b.InBin(); err != nil || c.Done == 0 || len(in) != 2 || int(in[0].Messages) != 8-c.Done {
+			t.Errorf("after the restore of %+v (%v), the bin has %+v", c, err, in)
+		}
+	})
 }

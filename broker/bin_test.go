@@ -307,14 +307,14 @@ func TestBinExpiry(t *testing.T) {
 		return store.QueueInfo{ID: id, Depth: depth, Bytes: bytes, Binned: &store.Binned{Wall: now.Add(-age).UnixMilli()}}
 	}
 	all := []store.QueueInfo{in(1, time.Hour, 1, 10), in(2, 30*time.Minute, 1, 70), in(3, 3*time.Minute, 0, 0), in(4, time.Minute, 1, 60), in(5, time.Second, 0, 0)}
-	r.usage.store.disk.Store(binMinFreeSpace)
+	r.cfg.Room = func() FreeSpace { return FreeSpace{Store: binMinFreeSpace} }
 	if got, want := r.expiredBinEntries(all), []store.QueueID{1, 2, 3}; !slices.Equal(got, want) {
 		t.Errorf("deleted %v, want %v", got, want)
 	}
 	if got, want := r.expiredBinEntries([]store.QueueInfo{in(6, time.Minute, 1, 90), in(7, time.Second, 1, 101)}), []store.QueueID{7}; !slices.Equal(got, want) {
 		t.Errorf("deleted %v with an entry that is larger than the bin, want %v", got, want)
 	}
-	r.usage.store.disk.Store(binMinFreeSpace - 1)
+	r.cfg.Room = func() FreeSpace { return FreeSpace{Store: binMinFreeSpace - 1} }
 	if got := r.expiredBinEntries(all); len(got) != len(all) {
 		t.Errorf("deleted only %v on a full disk", got)
 	}
@@ -323,7 +323,6 @@ func TestBinExpiry(t *testing.T) {
 // Removals from 50,000 queues do not evict older entries from the bin.
 func TestManyRemovals(t *testing.T) {
 	r := &master{cfg: &Config{Store: new(store.Store), Now: func() time.Time { return time.UnixMilli(1e12) }, Bin: Bin{Keep: time.Hour, Bytes: 1 << 30}}}
-	r.usage.store.disk.Store(binMinFreeSpace)
 	all := make([]store.QueueInfo, 50_000)
 	for i := range all {
 		all[i] = store.QueueInfo{ID: store.QueueID(i + 1), Depth: 1, Bytes: 100, Binned: &store.Binned{How: store.HowRemoved, Wall: 1e12}}
