@@ -142,6 +142,9 @@ func (m *Message) appendNative(b []byte, extension uint64, extended bool) []byte
 	if stored := m.storedNative(); stored != nil {
 		n = *stored
 	}
+	if n.Form != Lost && extension&extResent != 0 {
+		n.Properties ^= nativeResent // storedNative may have complemented the number
+	}
 	after := n.After
 	if extended {
 		after = m.appendExtension(make([]byte, 0, 128), extension)
@@ -315,6 +318,7 @@ func (d *decoder) header(m *Message) error {
 			return err
 		}
 		m.takeIdentity()
+		m.takeResent()
 	}
 	if !d.Bad && len(d.B) != 0 {
 		d.fail("%d unexpected trailing bytes", len(d.B))

@@ -92,6 +92,18 @@ const (
 	extResent
 )
 
+// nativeResent is the bit of the stored Native.Properties that stands for Wire.Resent if AMQP sections
+// leave no place for the extension. Earlier releases preserve it, and it is harmless: see storedNative.
+const nativeResent = 1 << 30
+
+// takeResent moves nativeResent to Wire. It must follow takeIdentity.
+func (m *Message) takeResent() {
+	if n := m.Native; n != nil && n.Form != Lost && n.Properties&nativeResent != 0 {
+		n.Properties &^= nativeResent
+		m.Wire = &Wire{Resent: true}
+	}
+}
+
 // extension returns the bits of the extension, and whether the header needs one.
 func (m *Message) extension() (bits uint64, needed bool) {
 	set := func(bit uint64, on bool) {
@@ -133,7 +145,7 @@ func (m *Message) appendExtension(b []byte, bits uint64) []byte {
 		b = appendString(b, w.Verbatim)
 	}
 	if bits&extCompressed != 0 {
-		b = binary.AppendVarint(b, int64(w.InflateLimit))
+		b = binary.AppendVarint(b, int64(min(w.InflateLimit, math.MaxInt32)))
 	}
 	if bits&extBlob != 0 {
 		b = appendString(appendString(b, w.BlobURL), w.MimeType)

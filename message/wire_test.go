@@ -1,6 +1,7 @@
 package message
 
 import (
+	"math"
 	"reflect"
 	"testing"
 
@@ -37,5 +38,24 @@ func TestInTimeNearTheTimestampIsNotStored(t *testing.T) {
 	header := m.AppendHeader(nil)
 	if got, err := DecodeHeader(header); err != nil || len(header) != plain || got.ReceivedAt() != 5000 {
 		t.Errorf("a header of %d bytes, want %d: %+v, %v", len(header), plain, got, err)
+	}
+}
+
+func TestResentSurvivesBesideAMQPSections(t *testing.T) {
+	for _, form := range []Form{Around, Whole, Parted} {
+		for _, identity := range []string{"", "copy"} {
+			m := Message{ID: "id", Identity: identity, Destination: Destination{Queue, "q"}, Wire: &Wire{Resent: true},
+				Native: &Native{ID: "id", Form: form, Before: []byte{0}, After: []byte{0}, Properties: 3}}
+			if got, err := DecodeHeader(m.AppendHeader(nil)); err != nil || !reflect.DeepEqual(*got, m) {
+				t.Errorf("form %d: decoded %+v, %v; want %+v", form, got, err, m)
+			}
+		}
+	}
+}
+
+func TestHugeInflateLimitIsReadable(t *testing.T) {
+	m := Message{Destination: Destination{Queue, "q"}, Wire: &Wire{Compressed: true, InflateLimit: math.MaxInt}}
+	if _, err := DecodeHeader(m.AppendHeader(nil)); err != nil {
+		t.Error(err)
 	}
 }
