@@ -21,7 +21,7 @@ import (
 //	<CRC-32C of the lines above, 8 hex digits>
 //
 // The file is replaced atomically (temporary file, sync, rename, directory sync), so there is
-// always exactly one current index.
+// always exactly one current index. A later version must keep the three lines and the checksum.
 const (
 	currentFile  = "CURRENT"
 	currentMagic = "quorate store "
@@ -57,7 +57,7 @@ func currentIndex(fs vfs.FS, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if !dirs[name] && name != firstIndex {
+	if !dirs[name] && (name != firstIndex || len(dirs) > 0) { // only a new store has no index yet
 		return "", fmt.Errorf("%w: %s names %s, which is missing", ErrCorrupt, currentFile, name)
 	}
 	for n := range dirs {
@@ -83,15 +83,12 @@ func readCurrent(fs vfs.FS, dir string) (string, error) {
 	if !ok {
 		return "", fmt.Errorf("%w: %s is not a Quorate file", ErrCorrupt, currentFile)
 	}
-	checksum := func(v string) string {
-		return fmt.Sprintf("%08x", crc32.Checksum([]byte(currentMagic+v+"\n"+lines[1]+"\n"), castagnoli))
+	if lines[2] != fmt.Sprintf("%08x", crc32.Checksum([]byte(lines[0]+"\n"+lines[1]+"\n"), castagnoli)) { // first, so that damage is not mistaken for another format
+		return "", fmt.Errorf("%w: checksum mismatch in %s", ErrCorrupt, currentFile)
 	}
-	if own := strconv.Itoa(currentV); v != own && lines[2] != checksum(own) { // otherwise the version itself is damaged
+	if v != strconv.Itoa(currentV) {
 		n, _ := strconv.ParseUint(v, 10, 64) // 0 if v is not a number
 		return "", fmt.Errorf("%w: store has version %q, this release supports %d", otherVersion(n, currentV), v, currentV)
-	}
-	if lines[2] != checksum(v) {
-		return "", fmt.Errorf("%w: checksum mismatch in %s", ErrCorrupt, currentFile)
 	}
 	if !strings.HasPrefix(lines[1], indexPrefix) || strings.ContainsAny(lines[1], `/\`) {
 		return "", fmt.Errorf("%w: %s names %q", ErrCorrupt, currentFile, lines[1])

@@ -52,3 +52,23 @@ func TestOtherVersions(t *testing.T) {
 		})
 	}
 }
+
+// TestWrongCurrent checks that a damaged or foreign CURRENT file is corruption, and that the index is kept.
+func TestWrongCurrent(t *testing.T) {
+	const index = "store/" + indexPrefix + "000002"
+	for name, write := range map[string]func(vfs.FS) error{
+		"of a store without a snapshot": func(fs vfs.FS) error { return writeCurrent(fs, "store", firstIndex) },
+		"damaged in two lines": func(fs vfs.FS) error {
+			return atomicfile.Replace(fs, "store", currentFile, []byte(currentMagic+"3\nindex-000002\n00000000\n"), vfs.WriteCategoryUnspecified)
+		},
+	} {
+		fs := vfs.NewMem()
+		if err := errors.Join(fs.MkdirAll(index, 0o750), write(fs)); err != nil {
+			t.Fatal(err)
+		}
+		_, err := Open("store", Options{FS: fs, Peers: func() []Peer { return nil }})
+		if _, gone := fs.Stat(index); !errors.Is(err, ErrCorrupt) || gone != nil {
+			t.Errorf("%s: Open: %v; the index: %v", name, err, gone)
+		}
+	}
+}
