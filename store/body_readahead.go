@@ -109,21 +109,7 @@ func (s *Store) ownBody(ix *index, q QueueID, p Pos) ([]byte, error) {
 // ownBodies reads one run of bodies, starting at p. Like get, it does not block forever if the
 // index has failed.
 func (ix *index) ownBodies(q QueueID, p Pos) ([][]byte, error) {
-	type result struct {
-		bodies [][]byte
-		err    error
-	}
-	done := make(chan result, 1)
-	go func() {
-		bodies, err := ix.scanBodies(q, p)
-		done <- result{bodies, err}
-	}()
-	select {
-	case r := <-done:
-		return r.bodies, r.err
-	case <-ix.aborted:
-		return nil, errIndexFailed
-	}
+	return await(ix, func() ([][]byte, error) { return ix.scanBodies(q, p) })
 }
 
 func (ix *index) scanBodies(q QueueID, p Pos) ([][]byte, error) {

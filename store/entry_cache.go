@@ -82,21 +82,7 @@ func (c *entryCache) keep(k blockKey, b *block) {
 
 // block reads a block of entries. Like get, it does not block forever if the index has failed.
 func (ix *index) block(k blockKey) (*block, error) {
-	type result struct {
-		b   *block
-		err error
-	}
-	done := make(chan result, 1)
-	go func() {
-		b, err := ix.scanBlock(k)
-		done <- result{b, err}
-	}()
-	select {
-	case r := <-done:
-		return r.b, r.err
-	case <-ix.aborted:
-		return nil, errIndexFailed
-	}
+	return await(ix, func() (*block, error) { return ix.scanBlock(k) })
 }
 
 func (ix *index) scanBlock(k blockKey) (*block, error) {

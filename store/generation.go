@@ -1,10 +1,6 @@
 package store
 
-import (
-	"time"
-
-	"github.com/quorate/quorate/wal"
-)
+import "time"
 
 // A generation holds, in memory, the net effect of a run of consecutive log entries. Apply modifies
 // the active generation. A closing generation is immutable and is being written to the index.
@@ -28,7 +24,6 @@ type generation struct {
 	entries   int64 // messages added or removed
 	freed     int64 // bytes of removed older messages, which occupy the index until this generation is written
 	overcount int64 // bytes of new shared bodies, counted once for each reference after the first
-	last      wal.Index
 
 	halfFull time.Time // when unwritten first reached half of Options.RetainMin; see burstTime
 }

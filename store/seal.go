@@ -64,7 +64,6 @@ func (s *Store) Settle(index wal.Index, term uint64, membership []byte) {
 	if membership != nil {
 		s.mu.membership = slices.Clone(membership)
 	}
-	s.mu.active.last = index
 	s.mu.active.log += 32
 	if g := s.mu.active; g.unwritten >= s.o.RetainMin/2 && g.halfFull.IsZero() {
 		g.halfFull = time.Now()

@@ -67,17 +67,7 @@ func (s *Spill) indexToReclaim() (ix *index, empty bool, live int64) {
 }
 
 func (s *Spill) compact(ix *index, live int64) error {
-	flushed, err := ix.db.AsyncFlush()
-	if err != nil {
-		return err
-	}
-	select {
-	case <-flushed:
-	case <-ix.aborted:
-		return errIndexFailed
-	case <-s.ctx.Done():
-		return s.ctx.Err()
-	}
+	err := ix.flushMemtable(s.ctx)
 	for more := true; more && err == nil && hasGarbage(ix.diskUsage(), live, s.reclaimBytes()); {
 		more, err = ix.compactStep(s.ctx)
 	}
