@@ -154,8 +154,6 @@ func (q *edgeRequest) resolve(laterLogged, mayHaveLeft bool) (known bool) {
 		}
 	case q.sent && mayHaveLeft && q.owned: // it could undo a change of the client's next connection
 		q.outcome = &answer{err: errConnectionClosed}
-	case q.Kind == relaywire.RequestCall && q.Has(relaywire.FlagOrdered) && laterLogged:
-		q.outcome = new(answer)
 	case q.Kind == relaywire.RequestSettle && q.sent && Result(q.Args[0]) == Retrying:
 		q.outcome = new(answer)
 	case q.Kind == relaywire.RequestSettle && q.inTx == nil && len(q.held) > 0 && q.ec.subs[q.Sub] == nil:
