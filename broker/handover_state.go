@@ -408,10 +408,8 @@ func (r *master) importState() error {
 	}
 	im := importer{r: r}
 	im.queues(record.Queues)
-	r.importing.Store(true)
-	im.clients(record.Clients)
-	if !r.importing.Swap(false) {
-		return &Error{Kind: KindInternal, Op: handoverOp, Err: errNotesUnreadable}
+	if err := r.restoreWithNotes(handoverOp, func() error { im.clients(record.Clients); return nil }); err != nil {
+		return err
 	}
 	if err := r.syncShards(r.ctx); err != nil {
 		return err
@@ -420,6 +418,17 @@ func (r *master) importState() error {
 	r.cfg.Logger.Info("Received the non-persistent messages of the previous master", "messages", im.report.Messages,
 		"temporary", im.report.Temporary, "subscriptions", im.report.Subscriptions, "discarded", im.report.Discarded)
 	return nil
+}
+
+// restoreWithNotes runs a step of the promotion that may wait for the notes. If they stay unreadable,
+// retainedStore.loadPage ends the term, so that another node can serve.
+func (r *master) restoreWithNotes(op string, restore func() error) error {
+	r.importing.Store(true)
+	err := restore()
+	if !r.importing.Swap(false) {
+		return &Error{Kind: KindInternal, Op: op, Err: errNotesUnreadable}
+	}
+	return err
 }
 
 // readHandover reads the record, and checks that the master that wrote it was the previous one.

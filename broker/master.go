@@ -42,7 +42,7 @@ type master struct {
 	openTxBytes atomic.Int64            // bytes of all open transactions
 	unlogged    atomic.Int64            // see maxUnlogged
 	branches    branches                // XA branches
-	importing   atomic.Bool             // importState may be waiting for the notes; see retainedStore.loadPage
+	importing   atomic.Bool             // see restoreWithNotes
 	retained    retainedStore
 	removalBins removalBins // bin entries for removed messages
 	orphanAcks  orphanAcks

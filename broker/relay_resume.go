@@ -346,7 +346,7 @@ func (b *Broker) AwaitEdges(ctx context.Context, expected func() []string) error
 		return err
 	}
 	edges := r.edgeGate.seal()
-	if err := r.restoreEdges(edges); err != nil {
+	if err := r.restoreWithNotes("resume", func() error { return r.restoreEdges(edges) }); err != nil {
 		return err
 	}
 	var batch store.Batch
@@ -401,6 +401,7 @@ type adoption struct {
 	stored   *queue.Entry // the message, if it is in the store
 	purged   bool         // stored is in the bin
 	delivery *Delivery    // nil if the message is not adopted
+	err      error        // a read has failed, so the message may still exist
 }
 
 func (a *adoption) weak() bool { return a.returned() || a.by.weak() }
@@ -515,8 +516,10 @@ func (s *shard) adopt(boxes map[*mailbox][]*adoption) error {
 		if err == nil {
 			err = s.readPurged(box, list, bin)
 		}
-		if err != nil {
-			return storeError("resume", err)
+		for _, a := range list {
+			if a.stored == nil && !a.Has(relaywire.DeliveryVolatile) {
+				a.err = storeError("resume", err)
+			}
 		}
 		covered[box] = last
 	}
@@ -656,6 +659,7 @@ func (s *resumingSub) finishClaims() {
 	sub.mu.Lock()
 	sub.pending = slices.Grow(sub.pending, len(s.claims))
 	for i := range s.claims {
+		s.owner.err = cmp.Or(s.owner.err, s.claims[i].err) // an acknowledgement would succeed and remove nothing
 		d := s.claims[i].delivery
 		if d == nil || sub.closed {
 			lost = append(lost, s.claims[i].ID)

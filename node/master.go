@@ -54,14 +54,12 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	cfg.TraceTerm = n.model.Traces.Term(uint64(n.store.TermIndex()), uint64(n.store.PreviousTermIndex()))
 	r.broker = broker.New(cfg)
 	guard := n.guard.Load()
-	if err := r.broker.Start(ctx); errors.Is(err, broker.ErrUnknown) || errors.Is(err, broker.ErrNotMaster) {
-		return nil, fmt.Errorf("%w: %w", errLeadershipLost, err) // the broker could not delete the record of a handover
-	} else if err != nil {
-		return nil, fmt.Errorf("start the broker: %w", err)
+	if err := r.broker.Start(ctx); err != nil {
+		return nil, promotionError("start the broker", err)
 	}
 	if err := r.admitEdges(ctx); err != nil {
 		r.stop(broker.ErrUnknown)
-		return nil, fmt.Errorf("%w: %w", errLeadershipLost, err)
+		return nil, promotionError("admit the edges", err)
 	}
 	if err := r.serveClients(ctx); err != nil {
 		r.passOn(ctx)
@@ -76,6 +74,15 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	n.setNetworks(r.networks)
 	n.logLine(logline.Started, versionPrefix+n.version, n.cfg.BrokerName, n.brokerID())
 	return r, nil
+}
+
+// promotionError wraps an error of the starting broker. Only a failed proposal means that leadership is
+// lost. After any other error, the node still leads and must step down.
+func promotionError(step string, err error) error {
+	if errors.Is(err, broker.ErrUnknown) || errors.Is(err, broker.ErrNotMaster) {
+		return fmt.Errorf("%w: %w", errLeadershipLost, err)
+	}
+	return fmt.Errorf("%s: %w", step, err)
 }
 
 // serveClients opens the client ports, unless they belong to the node's edge, and makes the broker
