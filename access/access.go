@@ -96,6 +96,7 @@ type loginMethod struct {
 	certified bool     // authenticated by a client certificate
 	chain     Modules  // nil for a simpleAuthenticationPlugin
 	answers   []answer // the answers of the modules in chain that were consulted
+	removed   string   // the record of a user who can no longer log in
 }
 
 // Proven reports whether the user was authenticated with a credential, such as a password, a token

@@ -72,7 +72,14 @@ func userSource(c Checker) string {
 
 // Record encodes the identity as text, which can be stored with work that runs after the user has
 // disconnected. [Guard.Resume] converts the text back to an Identity.
-func (id *Identity) Record() string { return id.record().String() }
+func (id *Identity) Record() string { return cmp.Or(id.method.removed, id.record().String()) }
+
+// Removed returns an identity without groups for a record that [Guard.Resume] refuses. The identity keeps
+// that record, because the name alone would denote a listed user, who may be another person.
+func Removed(text string) *Identity {
+	r := parseRecord(text)
+	return &Identity{User: r.User, method: loginMethod{anonymous: r.Guest, removed: text}}
+}
 
 func (id *Identity) record() record {
 	r := record{User: id.User, Guest: !id.Proven(), Certified: id.method.certified, Names: map[int]string{}}

@@ -170,7 +170,7 @@ func (r *master) principalFor(record string) *principal {
 	if id := guard.Resume(record); id != nil {
 		return &principal{guard: guard, user: id, final: true}
 	}
-	return &principal{guard: guard.WithoutPermissions(), user: &access.Identity{User: access.RecordedUser(record)}, final: true}
+	return &principal{guard: guard.WithoutPermissions(), user: access.Removed(record), final: true}
 }
 
 // onBehalfOf opens an internal connection that has the current permissions of a recorded user.

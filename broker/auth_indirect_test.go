@@ -723,3 +723,22 @@ func TestEndOfABranchChecksEverySourceOfARange(t *testing.T) {
 	wantSecurity(t, r.login("r").commit(branchName, false))
 	r.must(root.commit(branchName, false))
 }
+
+// Guests choose their names. This guest has left a session, and the broker no longer admits guests.
+func TestRemovedUserDoesNotBecomeItsNamesake(t *testing.T) {
+	r := newRig(t, withPermissions)
+	listed := r.cfg.Access
+	open := &access.Guard{Login: access.Modules{{Flag: access.Required, Check: access.Guest{}}}}
+	r.cfg.Access = func() *access.Guard { return open }
+	r.failover()
+	guest := r.connectAs(ConnInfo{ClientID: "device", User: "root"}).c
+	note := guest.OwnerNote()
+	r.must(wait(t, func(done func(error)) { r.must(guest.Note("device", note, done)) }))
+	r.cfg.Access = listed
+	r.failover()
+	owner := r.connectAs(ConnInfo{ClientID: "device", AsOwner: true}).c
+	if got := owner.OwnerNote(); got != note {
+		t.Errorf("got the note %s, want %s", got, note)
+	}
+	wantKind(t, owner.SendDeferred(t.Context(), persistent(queueNamed("hidden.q"), "x")), KindSecurity)
+}
