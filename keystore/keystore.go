@@ -67,8 +67,8 @@ func Keys(data []byte, p Passwords) ([]Key, error) {
 
 // Trusted returns the trusted certificates in a file. As in Java, these are the standalone
 // certificate entries and each key's own certificate, but not the key's issuers. In a PEM file, all
-// certificates are trusted. A certificate that cannot be parsed is skipped, and its error is
-// returned in unreadable.
+// certificates are trusted, unless openssl has marked them as rejected. A certificate that cannot be
+// parsed is skipped, and its error is returned in unreadable.
 func Trusted(data []byte, password string) (trusted []*x509.Certificate, unreadable []error, err error) {
 	s, err := read(data, password)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
+	"encoding/hex"
 	"encoding/pem"
 	"errors"
 	"os"
@@ -233,4 +234,24 @@ func FuzzRead(f *testing.F) {
 			t.Errorf("incomplete list of trusted certificates: %v, %v", trusted, err)
 		}
 	})
+}
+
+// The data after each certificate is what openssl x509 writes with these options.
+func TestRejectedCertificateIsNotTrusted(t *testing.T) {
+	root := ca.New(t, "authority")
+	for options, c := range map[string]struct {
+		uses    string
+		trusted int
+	}{
+		"-addreject anyExtendedKeyUsage":             {"3008a0060604551d2500", 0},
+		"-addreject clientAuth":                      {"300ca00a06082b06010505070302", 0},
+		"-addreject emailProtection":                 {"300ca00a06082b06010505070304", 1},
+		"-addtrust serverAuth -addreject clientAuth": {"3018300a06082b06010505070301a00a06082b06010505070302", 1},
+	} {
+		uses, _ := hex.DecodeString(c.uses)
+		trusted, skipped, err := Trusted(pem.EncodeToMemory(&pem.Block{Type: "TRUSTED CERTIFICATE", Bytes: slices.Concat(root.Cert.Raw, uses)}), "")
+		if err != nil || len(trusted) != c.trusted {
+			t.Errorf("%s: %d certificates are trusted: %v, %v", options, len(trusted), skipped, err)
+		}
+	}
 }

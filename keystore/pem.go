@@ -6,6 +6,7 @@ import (
 	"encoding/asn1"
 	"encoding/pem"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -19,12 +20,15 @@ func readPEM(data []byte) *store {
 		case strings.HasSuffix(block.Type, "CERTIFICATE"):
 			der := block.Bytes
 			var first asn1.RawValue
-			if _, err := asn1.Unmarshal(der, &first); err == nil {
-				der = first.FullBytes // ignore openssl's extra data in a TRUSTED CERTIFICATE block
+			uses, err := asn1.Unmarshal(der, &first)
+			if err == nil {
+				der = first.FullBytes
 			}
 			if c := s.certificate(fmt.Sprint("number ", len(s.certs)+len(s.unreadable)+1), der); c != nil {
 				s.certs = append(s.certs, c)
-				s.entries = append(s.entries, entry{chain: []*x509.Certificate{c}})
+				if !rejectsTLS(uses) {
+					s.entries = append(s.entries, entry{chain: []*x509.Certificate{c}})
+				}
 			}
 		case strings.HasSuffix(block.Type, "CERTIFICATE REQUEST"):
 			s.hint = ", only a certificate request: add the signed certificate"
@@ -33,6 +37,22 @@ func readPEM(data []byte) *store {
 		}
 	}
 	return s
+}
+
+// rejectsTLS reports whether the data that follows the certificate in openssl's TRUSTED CERTIFICATE block
+// withdraws the trust. A trust store serves both directions, so a certificate that is trusted for one stays.
+func rejectsTLS(der []byte) bool {
+	var uses struct {
+		Trusted  []asn1.ObjectIdentifier `asn1:"optional"`
+		Rejected []asn1.ObjectIdentifier `asn1:"optional,tag:0"`
+	}
+	_, _ = asn1.Unmarshal(der, &uses) // other blocks have no such data
+	const anyUse, server, client = "2.5.29.37.0", "1.3.6.1.5.5.7.3.1", "1.3.6.1.5.5.7.3.2"
+	has := func(list []asn1.ObjectIdentifier, use string) bool {
+		return slices.ContainsFunc(list, func(id asn1.ObjectIdentifier) bool { return id.String() == use || id.String() == anyUse })
+	}
+	trusts := func(use string) bool { return has(uses.Trusted, use) && !has(uses.Rejected, use) }
+	return (has(uses.Rejected, server) || has(uses.Rejected, client)) && !trusts(server) && !trusts(client)
 }
 
 // openPEM parses a private key, and decrypts it if necessary.
