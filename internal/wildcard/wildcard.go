@@ -57,7 +57,7 @@ func Prefix(pattern string) string {
 // Covers reports whether pattern matches every name that the pattern other
 // matches. Bridges use it to find the subscriptions that serve a consumer.
 func Covers(pattern, other string) bool {
-	if strings.HasSuffix(other, ">") && (!strings.HasSuffix(pattern, ">") || strings.Count(pattern, ".") > strings.Count(other, ".")) {
+	if (other == ">" || strings.HasSuffix(other, ".>")) && (!strings.HasSuffix(pattern, ">") || strings.Count(pattern, ".") > strings.Count(other, ".")) {
 		return false
 	}
 	return Match(pattern, other)

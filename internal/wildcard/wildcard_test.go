@@ -31,6 +31,7 @@ func TestComparisons(t *testing.T) {
 		{"a.>", "*.b", results{n, n, y, y, y, n}},
 		{"a.*.>", "a.>", results{y, n, y, y, y, n}},
 		{"a.>.c", "a.b.c", results{n, n, y, n, y, y}},
+		{"a.*", "a.<b>", results{y, y, y, y, y, y}},
 		{"a*", "ab", results{n, n, n, n, n, n}},
 		{"x,a.b", "a.>", results{n, n, y, n, n, n}},
 	} {
