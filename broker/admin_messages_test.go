@@ -374,3 +374,15 @@ func TestMoveToAListWithATemporaryQueue(t *testing.T) {
 	_, err := r.b.Move(t.Context(), "q", Selection{}, queueNamed("a,"+o.temp(message.TempQueue, "").String()))
 	wantKind(t, err, KindInvalidArgument)
 }
+
+func TestDryRunFindsTheIDThatAnAMQPSenderChose(t *testing.T) {
+	r := newRig(t, nil)
+	m := persistent(queueNamed("q"), "m")
+	m.Native = &message.Native{ID: "ID:chosen", Form: message.Lost}
+	r.connect("").send(m, nil)
+	review, s := &Review{DryRun: true}, Selection{ID: "ID:chosen"}
+	_, _ = r.b.Remove(WithReview(t.Context(), review), "q", s)
+	if c, err := r.b.Remove(t.Context(), "q", s); err != nil || c.Done != 1 || review.Expected != c {
+		t.Errorf("the dry run expected %+v, and the removal returned %+v, %v", review.Expected, c, err)
+	}
+}

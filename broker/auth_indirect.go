@@ -598,21 +598,3 @@ func (c *localConn) mayRemove(j *store.Job) error {
 	}
 	return c.mayManage(access.Delete, m)
 }
-
-// mayRemoveJob is like mayRemove, but takes a job id. It returns nil if the job does not exist.
-func (c *localConn) mayRemoveJob(n store.JobID) error {
-	if !c.authEnabled() {
-		return nil
-	}
-	if err := c.awaitRequests(); err != nil {
-		return err
-	}
-	j, err := c.r.cfg.Store.Job(n)
-	if errors.Is(err, store.ErrNoJob) {
-		return nil
-	}
-	if err != nil {
-		return &Error{Kind: KindInternal, Op: "remove job", Detail: jobName(n), Err: err}
-	}
-	return c.mayRemove(&j)
-}

@@ -122,7 +122,7 @@ func (b *browser) read(s queue.Source, then func(*page)) {
 	if v := b.query; v != nil && v.ID != "" {
 		match := box.matcher(b.sub.selector)
 		q.Look, q.Text = browseScanLimit, []byte(v.ID)
-		q.Match = func(e *queue.Entry) bool { return e.Value.(*message.Message).ID == v.ID && match(e) }
+		q.Match = func(e *queue.Entry) bool { return hasID(e.Value.(*message.Message), v.ID) && match(e) }
 	}
 	box.shard.loader.inbox.post(request{box: box, query: q, key: box.list(s), keep: true, small: b.query == nil, then: then})
 }
