@@ -87,6 +87,8 @@ var schemes = map[string]scheme{
 //	socket.trustStorePassword         password of a trust store that is not PEM
 //	socket.keyStore                   file with the client's key and certificate
 //	socket.keyStorePassword           password of a key store that is not PEM
+//	socket.enabledProtocols           TLS versions, such as TLSv1.3
+//	socket.enabledCipherSuites        cipher suites, by their Java names
 //	socket.verifyHostName             false accepts a certificate for another host
 //
 // Options that only tune ActiveMQ's Java client are accepted and ignored.
@@ -173,11 +175,13 @@ func redact(s string) string {
 
 // tlsOptions are the TLS options of an address.
 var tlsOptions = map[string]func(*sslcontext.Client) *string{
-	"socket.trustStore":         func(c *sslcontext.Client) *string { return &c.TrustStore.Path },
-	"socket.trustStorePassword": func(c *sslcontext.Client) *string { return &c.TrustStore.Password },
-	"socket.keyStore":           func(c *sslcontext.Client) *string { return &c.KeyStore.Path },
-	"socket.keyStorePassword":   func(c *sslcontext.Client) *string { return &c.KeyStore.Password },
-	"socket.verifyHostName":     nil,
+	"socket.trustStore":          func(c *sslcontext.Client) *string { return &c.TrustStore.Path },
+	"socket.trustStorePassword":  func(c *sslcontext.Client) *string { return &c.TrustStore.Password },
+	"socket.keyStore":            func(c *sslcontext.Client) *string { return &c.KeyStore.Path },
+	"socket.keyStorePassword":    func(c *sslcontext.Client) *string { return &c.KeyStore.Password },
+	"socket.enabledProtocols":    func(c *sslcontext.Client) *string { return &c.Enabled.Protocols },
+	"socket.enabledCipherSuites": func(c *sslcontext.Client) *string { return &c.Enabled.Ciphers },
+	"socket.verifyHostName":      nil,
 }
 
 func (t *Target) setStore(name, v string) error {

@@ -185,6 +185,7 @@ func (l *loader) applyJavaTrust(cfg *tls.Config) error {
 		}
 	}
 	client := sslcontext.JavaClient(options)
+	client.Enabled = l.javaClientTLS()
 	for _, f := range []sslcontext.File{client.TrustStore, client.KeyStore} {
 		if f.Path != "" {
 			l.target.access.files = append(l.target.access.files, f.Path)

@@ -121,6 +121,7 @@ type ZK struct {
 	Secure  bool                // connections are encrypted
 	SSL     *sslcontext.Context // certificates for encrypted connections; nil unless Secure is set
 	AnyHost bool                // skip host name verification of the server's certificate
+	Enabled sslcontext.Enabled  // TLS versions and cipher suites
 
 	root string // chroot path after the addresses; it is prepended to Path
 }

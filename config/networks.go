@@ -77,9 +77,10 @@ type NetworkBroker struct {
 	URL        string   // for display, without secrets
 	Addresses  []string // host:port
 	TLS        bool
-	AnyHost    bool          // skip host name verification of the broker's certificate
-	Randomize  bool          // start with a random address
-	Inactivity time.Duration // how long a connection may be silent; 0 disables the timeout
+	AnyHost    bool               // skip host name verification of the broker's certificate
+	Enabled    sslcontext.Enabled // TLS versions and cipher suites
+	Randomize  bool               // start with a random address
+	Inactivity time.Duration      // how long a connection may be silent; 0 disables the timeout
 }
 
 // network reads a networkConnector.
@@ -270,7 +271,8 @@ func (n *Network) randomizes(query string) bool {
 }
 
 // addressOptions are the options of an address that have an effect.
-var addressOptions = []string{"wireFormat.maxInactivityDuration", "socket.verifyHostName", "transport.verifyHostName", "verifyHostName"}
+var addressOptions = []string{"wireFormat.maxInactivityDuration", "socket.verifyHostName", "transport.verifyHostName", "verifyHostName",
+	"socket.enabledProtocols", "socket.enabledCipherSuites"}
 
 // tuningOptions are options of ActiveMQ's TCP and failover transports that do not affect message
 // delivery.
@@ -335,6 +337,16 @@ func (b *NetworkBroker) options(query string) error {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 			b.AnyHost = !verify
+		case "socket.enabledProtocols", "socket.enabledCipherSuites":
+			field := &b.Enabled.Ciphers
+			if name == "socket.enabledProtocols" {
+				field = &b.Enabled.Protocols
+			}
+			list, err := url.QueryUnescape(value)
+			if err != nil || *field != "" && *field != list {
+				return fmt.Errorf("%s: expected the same list of names for all nodes of a broker", name)
+			}
+			*field = list
 		}
 	}
 	return nil
@@ -420,7 +432,14 @@ func (l *loader) networks() {
 		n := &cfg.Networks[i]
 		if n.secure() {
 			n.Stores = stores
-			if err := stores.Apply(&tls.Config{}); err != nil {
+			err := stores.Apply(&tls.Config{})
+			for k := range n.Brokers {
+				if b := &n.Brokers[k]; b.TLS && err == nil {
+					b.Enabled = b.Enabled.Or(l.javaClientTLS())
+					err = b.Enabled.Apply(&tls.Config{})
+				}
+			}
+			if err != nil {
 				l.report.add(Finding{Line: n.Line, What: "networkConnector " + n.Name, Verdict: Refused, Reason: err.Error()})
 			}
 		}

@@ -23,7 +23,8 @@ func (l *loader) checkDefinitions() {
 	l.unusedOptions(used)
 	names := slices.Sorted(maps.Keys(used))
 	for _, name := range slices.Sorted(maps.Keys(l.src.Define)) {
-		if used[name] || strings.HasPrefix(name, sslcontext.JavaPrefix) || strings.HasPrefix(name, zkPrefix) {
+		if used[name] || strings.HasPrefix(name, sslcontext.JavaPrefix) || strings.HasPrefix(name, zkPrefix) ||
+			name == "jdk.tls.client.protocols" || name == "jdk.tls.client.cipherSuites" {
 			continue
 		}
 		f := Finding{What: "-D" + name, Verdict: Ignored, Reason: "the configuration does not use this property"}

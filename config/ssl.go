@@ -60,6 +60,13 @@ func (l *loader) property(name string) (string, bool) {
 	return value, ok
 }
 
+// javaClientTLS returns the restrictions that the system properties put on outgoing connections.
+func (l *loader) javaClientTLS() (e sslcontext.Enabled) {
+	e.Protocols, _ = l.property("jdk.tls.client.protocols")
+	e.Ciphers, _ = l.property("jdk.tls.client.cipherSuites")
+	return e
+}
+
 // resolveTLS opens the certificates for connectors, replication and ZooKeeper. A standby site needs
 // only a trust store, because the cluster that it replicates from requests no client certificate.
 func (l *loader) resolveTLS() {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"crypto/tls"
 	"strings"
 	"testing"
 
@@ -43,6 +44,28 @@ func TestJavaTLSRestrictionsOfConsoleAreRefused(t *testing.T) {
 	} {
 		if _, _, err := Load(Sources{File: "conf/activemq.xml", Options: []string{option}}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", option, err)
+		}
+	}
+}
+
+func TestTLSRestrictionsOfBridges(t *testing.T) {
+	for _, c := range []struct {
+		query, option   string
+		lowest, highest uint16 // 0: refused
+	}{
+		{"?socket.enabledProtocols=TLSv1.3", "-Djdk.tls.client.protocols=TLSv1.2", tls.VersionTLS13, tls.VersionTLS13},
+		{"?socket.enabledProtocols=TLSv1.1%2CTLSv1.2", "", tls.VersionTLS12, tls.VersionTLS12},
+		{"", "-Djdk.tls.client.cipherSuites=TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", tls.VersionTLS12, tls.VersionTLS12},
+		{"?socket.enabledCipherSuites=unknown", "", 0, 0},
+	} {
+		write(t, map[string]string{"activemq.xml": `<broker><networkConnectors><networkConnector uri="static:(ssl://localhost:1` + c.query + `)"/></networkConnectors></broker>`})
+		var got tls.Config
+		cfg, _, err := Load(Sources{File: "activemq.xml", Options: strings.Fields(c.option)})
+		if err == nil {
+			_ = cfg.Networks[0].Brokers[0].Enabled.Apply(&got) // an error leaves the versions unset
+		}
+		if (err != nil) != (c.lowest == 0) || got.MinVersion != c.lowest || got.MaxVersion != c.highest {
+			t.Errorf("%+v: got the versions %d to %d: %v", c, got.MinVersion, got.MaxVersion, err)
 		}
 	}
 }

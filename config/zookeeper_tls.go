@@ -1,6 +1,7 @@
 package config
 
 import (
+	"crypto/tls"
 	"os"
 	"slices"
 	"strings"
@@ -16,8 +17,7 @@ const zkPrefix = "zookeeper."
 // Properties with an empty reason are not reported.
 var zkIgnoredOptions = map[string]string{
 	"clientCnxnSocket": "", "ssl.keyStore.type": "", "ssl.trustStore.type": "", "client.portUnification": "",
-	"ssl.protocol": "TLS 1.2 and 1.3 are always used", "ssl.enabledProtocols": "TLS 1.2 and 1.3 are always used",
-	"ssl.ciphersuites": "the cipher suites that are currently considered secure are used", "ssl.context.supplier.class": javaTLS,
+	"ssl.protocol": "set zookeeper.ssl.enabledProtocols", "ssl.context.supplier.class": javaTLS,
 	"ssl.crl": "set crlPath in the <sslContext>, and remove the ZooKeeper key store and trust store options", "ssl.ocsp": "OCSP is not supported",
 }
 
@@ -32,6 +32,10 @@ func (l *loader) zkSecure() bool {
 	own := l.zkOptions(zk)
 	if !zk.Secure {
 		return false
+	}
+	zk.Enabled = zk.Enabled.Or(l.javaClientTLS())
+	if err := zk.Enabled.Apply(new(tls.Config)); err != nil {
+		l.report.add(Finding{What: "TLS to ZooKeeper", Verdict: Refused, Reason: err.Error()})
 	}
 	if own == (sslcontext.Settings{}) {
 		return true
@@ -60,6 +64,8 @@ func (l *loader) zkOptions(zk *ZK) (own sslcontext.Settings) {
 			zk.AnyHost = err == nil && !verify
 			return err
 		},
+		"ssl.enabledProtocols":        textInto(&zk.Enabled.Protocols),
+		"ssl.ciphersuites":            textInto(&zk.Enabled.Ciphers),
 		"ssl.keyStore.location":       textInto(&own.KeyStore.Path),
 		"ssl.keyStore.password":       textInto(&own.KeyStore.Password),
 		"ssl.keyStore.passwordPath":   contentInto(&own.KeyStore.Password),

@@ -37,7 +37,7 @@ func (n *Node) newDriver() (driver, error) {
 	case config.ZooKeeper:
 		return zookeeper.New(zookeeper.Config{
 			Replica: n.replica, Addresses: s.ZK.Addresses, Password: s.ZK.Password, Path: s.ZK.Path, SessionTimeout: s.ZK.SessionTimeout,
-			TLS: zkTLS(s.ZK.SSL), AnyHost: s.ZK.AnyHost,
+			TLS: zkTLS(s.ZK.SSL, s.ZK.Enabled), AnyHost: s.ZK.AnyHost,
 			BrokerName: n.cfg.BrokerName, Container: s.Container, Weight: s.Weight, Replicas: s.Replicas, Seat: s.MemberName(), Logger: log,
 			Remember: n.savePeers, Remembered: n.loadPeers(), KeepRecord: n.saveBootstrapRecord, KeptRecord: n.readHintFile(recordFile),
 		}), nil

@@ -153,7 +153,7 @@ func bridgeTerms(c *config.Network) *bridge.Terms {
 func remoteBrokers(c *config.Network) (all []bridge.Far) {
 	for _, b := range c.Brokers {
 		far := bridge.Far{URL: b.URL, Target: client.Target{Addresses: b.Addresses, OpenWire: true, Secure: b.TLS, Randomize: b.Randomize, Inactivity: b.Inactivity, Stores: c.Stores}}
-		far.Target.Stores.AnyHost = b.AnyHost
+		far.Target.Stores.AnyHost, far.Target.Stores.Enabled = b.AnyHost, b.Enabled
 		if b.Inactivity == 0 {
 			far.Target.Inactivity = -1
 		}

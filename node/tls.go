@@ -51,9 +51,11 @@ func (n *Node) unencryptedPeerNotes(st *replica.Status) (notes []string) {
 }
 
 // zkTLS returns the TLS configuration for ZooKeeper connections, or nil if they are not encrypted.
-func zkTLS(c *sslcontext.Context) *tls.Config {
+func zkTLS(c *sslcontext.Context, enabled sslcontext.Enabled) *tls.Config {
 	if c == nil {
 		return nil
 	}
-	return c.Client()
+	cfg := c.Client()
+	_ = enabled.Apply(cfg) // the loader has checked the lists
+	return cfg
 }

@@ -20,10 +20,14 @@ type Client struct {
 	KeyPassword string // password of the key; empty means the store's password
 	AnyHost     bool   // do not verify the host name in the broker's certificate
 	Revoked     string // path of the certificate revocation lists; may be empty
+	Enabled     Enabled
 }
 
-// Apply loads the files and configures cfg with them. An error is a *FileError.
+// Apply loads the files and configures cfg with them. The error for an unusable file is a *FileError.
 func (c *Client) Apply(cfg *tls.Config) error {
+	if err := c.Enabled.Apply(cfg); err != nil {
+		return err
+	}
 	if c.TrustStore.Path != "" {
 		m, err := load(&Settings{TrustStore: c.TrustStore})
 		if err != nil {
@@ -121,6 +125,10 @@ func JavaClient(options []string) (c Client) {
 	for _, o := range options {
 		name, value, _ := strings.Cut(o, "=")
 		switch strings.TrimPrefix(name, "-D"+JavaPrefix) {
+		case "-Djdk.tls.client.protocols":
+			c.Enabled.Protocols = value
+		case "-Djdk.tls.client.cipherSuites":
+			c.Enabled.Ciphers = value
 		case "trustStore":
 			c.TrustStore.Path = value
 		case "trustStorePassword":

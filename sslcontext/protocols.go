@@ -1,10 +1,12 @@
 package sslcontext
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -16,6 +18,34 @@ type Terms struct {
 
 	Protocols []uint16 // ascending; nil means TLS 1.2 and 1.3
 	Ciphers   []uint16 // nil means the cipher suites that crypto/tls considers secure
+}
+
+// Enabled restricts an outgoing connection. The fields are comma-separated lists of Java names.
+// An empty list restricts nothing.
+type Enabled struct{ Protocols, Ciphers string }
+
+// Apply restricts cfg as [Terms] restrict a connector, but never enables a version below TLS 1.2.
+func (e Enabled) Apply(cfg *tls.Config) error {
+	if e == (Enabled{}) {
+		return nil
+	}
+	var t Terms
+	t.Protocols, _ = Protocols(strings.Trim(e.Protocols, `"`))
+	t.Ciphers, _ = Ciphers(strings.Trim(e.Ciphers, `"`))
+	lowest, highest := t.versions()
+	if highest < tls.VersionTLS12 || e.Protocols != "" && t.Protocols == nil || e.Ciphers != "" && t.Ciphers == nil {
+		return fmt.Errorf("the enabled protocols %q and cipher suites %q leave no supported suite of TLS 1.2 or 1.3", e.Protocols, e.Ciphers)
+	}
+	cfg.MinVersion, cfg.MaxVersion = max(cfg.MinVersion, lowest, tls.VersionTLS12), highest
+	if t.Ciphers != nil {
+		cfg.CipherSuites = t.Ciphers
+	}
+	return nil
+}
+
+// Or returns e with the lists of defaults in place of its empty ones.
+func (e Enabled) Or(defaults Enabled) Enabled {
+	return Enabled{cmp.Or(e.Protocols, defaults.Protocols), cmp.Or(e.Ciphers, defaults.Ciphers)}
 }
 
 // protocols maps Java's protocol names, in upper case, to TLS versions.

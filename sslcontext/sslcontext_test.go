@@ -222,3 +222,17 @@ func TestJavaClient(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestClientOffersOnlyEnabledProtocols(t *testing.T) {
+	root := ca.New(t, "root")
+	server := nodeContext(t, t.TempDir(), root, root.Issue(t, "broker"))
+	for version, want := range map[string]bool{"TLSv1.2": true, "TLSv1.3": false} {
+		c, cfg := JavaClient([]string{"-Djdk.tls.client.protocols=" + version}), server.Client()
+		if err := c.Apply(cfg); err != nil {
+			t.Fatal(err)
+		}
+		if _, err, _ := handshake(t, cfg, server.Config(Terms{Protocols: []uint16{tls.VersionTLS12}})); (err == nil) != want {
+			t.Errorf("%s: %v", version, err)
+		}
+	}
+}
