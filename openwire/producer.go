@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
@@ -13,7 +14,14 @@ import (
 
 // A producer is the state of one client producer.
 type producer struct {
-	window bool // the producer has a window and waits for ProducerAcks
+	window *window // nil unless the producer waits for ProducerAcks
+}
+
+// A window sums the sizes for a producer's next ProducerAck. With one queued reply for each message, a large window
+// could pause reading, and so deadlock a Java client whose reading thread waits to write.
+type window struct {
+	producer *wire.ProducerID
+	freed    atomic.Int64 // bytes; the write queue has one item for the window while they are above 0
 }
 
 func (c *connection) addProducer(l *sessionQueue, info *wire.ProducerInfo) error {
@@ -26,8 +34,12 @@ func (c *connection) addProducer(l *sessionQueue, info *wire.ProducerInfo) error
 	if err := l.conn.MayProduce(fromDestination(info.Destination)); err != nil {
 		return err
 	}
+	var p producer
+	if info.WindowSize > 0 {
+		p.window = &window{producer: info.ProducerID}
+	}
 	c.mu.Lock()
-	c.mu.producers[*info.ProducerID] = producer{window: info.WindowSize > 0}
+	c.mu.producers[*info.ProducerID] = p
 	c.mu.Unlock()
 	l.conn.AddProducer(info.ProducerID.String(), fromDestination(info.Destination))
 	return nil
@@ -113,13 +125,16 @@ func (c *connection) sendCallback(r request, w *wire.Message) func(error) {
 	if r.response {
 		return done
 	}
-	if p, _ := c.producer(w.ProducerID); !p.window {
+	p, _ := c.producer(w.ProducerID)
+	if p.window == nil {
 		return done
 	}
-	ack := &wire.ProducerAck{ProducerID: w.ProducerID, Size: windowSize(w)}
+	size := windowSize(w)
 	return func(err error) {
 		done(err)
-		c.send(ack)
+		if p.window.freed.Add(size) == size {
+			c.pushCounted(item{window: p.window})
+		}
 	}
 }
 
@@ -194,7 +209,7 @@ func (c *connection) returnCount(w *wire.Message) (times int) {
 }
 
 // windowSize returns the number of bytes that the client charged to its producer window for w.
-func windowSize(w *wire.Message) int32 {
+func windowSize(w *wire.Message) int64 {
 	const overhead = 1024
-	return overhead + int32(max(len(w.Content)+len(w.Properties), w.Excess))
+	return overhead + int64(max(len(w.Content)+len(w.Properties), w.Excess))
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -238,4 +239,27 @@ func TestUnreadRepliesPauseReading(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A Java client's reader may have to write before it reads again, so the sends within a window must not pause reading.
+func TestProducerWindowDoesNotPauseReading(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p, other := login(t, address, "c"), login(t, address, "other")
+		m := p.message("t", "")
+		m.Destination.Kind, m.Persistent = wire.TypeTopic, false
+		p.mustSucceed(&wire.ProducerInfo{ProducerID: m.ProducerID, WindowSize: 64 << 20})
+		p.consume("q", 1, 1)
+		other.send("q", strings.Repeat("x", 2*memnet.Window))
+		other.consume("end", 1, 1)
+		sends, last := slices.Repeat([]wire.Data{m}, maxPendingResponses), p.message("end", "last")
+		synctest.Wait()
+		p.write(sends...)
+		synctest.Wait()
+		p.write(m, last)
+		other.receive("last")
+		for used := (maxPendingResponses+1)*windowSize(m) + windowSize(last); used != 0; {
+			used -= int64(p.response().(*wire.ProducerAck).Size)
+		}
+	})
 }

@@ -63,11 +63,14 @@ func (c *connection) answer(r request, err error) {
 func (c *connection) respond(d wire.Data) { c.Push(item{command: d, response: true}) }
 
 // send queues a command that is not a response. It counts like one, because a client can provoke any number of them.
-func (c *connection) send(d wire.Data) {
+func (c *connection) send(d wire.Data) { c.pushCounted(item{command: d}) }
+
+func (c *connection) pushCounted(it item) {
+	it.counted = true
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.Owed++
-	c.Add(item{command: d, counted: true})
+	c.Add(it)
 }
 
 // callback returns the function that the broker calls with the outcome of a request.

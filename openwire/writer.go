@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"errors"
+	"math"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/budget"
@@ -18,6 +19,7 @@ type item struct {
 	response      bool          // the item is a pending response, and needs the lease
 	counted       bool          // the item is no response, but counts toward maxPendingResponses
 	endsList      bool          // command is the last part of a list of durable subscriptions
+	window        *window       // if set, the item is a ProducerAck
 	use           *wire.Options // if set, the item only switches the encoder to these options
 }
 
@@ -45,6 +47,10 @@ func (w *writer) Encode(it *item) (err error) {
 		w.encoder.Use(*it.use)
 	case it.delivery != nil:
 		return w.encodeDelivery(it)
+	case it.window != nil:
+		for n := it.window.freed.Swap(0); n > 0 && err == nil; n -= math.MaxInt32 {
+			c.Buf, err = w.encoder.Append(c.Buf, &wire.ProducerAck{ProducerID: it.window.producer, Size: int32(min(n, math.MaxInt32))})
+		}
 	case it.command == nil:
 		w.done.CorrelationID = it.correlationID
 		c.Buf, err = w.encoder.Append(c.Buf, &w.done)
