@@ -54,3 +54,14 @@ func TestCreationNeedsThePermission(t *testing.T) {
 		})
 	}
 }
+
+func TestUnknownOperationKeepsTheDestination(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		p.send("q", "1")
+		p.mustFail(&wire.DestinationInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, OperationType: 2})
+		p.consume("q", 1, 10)
+		p.receive("1")
+	})
+}

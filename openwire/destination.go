@@ -50,6 +50,8 @@ func (c *connection) destination(l *sessionQueue, r request, info *wire.Destinat
 	}
 	d := fromDestination(info.Destination)
 	switch {
+	case info.OperationType != wire.AddDestination && info.OperationType != wire.RemoveDestination:
+		c.answer(r, invalid("unknown DestinationInfo operation %d", info.OperationType))
 	case d.Kind.IsTemp() && info.OperationType == wire.AddDestination:
 		_, err := c.bc.TempDestination(d.Kind, d.Name)
 		c.answer(r, err)
