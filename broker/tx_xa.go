@@ -54,6 +54,10 @@ type branch struct {
 	xid  store.Xid
 	busy chan struct{} // holds a token while a request on the branch is in progress
 
+	// reusedBy has the users, by Conn.Sender, whose new work was refused because this prepared branch has its id. Their
+	// prepare, one-phase commit and next rollback refer to that work. The token in busy guards it.
+	reusedBy map[string]bool
+
 	// Guarded by branches.mu.
 	tx       *Tx     // nil if this master has no work of the branch
 	prepared *txWork // the prepared work; nil if the branch is not prepared, or was prepared by an earlier master
@@ -88,7 +92,7 @@ func (bs *branches) claim(ctx context.Context, op string, x store.Xid) (*branch,
 // release ends a request on a branch. It deletes the branch if the branch has no state left.
 func (bs *branches) release(b *branch) {
 	bs.mu.Lock()
-	if b.tx == nil && b.prepared == nil {
+	if b.tx == nil && b.prepared == nil && len(b.reusedBy) == 0 {
 		delete(bs.all, b.xid)
 	}
 	bs.mu.Unlock()
@@ -179,7 +183,10 @@ func (c *localConn) Branch(x store.Xid, again bool) (*Tx, error) {
 	}
 	tx, prepared := bs.get(b)
 	switch {
-	case prepared != nil:
+	case prepared != nil, tx == nil && c.r.cfg.Store.Branch(x).State == store.BranchPrepared:
+		if !again {
+			put(&b.reusedBy, c.Sender(), true)
+		}
 		return nil, stateError(op, x, store.BranchPrepared)
 	case tx != nil:
 		if tx.c.connection != c.connection {
@@ -230,6 +237,8 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	tx, prepared := r.branches.get(b)
 	if tx == nil || prepared != nil {
 		switch s := r.cfg.Store.Branch(x).State; {
+		case b.reusedBy[c.Sender()]:
+			end(false, stateError(op, x, store.BranchPrepared))
 		case prepared != nil || s == store.BranchPrepared:
 			end(false, nil)
 		case r.branches.endRollbackOnly(c.Sender(), x):
@@ -523,6 +532,16 @@ func (c *localConn) decide(op string, x store.Xid, done func(error), open func(*
 		done(err)
 		return
 	}
+	if b.reusedBy[c.Sender()] && !v.twoPhase {
+		if v.commit {
+			err = stateError(op, x, store.BranchPrepared)
+		} else {
+			delete(b.reusedBy, c.Sender())
+		}
+		c.r.branches.release(b)
+		done(err)
+		return
+	}
 	repeated := v.twoPhase && c.r.cfg.Store.Branch(x).State == store.BranchCommitted
 	if err = c.mayEnd(b); err == nil && !v.commit {
 		err = c.mayRollBack(b)
@@ -654,7 +673,11 @@ func (r *master) applyDecision(b *branch, v xaDecision, touches []store.Touch, s
 	}
 	if !v.operator { // an operator's decision may have failed after recordUses
 		r.retained.state.set(brokerRecords, endedBranchKey(b.xid), "")
+		for user := range b.reusedBy { // the id is free, but the new branch lacks its refused work
+			r.branches.markRollbackOnly(user, b.xid)
+		}
 	}
+	b.reusedBy = nil
 	switch {
 	case g == nil && v.commit:
 		r.commitRecovered(touches, sends, outs)

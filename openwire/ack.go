@@ -28,6 +28,7 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 	if a.TransactionID != nil && (result == broker.Consumed || result == broker.Expired && !distributed) {
 		var err error
 		if tx, err = c.transaction(l, a.TransactionID); err != nil {
+			l.reportReuse(a.TransactionID, err)
 			c.answer(r, l.dropWork(a.TransactionID, err, true))
 			return
 		}

@@ -28,8 +28,6 @@ var exceptionClasses = map[broker.Kind]string{
 type exception struct {
 	class, text string
 	fatal       bool // the connection is closed after the exception is sent
-
-	awaitsManager bool // the result of that function for the error that an XAException reports
 }
 
 func (e *exception) Error() string { return e.text }

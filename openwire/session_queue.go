@@ -60,10 +60,12 @@ func (s *sessionQueues) queueFor(d wire.Data) *sessionQueue {
 		if d.ProducerID != nil {
 			return s.forTransaction(s.session(d.ProducerID.SessionID), d.TransactionID)
 		}
+		return s.forTransaction(s.main, d.TransactionID)
 	case *wire.MessageAck:
 		if d.ConsumerID != nil {
 			return s.forTransaction(s.session(d.ConsumerID.SessionID), d.TransactionID)
 		}
+		return s.forTransaction(s.main, d.TransactionID)
 	case *wire.ConsumerInfo:
 		if d.ConsumerID != nil {
 			return s.session(d.ConsumerID.SessionID)
@@ -144,6 +146,9 @@ const maxEndedBranches = 64
 
 // step removes the queue assignment of a transaction that is ending.
 func (s *sessionQueues) step(id any, step wire.TransactionStep) {
+	if _, local := id.(wire.LocalTransactionID); local && step != wire.CommitOnePhase && step != wire.Rollback {
+		return // the transaction stays open
+	}
 	switch step {
 	case wire.Begin: // the client resumes or joins the branch
 		s.ended = slices.DeleteFunc(s.ended, func(ended any) bool { return ended == id })
@@ -164,7 +169,7 @@ func (c *connection) route(d wire.Data) (l *sessionQueue, handled bool) {
 		return c.queues.main, true
 	}
 	l = c.queues.queueFor(d)
-	if err := cmp.Or(c.queues.checkLimit(), checkXid(d)); err != nil {
+	if err := cmp.Or(c.queues.checkLimit(), c.xaReplay.checkLimit(), checkXid(d)); err != nil {
 		c.queues.exceeded = true
 		c.answer(request{}, fatal(err))
 		return l, true
@@ -173,7 +178,7 @@ func (c *connection) route(d wire.Data) (l *sessionQueue, handled bool) {
 		return l, false
 	}
 	c.xaReplay.note(d)
-	if c.Turns.Busy(&l.Line) && !c.mayOvertake(d) && c.enqueue(l, d) {
+	if c.Turns.Busy(&l.Line) && !c.mayOvertake(l, d) && c.enqueue(l, d) {
 		return l, false
 	}
 	c.handle(l, d)
@@ -203,8 +208,10 @@ func (c *connection) enqueue(l *sessionQueue, d wire.Data) bool {
 // acknowledgement in a transaction must stay before the commit, and a later cumulative one must not
 // consume its message. A ConsumerControl or MessagePull must stay after the ConsumerInfo that creates
 // its consumer, because the client does not wait for responses after a failover.
-func (c *connection) mayOvertake(d wire.Data) bool {
+func (c *connection) mayOvertake(l *sessionQueue, d wire.Data) bool {
 	switch d := d.(type) {
+	case *wire.TransactionInfo: // the other steps use the queue of a session, and must not precede the Begin
+		return d.Step == wire.Begin && l == c.queues.main
 	case *wire.MessageAck:
 		k := c.consumer(d.ConsumerID)
 		return d.TransactionID == nil && (d.AckType != wire.AckStandard || k == nil || k.queuedAcks.Load() == 0)

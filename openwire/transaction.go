@@ -85,8 +85,8 @@ func (c *connection) transaction(l *sessionQueue, id wire.TransactionID) (*broke
 	if tx := l.txs[*local]; tx != nil {
 		return tx, nil
 	}
-	if len(l.txs) >= maxTransactions {
-		return nil, invalid("too many open transactions: the limit is %d per session", maxTransactions)
+	if len(l.txs) >= maxTransactions { // fatal, because a later commit would lack this command
+		return nil, fatal(invalid("too many open transactions: the limit is %d per session", maxTransactions))
 	}
 	tx, err := l.conn.Begin()
 	if err == nil {

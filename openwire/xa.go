@@ -26,6 +26,7 @@ var xaCodes = []struct {
 	{broker.ErrNotPrepared, -6},    // XAER_PROTO
 	{broker.ErrPrepared, -6},       //
 	{broker.ErrBranchFinished, -6}, //
+	{errDropped, -6},               //
 	{broker.ErrForced, 7},          // XA_HEURCOM
 	{broker.ErrForcedBack, 6},      // XA_HEURRB
 }
@@ -57,8 +58,7 @@ func xaErrorOr(code int, err error) error {
 		}
 	}
 	text := err.Error()
-	return &exception{class: "javax.transaction.xa.XAException", awaitsManager: awaitsManager(err),
-		text: fmt.Sprintf("%s xaErrorCode:%d", text[:min(len(text), maxExceptionText/2)], code)}
+	return &exception{class: "javax.transaction.xa.XAException", text: fmt.Sprintf("%s xaErrorCode:%d", text[:min(len(text), maxExceptionText/2)], code)}
 }
 
 func xid(id *wire.XATransactionID) store.Xid {
@@ -92,7 +92,7 @@ func checkXid(d wire.Data) error {
 var errIgnored = errors.New("the XA branch already contains the command or is rollback-only")
 
 // branch begins or joins a branch, and returns its transaction if it is still open. Every command checks
-// for a replay, because the commands of a session overtake a Begin that waits in the main queue.
+// for a replay, because the broker may have refused the report at the Begin.
 func (c *connection) branch(l *sessionQueue, id *wire.XATransactionID) (*broker.Tx, error) {
 	if c.bridge != "" { // its messages name no sender, so any user could roll the branch back
 		return nil, xaError(invalid("a network bridge cannot use XA transactions"))
@@ -108,6 +108,16 @@ func (c *connection) branch(l *sessionQueue, id *wire.XATransactionID) (*broker.
 		return nil, errors.Join(errIgnored, err)
 	}
 	return tx, xaError(err)
+}
+
+// reportReuse is for a command that is no replay, and that branch has ignored with err. If a prepared branch has the id,
+// the master must know, because any connection may request the prepare or the rollback of the new work.
+func (l *sessionQueue) reportReuse(id wire.TransactionID, err error) {
+	if x, ok := id.(*wire.XATransactionID); ok && errors.Is(err, errIgnored) && errors.Is(err, broker.ErrPrepared) {
+		if tx, err := l.conn.Branch(xid(x), false); err == nil { // the earlier branch has just ended
+			tx.Fail(broker.ErrTorn)
+		}
+	}
 }
 
 // confirmsOutsideBranch reports whether an acknowledgement without a transaction ID only confirms a
@@ -136,39 +146,43 @@ func unlessIgnored(err error) error {
 
 // awaitsManager reports whether err names a branch that its transaction manager has yet to end or forget.
 func awaitsManager(err error) bool {
-	var e *exception
-	return errors.As(err, &e) && e.awaitsManager || errors.Is(err, broker.ErrPrepared) || errors.Is(err, broker.ErrForced) || errors.Is(err, broker.ErrForcedBack)
+	return errors.Is(err, broker.ErrPrepared) || errors.Is(err, broker.ErrForced) || errors.Is(err, broker.ErrForcedBack)
 }
 
-// dropWork returns the answer to a send or an acknowledgement whose transaction is unavailable for the reason err. If an
-// earlier branch still has the id, dropWork records the loss for checkDropped.
+var errDropped = errors.New("a send or an acknowledgement was refused, for example because another branch has the id: use each Xid once")
+
+// dropWork returns the answer to a send or an acknowledgement whose transaction is unavailable for the reason err. It
+// records the loss for checkDropped, unless the branch is rollback-only.
 func (l *sessionQueue) dropWork(tx wire.TransactionID, err error, ack bool) error {
-	if id, ok := tx.(*wire.XATransactionID); ok && awaitsManager(err) {
+	if id, ok := tx.(*wire.XATransactionID); ok && (awaitsManager(err) || !errors.Is(err, errIgnored)) {
 		if l.dropped == nil {
 			l.dropped = make(map[wire.XATransactionID]bool)
 		}
 		if len(l.dropped) >= maxTracked {
-			return fatal(invalid("%d open XA branches have the id of a prepared one: use each Xid once", len(l.dropped)))
+			return fatal(invalid("%d open XA branches have refused work: use each Xid once", len(l.dropped)))
 		}
 		l.dropped[*id] = l.dropped[*id] || ack
 	}
 	return unlessIgnored(err)
 }
 
-// checkDropped refuses a step that would confirm the work that dropWork has recorded. Only a client that has reused the
-// id sees the refusal:
+// checkDropped refuses a step that would confirm the work that dropWork has recorded. A client that only replays a
+// branch does not see the refusal:
 //
 //   - Sends make the End fail. A client that replays a prepared branch has had the answer to its End.
 //   - Acknowledgements, which no client replays, make the prepare or the one-phase commit fail instead. After a
 //     failed End, a Java consumer would acknowledge the messages in its next branch without a redelivery.
 func (l *sessionQueue) checkDropped(id *wire.XATransactionID, step wire.TransactionStep) error {
+	if step == wire.Begin { // another goroutine may be using l; see mayOvertake
+		return nil
+	}
 	acked, dropped := l.dropped[*id]
-	if !dropped || step == wire.Begin || step == wire.End && acked {
+	if !dropped || step == wire.End && acked {
 		return nil
 	}
 	delete(l.dropped, *id)
 	if step == wire.End || step == wire.CommitOnePhase || step == wire.Prepare && acked {
-		return fmt.Errorf("transaction %s has the id of an earlier one, so its work has no effect: use each Xid once: %w", xid(id), broker.ErrPrepared)
+		return fmt.Errorf("transaction %s: %w", xid(id), errDropped)
 	}
 	return nil
 }
@@ -186,6 +200,7 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 	case wire.Begin:
 		_, err := c.branch(l, id)
 		if replayed := c.xaReplay.takeBegin(id); !replayed && errors.Is(err, errIgnored) && awaitsManager(err) {
+			l.reportReuse(id, err)
 			done(err) // the prepare of new work would report the outcome of the earlier branch
 		} else {
 			c.answer(r, unlessIgnored(err))

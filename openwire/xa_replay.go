@@ -128,6 +128,19 @@ func (s *xaReplay) note(d wire.Data) {
 	}
 }
 
+// checkLimit returns an error if too many replayed branches are recorded. A branch stays if the broker refuses its replay.
+func (s *xaReplay) checkLimit() error {
+	if s.left == 0 {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.replayed) > maxTracked {
+		return invalid("too many replayed XA branches were refused: the limit is %d", maxTracked)
+	}
+	return nil
+}
+
 // pace sends the response to an End, or holds it until the replay is over.
 func (s *xaReplay) pace(respond func()) {
 	s.mu.Lock()

@@ -144,7 +144,7 @@ func TestManyRepeatedBranches(t *testing.T) {
 }
 
 // TestReplayBehindBlockedCommit replays a branch while the resent commit of another branch waits for the
-// transaction manager's recovery. The branch's message and prepare overtake its Begin.
+// transaction manager's recovery.
 func TestReplayBehindBlockedCommit(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		n, address := serve(t, broker.Config{}, Options{})
@@ -298,5 +298,72 @@ func TestLongXid(t *testing.T) {
 		begin.ResponseRequired = true
 		p.write(begin)
 		p.expect(wire.TypeConnectionError)
+	})
+}
+
+// The transaction manager completes the second use of an id through a connection that has seen none of its work.
+func TestReusedIDLeavesThePreparedBranch(t *testing.T) {
+	for _, reconnected := range []bool{false, true} {
+		for last, want := range map[wire.TransactionStep][]string{wire.CommitTwoPhase: {"first", "last"}, wire.Rollback: {"last"}} {
+			solo.Run(t, fmt.Sprint(reconnected, last), func(t *testing.T) {
+				n, address := serve(t, broker.Config{}, Options{})
+				x, p := branchID("x"), login(t, address, "c")
+				p.sendInBranch(x, "first")
+				p.steps(x, wire.Prepare, "vote 0")
+				if reconnected {
+					n.Failover()
+					p = login(t, address, "c", failover(true))
+				}
+				p.send("in", "1")
+				p.consume("in", 1, 10)
+				a := ack(wire.AckStandard, p.receive("1")...)
+				a.TransactionID = x
+				p.request(a)
+				p.steps(x, wire.End, "done")
+				manager := login(t, address, "manager")
+				manager.steps(x, wire.Prepare, "-6", wire.CommitOnePhase, "-6", wire.Rollback, "done", wire.Recover, "1 branches", last, "done")
+				p.send("out", "last")
+				p.consume("out", 2, 10)
+				p.receive(want...)
+			})
+		}
+	}
+}
+
+// A Begin that follows its branch's commit would open the branch again.
+func TestBeginOvertakesABlockedCommand(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		p, x := login(t, address, "c"), branchID("x")
+		p.send("out", "creates the queue")
+		n.Hold(true, false)
+		m := p.message("out", "1")
+		m.TransactionID = x
+		p.write(&wire.DestinationInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "new"}}, &wire.TransactionInfo{TransactionID: x, Step: wire.Begin}, m)
+		p.steps(x, wire.End, "done", wire.Rollback, "done")
+		n.Hold(false, false)
+		p.steps(x, wire.Prepare, "-4")
+	})
+}
+
+func TestRefusedReplaysAreLimited(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := dial(t, address, wire.Options{})
+		p.write(&wire.BrokerInfo{NetworkConnection: true})
+		p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, FailoverReconnect: true})
+		begins := make([]wire.Data, 500)
+		for n := 0; n <= maxTracked; n += len(begins) {
+			for i := range begins {
+				begins[i] = &wire.TransactionInfo{TransactionID: &wire.XATransactionID{FormatID: int32(n + i)}}
+			}
+			p.write(begins...)
+			for range begins {
+				if strings.Contains(p.expect(wire.TypeConnectionError).(*wire.ConnectionError).Exception.Message, "too many") {
+					return
+				}
+			}
+		}
+		t.Error("the connection keeps every refused id")
 	})
 }
