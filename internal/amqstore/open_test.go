@@ -238,6 +238,7 @@ func TestReplicas(t *testing.T) {
 	data, _ := oldstore.Unpack(t, crashedLevelDB)
 	whole := func([]byte, []int) {}
 	behind := func(b []byte, messages []int) { clear(b[messages[len(messages)-3]:]) }
+	farBehind := func(b []byte, messages []int) { clear(b[messages[len(messages)-10]:]) }
 	damaged := func(b []byte, messages []int) { b[messages[len(messages)-9]+50] ^= 1 }
 	diverged := func(b []byte, messages []int) {
 		at := messages[len(messages)-9]
@@ -261,6 +262,9 @@ func TestReplicas(t *testing.T) {
 		{"one is damaged", []func([]byte, []int){damaged, whole}, 1, "damaged"},
 		{"a deposed master is the longest", []func([]byte, []int){diverged, behind, behind}, 1, "XD:"},
 		{"no majority", []func([]byte, []int){diverged, behind}, -1, "XD:"},
+		{"the third ends before the divergence", []func([]byte, []int){diverged, behind, farBehind}, -1, "XD:"},
+		{"two against two", []func([]byte, []int){diverged, diverged, behind, behind}, -1, "XD:"},
+		{"two against three", []func([]byte, []int){diverged, diverged, behind, behind, behind}, 2, "XD:"},
 	} {
 		var dirs []string
 		for _, change := range c.changes {

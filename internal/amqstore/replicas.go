@@ -52,21 +52,28 @@ func (s *Source) chooseReplicas(ctx context.Context) error {
 // A comparison holds the position at which each pair of replicas diverges, or -1.
 type comparison map[[2]*content.Store]int64
 
-// confirmed reports whether the replica s may be chosen for the import. For each replica that
-// diverges from s, a third replica must have the same record as s at the point of divergence.
-// Length alone does not decide, because ActiveMQ's log has no election terms, so the log of a
-// former master can be longer and still wrong.
+// confirmed reports whether the replica s may be chosen for the import. Wherever another replica
+// diverges from s, more replicas must have the record of s than that of its rival. Length alone does
+// not decide, because ActiveMQ's log has no election terms, so the log of a former master can be
+// longer and still wrong. A replica that is merely behind another one lacks confirmed messages.
 func (c comparison) confirmed(s *content.Store, all []*content.Store) bool {
-	for _, rival := range all {
-		at := c[[2]*content.Store{s, rival}]
-		if rival != s && at >= 0 && !slices.ContainsFunc(all, func(witness *content.Store) bool {
-			own := c[[2]*content.Store{s, witness}]
-			return witness != s && c[[2]*content.Store{witness, rival}] == at && (own < 0 || own > at)
-		}) {
-			return false
+	return !slices.ContainsFunc(all, func(rival *content.Store) bool {
+		if c[[2]*content.Store{s, rival}] < 0 {
+			return rival.Lineage.End > s.Lineage.End
+		}
+		return c.votes(s, rival, all) <= c.votes(rival, s, all)
+	})
+}
+
+// votes counts the replicas that have the record of s at the position where rival diverges from s.
+func (c comparison) votes(s, rival *content.Store, all []*content.Store) (n int) {
+	at := c[[2]*content.Store{s, rival}]
+	for _, witness := range all {
+		if own := c[[2]*content.Store{s, witness}]; c[[2]*content.Store{witness, rival}] == at && (own < 0 || own > at) {
+			n++
 		}
 	}
-	return true
+	return n
 }
 
 func (s *Source) choose(ctx context.Context, all []*content.Store) error {
