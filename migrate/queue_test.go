@@ -43,3 +43,13 @@ func TestWildcardQueuesMoveAsTheyAre(t *testing.T) {
 		}
 	}
 }
+
+func TestQueueNamedLikeABrokerTopic(t *testing.T) {
+	from, to, o := startBrokers(t)
+	for _, name := range []string{"ActiveMQ.Advisory.Archive", "ActiveMQ.Scheduler.Replies"} {
+		from.fill(queue(name), 1)
+		if left, got := move(t, o).Left, to.drain(name); len(got) != 1 {
+			t.Errorf("%s has %q; left: %v", name, got, left)
+		}
+	}
+}

@@ -115,8 +115,8 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 		case d.Kind == wire.TypeTempQueue:
 			p.Temporary = append(p.Temporary, destinationURI(&d))
 		case d.Kind == wire.TypeTopic:
-			p.hasTopics = p.hasTopics || !isInternal(d.Name) && o.includes(&d)
-		case d.Kind != wire.TypeQueue || isInternal(d.Name):
+			p.hasTopics = p.hasTopics || !isInternal(d) && o.includes(&d)
+		case d.Kind != wire.TypeQueue || isInternal(d):
 		default:
 			if p.allQueues = append(p.allQueues, d.Name); o.includes(&d) {
 				p.Queues = append(p.Queues, Queue{Name: d.Name, Consumers: seen.consumers[d]})
@@ -147,10 +147,13 @@ func (conn *connection) checkNotInterrupted(ctx context.Context, seen *brokerSta
 	return nil
 }
 
-// isInternal reports whether a queue belongs to the broker or to this package, and not to
+// isInternal reports whether a queue or topic belongs to the broker or to this package, and not to
 // applications.
-func isInternal(name string) bool {
-	return name == Records || name == Waiting || name == Ledger || name == taggedQueue.Name || strings.HasPrefix(name, "ActiveMQ.Advisory.") || strings.HasPrefix(name, "ActiveMQ.Scheduler.")
+func isInternal(d wire.Destination) bool {
+	if d.Kind == wire.TypeTopic {
+		return strings.HasPrefix(d.Name, "ActiveMQ.Advisory.") || strings.HasPrefix(d.Name, "ActiveMQ.Scheduler.")
+	}
+	return d.Name == Records || d.Name == Waiting || d.Name == Ledger || d.Name == taggedQueue.Name
 }
 
 // destinationURI returns the name of a destination with its scheme, such as queue://a.
