@@ -98,6 +98,8 @@ var overdueJobs = Left{"scheduled messages", "some repeating messages are overdu
 
 var cronRepetitions = Left{"scheduled messages", "the old broker is still repeating the last run of a cron schedule: let it finish, or delete that job there, and run this again"}
 
+var unknownRepetitions = Left{"scheduled messages", "ActiveMQ does not report how many repetitions of some messages remain: let it finish them and run this again, or stop it and run quorate import"}
+
 // chooseJobs selects the next batch from the jobs that list yields. At ActiveMQ, several
 // jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
 // by that id removes an arbitrary one of those jobs, so they move together or not at all.
@@ -129,6 +131,8 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 			leave(j, m.missing.left())
 		case j.repeatsCronRun():
 			leave(j, cronRepetitions)
+		case j.hasUnknownCount(time.Now()):
+			leave(j, unknownRepetitions)
 		case j.behind(time.Now()) > maxOverdue:
 			leave(j, overdueJobs)
 		case j.isDue(time.Now()):
@@ -346,7 +350,7 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 			return false, err
 		}
 	}
-	if listed && (j.isDue(time.Now()) || m.missing.mayReceive(j.listed.OriginalDestination)) {
+	if listed && (j.isDue(time.Now()) || j.hasUnknownCount(time.Now()) || m.missing.mayReceive(j.listed.OriginalDestination)) {
 		return false, nil
 	}
 	began := time.Now()

@@ -99,6 +99,12 @@ func (j *job) repeatsCronRun() bool {
 	return j.cron != "" && j.repeat != 0 && repetitionID.MatchString(j.id)
 }
 
+// hasUnknownCount reports whether ActiveMQ may have begun a limited number of repetitions. It does not report how many
+// remain. The clock does not show that either, because ActiveMQ postpones them while it is down or slow.
+func (j *job) hasUnknownCount(now time.Time) bool {
+	return j.due == 0 && j.cron == "" && j.repeat > 0 && (j.listed.Timestamp == 0 || j.estimateDue(now) <= now.UnixMilli())
+}
+
 // maxMillis limits the times of a job to 10,000 years, in milliseconds.
 const maxMillis = 10_000 * 365 * 86_400_000
 
