@@ -89,8 +89,7 @@ func Import(ctx context.Context, o ImportOptions) ([]*Imported, error) {
 			earlier[r.Place] += r.Imported
 			im.progress(r.Place, -r.Imported-r.Before-r.Outdated)
 		}
-		common.warn("the connection was lost, reconnecting: %v", err)
-		if err := sleep.For(ctx, time.Second); err != nil {
+		if err := common.awaitReconnect(ctx, err); err != nil {
 			return im.results, err
 		}
 	}
