@@ -120,6 +120,9 @@ func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 	if m.ProducerID, m.Destination = w.conn.producer, cmp.Or(w.queue, m.Destination, d.Destination); m.MessageID == nil || m.Destination == nil {
 		return nil, errors.New("the old broker delivered a message without an id or a destination")
 	}
+	if err := disableSchedulerRequest(&m); err != nil {
+		return nil, err
+	}
 	if err := w.setMessageID(&m); err != nil {
 		return nil, fmt.Errorf("message %s: %w", m.MessageID, err)
 	}

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // A queue with continuous producers does not prevent other queues from moving.
@@ -50,6 +53,21 @@ func TestQueueNamedLikeABrokerTopic(t *testing.T) {
 		from.fill(queue(name), 1)
 		if left, got := move(t, o).Left, to.drain(name); len(got) != 1 {
 			t.Errorf("%s has %q; left: %v", name, got, left)
+		}
+	}
+}
+
+// A broker without a scheduler stores the messages that the new broker would execute as requests.
+func TestStoredSchedulerRequestStays(t *testing.T) {
+	for _, place := range []*wire.Destination{queue("activemq.scheduler.management"), schedulerTopic} {
+		from, to := start(t, broker.Config{Name: "old", NoScheduler: true}), start(t, broker.Config{Name: "new"})
+		from.pending("c", "s", schedulerTopic.Name)
+		to.send(text(queue("q"), "job", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
+		from.send(text(place, "", wire.Property{Name: propAction, Value: "REMOVEALL"}))
+		o := Options{From: from.Broker, To: to.Broker, Takes: func(d string) bool { return d == destinationURI(place) }}
+		o.interrupt = func(step string) error { return map[string]error{"sent": errKilled}[step] }
+		if p, err := Run(testContext(t), o); err != nil || len(p.Left) != 1 || len(to.jobs()) != 1 {
+			t.Errorf("%s: the new broker has %d of 1 jobs; %v", place.Name, len(to.jobs()), err)
 		}
 	}
 }

@@ -206,6 +206,19 @@ func (conn *connection) eachJob(ctx context.Context, f func(*job)) error {
 	return err
 }
 
+// disableSchedulerRequest keeps the new broker from executing a message that a broker without a scheduler has stored.
+// A wildcard subscription there collects the requests of eachJob, so those only lose their reply queue. Others are refused.
+func disableSchedulerRequest(m *wire.Message) error {
+	if name := m.Destination.Name; !strings.EqualFold(name[:min(len(name), len(schedulerTopic.Name))], schedulerTopic.Name) {
+		return nil
+	}
+	if m.Destination.Kind == wire.TypeQueue || m.Persistent || strings.Contains(string(m.Properties), "REMOVE") {
+		return fmt.Errorf("the new broker would take message %s to %s for a request to its scheduler: consume it at the old broker, and run this again", m.MessageID, destinationURI(m.Destination))
+	}
+	m.ReplyTo = nil
+	return nil
+}
+
 // sendSchedulerRequest sends a management request to the broker's scheduler.
 func (conn *connection) sendSchedulerRequest(ctx context.Context, reply *wire.Destination, request ...wire.Property) error {
 	properties, err := wire.AppendMap(nil, request)
