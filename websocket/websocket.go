@@ -4,21 +4,16 @@
 package websocket
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/gobwas/ws"
-
-	"github.com/quorate/quorate/sslcontext"
 )
 
 // maxHandshakeBytes limits the size of a client's opening handshake.
@@ -35,15 +30,14 @@ type Options struct {
 	// Origins lists the origins whose web pages may connect, in addition to pages from the server's
 	// own host. An entry is an origin such as "https://shop.example", a host such as "shop.example"
 	// for all of its ports, or "*" for any origin. Clients that send no Origin header, which are
-	// not browsers, are always accepted. Without TLS or a proxy, a public DNS name counts as the
-	// server's own host only if it is the name of this machine.
+	// not browsers, are always accepted.
 	Origins []string
 }
 
 // Accept performs the opening handshake on conn. The caller must enforce a timeout. On error, any
 // HTTP response has already been sent, and the caller must close conn.
 func Accept(conn net.Conn, o Options) (*Conn, error) {
-	h := handshake{o: o, hostChecked: sslcontext.StateOf(conn) != nil}
+	h := handshake{o: o}
 	_, err := ws.Upgrader{
 		ProtocolCustom:  h.protocol,
 		OnHost:          func(host []byte) error { h.host = string(host); return nil },
@@ -68,7 +62,6 @@ type handshake struct {
 	host, origin string
 	requested    string // value of the Sec-WebSocket-Protocol header
 	chosen       string
-	hostChecked  bool // a certificate or a proxy decides which host names reach this server
 }
 
 // protocol selects the most preferred of the subprotocols that the client requests.
@@ -89,11 +82,8 @@ func (h *handshake) protocol(header []byte) (string, bool) {
 }
 
 func (h *handshake) header(name, value []byte) error {
-	switch strings.ToLower(string(name)) {
-	case "origin":
+	if strings.EqualFold(string(name), "Origin") {
 		h.origin = string(value)
-	case "forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip": // a page cannot add headers to a handshake
-		h.hostChecked = true
 	}
 	return nil
 }
@@ -127,37 +117,8 @@ func (h *handshake) originAllowed() bool {
 	if err != nil || page.Hostname() == "" {
 		return false
 	}
-	isPage := func(host string) bool { return strings.EqualFold(host, page.Hostname()) }
-	if slices.ContainsFunc(h.o.Origins, isPage) {
-		return true
-	}
-	// Any site can point its own name at this server (DNS rebinding), so an equal Host header is not enough.
-	// A browser lets an https page connect only with TLS, which a proxy may have ended.
-	host := strings.ToLower((&url.URL{Host: h.host}).Hostname())
-	return isPage(host) && (h.hostChecked || page.Scheme == "https" || isPrivateName(host) || isMachineName(host))
-}
-
-// privateDomains are not delegated in the public DNS.
-var privateDomains = []string{".localhost", ".local", ".localdomain", ".internal", ".home.arpa", ".test", ".lan", ".home", ".corp"}
-
-// isPrivateName reports whether host is an address, or a name that no outsider can register.
-func isPrivateName(host string) bool {
-	return net.ParseIP(host) != nil || !strings.Contains(host, ".") ||
-		slices.ContainsFunc(privateDomains, func(domain string) bool { return strings.HasSuffix(host, domain) })
-}
-
-// Tests replace these functions.
-var hostname, canonicalName = os.Hostname, net.DefaultResolver.LookupCNAME
-
-// isMachineName reports whether host is the name that hostname or hostname -f prints.
-func isMachineName(host string) bool {
-	own, err := hostname()
-	if err == nil && strings.HasPrefix(host, strings.ToLower(own)+".") {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		defer cancel()
-		own, err = canonicalName(ctx, own)
-	}
-	return err == nil && strings.EqualFold(host, strings.TrimSuffix(own, "."))
+	own := (&url.URL{Host: h.host}).Hostname()
+	return slices.ContainsFunc(append([]string{own}, h.o.Origins...), func(host string) bool { return strings.EqualFold(host, page.Hostname()) })
 }
 
 // Refusal returns the HTTP response for a client that is rejected because of a connection limit.

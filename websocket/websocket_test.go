@@ -2,7 +2,6 @@ package websocket
 
 import (
 	"bytes"
-	"context"
 	"io"
 	"net"
 	"net/http"
@@ -58,7 +57,6 @@ func TestRefused(t *testing.T) {
 	}{
 		"another subprotocol": {opening + "Sec-WebSocket-Protocol: soap\r\n", http.StatusBadRequest, `"soap" is not supported; supported subprotocols: stomp`},
 		"a foreign page":      {opening + "Origin: https://elsewhere.example\r\n", http.StatusForbidden, "allowedOrigins"},
-		"DNS rebinding":       {strings.Replace(opening, "node1", "elsewhere.example", 1) + "Origin: http://elsewhere.example\r\n", http.StatusForbidden, "allowedOrigins"},
 		"a local file":        {opening + "origin: null\r\n", http.StatusForbidden, "allowedOrigins"},
 		"a plain request":     {"Host: node1:61614\r\n", http.StatusBadRequest, "Upgrade"},
 	} {
@@ -92,32 +90,6 @@ func TestOrigins(t *testing.T) {
 		h := handshake{o: Options{Origins: c.allowed}, host: "node1:61614", origin: c.origin}
 		if got := h.originAllowed(); got != c.want {
 			t.Errorf("%q with %q allowed: %v", c.origin, c.allowed, got)
-		}
-	}
-}
-
-func TestPageWithTheHostOfTheRequest(t *testing.T) {
-	short, full := hostname, canonicalName
-	defer func() { hostname, canonicalName = short, full }()
-	hostname = func() (string, error) { return "Node1", nil }
-	canonicalName = func(context.Context, string) (string, error) { return "node1.shop.example.", nil }
-	for _, c := range []struct {
-		origin, header string
-		want           bool
-	}{
-		{"http://192.0.2.1", "", true},
-		{"http://[::1]:80", "", true},
-		{"http://mq.svc.cluster.local", "", true},
-		{"http://node1.shop.example", "", true},
-		{"http://node1.elsewhere.example", "", false},
-		{"http://mq.local.example", "", false},
-		{"http://listed.example", "", true},
-		{"https://mq.example", "", true},
-		{"http://mq.example", "X-Forwarded-For", true},
-	} {
-		h := handshake{o: Options{Origins: []string{"listed.example"}}, host: mustParse(t, c.origin).Host, origin: c.origin}
-		if err := h.header([]byte(c.header), nil); err != nil || h.originAllowed() != c.want {
-			t.Errorf("want %+v: %v", c, err)
 		}
 	}
 }
