@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/broker"
@@ -148,7 +149,7 @@ func (t *table) static(index int, d message.Destination) {
 // add adds a consumer or durable subscriber of the target broker. info comes from an advisory or
 // from that broker's list of durable subscriptions.
 func (t *table) add(info *wire.ConsumerInfo) {
-	if info.Browser || info.ConsumerID == nil || info.Destination == nil || isDurable(info) && !t.record(info) || !t.reachable(info.BrokerPath) {
+	if info.Browser || info.ConsumerID == nil || info.Destination == nil || isDurable(info) && !t.record(info) || !t.reachable(info.BrokerPath) || t.passive {
 		return
 	}
 	for dest := range t.destinations(info) {
@@ -284,7 +285,7 @@ func (t *table) needsDurable(info *wire.ConsumerInfo, dest wire.Destination) boo
 // because the flow must drop the second copy of each message otherwise.
 func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination) bool {
 	switch {
-	case t.hides(d, info):
+	case t.hides(d, info), isWitness(&d.info):
 		return false
 	case isTopic(dest):
 		return true
@@ -312,7 +313,9 @@ func filterOf(info *wire.ConsumerInfo, dest wire.Destination) string {
 func (d *demand) join(p member) {
 	if s := subscriberOf(p.info); isDurable(p.info) {
 		p.named, p.exact = p.named || d.durables[s].named, p.exact || d.durables[s].exact
-		d.durables[s] = p
+		if d.durables[s] = p; p.named {
+			d.subscribed = d.info.Destination.Name
+		}
 	} else if old := d.members[*p.info.ConsumerID]; !old.exact {
 		p.named = p.named || old.named
 		if d.members[*p.info.ConsumerID] = p; p.exact {
@@ -355,7 +358,7 @@ func (t *table) new(consumer *wire.ConsumerInfo, dest wire.Destination, durable 
 		info.Selector = "" // consumers with other selectors may join
 	}
 	if info.Destination = &dest; durable {
-		info.SubscriptionName = t.subscriptionName(dest, "")
+		info.SubscriptionName = t.freeName(dest)
 	}
 	return t.insert(info)
 }
@@ -382,15 +385,28 @@ func (t *table) subscriptionName(dest wire.Destination, variant string) string {
 	return durablePrefix + t.name + variant + t.markOfNew(dest).String() + "_" + dest.Name
 }
 
+// freeName returns the usual name of a new subscription, or a numbered one if its predecessor has that name.
+func (t *table) freeName(dest wire.Destination) string {
+	name := t.subscriptionName(dest, "")
+	taken := func(d *demand) bool { return d.superseded && d.info.SubscriptionName == name }
+	for n := 2; slices.ContainsFunc(t.byName[dest], taken); n++ {
+		name = t.subscriptionName(dest, "_~"+strconv.Itoa(n))
+	}
+	return name
+}
+
+func (t *table) randomName(dest wire.Destination) string {
+	return t.subscriptionName(dest, "_~"+rand.Text())
+}
+
 // rename switches a demand between its usual subscription name and a random one, and reports whether the name is
 // now random. Another user may hold the usual name, because it is predictable.
 func (t *table) rename(d *demand) bool {
-	usual := t.subscriptionName(*d.info.Destination, "")
-	if d.info.SubscriptionName != usual {
+	if usual := t.freeName(*d.info.Destination); d.info.SubscriptionName != usual {
 		d.info.SubscriptionName = usual
 		return false
 	}
-	d.info.SubscriptionName = t.subscriptionName(*d.info.Destination, "_~"+rand.Text())
+	d.info.SubscriptionName = t.randomName(*d.info.Destination)
 	return true
 }
 

@@ -12,18 +12,22 @@ import (
 
 // durableState is the state of a demand whose subscription is durable. DESIGN.md describes its life cycle.
 type durableState struct {
-	exists   bool // the source broker stores the subscription
-	restored bool // the subscription is from an earlier connection
-	warned   bool // a dead letter has been logged
+	exists     bool   // the source broker stores the subscription
+	restored   bool   // the subscription is from an earlier connection
+	warned     bool   // a dead letter has been logged
+	unproven   uint64 // skipped messages that the subscription may have owed; see countUnproven
+	subscribed string // topics for which the target has had a durable subscriber during this connection; see checkSubscriber
 
 	// Constant from the restoration on.
-	created    scope // from the name
-	superseded bool  // a new subscription would have another cluster or scope, so this one is replaced once it is empty
-	adopted    bool  // the mark is that of the target's predecessor
-	relisted   bool  // the connector's lists for the topic have changed
-	unlisted   bool  // the connector would not create the subscription, so each message is checked
-	excluded   bool  // no message of the subscription may be forwarded
-	misnamed   bool  // the name is that of another topic's subscription, so no consumer joins
+	scopes     []scope // from the names of the subscription and of its witnesses
+	unscoped   bool    // the earlier lists and messageTTL are unknown
+	checked    bool    // each message needs a subscriber; see checkSubscriber
+	superseded bool    // a new subscription would have another cluster or scope, so this one is replaced once it is empty
+	adopted    bool    // the mark is that of the target's predecessor
+	relisted   bool    // the connector's lists for the topic have changed
+	unlisted   bool    // the connector would not create the subscription, so each message is checked
+	excluded   bool    // no message of the subscription may be forwarded
+	misnamed   bool    // the name is that of another topic's subscription, so no consumer joins
 
 	// Computed by review.
 	stale   bool             // review must run before the fields below are used
@@ -85,18 +89,21 @@ func (t *table) forced(dest wire.Destination) bool {
 
 // restore adds the demand for a subscription that the source broker already stores. The demand keeps the stored topic,
 // selector and noLocal, because a broker discards the backlog of a subscription that is opened with other values.
-// It returns nil if the table already has the subscription.
-func (t *table) restore(s *wire.ConsumerInfo) *demand {
+// It returns nil if the table already has the subscription, or if that is a witness.
+func (t *table) restore(s *wire.ConsumerInfo, witnessed ...scope) *demand {
 	if slices.ContainsFunc(t.byName[*s.Destination], func(d *demand) bool { return d.info.SubscriptionName == s.SubscriptionName }) {
 		return nil
 	}
 	d := t.insert(wire.ConsumerInfo{Destination: s.Destination, SubscriptionName: s.SubscriptionName, Selector: s.Selector, NoLocal: s.NoLocal})
-	d.exists, d.restored = true, true
+	if d.exists, d.restored = true, true; isWitness(s) {
+		return nil
+	}
 	d.misnamed = !strings.HasSuffix(s.SubscriptionName, "_"+s.Destination.Name)
 	stored, current := markOf(s.SubscriptionName, s.Destination.Name), t.markOfNew(*s.Destination)
-	d.created, d.adopted = stored.scope, current.otherCluster(stored)
-	d.superseded = d.adopted || t.scoped && stored.scope != current.scope
-	d.relisted = t.scoped && stored.scope != scope{} && stored.lists != current.lists
+	d.scopes, d.adopted = append([]scope{stored.scope}, witnessed...), current.otherCluster(stored)
+	d.superseded = d.adopted || t.scoped && d.anyScope(func(s scope) bool { return s != current.scope })
+	d.relisted = t.scoped && d.anyScope(func(s scope) bool { return s != scope{} && s.lists != current.lists })
+	d.unscoped = !t.scoped || stored.scope == scope{} && hasWildcardChar(s.Destination.Name)
 	d.replaced = d.misnamed
 	return d
 }
@@ -210,6 +217,10 @@ func (t *table) invalidate(d *demand) {
 // subscribers became known: a topic has a subscription if a subscriber asks for exactly that topic and no wider
 // subscription serves it.
 func (t *table) review(d *demand) {
+	if isWitness(&d.info) {
+		t.reviewWitness(d)
+		return
+	}
 	exact, connected := false, false
 	var paths [][]*wire.BrokerID
 	for p := range d.allMembers() {
@@ -227,6 +238,11 @@ func (t *table) review(d *demand) {
 		d.adopted && !t.passive && !d.unlisted && !d.replaced && !d.wanted() && !t.covered(d)
 	if d.needed {
 		d.probing, d.replaced, d.drained = false, false, false
+	}
+	for _, w := range t.byName[*d.info.Destination] {
+		if isWitness(&w.info) {
+			t.invalidate(w)
+		}
 	}
 	covers, masks := exact && d.exists, exact && !d.exists && d.hasDistantSubscriber()
 	if covers != d.covers || masks != d.masks {

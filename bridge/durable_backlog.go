@@ -10,13 +10,16 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A durable subscription owes the target every message within the scope that it was created with. Such a message is
-// forwarded, kept or dead-lettered, even after a change. flow.admit decides, and flow.consume removes the message.
+// A durable subscription owes the target every message within the scopes that it has served. Such a message is forwarded
+// to a subscriber, kept or dead-lettered, even after a change. flow.admit decides, and flow.consume removes the message.
 
 var (
 	errExcluded     = errors.New("the network connector excludes the topic")
 	errTooManyHops  = errors.New("the message exceeds the lowered messageTTL of the network connector")
-	errNoSubscriber = errors.New("the receiving cluster was replaced, and the new one has no durable subscription for the topic")
+	errNoSubscriber = errors.New("the receiving cluster has no durable subscription for the topic: the cluster was restored or replaced, or the subscription was deleted during an outage")
+	errNotForTarget = errors.New("the bridge does not send this message to the target")
+	errRerouted     = errors.New("the rule that routed the message to the subscription has changed, so its topic is unknown")
+	errUninformed   = errors.New("the backlog waits until the bridge can read the durable subscriptions and consumer advisories of the receiving broker")
 	errUndecided    = errors.New("the backlog waits until the other connectors have connected, because one of those may forward its topics to the same broker")
 )
 
@@ -27,12 +30,17 @@ func (f *flow) admit(p *transfer, in *wire.MessageDispatch) (err error) {
 	// The source checks the path for the other subscriptions. A durable one would retain the filtered messages.
 	switch {
 	case isBridgeAdvisory(in.Destination), d.durable() && contains(path, f.toID.Value):
-		return errDuplicate
+		return errNotForTarget
 	case d.durable() && !within(path, f.terms.MessageTTL):
-		if d.superseded && within(path, d.created.messageTTL()) {
+		if d.superseded && d.anyScope(func(s scope) bool { return within(path, s.messageTTL()) }) {
 			p.undelivered = errTooManyHops
+		} else {
+			f.countUnproven(d)
 		}
-		return errDuplicate
+		return errNotForTarget
+	case d.durable() && !isTopic(*in.Destination):
+		p.undelivered = errRerouted
+		return errNotForTarget
 	case d.excluded:
 		err = errUnlistedTopic
 	case d.unlisted:
@@ -41,24 +49,57 @@ func (f *flow) admit(p *transfer, in *wire.MessageDispatch) (err error) {
 	if err == nil {
 		err = f.terms.restrict(in, p.subscribed)
 	}
-	if !d.relisted && !d.adopted {
+	if !d.durable() || errors.Is(err, errUndecided) {
 		return err
 	}
 	for name := range strings.SplitSeq(all, ",") {
-		switch sent := err == nil && slices.Contains(strings.Split(in.Destination.Name, ","), name); {
-		case !sent && f.owes(d, name):
+		switch {
+		case isQuorate(f.from) && !p.subscribesTo(name):
+			p.undelivered = errRerouted
+		case err == nil && (in.Destination.Name == all || slices.Contains(strings.Split(in.Destination.Name, ","), name)):
+			if err := f.checkSubscriber(p, name); err != nil {
+				return err
+			}
+		case isRetried(in.Message) || f.owes(d, name):
 			p.undelivered = errExcluded
-		case sent && d.adopted && !f.targetStores(name):
-			p.undelivered = errNoSubscriber
+		default:
+			f.countUnproven(d)
 		}
 	}
 	return err
 }
 
+// subscribesTo reports whether the topic of a delivery matches its subscription. The source names the sender's destination
+// instead if its current rules do not lead to a wildcard subscription.
+func (p *transfer) subscribesTo(topic string) bool {
+	names := wildcard.SingleTail(p.subscribed.Name)
+	return !hasWildcardChar(names) || wildcard.Reaches(names, topic) ||
+		wildcard.Reaches(strings.ReplaceAll(names, "/", "."), topic) // the source may replace path separators
+}
+
+// isRetried reports whether a message may be a dead letter that an operator has returned to a subscription. Such a
+// message is owed whatever lists the scope has.
+func isRetried(m *wire.Message) bool {
+	return m.MessageID.TextView != "" && m.OriginalDestination == nil && strings.HasPrefix(m.MessageID.Identity(), message.CopyPrefix)
+}
+
+// countUnproven counts a skipped message if no scope shows that it was never owed. It logs the count whenever that has doubled.
+func (f *flow) countUnproven(d *demand) {
+	if !d.unscoped {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if d.unproven++; d.unproven&(d.unproven-1) == 0 {
+		f.near.Logger.Warn("A bridge skips messages outside its lists or messageTTL: if those have changed, a backlog of ActiveMQ or release 0.3 loses these messages",
+			"connector", f.terms.Name, "broker", f.from.Broker().BrokerName, "subscription", d.info.SubscriptionName, "messages", d.unproven)
+	}
+}
+
 // owes reports whether a topic that the connector does not forward may be within the scope of a subscription.
 func (f *flow) owes(d *demand, topic string) bool {
 	return d.relisted && !slices.ContainsFunc(topicNames(f.terms.Excluded), func(pattern string) bool {
-		return wildcard.Covers(pattern, topic) && d.created.excludes(pattern)
+		return wildcard.Covers(pattern, topic) && !d.anyScope(func(s scope) bool { return !s.excludes(pattern) })
 	})
 }
 
@@ -92,18 +133,29 @@ func (f *flow) removeUnlisted(in *wire.MessageDispatch) error {
 	return nil
 }
 
-// targetStores reports whether the target of an outward flow is known to have a durable subscriber of a topic.
-func (f *flow) targetStores(topic string) bool {
+// checkSubscriber sets p.undelivered if the subscriber of a topic has vanished while the flow was disconnected. The target
+// confirms a message even if nothing stores it, and the flow cannot distinguish that unsubscribe from a restore.
+func (f *flow) checkSubscriber(p *transfer, topic string) error {
+	d, t := p.demand, &f.mu.demands
+	if !d.checked {
+		return nil
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, s := range f.mu.demands.subscribers {
-		if wildcard.Includes(s.Destination.Name, topic) && f.mu.demands.reachable(s.BrokerPath) {
-			return true
+	if d.subscribed == p.subscribed.Name || d.subscribed != "" && wildcard.Includes(d.subscribed, topic) {
+		return nil
+	}
+	for _, s := range t.subscribers {
+		if wildcard.Includes(s.Destination.Name, topic) && t.reachable(s.BrokerPath) {
+			d.subscribed = s.Destination.Name
+			return nil
 		}
 	}
-	return f.passive() && slices.ContainsFunc(f.mu.remoteDurables, func(s *wire.ConsumerInfo) bool {
-		return !isBridgeSubscription(s.SubscriptionName) && wildcard.Includes(s.Destination.Name, topic)
-	})
+	if !f.inward && (f.mu.lists == 0 || !f.passive() && !f.mu.informed) {
+		return errUninformed
+	}
+	p.undelivered = errNoSubscriber
+	return nil
 }
 
 // awaitsConnector reports whether a part of a subscription may have moved to a connector that does not collect it yet.

@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -259,4 +260,124 @@ func TestRetroactiveMessageOfANewSubscriptionIsFlagged(t *testing.T) {
 	l.target.receiveFlagged(sub, "earlier", true)
 	l.source.sendNames("t")
 	l.target.receiveFlagged(sub, "t", false)
+}
+
+// The target is full, so the first subscription serves the wider connector until the change is undone.
+func TestOwedMessageOfAnUndoneChange(t *testing.T) {
+	t.Parallel()
+	for name, narrow := range map[string]func(*Terms){
+		"exclusion":  func(t *Terms) { t.Excluded = topics("t.never", "t.b.c") },
+		"messageTTL": func(t *Terms) { t.MessageTTL = 1 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				cfg, p := broker.Config{Name: "target", Limits: broker.Limits{SendTimeout: probeInterval}}, broker.DefaultPolicy()
+				p.QueueMessages = 1
+				cfg.Policies.Entries = []broker.Entry{{Pattern: "t.>", Policy: p}}
+				l.target = startWith(t, cfg, 0)
+				wide := func(t *Terms) { twoHops(t); t.Excluded, t.Prefetch = topics("t.never"), 1 }
+				first, sub := start(t, "first"), l.target.resume("ann", "t.>")
+				l.up(wide, narrow)
+				first.connect(l.source, twoHops)
+				first.awaitBridgeTopics("t.>")
+				old := l.source.durables()[0]
+				l.outage("t.a", numbers(1, 2), wide)
+				l.owner().awaitTrouble("is Full")
+				first.sendNames("t.b.c")
+				l.source.sendNames("t.never")
+				l.source.awaitPending(old.Client, 3)
+				l.down()
+				l.target.receive(sub, "1")
+				l.up(wide, narrow)
+				l.target.receive(sub, "2")
+				l.source.expectDeadLetters(old, "t.b.c")
+
+				l.source.awaitBridgeTopics("t.>")
+				first.sendNames("t.b.c")
+				l.outage("t.a", numbers(3, 3), wide, narrow)
+				l.target.receive(sub, "3")
+				l.source.expectDeadLetters(old)
+			})
+		})
+	}
+}
+
+// A restore of the target looks like an unsubscribe during an outage.
+func TestOwedBacklogOfAVanishedSubscriber(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"NC", "renamed"} {
+		t.Run(name, func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				l.target.subscribe("ann", "t.>", wire.ConsumerInfo{})
+				l.up()
+				l.source.awaitBridgeTopics("t.>")
+				l.down()
+				old := l.source.durables()[0]
+				l.target.unsubscribe("ann", "ann")
+				l.target.subscribe("bob", "t.b,u", wire.ConsumerInfo{})
+				l.source.sendNames("t.a", "t.b", "t.c")
+				l.up(func(t *Terms) { t.Name = name })
+				l.target.awaitPending("bob", 1)
+				l.source.expectDeadLetters(old, "t.a", "t.c")
+			})
+		})
+	}
+}
+
+func TestObservedUnsubscribeLeavesNoDeadLetters(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+		l.up()
+		l.source.awaitBridgeTopics("t")
+		l.outage("t", numbers(1, 5), func(t *Terms) { t.DynamicOnly = true }) // the backlog is not read
+		l.target.consume(l.target.client(), client.Spec{Destination: "/queue/q"})
+		l.source.awaitConsumers("queue://q", 1)
+		old := l.source.durables()[0]
+		l.target.unsubscribe("ann", "ann")
+		l.source.expectDeadLetters(old)
+	})
+}
+
+func TestUnrecordedOmissionsAreLogged(t *testing.T) {
+	t.Parallel()
+	l := link{start(t, "source"), start(t, "target"), true}
+	l.source.cluster.Store(new("")) // as in 0.3
+	sub := l.target.resume("ann", "t.>")
+	l.target.resume("bob", "u")
+	l.up()
+	l.source.awaitBridgeTopics("t.>", "u")
+	l.down()
+	var log strings.Builder
+	l.target.network.near.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	l.source.sendNames("t.b", "t.b", "t.a")
+	l.up(func(t *Terms) { t.Excluded = topics("t.b", "u") })
+	l.target.receive(sub, "t.a")
+	l.target.await("the deletion", func() bool { return !l.target.anyDemand(func(d *demand) bool { return d.excluded }) })
+	l.down()
+	for _, want := range []string{"messages=2", "topic=u"} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("the log lacks %s:\n%s", want, &log)
+		}
+	}
+}
+
+// The source derives the topic of a routed message from its current rules.
+func TestOwedMessageOfARemovedRoute(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		to := []broker.Forward{{Destination: topics("t.a")[0]}}
+		l.source = startWith(t, broker.Config{Name: "source", Virtual: broker.Virtual{Composites: []broker.Composite{
+			{Destination: topics("x")[0], Forward: to}, {Destination: queue("q"), Forward: to}}}}, 0)
+		sub := l.target.resume("ann", "t.>")
+		l.up()
+		l.source.awaitBridgeTopics("t.>")
+		l.down()
+		l.source.send(l.source.client(), "/queue/q", "q")
+		l.source.sendNames("x", "t.b")
+		if err := l.source.Broker.Reload(broker.Rules{}); err != nil {
+			t.Fatal(err)
+		}
+		l.up()
+		l.target.receive(sub, "t.b")
+		l.source.expectDeadLetters(Durable{}, "q", "x")
+	})
 }

@@ -144,6 +144,10 @@ func (f *flow) delete(d *demand) {
 			d.delay = nextDelay(d.delay)
 		} else {
 			d.exists, d.restored = false, false
+			if topic := destination(d.info.Destination); d.unlisted || d.relisted && f.terms.omissions(topic) != "" {
+				f.near.Logger.Warn("A changed bridge collects only the topics that its lists permit: remote subscribers miss the others unless another connector has subscribed",
+					"connector", f.terms.Name, "broker", f.to.Broker().BrokerName, "topic", topic.Name)
+			}
 		}
 		f.mu.demands.invalidate(d)
 		f.applyChanges()

@@ -216,7 +216,7 @@ func (b *Bridge) collects(inward bool, topics []message.Destination) bool {
 	for s, info := range t.subscribers { // with dynamicOnly, an offline subscriber gets no new subscription
 		for dest := range t.destinations(info) {
 			served := slices.ContainsFunc(t.covering(dest), func(d *demand) bool { return d.durables[s].info != nil })
-			if f.terms.DynamicOnly && isListed(info) && !served && t.reachable(info.BrokerPath) && overlaps(dest.Name) {
+			if f.terms.DynamicOnly && !t.passive && isListed(info) && !served && t.reachable(info.BrokerPath) && overlaps(dest.Name) {
 				return false
 			}
 		}

@@ -56,6 +56,39 @@ func (s scope) messageTTL() int {
 	return 1
 }
 
+func (d *demand) anyScope(test func(scope) bool) bool { return slices.ContainsFunc(d.scopes, test) }
+
+// witnessSelector identifies a witness: an empty subscription whose name adds a scope to the other subscriptions of its
+// topic. Those cannot be renamed, and they serve a changed connector until their backlog is forwarded.
+const witnessSelector = "'scope' = 'witness'"
+
+func isWitness(s *wire.ConsumerInfo) bool {
+	return s.SubscriptionName != "" && s.Selector == witnessSelector
+}
+
+// recordScope adds a witness if the connector may forward more of a restored subscription than its scopes say.
+func (t *table) recordScope(d *demand) {
+	dest := d.info.Destination
+	current := t.markOfNew(*dest).scope
+	recorded := d.anyScope(func(s scope) bool {
+		ttl := s.messageTTL()
+		return (s.lists == "" || s.lists == current.lists) && (ttl < 0 || 0 <= t.terms.MessageTTL && t.terms.MessageTTL <= ttl)
+	})
+	if t.scoped && !recorded {
+		t.insert(wire.ConsumerInfo{Destination: dest, SubscriptionName: t.randomName(*dest), Selector: witnessSelector})
+	}
+}
+
+// reviewWitness keeps a witness until the superseded subscriptions of its topic are deleted.
+func (t *table) reviewWitness(w *demand) {
+	w.stale, w.needed = false, false
+	for _, d := range t.byName[*w.info.Destination] {
+		if d.superseded && d.exists {
+			w.needed, w.path = true, d.path
+		}
+	}
+}
+
 // markFor returns the mark of a flow's target. The subscriptions of a bridge to ActiveMQ or release 0.3 have none: without
 // a list, a flow finds its backlog only by the usual name.
 func (b *Bridge) markFor(remote *wire.BrokerInfo, inward bool) mark {

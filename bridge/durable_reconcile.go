@@ -28,30 +28,44 @@ func (f *flow) reconcile() {
 			t.static(i, d)
 		}
 	}
-	switch {
-	case f.passive():
-		t.markComplete()
-	case targetKnown:
+	if targetKnown {
 		t.list(target, f.from.Broker().BrokerName)
+	} else if f.passive() {
+		t.markComplete()
 	}
 	f.applyChanges()
 }
 
 // restore adds a demand for each subscription that the flow owns at the source broker. mu is held.
 func (f *flow) restore(stored []*wire.ConsumerInfo) {
+	t, witnessed := &f.mu.demands, map[wire.Destination][]scope{}
+	var own []*wire.ConsumerInfo
 	for _, s := range stored {
-		if s.ClientID != f.fromClient || !isBridgeSubscription(s.SubscriptionName) || f.mu.demands.target.differs(markOf(s.SubscriptionName, s.Destination.Name)) {
+		if s.ClientID != f.fromClient || !isBridgeSubscription(s.SubscriptionName) {
 			continue
 		}
-		d, topic := f.mu.demands.restore(s), destination(s.Destination)
+		if m := markOf(s.SubscriptionName, s.Destination.Name); !t.target.differs(m) {
+			if own = append(own, s); isWitness(s) {
+				witnessed[*s.Destination] = append(witnessed[*s.Destination], m.scope)
+			}
+		}
+	}
+	for _, s := range own {
+		d, topic := t.restore(s, witnessed[*s.Destination]...), destination(s.Destination)
 		switch {
 		case d == nil:
+			continue
 		case !f.terms.forwards(topic, f.inward):
 			_, others := f.connectors(func(t *Terms) bool { return t.forwardsPartOf(topic, f.inward) })
 			d.relisted, d.unlisted, d.excluded = true, true, f.terms.excludes(topic) || len(others) == 0
 			d.replaced = d.replaced || d.excluded
-		case f.mu.demands.forced(*s.Destination):
+		case t.forced(*s.Destination):
 			f.awaitConsumers(d)
+		}
+		// The list of a remote ActiveMQ or 0.3 can be incomplete, and forceDurable needs no durable subscriber.
+		d.checked = d.adopted || (f.inward || t.target.cluster != "") && !t.forced(*s.Destination)
+		if !f.drains && !d.replaced {
+			t.recordScope(d)
 		}
 	}
 }

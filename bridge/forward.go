@@ -80,7 +80,7 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 		err = f.transmit(via, p, in)
 	}
 	switch {
-	case errors.Is(err, errDuplicate), errors.Is(err, errUnlistedTopic):
+	case errors.Is(err, errDuplicate), errors.Is(err, errNotForTarget), errors.Is(err, errUnlistedTopic):
 		p.skipped = true
 		p.settle(nil)
 	case err != nil:
@@ -234,7 +234,7 @@ func (f *flow) settled(p *transfer, err error) {
 	case err == nil:
 		if p.undelivered != nil && !d.warned {
 			d.warned = true
-			f.near.Logger.Warn("A bridge has changed: pending messages that it cannot deliver go to the dead letter queue",
+			f.near.Logger.Warn("A bridge or its target has changed: pending messages that it cannot deliver go to the dead letter queue",
 				"connector", f.terms.Name, "broker", f.from.Broker().BrokerName, "subscription", d.info.SubscriptionName, "error", p.undelivered)
 		}
 		f.consume(p)
@@ -252,7 +252,7 @@ func (f *flow) settled(p *transfer, err error) {
 		f.reportProblemLocked(destination(p.dest).String() + ": " + err.Error())
 		p.skipped = true
 		f.consume(p)
-	case errors.Is(err, errUnlistedQueue), errors.Is(err, errUndecided):
+	case errors.Is(err, errUnlistedQueue), errors.Is(err, errUndecided), errors.Is(err, errUninformed):
 		f.pause(d, err)
 	default:
 		if _, refused := err.(*peer.Refused); !refused { // a connection other than f.to has failed; its error may wrap a refusal

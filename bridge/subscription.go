@@ -257,7 +257,7 @@ func (f *flow) onSubscribed(d *demand, err error) {
 	if d.phase = open; err != nil {
 		d.phase = closed
 		delete(f.mu.byNumber, d.number)
-		if d.durable() && !d.exists && f.mu.restored && isQuorate(f.from) && f.mu.demands.rename(d) {
+		if d.durable() && !d.exists && !isWitness(&d.info) && f.mu.restored && isQuorate(f.from) && f.mu.demands.rename(d) {
 			f.mu.demands.touch(d)
 			f.applyChanges()
 			return
