@@ -381,3 +381,18 @@ func TestOwedMessageOfARemovedRoute(t *testing.T) {
 		l.source.expectDeadLetters(Durable{}, "q", "x")
 	})
 }
+
+func TestOversizedRetroactiveBufferBlocksNoBridge(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
+		p.AlwaysRetroactive, p.Recovery, p.RecoverySize, p.QueueMessages = true, broker.RecoverCount, 3, 2
+		cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+		l.source = startWith(t, cfg, 0)
+		sub := l.target.resume("ann", "t")
+		l.outage("t", numbers(1, 3))
+		l.target.receive(sub, "1", "2")
+		l.source.awaitPending(l.source.durables()[0].Client, 0)
+		l.source.sendNames("t")
+		l.target.receive(sub, "t")
+	})
+}
