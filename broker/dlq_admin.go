@@ -357,7 +357,8 @@ func (b *mailbox) isOriginOf(letter *message.Message) bool {
 }
 
 // subscriptionNamed returns the durable subscription from which a message was dead-lettered. It
-// returns nil if the message names none, or if the subscription no longer exists or is not confirmed yet.
+// returns nil if the message names none, or if the subscription no longer exists or is not confirmed yet. The
+// subscription of a bridge can have a successor.
 func (r *master) subscriptionNamed(m *message.Message) *mailbox {
 	v, _ := m.Property(propSubscription)
 	name, ok := v.(string)
@@ -367,7 +368,11 @@ func (r *master) subscriptionNamed(m *message.Message) *mailbox {
 	reg := &r.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	if b := reg.subs[subscriberOf(name)]; b != nil && b.isOriginOf(m) && !slices.Contains(reg.backfilling, b) {
+	b := reg.subs[subscriberOf(name)]
+	if b == nil {
+		b = reg.bridgeSuccessor(subscriberOf(name), m)
+	}
+	if b != nil && b.isOriginOf(m) && !b.exceedsBridgeTTL(m) && !slices.Contains(reg.backfilling, b) {
 		return b
 	}
 	return nil

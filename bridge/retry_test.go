@@ -1,0 +1,40 @@
+package bridge
+
+import (
+	"slices"
+	"testing"
+)
+
+func (s *testBroker) awaitReplacement(old Durable) Durable {
+	s.t.Helper()
+	s.await("the replacement", func() bool { all := s.durables(); return len(all) == 1 && !slices.Contains(all, old) })
+	return s.durables()[0]
+}
+
+func (s *testBroker) retry(want int) {
+	s.t.Helper()
+	if n, err := s.Broker.Retry(s.ctx(), "ActiveMQ.DLQ"); n != want || err != nil {
+		s.t.Fatalf("retried %d, want %d: %v", n, want, err)
+	}
+}
+
+func TestRetryAfterAReplacement(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		first, sub := start(t, "first"), l.target.resume("ann", "t.>")
+		l.up(twoHops)
+		first.connect(l.source, twoHops)
+		first.awaitBridgeTopics("t.>")
+		l.down()
+		old := l.source.durables()[0]
+		first.send(first.client(), "/topic/t.a", "distant")
+		l.source.awaitPending(old.Client, 1)
+		l.outage("t.b", []string{"excluded"}, func(t *Terms) { t.Excluded = topics("t.b") })
+		old = l.source.awaitReplacement(old)
+		l.source.retry(1) // the excluded message is dead-lettered again
+		l.source.awaitPending(old.Client, 0)
+		l.outage("t.a", nil, func(t *Terms) { t.MessageTTL = 3 })
+		l.source.awaitReplacement(old)
+		l.source.retry(2)
+		l.target.receive(sub, "distant", "excluded")
+	})
+}

@@ -1,0 +1,48 @@
+package broker
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/message"
+)
+
+// bridgeMark matches the name of a bridge's subscription that has a mark; see bridge/durable_mark.go. The groups are the
+// target's cluster, its addresses and messageTTL.
+var bridgeMark = regexp.MustCompile(`^` + bridgePrefix + `.*?(?:_@([0-9a-f]{8})([0-9a-f]{8})?(?:_@h(-?[0-9]+))?|_@h(-?[0-9]+))`)
+
+// bridgeSuccessor returns the subscription that forwards a dead letter of a bridge's deleted subscription, or nil. Only
+// a bridge that marks its names dead-letters an excluded message again. mu is held.
+func (d *registry) bridgeSuccessor(old subscriber, letter *message.Message) *mailbox {
+	if !strings.HasPrefix(old.name, bridgePrefix) || !onlyTopics(letter.Original) {
+		return nil
+	}
+	was, topics := bridgeMark.FindStringSubmatch(old.name), strings.Split(letter.Original.Name, ",")
+	var found *mailbox
+	for _, b := range d.clients[old.client] {
+		is := bridgeMark.FindStringSubmatch(b.durable.Name)
+		switch {
+		case is == nil, b.removed.Load(), b.durable.Selector != "":
+		case was != nil && was[1] != "" && was[1] != is[1] && (was[2] == "" || was[2] != is[2]): // another cluster with the same name
+		case slices.ContainsFunc(topics, func(t string) bool { return !wildcard.Includes(b.durable.Topic, t) }):
+		case found != nil && bridgeMark.FindStringSubmatch(found.durable.Name)[1] != is[1]:
+			return nil // the cluster is ambiguous
+		case found == nil || b.id > found.id: // the bridge may be about to delete the older one
+			found = b
+		}
+	}
+	return found
+}
+
+// exceedsBridgeTTL reports whether the bridge of a subscription would skip a message because of its hops.
+func (b *mailbox) exceedsBridgeTTL(m *message.Message) bool {
+	mark, path := bridgeMark.FindStringSubmatch(b.durable.Name), textProperty(m, message.BrokerPath)
+	if mark == nil || path == "" {
+		return false
+	}
+	ttl, err := strconv.Atoi(mark[3] + mark[4])
+	return err != nil || 0 <= ttl && ttl <= strings.Count(path, ",")+1 // a name without a number stands for one hop
+}
