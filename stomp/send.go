@@ -208,11 +208,11 @@ func parseProducer(f *frame.Frame) (broker.Producer, error) {
 	if len(p.ID) > broker.MaxDuplicateID {
 		return p, protocolErrorf(badHeader, "The header %s has %d bytes, at most %d are allowed.", frame.HeaderDuplicate, len(p.ID), broker.MaxDuplicateID)
 	}
-	name, ok := f.Get(frame.HeaderProducer)
-	if !ok {
+	name, named := f.Get(frame.HeaderProducer)
+	v, numbered := f.Get(frame.HeaderSequence)
+	if !named && !numbered {
 		return p, nil
 	}
-	v := f.Value(frame.HeaderSequence)
 	n, err := strconv.ParseUint(v, 10, 64)
 	if err != nil || n == 0 || name == "" || len(name) > 256 {
 		return broker.Producer{}, protocolErrorf(badHeader, "The headers %s (a name of at most 256 bytes) and %s (a positive number) must be set together, but were %.40q and %.40q.",

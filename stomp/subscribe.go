@@ -110,16 +110,18 @@ func (s *session) parseSubscribe(f *frame.Frame) (*subscription, broker.Spec, er
 	sub.number = s.nextSub
 	spec.ID = s.id + ":-1:" + strconv.FormatUint(sub.number, 10)
 	spec.Destination, spec.Selector = d, withStringConversion(f.Value("selector"))
-	s.readOptions(&subscribeOptions{f: f, query: options}, &spec)
+	if err := readOptions(&subscribeOptions{f: f, query: options}, &spec); err != nil {
+		return nil, spec, err
+	}
 	sub.durable = spec.DurableName
 	return sub, spec, s.checkSubscription(sub, &spec)
 }
 
 // readOptions reads the activemq.* headers and consumer.* options. Options that the broker does not
 // need, such as dispatchAsync, are ignored.
-func (s *session) readOptions(o *subscribeOptions, spec *broker.Spec) {
-	spec.Browser = o.flag("browser")
-	spec.Prefetch = o.number("prefetchSize", 1, 1<<20) // at least 1, because STOMP cannot pull messages
+func readOptions(o *subscribeOptions, spec *broker.Spec) (err error) {
+	spec.Browser, err = parseBool(frame.Header{Name: "browser", Value: o.text("browser")}) // a browser that is taken for a consumer empties the queue
+	spec.Prefetch = o.number("prefetchSize", 1, 1<<20)                                     // at least 1, because STOMP cannot pull messages
 	spec.DurableName = o.text("subscriptionName", "subcriptionName", "durable-subscription-name")
 	spec.NoLocal = o.flag("noLocal")
 	spec.Exclusive = o.flag("exclusive")
@@ -130,6 +132,7 @@ func (s *session) readOptions(o *subscribeOptions, spec *broker.Spec) {
 	if s := o.text("selector"); s != "" && spec.Selector == "" {
 		spec.Selector = withStringConversion(s)
 	}
+	return err
 }
 
 // withStringConversion makes a selector convert strings to numbers in comparisons, because all

@@ -1,6 +1,9 @@
 package frame
 
-import "strconv"
+import (
+	"bytes"
+	"strconv"
+)
 
 // Open appends the command line of a frame. The caller then appends the headers and calls Close.
 func Open(b []byte, command string) []byte { return append(append(b, command...), '\n') }
@@ -48,17 +51,8 @@ func (f *Frame) Append(b []byte, v Version) []byte {
 			b = v.AppendHeader(b, h.Name, h.Value)
 		}
 	}
-	if f.Counted || hasNUL(f.Body) {
+	if f.Counted || bytes.IndexByte(f.Body, 0) >= 0 {
 		b = v.AppendInt(b, "content-length", int64(len(f.Body)))
 	}
 	return Close(b, f.Body)
-}
-
-func hasNUL(b []byte) bool {
-	for _, c := range b {
-		if c == 0 {
-			return true
-		}
-	}
-	return false
 }
