@@ -41,7 +41,7 @@ func (c *connection) loadSession() (*storedSession, error) {
 	wanted := map[string]session.Subscription{}
 	found := map[string]bool{}
 	for _, s := range old.subs {
-		if s.extra = found[s.filter] || strings.HasPrefix(s.filter, sharePrefix); s.extra {
+		if s.extra = found[s.filter] || strings.HasPrefix(s.filter, sharePrefix) || c.strategy.bypasses(s); s.extra {
 			s.filter += splitSuffix
 		}
 		s.currentQoS, s.exists, found[s.filter] = s.qos, true, true

@@ -57,3 +57,33 @@ func TestSharedSubscriptionKeepsItsBacklogAcrossStrategies(t *testing.T) {
 		})
 	}
 }
+
+func TestSessionFollowsItsConnectorToVirtualTopics(t *testing.T) {
+	for _, filter := range []string{"t", "+", "#"} {
+		inCluster(t, filter, broker.Config{NoAdvisories: true}, func(c *cluster) {
+			device := c.login(c.a, "device", keepSession)
+			device.subscribe(1, filter)
+			for range 2 {
+				device.Close()
+				synctest.Wait()
+				c.login(c.a, "publisher").publish("t", "backlog")
+				c.virtual = true
+				device = c.login(c.a, "device", keepSession)
+				device.receive("t", "backlog")
+				device.subscribe(1, filter)
+				c.login(c.a, "publisher").publish("t", "later")
+				device.receive("t", "later")
+				synctest.Wait()
+				device.sync() // a second copy would come first
+			}
+			device.send(&wire.Unsubscribe{ID: 1, Filters: []string{filter}})
+			want[*wire.Suback](device)
+			device.Close()
+			synctest.Wait()
+			device = c.login(c.a, "device", keepSession)
+			c.login(c.a, "publisher").publish("t", "unwanted")
+			synctest.Wait()
+			device.sync()
+		})
+	}
+}

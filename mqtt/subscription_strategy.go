@@ -3,6 +3,7 @@ package mqtt
 import (
 	"strings"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -67,6 +68,16 @@ func (s strategy) target(client, filter string, qos byte, persistent bool) targe
 		return target{from: message.Destination{Kind: message.Topic, Name: converted}, durable: own}
 	}
 	return target{from: message.Destination{Kind: message.Queue, Name: queuePrefix(client) + qosNames[qos] + "." + virtualTopicPrefix + converted}}
+}
+
+// bypasses reports whether sub is a durable subscription of the default strategy that misses the messages of
+// this strategy. The session then needs a queue too.
+func (s strategy) bypasses(sub *subscription) bool {
+	if !s.virtual || sub.durable == "" || strings.HasSuffix(sub.filter, splitSuffix) {
+		return false
+	}
+	name := brokerName(sub.filter)
+	return !strings.HasPrefix(name, virtualTopicPrefix) && !wildcard.Covers(sub.from.Name, virtualTopicPrefix+name)
 }
 
 // queuePrefix returns the name prefix of the queues that back a client's subscriptions to virtual

@@ -28,7 +28,7 @@ type outbound struct {
 	unrecorded      bool       // see recordSent; only the writer uses it after start
 	firstSend       bool       // recordSent has stored the note, so the client has not seen the message before
 	logged          bool       // the release is committed to the log, so a PUBREL may be sent
-	pendingRetained bool       // see retained_pending.go
+	pendingRetained bool       // see retained.go
 	released        bool       // PUBREC has arrived, so a PUBREL is due [MQTT-4.3.3-5]
 	maybeQueued     bool       // an earlier connection released the message, but it may still be in its queue
 	completed       bool       // PUBCOMP has arrived
