@@ -348,3 +348,86 @@ func describe(d *client.Delivery) string {
 	slices.Sort(lines)
 	return strings.Join(lines, "") + string(d.Body)
 }
+
+func TestDeleteKeepsOtherQueues(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		const drill = "/queue/" + frame.DrillQueues + "x"
+		u.send("/queue/q,"+drill, "a")
+		for _, name := range []string{"/queue/q", drill + ",/queue/q", "/queue/" + frame.DrillQueues + ">"} {
+			var refused *client.ServerError
+			if err := u.subscribe(client.Spec{Destination: name}).Delete(u.ctx); !errors.As(err, &refused) {
+				t.Errorf("Delete of %s returns %v", name, err)
+			}
+		}
+		for _, name := range []string{"/queue/q", drill} {
+			u.send(name, "b")
+			u.receive(u.subscribe(client.Spec{Destination: name}), "a?", "b")
+		}
+	})
+}
+
+// The messages of an ended subscription are back in their queue, the unread ones without the redelivered flag.
+func TestEndedSubscriptionHoldsNoMessages(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		u.send("/queue/q", "a", "b", "c")
+		s := u.subscribe(client.Spec{Destination: "/queue/q", Prefetch: 2})
+		held := u.receive(s, "a")[0]
+		u.receive(u.subscribe(client.Spec{Destination: "/queue/q"}), "c") // b has arrived too
+		u.must(s.Unsubscribe(u.ctx))
+		if d, err := s.Receive(u.ctx); !errors.Is(err, client.ErrUnsubscribed) {
+			t.Errorf("Receive returns %v, %v", d, err)
+		}
+		if err := held.Ack(u.ctx); !errors.Is(err, client.ErrUnsubscribed) {
+			t.Errorf("Ack returns %v", err)
+		}
+	})
+}
+
+// A header that protects messages has the same spellings with both protocols.
+func TestHeaderSpellings(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		send := func(h frame.Header) error {
+			return u.Send(u.ctx, &client.Message{Destination: "/queue/q", Headers: []frame.Header{h}, Body: []byte("a")})
+		}
+		s := u.subscribe(client.Spec{Destination: "/queue/q"})
+		for _, h := range []frame.Header{{Name: "persistent", Value: "True"}, {Name: "persistent", Value: "1"}, {Name: "JMSDeliveryMode", Value: "PERSISTENT"}} {
+			if u.must(send(h)); u.receive(s, "a")[0].Header("persistent") != "true" {
+				t.Errorf("a message with %v is not persistent", h)
+			}
+		}
+		if send(frame.Header{Name: "persistent", Value: "always"}) == nil {
+			t.Error("an invalid value was accepted")
+		}
+		for _, spec := range []client.Spec{
+			{Destination: "/queue/browsed", Headers: []frame.Header{{Name: "browser", Value: "True"}}},
+			{Destination: "/topic/t", Headers: []frame.Header{{Name: "durable-subscription-name", Value: "d"}}},
+		} {
+			u.must(u.subscribe(spec).Unsubscribe(u.ctx))
+			u.send(spec.Destination, "kept")
+			s := u.subscribe(spec)
+			u.send(spec.Destination, "later")
+			u.must(u.receive(s, "kept")[0].Ack(u.ctx))
+			u.must(s.Unsubscribe(u.ctx))
+		}
+		u.receive(u.subscribe(client.Spec{Destination: "/queue/browsed"}), "kept")
+	})
+}
+
+func TestLargeHeadersArriveOverSTOMP(t *testing.T) {
+	h := open(t)
+	m := &client.Message{Destination: "/queue/q", Body: []byte("a"), Headers: []frame.Header{{Name: "trace", Value: strings.Repeat(":", 60_000)}}}
+	for i := range 1000 {
+		m.Headers = append(m.Headers, frame.Header{Name: fmt.Sprint("p", i), Value: "v"})
+	}
+	u := h.dial(t, "tcp", client.Options{})
+	u.must(u.Send(u.ctx, m))
+	ctx, lost := context.WithCancel(u.ctx)
+	defer lost()
+	u = h.dial(t, "stomp", client.Options{Changed: func(e client.Event) {
+		if e.Err != nil {
+			lost()
+		}
+	}})
+	u.ctx = ctx
+	u.receive(u.subscribe(client.Spec{Destination: "/queue/q"}), "a")
+}

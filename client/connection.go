@@ -107,11 +107,16 @@ func (l *connection) fail(err error) {
 
 // write queues a packet. The queue needs no limit of its own, because the send window and the
 // prefetch of the subscriptions bound its size. An error means that the packet cannot be encoded
-// for this broker.
+// for this broker, or is a late settlement.
 func (l *connection) write(p packet) error {
 	l.mu.Lock()
 	var err error
-	l.mu.buf, err = l.codec.append(l.mu.buf, p)
+	if s, ok := p.(settlement); ok {
+		p, err = s.packet, s.sub.endError()
+	}
+	if err == nil {
+		l.mu.buf, err = l.codec.append(l.mu.buf, p)
+	}
 	l.mu.Unlock()
 	select {
 	case l.wake <- struct{}{}:
@@ -244,6 +249,9 @@ func (l *connection) disconnect() {
 	l.c.mu.Lock()
 	subs := slices.Clone(l.c.mu.subs)
 	l.c.mu.Unlock()
+	for _, s := range subs {
+		s.end(ErrClosed)
+	}
 	r := l.c.nextReceipt()
 	l.request(r, l.c.protocol.disconnect(subs, r), func(err error) {
 		if err == nil {

@@ -1,9 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -104,8 +106,10 @@ func (p *openwire) setHeaders(w *wire.Message, headers []frame.Header) error {
 	for _, h := range headers {
 		var err error
 		switch h.Name {
-		case "persistent":
-			w.Persistent = w.Persistent || h.Value == "true"
+		case "persistent", "JMSDeliveryMode":
+			var on bool
+			on, err = boolean(h)
+			w.Persistent = w.Persistent || on
 		case "priority":
 			var n int64
 			n, err = number(h, 0, 255)
@@ -140,6 +144,19 @@ func (p *openwire) setHeaders(w *wire.Message, headers []frame.Header) error {
 	var err error
 	w.Properties, err = wire.AppendMap(nil, properties)
 	return err
+}
+
+// boolean accepts the same spellings as the STOMP server.
+func boolean(h frame.Header) (bool, error) {
+	on, off := []string{"true", "yes", "1"}, []string{"false", "no", "0", ""}
+	if h.Name == "JMSDeliveryMode" {
+		on, off = []string{"persistent", "2"}, []string{"non_persistent", "1"}
+	}
+	v := strings.ToLower(strings.TrimSpace(h.Value))
+	if !slices.Contains(on, v) && !slices.Contains(off, v) {
+		return false, fmt.Errorf("%.40q is neither %s nor %s", h.Value, on[0], off[0])
+	}
+	return slices.Contains(on, v), nil
 }
 
 func number(h frame.Header, lo, hi int64) (int64, error) {
@@ -239,11 +256,15 @@ func (p *openwire) consumerInfo(spec *Spec) (*wire.ConsumerInfo, error) {
 		return nil, fmt.Errorf("options of destination %q: %w", spec.Destination, err)
 	}
 	o := options{headers: spec.Headers, query: values}
-	info := &wire.ConsumerInfo{Destination: to, DispatchAsync: true, Browser: spec.Browse || o.flag("browser"), Selector: spec.Selector, SubscriptionName: spec.Durable,
+	browser, err := boolean(frame.Header{Value: o.text("browser")})
+	if err != nil {
+		return nil, fmt.Errorf("option browser of a subscription: %w", err)
+	}
+	info := &wire.ConsumerInfo{Destination: to, DispatchAsync: true, Browser: spec.Browse || browser, Selector: spec.Selector, SubscriptionName: spec.Durable,
 		NoLocal: o.flag("noLocal"), Exclusive: o.flag("exclusive"), Retroactive: o.flag("retroactive"),
 		Priority: int8(o.number("priority", math.MinInt8, math.MaxInt8)), MaximumPendingMessageLimit: int32(o.number("maximumPendingMessageLimit", 0, math.MaxInt32))}
 	if info.SubscriptionName == "" {
-		info.SubscriptionName = o.text("subscriptionName")
+		info.SubscriptionName = cmp.Or(o.text("subscriptionName"), o.text("subcriptionName"), o.text("durable-subscription-name"))
 	}
 	if info.Selector == "" {
 		info.Selector = o.text("selector")

@@ -3,6 +3,7 @@ package client
 import (
 	"crypto/rand"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -19,6 +20,9 @@ type stomp struct {
 }
 
 func newStomp(o *Options) *stomp { return &stomp{opt: o, producer: rand.Text()} }
+
+// deliveryLimits admit the messages of every protocol. An unreadable message would end each new connection.
+var deliveryLimits = frame.Limits{Command: 1 << 10, Line: 16 << 20, Headers: 1 << 20, Head: 16 << 20, Body: math.MaxInt32}
 
 // login sends CONNECT and reads CONNECTED.
 func (p *stomp) login(l *connection) (codec, error) {
@@ -52,6 +56,7 @@ func (p *stomp) login(l *connection) (codec, error) {
 		return nil, fmt.Errorf("log in: the broker chose STOMP version %q, but this client requires 1.2", v)
 	}
 	r.SetVersion(frame.V12)
+	r.SetLimits(deliveryLimits)
 	return &stompCodec{conn: l, reader: r}, l.heartBeats(answer.Value("heart-beat"))
 }
 

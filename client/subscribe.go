@@ -5,12 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// ErrUnsubscribed is returned by Receive after Unsubscribe or Delete.
+// ErrUnsubscribed is returned by Receive, Ack and Nack after Unsubscribe or Delete.
 var ErrUnsubscribed = errors.New("the subscription has ended")
 
 // A Spec describes a subscription.
@@ -179,7 +180,14 @@ func (s *Subscription) signal() {
 	}
 }
 
-// end makes Receive return err once the inbox is empty.
+// endError returns the error with which the subscription has ended, or nil.
+func (s *Subscription) endError() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.err
+}
+
+// end makes Receive return err. It must precede the request that returns the prefetched messages to the broker.
 func (s *Subscription) end(err error) {
 	s.mu.Lock()
 	if s.mu.err == nil {
@@ -194,7 +202,7 @@ func (s *Subscription) end(err error) {
 func (s *Subscription) Receive(ctx context.Context) (*Delivery, error) {
 	for {
 		s.mu.Lock()
-		for len(s.mu.inbox) > 0 {
+		for s.mu.err == nil && len(s.mu.inbox) > 0 {
 			d := s.mu.inbox[0]
 			s.mu.inbox[0] = nil
 			s.mu.inbox = s.mu.inbox[1:]
@@ -248,13 +256,20 @@ func (s *Subscription) Unsubscribe(ctx context.Context) error {
 }
 
 // Delete ends the subscription and deletes its queue. The queue name must begin with
-// [frame.DrillQueues]. If the queue is not empty or has other consumers, Delete returns a
-// [*ServerError], and the client may lose its connection. After [ErrUnknown] the queue may or may
-// not exist.
+// [frame.DrillQueues]. For any other name, or if the queue has other consumers, Delete returns a
+// [*ServerError], and the client may lose its connection. Over STOMP, the queue must also be empty.
+// After [ErrUnknown] the queue may or may not exist.
 //
 // If the client is disconnected or the subscription has already ended, Delete returns [ErrLost] and
 // does not delete the queue. The subscription ends in every case, so a retry needs a new one.
-func (s *Subscription) Delete(ctx context.Context) error { return s.unsubscribe(ctx, true) }
+func (s *Subscription) Delete(ctx context.Context) error {
+	name, _, _ := strings.Cut(strings.TrimPrefix(s.spec.Destination, "/queue/"), "?")
+	allowed := strings.HasPrefix(name, frame.DrillQueues) && !strings.ContainsAny(name, ",*>") // OpenWire's request deletes any destination
+	if err := s.unsubscribe(ctx, allowed); allowed || err != nil {
+		return err
+	}
+	return &ServerError{Message: fmt.Sprintf("cannot delete %s: it is not a single queue whose name begins with %s", s.spec.Destination, frame.DrillQueues)}
+}
 
 func (s *Subscription) unsubscribe(ctx context.Context, deletes bool) error {
 	l := s.c.dropSubscription(s)
@@ -319,8 +334,15 @@ func (d *Delivery) AckAsync(done func(error)) error {
 	return d.conn.callAsync(d.settlePacket(false), done)
 }
 
+// A settlement is a packet that must precede the end of its subscription. An OpenWire broker would confirm a later
+// one, although the message is back in its queue.
+type settlement struct {
+	sub    *Subscription
+	packet packet
+}
+
 func (d *Delivery) settlePacket(refused bool) func(receipt) packet {
-	return func(r receipt) packet { return d.conn.c.protocol.settle(d, refused, nil, r) }
+	return func(r receipt) packet { return settlement{d.sub, d.conn.c.protocol.settle(d, refused, nil, r)} }
 }
 
 // String returns the message ID and the destination, for use in logs.

@@ -101,3 +101,18 @@ func TestRefusedOnTheNextConnection(t *testing.T) {
 	w = p.accept()
 	end(t, c, w)
 }
+
+// The disconnect request returns the unread messages, so the application must not read one afterwards.
+func TestNoDeliveryWhileClosing(t *testing.T) {
+	c, w := dial(t, listen(t), Options{})
+	s := subscribe(t, c, w)
+	var closing sync.WaitGroup
+	closing.Go(c.disconnect)
+	f := w.expect(frame.Disconnect)
+	w.reply("MESSAGE\nsubscription:1\nack:1\n\n\x00")
+	if d, err := s.Receive(t.Context()); !errors.Is(err, ErrClosed) {
+		t.Errorf("Receive returns %v, %v", d, err)
+	}
+	w.receipt(f)
+	closing.Wait()
+}
