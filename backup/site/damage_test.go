@@ -31,3 +31,21 @@ func TestDamagedStandby(t *testing.T) {
 	}
 	follow(t, fs, linkTo(h)).expectSameState(h)
 }
+
+// If the directory of a new standby is the data directory of a former node, "store" is that node's whole store.
+func TestStandbyKeepsOtherFiles(t *testing.T) {
+	h := lone.Start(t, vfs.NewMem())
+	h.Send(1)
+	for _, other := range []string{lone.Dir + "/store/log", lone.Dir + "/log/audit"} {
+		fs := vfs.NewMem()
+		if err := fs.MkdirAll(other, 0o750); err != nil {
+			t.Fatal(err)
+		}
+		s := follow(t, fs, linkTo(h))
+		s.until("a response", func(st Status) bool { return st.Problem != "" || !st.Heard.IsZero() })
+		s.stop()
+		if _, err := fs.Stat(other); err != nil {
+			t.Error(err)
+		}
+	}
+}

@@ -124,7 +124,7 @@ func Open(cfg Config) (*Follower, error) {
 	if err == nil && f.log == nil {
 		err = f.installPending()
 	}
-	if err == nil && f.log == nil && f.primary != "" {
+	if err == nil && f.log == nil && (f.primary != "" || f.hasFiles(storedir.State) || f.hasFiles(storedir.Log)) {
 		err = fmt.Errorf("%w: the log or the state is missing", store.ErrCorrupt)
 	}
 	if err = f.unlessDamage(err); err != nil {
@@ -159,6 +159,12 @@ func (f *Follower) removePartial() error {
 
 func (f *Follower) path(name string) string { return f.cfg.FS.PathJoin(f.cfg.Dir, name) }
 
+// hasFiles reports whether a subdirectory has contents, which a checkpoint would replace.
+func (f *Follower) hasFiles(name string) bool {
+	names, err := f.cfg.FS.List(f.path(name))
+	return len(names) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist)
+}
+
 // open opens the store and the log, if both exist.
 func (f *Follower) open() error {
 	for _, part := range []string{storedir.State, storedir.Log} {
@@ -176,7 +182,7 @@ func (f *Follower) open() error {
 	if err != nil {
 		return errors.Join(err, log.Close())
 	}
-	s.SetLog(readOnlyLog{log})
+	s.SetLog(backup.Offline{Log: log})
 	f.mu.Lock()
 	f.store, f.log = s, log
 	f.mu.Unlock()
@@ -431,19 +437,4 @@ func (f *Follower) Status() Status {
 		st.Position = max(st.Position, u.Applied)
 	}
 	return st
-}
-
-// readOnlyLog adapts the follower's log to store.Log.
-type readOnlyLog struct{ *wal.Log }
-
-// Propose always fails with store.ErrRefused.
-func (readOnlyLog) Propose(_ []byte, done func(any, error)) { done(nil, store.ErrRefused) }
-
-// Entry reads an entry for the store.
-func (l readOnlyLog) Entry(i wal.Index) ([]byte, error) {
-	es, err := l.Entries(i, i+1, 0)
-	if err != nil {
-		return nil, err
-	}
-	return es[0].Data, nil
 }
