@@ -83,6 +83,9 @@ The options of ActiveMQ's consumer command are accepted too, such as --brokerUrl
 	numberVar(f, &r.batch, "batchSize", 10, "number of messages per acknowledgement batch or transaction, for CLIENT_ACKNOWLEDGE and SESSION_TRANSACTED")
 	f.String("bytesAsText", "", "has no effect: --print always prints bytes unchanged")
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		if f.Changed("messageCount") && r.perThread == 0 && !f.Changed("count") { // the default of --count would consume messages
+			return usagef("--messageCount 0: must be 1 or more; --count 0 consumes without limit")
+		}
 		out := c.OutOrStdout()
 		if r.print { // standard output gets only the bodies, so that it can be redirected to a file
 			r.bodies = &bodyPrinter{out: out, terminal: bool(paintFor(out))}
@@ -154,7 +157,7 @@ func (r *consumer) receive(ctx context.Context, n int) error {
 		prefetch = share // prefetch no more messages than this thread will acknowledge
 	}
 	sub, err := c.Subscribe(ctx, client.Spec{Destination: r.destination, Prefetch: prefetch,
-		Selector: r.selector, Durable: durable, Browse: r.browse})
+		Selector: r.selector, Durable: durable, Browse: r.browse, Headers: markText})
 	if err != nil {
 		return unlessStopped(ctx, fmt.Errorf("subscribe to %s: %w", r.destination, err))
 	}
@@ -269,6 +272,9 @@ func (r *consumer) take(d *client.Delivery) error {
 	r.mu.Unlock()
 	if r.bodies == nil {
 		return nil
+	}
+	if consumes := !r.browse && (r.durable != "" || !strings.HasPrefix(r.destination, "/topic/") || strings.Contains(r.destination, ",")); consumes && !hasBody(d) {
+		return fmt.Errorf("cannot print the message %s, so it stays in its queue: it has no text or bytes body; see 'quorate message list --json', or omit --print", d.Header("message-id"))
 	}
 	return r.bodies.write(d.Body)
 }

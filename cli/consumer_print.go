@@ -5,6 +5,9 @@ import (
 	"io"
 	"strings"
 	"sync"
+
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/stomp/frame"
 )
 
 // A bodyPrinter prints message bodies, each followed by a newline.
@@ -31,4 +34,12 @@ func (b *bodyPrinter) write(body []byte) error {
 		return fmt.Errorf("cannot print a message, so it stays in its queue: %w", err)
 	}
 	return nil
+}
+
+// markText selects STOMP's default conversion. The broker repeats the header on text messages.
+var markText = []frame.Header{{Name: "transformation", Value: "jms-byte"}}
+
+// hasBody distinguishes text and bytes, which may be empty, from a map, stream or object that the client cannot receive.
+func hasBody(d *client.Delivery) bool {
+	return d.Body != nil || d.Header("content-length") == "0" || d.Header(markText[0].Name) == markText[0].Value
 }

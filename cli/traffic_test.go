@@ -13,9 +13,11 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/migrate"
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/stomp"
 )
 
 // TestActiveMQsOptions runs producer and consumer over OpenWire with ActiveMQ's option names.
@@ -111,4 +113,35 @@ func (r redeliveries) Read(ref content.Ref) (*wire.Message, error) {
 	return &wire.Message{Kind: wire.TypeBytesMessage, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Content: []byte(r[ref.Position]),
 		MessageID:  &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:p"}, ProducerSequenceID: ref.Position + 1, TextView: "ID:order"},
 		Persistent: true, RedeliveryCounter: 1}, nil
+}
+
+func TestConsumerTakesNothingByMistake(t *testing.T) {
+	n := solo.Start(t, broker.Config{})
+	for scheme, serve := range map[string]func(context.Context, net.Conn){
+		"tcp":   func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) },
+		"stomp": func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, n.Broker, stomp.Options{}) },
+	} {
+		url := scheme + "://" + n.Serve(serve)
+		object := message.Message{Format: message.Object, Encoding: message.OpenWire, Body: []byte("\xac\xed\x00\x05t\x00\x01a")}
+		for name, c := range map[string]struct {
+			m     message.Message
+			flags string
+			code  int
+		}{
+			"object":     {object, "--print --count=1", 1},
+			"unprinted":  {object, "--count=1", 0},
+			"emptyText":  {message.Message{Format: message.Text, Body: []byte{}}, "--print --count=1", 0},
+			"emptyBytes": {message.Message{Format: message.Bytes}, "--print --count=1", 0},
+			"none":       {object, "--messageCount=0 --timeout=2s", 2},
+		} {
+			c.m.Destination, c.m.Persistent = message.Destination{Kind: message.Queue, Name: scheme + name}, true
+			if _, err := n.Broker.Post(t.Context(), &c.m); err != nil {
+				t.Fatal(err)
+			}
+			_, errs, code := quorate(t, append([]string{"consumer", "--broker-url", url, "--destination", scheme + name}, strings.Fields(c.flags)...)...)
+			if d, _ := n.Broker.Destination(c.m.Destination); code != c.code || c.code != 0 && d.Pending != 1 {
+				t.Errorf("%s %s: exit code %d, %d messages left: %s", scheme, name, code, d.Pending, errs)
+			}
+		}
+	}
 }
