@@ -51,7 +51,7 @@ func runTask(c *cobra.Command, task amqtask.Task, args []string) error {
 // taskEnv connects a task to the master among the nodes of s.
 func taskEnv(s *sockets, out io.Writer) amqtask.Env {
 	return amqtask.Env{
-		Out: out, API: s.api, Escape: printable, SplitName: splitName,
+		Out: out, API: s.api, Escape: printable, SplitName: splitName, NameToChange: s.nameToChange,
 		Jolokia: func(ctx context.Context, request, response any) error {
 			return s.onMaster(ctx, func(m *console.Client) error { return m.Ask(ctx, http.MethodPost, "/api/jolokia", request, response) })
 		},

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"context"
+	"net/http"
 	"regexp"
 	"strings"
 )
@@ -32,6 +34,19 @@ func nameOf(want, text string) (string, error) {
 		return "", usagef("%q does not contain a destination name", text)
 	case strings.TrimSpace(text) != text: // refuse instead of trimming, because the trimmed name could be a different destination
 		return "", usagef("%q has leading or trailing spaces", text)
+	}
+	return name, nil
+}
+
+// nameToChange is nameOf for a command that changes a destination. It refuses a text that is also the
+// literal name or pattern of other destinations: JMS applications use names such as queue/orders.
+func (s *sockets) nameToChange(ctx context.Context, kind, text string) (string, error) {
+	name, err := nameOf(kind, text)
+	if err != nil || text == name || text == kind+"://"+name {
+		return name, err
+	}
+	if strings.ContainsAny(name, "*?") || s.api(ctx, http.MethodGet, []string{kind + "s", text}, nil, nil, nil) == nil {
+		return "", usagef("%s is ambiguous: write %[2]s://%[1]s or %[2]s://%[3]s", text, kind, name)
 	}
 	return name, nil
 }

@@ -205,3 +205,26 @@ func propose(t *testing.T, st *station.Station, b *store.Batch) {
 		t.Fatal(err)
 	}
 }
+
+// A command must not fall back to another queue, another node or a wider selection than the operator has named.
+func TestNoOtherTarget(t *testing.T) {
+	st, run := startMaster(t)
+	for _, queue := range []string{"queue/orders", "/queue/orders", "'orders'"} {
+		st.Send(t, queue, "hello")
+	}
+	for _, line := range []string{
+		"queue purge queue/orders", "queue delete /queue/orders", "message remove 'orders' --all", "purge queue/orders", "purge queue/o*",
+		"queue purge orders --config=", "purge orders --config=", "message remove orders --id= --selector JMSPriority>=0",
+	} {
+		st.Send(t, "orders", "hello")
+		out, errs, code := quorate(t, strings.Fields(line)...)
+		if d, _ := st.Broker.Destination(message.Destination{Kind: message.Queue, Name: "orders"}); code != 2 || d.Pending == 0 {
+			t.Errorf("%s: exit code %d, %d messages left: %s%s", line, code, d.Pending, out, errs)
+		}
+	}
+	for arg, name := range map[string]string{"queue:///queue/orders": "/queue/orders", "queue:orders": "orders"} {
+		if out := run("queue", "purge", arg); out != "purged "+name+"\n" {
+			t.Errorf("%s: %s", arg, out)
+		}
+	}
+}

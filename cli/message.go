@@ -189,7 +189,7 @@ func messageOperation(do, short string) *cobra.Command {
 	c.Flags().BoolVar(&sel.All, "all", false, "select all messages")
 	c.Flags().IntVar(&sel.Most, "count", 0, "maximum number of messages to process; 0 means no limit")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := nameOf("queue", args[0])
+		name, err := s.nameToChange(c.Context(), "queue", args[0])
 		if err != nil {
 			return err
 		}

@@ -151,7 +151,7 @@ func queueOperation(do, done, short, long string) *cobra.Command {
 		s = &review{sockets: socketsOf(c)}
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := nameOf("queue", args[0])
+		name, err := s.nameToChange(c.Context(), "queue", args[0])
 		if err != nil {
 			return err
 		}
@@ -174,7 +174,7 @@ original destinations. The exit status is 1 if a dead letter stays in the queue.
 	}
 	s := reviewOf(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := nameOf("queue", args[0])
+		name, err := s.nameToChange(c.Context(), "queue", args[0])
 		if err != nil {
 			return err
 		}
@@ -220,7 +220,7 @@ goes to any available consumer.`,
 	}
 	s := socketsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := nameOf("queue", args[0])
+		name, err := s.nameToChange(c.Context(), "queue", args[0])
 		if err != nil {
 			return err
 		}

@@ -51,7 +51,7 @@ stay in the queue, and connected consumers continue to receive their messages.`,
 	}
 	s := socketsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := nameOf("queue", args[0])
+		name, err := s.nameToChange(c.Context(), "queue", args[0])
 		if err != nil {
 			return err
 		}

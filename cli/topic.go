@@ -61,7 +61,7 @@ func topicDeleteCommand() *cobra.Command {
 	c := &cobra.Command{Use: "delete NAME", Short: "Delete a topic", Args: cobra.ExactArgs(1)}
 	s := socketsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		name, err := nameOf("topic", args[0])
+		name, err := s.nameToChange(c.Context(), "topic", args[0])
 		if err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ func checkUsage(c *cobra.Command) {
 		case strings.Contains(err.Error(), "arg(s)"):
 			err = fmt.Errorf("wrong number of arguments: %q", args)
 		}
-		for _, flags := range []func() error{c.ValidateRequiredFlags, c.ValidateFlagGroups} {
+		for _, flags := range []func() error{c.ValidateRequiredFlags, c.ValidateFlagGroups, func() error { return checkNotEmpty(c) }} {
 			if err == nil {
 				err = flags()
 			}
@@ -43,4 +43,16 @@ func checkUsage(c *cobra.Command) {
 		}
 		return nil
 	}
+}
+
+// checkNotEmpty refuses an empty value, as from an unset shell variable, where the default would select
+// another node or more messages.
+func checkNotEmpty(c *cobra.Command) error {
+	if f := c.Flags().Lookup("config"); f != nil && f.Changed && f.Value.String() == "" {
+		return errors.New("the name of the configuration file is empty")
+	}
+	if f := c.Flags().Lookup("id"); f != nil && f.Changed && f.Value.String() == "" {
+		return errors.New("--id is empty")
+	}
+	return nil
 }

@@ -25,6 +25,8 @@ type Env struct {
 	Escape func(string) string
 	// SplitName splits a destination such as queue://a into its kind, which may be empty, and its name.
 	SplitName func(string) (kind, name string)
+	// NameToChange returns the name of a destination of that kind, or an error if the text is ambiguous.
+	NameToChange func(ctx context.Context, kind, text string) (string, error)
 }
 
 // A Task is one of ActiveMQ's administrative tasks.

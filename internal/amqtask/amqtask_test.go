@@ -12,7 +12,8 @@ import (
 )
 
 func TestParse(t *testing.T) {
-	o, err := Parse([]string{"-QQueue=a*", "-xQTopic=b", "--view", "Name,QueueSize", "--jmxuser=admin", "--data", "d", "orders"})
+	o, err := Parse([]string{"-QQueue=a*", "-xQTopic=b", "--view", "Name,QueueSize", "--jmxuser=admin", "--data", "d", "orders",
+		"--jmxurl=service:jmx:rmi:///jndi/rmi://[::1]:1099/jmxrmi", "--amqurl=failover:(tcp://localhost)"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +27,8 @@ func TestParse(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", arg, err, want)
 		}
 	}
-	for _, arg := range []string{"--view", "--unknown", "--msgsel=", "--amqurl=tcp://other.example:61616"} {
+	for _, arg := range []string{"--view", "--unknown", "--msgsel=", "--amqurl=tcp://other.example:61616",
+		"--amqurl=failover:(tcp://localhost:1,tcp://other.example:1)", "--jmxurl=service:jmx:jmxmp://other.example:1"} {
 		if _, err := Parse([]string{arg}); err == nil {
 			t.Errorf("%s was accepted", arg)
 		}
@@ -59,8 +61,9 @@ func TestOutput(t *testing.T) {
 			_, err := fmt.Fprintln(&out, method, strings.Join(path, "/"))
 			return err
 		},
-		Escape:    func(s string) string { return s },
-		SplitName: func(s string) (string, string) { return "", s },
+		Escape:       func(s string) string { return s },
+		SplitName:    func(s string) (string, string) { return "", s },
+		NameToChange: func(_ context.Context, _, s string) (string, error) { return s, nil },
 	}
 	tasks := Tasks()
 	runLine := func(line string) error {

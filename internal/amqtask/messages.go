@@ -81,6 +81,11 @@ func (t *run) queues(ctx context.Context) ([]string, error) {
 }
 
 func purgeQueues(ctx context.Context, t *run) error {
+	for _, a := range t.args {
+		if _, err := t.NameToChange(ctx, "queue", a); err != nil {
+			return err
+		}
+	}
 	queues, err := t.queues(ctx)
 	if err != nil {
 		return err

@@ -3,7 +3,7 @@ package amqtask
 import (
 	"errors"
 	"fmt"
-	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -55,6 +55,9 @@ func Parse(args []string) (*Options, error) {
 				}
 				value = args[i]
 			}
+			if value == "" && name == "--config" {
+				return nil, fmt.Errorf("%s is empty", name)
+			}
 			if take != nil {
 				err = errors.Join(err, take(value))
 			}
@@ -93,13 +96,16 @@ func (o *Options) addSelector(text string) error {
 // requireLocal rejects the address of another machine, because the tasks always query the local
 // node.
 func requireLocal(address string) error {
-	text := address[max(strings.LastIndex(address, "rmi://"), 0):]
-	u, err := url.Parse(text)
-	if err != nil || u.Hostname() == "" || slices.Contains([]string{"localhost", "127.0.0.1", "::1", "0.0.0.0"}, u.Hostname()) {
-		return nil
+	for _, m := range urlHost.FindAllStringSubmatch(address, -1) {
+		if host := m[1]; !slices.Contains([]string{"localhost", "127.0.0.1", "[::1]", "0.0.0.0"}, host) {
+			return fmt.Errorf("%s: tasks can query only the local node; run the task on %s, or use http://%[2]s:8161/api/jolokia", address, host)
+		}
 	}
-	return fmt.Errorf("%s: tasks can query only the local node; run the task on %s, or use http://%s:8161/api/jolokia", address, u.Hostname(), u.Hostname())
+	return nil
 }
+
+// urlHost matches each host of a URL that contains other URLs, as failover and JMX URLs do.
+var urlHost = regexp.MustCompile(`://(?:[^/@,?]*@)?(\[[^]]*]|[^:/,?)]+)`)
 
 // withDomain adds ActiveMQ's JMX domain to an object name that has no domain.
 func withDomain(name string) string {
