@@ -2,6 +2,7 @@ package jolokia
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -142,6 +143,14 @@ func (v *view) findSubscriptions() []*subscriber {
 
 func (v *view) durableName(sub *store.Subscription) name {
 	return v.self.with("destinationType", "Topic", "destinationName", sub.Topic, "endpoint", "Consumer", "clientId", sub.Client, "consumerId", "Durable("+sub.Client+":"+sub.Name+")")
+}
+
+// sharesName reports whether the MBean name of a durable subscription could also mean another one.
+func (v *view) sharesName(sub *store.Subscription) bool {
+	own := v.durableName(sub)
+	return slices.ContainsFunc(v.destinations(), func(d broker.DestinationStats) bool {
+		return d.Durable != nil && *d.Durable != *sub && slices.Equal(v.durableName(d.Durable).keys, own.keys)
+	})
 }
 
 func (v *view) subscriptionName(s *subscriber) name {
@@ -294,6 +303,9 @@ var subscriptionClass = class{java: "org.apache.activemq.broker.jmx.Subscription
 	}},
 }, operations: []operation{
 	durableOp("destroy", kindVoid, "Deletes the durable subscription.", func(v *view, d stats) (any, error) {
+		if v.sharesName(d.Durable) {
+			return nil, fmt.Errorf("another subscription has the same MBean name as %q of client %q: use destroyDurableSubscriber", d.Durable.Name, d.Durable.Client)
+		}
 		return nil, v.s.Unsubscribe(v.ctx, d.Durable.Client, d.Durable.Name)
 	}),
 	durableOp("browse", kindRows, "Returns the pending messages.", func(v *view, d stats) (any, error) {

@@ -62,3 +62,20 @@ func BenchmarkRequestSize(b *testing.B) {
 		}
 	}
 }
+
+func TestOperationRefusesNameOfTwoSubscriptions(t *testing.T) {
+	_, get := open(t)
+	const exec = `{"type":"exec","mbean":"org.apache.activemq:type=Broker,brokerName=localhost`
+	const destroy = exec + `,destinationType=Topic,destinationName=t,endpoint=Consumer,clientId=a_b,consumerId=Durable(a_b_s)","operation":"destroy"}`
+	get(exec + `","operation":"createDurableSubscriber","arguments":["a:b","s","t",null]}`)
+	get(exec + `","operation":"createDurableSubscriber","arguments":["a_b","s","t",null]}`)
+	if status, _ := get(destroy); status != 409 {
+		t.Errorf("status %v for two subscriptions", status)
+	}
+	if status, _ := get(exec + `","operation":"destroyDurableSubscriber","arguments":["a:b","s"]}`); status != 200 {
+		t.Errorf("status %v for the other subscription", status)
+	}
+	if status, _ := get(destroy); status != 200 {
+		t.Errorf("status %v for one subscription", status)
+	}
+}

@@ -73,13 +73,14 @@ func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []broker.Des
 
 // Written maps the displayed name of a destination back to the name that its client sent. The two
 // differ if the name is not valid UTF-8: the console displays each invalid byte as U+FFFD, and
-// requests then contain that form.
+// requests then contain that form. If several destinations have that form, the name stays unchanged.
 func (m *Model) Written(d message.Destination) string {
 	if b, err := m.Serving(); err == nil {
-		for _, f := range b.Find(func(f *broker.Found) bool {
+		found := b.Find(func(f *broker.Found) bool {
 			return !f.Durable() && f.Destination().Kind == d.Kind && string([]rune(f.Destination().Name)) == d.Name
-		}) {
-			return f.Destination().Name
+		})
+		if len(found) == 1 {
+			return found[0].Destination().Name
 		}
 	}
 	return d.Name
