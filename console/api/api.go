@@ -115,10 +115,10 @@ func (r *route) serve(client http.ResponseWriter, req *http.Request) {
 	}
 }
 
-// checkUnusedInput refuses a parameter or body that a destructive route would ignore. The caller may have
+// checkUnusedInput refuses a parameter or body that a change would ignore. The caller may have
 // meant it as a filter or a condition.
 func (r *route) checkUnusedInput(req *http.Request) error {
-	if _, listed := reviewed[r.method+" "+strings.TrimPrefix(r.path, previewPrefix)]; !listed && r.method != http.MethodDelete {
+	if r.method == http.MethodGet {
 		return nil
 	}
 	for name := range req.URL.Query() {
@@ -129,12 +129,25 @@ func (r *route) checkUnusedInput(req *http.Request) error {
 	if r.in != nil || req.Body == nil {
 		return nil
 	}
-	d := json.NewDecoder(http.MaxBytesReader(nil, req.Body, 1<<10))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&struct{}{}); err != nil && !errors.Is(err, io.EOF) {
+	if err := decodeBody(http.MaxBytesReader(nil, req.Body, 1<<10), &struct{}{}); err != nil {
 		return fmt.Errorf("%w: the body for this route must be empty or {}: %w", model.ErrBad, err)
 	}
 	return nil
+}
+
+// decodeBody decodes a body that is empty or has exactly one JSON value.
+func decodeBody(body io.Reader, v any) error {
+	d := json.NewDecoder(body)
+	d.DisallowUnknownFields()
+	d.UseNumber()
+	err := d.Decode(v)
+	if err == nil {
+		_, err = d.Token()
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return cmp.Or(err, errors.New("more than one JSON value: send one request for each"))
 }
 
 func writeJSON(w http.ResponseWriter, code int, body any) {
@@ -166,10 +179,7 @@ func (c *call) read(v any) error {
 	if c.ContentLength > limit {
 		return fmt.Errorf("%w: the body has %d bytes: at most %d are allowed", model.ErrBad, c.ContentLength, limit)
 	}
-	d := json.NewDecoder(model.LimitJSON(http.MaxBytesReader(c.w, c.Body, limit)))
-	d.DisallowUnknownFields()
-	d.UseNumber()
-	if err := d.Decode(v); err != nil && !errors.Is(err, io.EOF) {
+	if err := decodeBody(model.LimitJSON(http.MaxBytesReader(c.w, c.Body, limit)), v); err != nil {
 		return fmt.Errorf("%w: invalid request body: %w", model.ErrBad, err)
 	}
 	return nil

@@ -274,3 +274,33 @@ func TestClientNumbers(t *testing.T) {
 		t.Errorf("got %+v", d)
 	}
 }
+
+func TestChangesRefuseInputThatTheyWouldIgnore(t *testing.T) {
+	u := newUser(t)
+	u.want(200, "POST", "/queues/q/messages", `{"text":"a"}`+"\n")
+	u.want(400, "POST", "/queues/q/messages", `{"text":"b"}`+"\n"+`{"text":"c"}`)
+	u.want(400, "POST", "/queues/q/messages?text=d", `{}`)
+	u.want(400, "POST", "/queues/q/remove", `{"all":true},"most":1}`)
+	u.want(400, "POST", "/queues/q/purge", `{}{"selector":"a = 1"}`)
+	u.want(400, "POST", "/cluster/drain?node=other", `{}`)
+	u.want(400, "POST", "/configuration/reload?dryRun=true", "")
+}
+
+func TestPropertyTimeToLiveSetsNoExpiry(t *testing.T) {
+	u := newUser(t)
+	u.want(200, "POST", "/queues/q/messages", `{"properties":{"timeToLive":3600000}}`)
+	var got api.Messages
+	if u.call("GET", "/queues/q/messages", "", &got); len(got.Items) != 1 || got.Items[0].Expires != nil || len(got.Items[0].Properties) != 1 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestDisplayedNameSelectsNoOtherQueue(t *testing.T) {
+	u := newUser(t)
+	u.Send(t, "caf\xe8", "a")
+	u.Send(t, "caf\xe9", "b")
+	u.want(404, "POST", "/queues/caf%EF%BF%BD/purge", "")
+	u.Send(t, "caf\uFFFD", "c")
+	u.want(204, "DELETE", "/queues/caf%EF%BF%BD", "")
+	u.want(200, "GET", "/queues/caf%E8", "")
+}
