@@ -3,6 +3,7 @@ package web
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/ianaindex"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/internal/params"
@@ -28,6 +31,7 @@ const (
 	messagesPath    = "/api/message"
 	severalNames    = ",*>" // the characters of lists and wildcards
 	maxReadTimeout  = 20 * time.Second
+	abandonDelay    = 5 * time.Second // a blocked send ends this long after its client has disconnected
 	maxMessageBody  = 100 << 20
 	defaultPriority = 5 // ActiveMQ's default for messages sent over HTTP; other protocols use 4
 )
@@ -160,13 +164,9 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 		return err
 	}
 	w.Header()["messageID"] = []string{id}
-	_, err = io.WriteString(w, "Message sent")
-	return ignoreWriteError(err)
+	_, _ = io.WriteString(w, "Message sent") // an error means that the client has disconnected
+	return nil
 }
-
-// ignoreWriteError discards an error from writing a response. Such an error means that the client
-// has disconnected.
-func ignoreWriteError(error) error { return nil }
 
 // send sends a message. A user of the broker sends through an ordinary connection, so that the
 // user's permissions apply.
@@ -184,6 +184,8 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 		return "", err
 	}
 	defer c.conn.Close()
+	// A blocked send occupies one of the port's connections. The delay is for clients that close without reading the response.
+	defer context.AfterFunc(r.Context(), func() { time.AfterFunc(abandonDelay, c.conn.Close) })()
 	c.conn.AddProducer(c.conn.ID()+":1:1", message.Destination{}) // anonymous, as in ActiveMQ
 	m.ID = c.conn.ID() + ":1:1:1"
 	confirmed := make(chan error, 1)
@@ -201,18 +203,30 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 // postedBody returns the message text: the file or field "body" of the form or URL if there is one,
 // and otherwise the request body.
 func postedBody(r *http.Request) ([]byte, error) {
-	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	contentType := r.Header.Get("Content-Type")
+	kind, _, _ := mime.ParseMediaType(contentType)
 	switch kind {
 	case "application/x-www-form-urlencoded":
 		err := params.ParseForm(r)
+		for _, values := range r.Form {
+			if !utf8.ValidString(values[0]) {
+				values[0] = string(toUTF8([]byte(values[0]), contentType))
+			}
+		}
 		return []byte(r.Form.Get("body")), err
 	case "multipart/form-data":
 		if err := r.ParseMultipartForm(maxMessageBody); err != nil {
 			return nil, fmt.Errorf("%w: invalid form: %w", model.ErrBad, err)
 		}
-		if file, _, err := r.FormFile("body"); err == nil {
+		for name, files := range r.MultipartForm.File {
+			if name != "body" || len(files) > 1 {
+				return nil, fmt.Errorf("%w: the field %.100q has a file that the message cannot contain: send one file, in the field body", model.ErrBad, name)
+			}
+		}
+		if file, part, err := r.FormFile("body"); err == nil {
 			defer file.Close()
-			return io.ReadAll(file)
+			body, err := io.ReadAll(file)
+			return toUTF8(body, part.Header.Get("Content-Type")), err
 		}
 		return []byte(r.FormValue("body")), nil
 	}
@@ -223,7 +237,22 @@ func postedBody(r *http.Request) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: read request body: %w", model.ErrBad, err)
 	}
-	return body, nil
+	return toUTF8(body, contentType), nil
+}
+
+// toUTF8 decodes a text from the charset of its content type. Valid UTF-8 stays unchanged, because many clients
+// declare a default that they do not use. A text that cannot be decoded stays unchanged too.
+func toUTF8(text []byte, contentType string) []byte {
+	_, parameters, _ := mime.ParseMediaType(contentType)
+	charset, _ := ianaindex.IANA.Encoding(parameters["charset"]) // nil if it is missing or unknown
+	if charset == nil || utf8.Valid(text) {
+		return text
+	}
+	decoded, err := charset.NewDecoder().Bytes(text)
+	if err != nil || bytes.ContainsRune(decoded, utf8.RuneError) {
+		return text
+	}
+	return decoded
 }
 
 // setHeaders sets the headers and properties of a message from the request's parameters.
@@ -242,9 +271,7 @@ func setHeaders(m *message.Message, r *http.Request) error {
 		if slices.Contains([]string{"destination", "type", "body"}, name) || len(r.Form[name]) > 1 {
 			continue
 		}
-		if name == "timeToLive" { // ActiveMQ applies this name only in sendTextMessage
-			m.Properties = append(m.Properties, message.Property{Name: name, Value: r.Form.Get(name)})
-		} else if err := model.SetHeader(m, name, r.Form.Get(name)); err != nil {
+		if err := params.SetHeader(m, name, r.Form.Get(name)); err != nil {
 			return err
 		}
 	}
@@ -340,16 +367,28 @@ func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery, m 
 	}
 	h.Set("Content-Type", kind)
 	to, _ := d.Addresses()
-	h["destination"], h["id"] = []string{to.String()}, []string{m.JMSMessageID()}
+	h["destination"], h["id"] = headerValue(to.String()), headerValue(m.JMSMessageID())
 	for _, p := range m.Properties {
 		if mayBeHeader(p.Name) {
-			h[p.Name] = []string{fmt.Sprint(p.Value)}
+			h[p.Name] = headerValue(fmt.Sprint(p.Value))
 		}
 	}
 	if !binary {
 		body = body[len(xmlDeclaration.Find(body)):]
 	}
 	_, _ = w.Write(body)
+}
+
+// headerValue replaces control characters with spaces. A client would reject the response, and so lose the
+// message [RFC 9110 5.5].
+func headerValue(text string) []string {
+	value := []byte(text)
+	for i, c := range value {
+		if c < ' ' && c != '\t' || c == 0x7F {
+			value[i] = ' '
+		}
+	}
+	return []string{string(value)}
 }
 
 // xmlDeclaration matches the declaration that a response omits, because its encoding may differ from

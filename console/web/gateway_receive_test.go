@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 	"strconv"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/model"
@@ -87,4 +89,32 @@ func TestEachUserHasItsOwnLimitOfClientIDs(t *testing.T) {
 			t.Errorf("bob cannot use a client id that ann uses: %v", err)
 		}
 	})
+}
+
+// A blocked send occupies one of the port's connections, which operators need too.
+func TestBlockedSendEndsWithItsClient(t *testing.T) {
+	for _, ofBroker := range []bool{true} {
+		synctest.Test(t, func(t *testing.T) {
+			var cfg broker.Config
+			cfg.Policies.Default = &broker.Entry{Policy: broker.DefaultPolicy()}
+			cfg.Policies.Default.Policy.QueueMessages = 1
+			st := station.New(t, cfg)
+			st.Send(t, "full", "text")
+			ctx, disconnect := context.WithCancel(st.Model.With(model.User{Name: "ann", Client: true, OfBroker: ofBroker}).Into(t.Context()))
+			status := make(chan int, 1)
+			go func() {
+				w := httptest.NewRecorder()
+				newGateway(func() []webaccess.PathSpec { return nil }).ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, messagesPath+"/full?type=queue", nil))
+				status <- w.Code
+			}()
+			if synctest.Wait(); len(status) != 0 {
+				t.Errorf("the send has not blocked: status %d", <-status)
+			}
+			disconnect()
+			time.Sleep(abandonDelay)
+			if synctest.Wait(); len(status) == 0 || <-status == http.StatusOK {
+				t.Errorf("user of the broker: %v: the send has not failed", ofBroker)
+			}
+		})
+	}
 }

@@ -1,0 +1,44 @@
+package web_test
+
+import "testing"
+
+const textPath = "/api/message/q?type=queue"
+
+func TestPostedTextHasItsCharset(t *testing.T) {
+	s := open(t, true)
+	for contentType, body := range map[string]string{
+		"text/plain; charset=ISO-8859-1":                        "caf\xe9",
+		"text/plain; charset=UTF-16":                            "\xfe\xff\x00c\x00a\x00f\x00\xe9",
+		"text/plain; charset=US-ASCII":                          "café",
+		"text/plain; charset=unknown":                           "café",
+		"application/x-www-form-urlencoded; charset=ISO-8859-1": "body=caf%E9",
+		"multipart/form-data; boundary=b":                       filePart("body") + "--b--",
+	} {
+		s.do(request{method: "POST", path: textPath, user: "user", contentType: contentType, body: body})
+		if _, got := s.do(request{path: textPath, user: "user"}); got != "café" {
+			t.Errorf("%s: received %q", contentType, got)
+		}
+	}
+}
+
+func filePart(name string) string {
+	return "--b\r\nContent-Disposition: form-data; filename=f; name=" + name + "\r\nContent-Type: text/plain; charset=latin1\r\n\r\ncaf\xe9\r\n"
+}
+
+func TestUnusedFileIsRefused(t *testing.T) {
+	s := open(t, true)
+	for _, parts := range []string{filePart("file"), filePart("body") + filePart("body"), filePart("body") + filePart("more")} {
+		if code, text := s.do(request{method: "POST", path: textPath, user: "user", contentType: "multipart/form-data; boundary=b", body: parts + "--b--"}); code != 400 {
+			t.Errorf("%q: %d %s", parts, code, text)
+		}
+	}
+}
+
+// A client rejects the whole response if a header has a control character [RFC 9110 5.5].
+func TestControlCharacterInProperty(t *testing.T) {
+	s := open(t, true)
+	s.do(request{method: "POST", path: textPath + "&note=a%00b%01c%7Fd", user: "user", body: "text"})
+	if _, got := s.do(request{path: textPath, user: "user"}); got != "text" {
+		t.Errorf("received %q", got)
+	}
+}
