@@ -100,10 +100,12 @@ func (l *loop) tableAfter(cc *pb.ConfChangeV2) (*seat.Table, bool) {
 		return l.table, joint
 	}
 	t, err := seat.Decode(cc.GetContext())
-	if err != nil || joint || l.table == nil || t.Version != l.table.Version+1 || t.Cluster != l.table.Cluster {
+	if err != nil || joint || l.table == nil || t.Cluster != l.table.Cluster {
 		return nil, false
 	}
-	return t, true
+	// The version of a recovered table depends on the state from which the node starts. That state
+	// is older if the node has lost it and replays the log.
+	return t, t.Version == l.table.Version+1 || l.recoveryPending
 }
 
 // reconfigure proposes a configuration change.

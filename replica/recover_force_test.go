@@ -334,3 +334,45 @@ func TestGoOnOfThreeIsRefused(t *testing.T) {
 		}
 	})
 }
+
+// A recovered node that loses its state replays its log from the former cluster's bootstrap. It must
+// arrive at the current membership, or it would serve alone next to the master.
+func TestRecoveredNodeReplaysMembership(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, kept *host) {
+		lost := others(c, kept)
+		lost[0].close()
+		lost[0].wipe()
+		lost[0].start()
+		c.eventually("the member is replaced", func() bool { return c.isVoter(lost[0]) })
+		c.converge()
+		c.closeAll()
+		c.forceRecover(kept)
+		kept.start()
+		c.eventually("the recovered node serves alone", kept.serves)
+		for _, h := range lost {
+			h.wipe()
+			h.start()
+		}
+		c.eventually("three seats", func() bool { return seatsOf(kept) == 3 && kept.node.Status().Joining == 0 })
+		c.converge()
+		kept.close()
+		c.confirm(5)
+
+		if err := kept.mem.Remove("/store/STATE"); err != nil {
+			t.Fatal(err)
+		}
+		for _, h := range lost {
+			c.net.Cut(kept.name, h.name, true)
+		}
+		kept.start()
+		<-time.After(5 * time.Second)
+		if kept.serves() {
+			_, err := kept.put(c.batch())
+			t.Fatalf("the node is a second master, and a proposal returns %v", err)
+		}
+		for _, h := range lost {
+			c.net.Cut(kept.name, h.name, false)
+		}
+		c.converge()
+	})
+}

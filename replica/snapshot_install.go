@@ -89,7 +89,7 @@ func (l *loop) installed(index wal.Index, conf *pb.ConfState, table *seat.Table)
 	if index <= l.confIndex {
 		return
 	}
-	l.conf, l.table, l.confIndex = conf, table, index
+	l.conf, l.table, l.confIndex, l.recoveryPending = conf, table, index, false
 	if l.rn != nil {
 		l.role = l.roleOf(l.rn.BasicStatus().RaftState)
 	}
