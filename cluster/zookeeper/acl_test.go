@@ -34,6 +34,28 @@ func openPathIsClosed(t *testing.T, e testEnsemble) {
 	}
 }
 
+// openRecordIsClosed adds a password to a cluster that was bootstrapped without one.
+func openRecordIsClosed(t *testing.T, e testEnsemble) {
+	c := observer(t, e)
+	createOpenPath(t, e, c)
+	data, err := encodeRecord(threeSeats())
+	if err != nil {
+		t.Fatal(err)
+	}
+	record, err := c.Create(e.path+"/"+recordName("ganinfo_mq"), data, 0, zk.WorldACL(zk.PermAll))
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := start(t, e, 9, func(c *Config) { c.Password = "secret" })
+	await(t, "the node has read the record", waitTimeout, func() bool { return g.log.count("The cluster already exists") == 1 })
+	if _, err := c.Set(record, data, -1); err != zk.ErrNoAuth {
+		t.Errorf("write the record without the password: %v", err)
+	}
+	if _, _, err := c.Get(record); err != nil {
+		t.Errorf("read the record without the password: %v", err)
+	}
+}
+
 func sharedPathStaysOpen(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	createOpenPath(t, e, c)

@@ -24,6 +24,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/go-zookeeper/zk"
 	"github.com/quorate/quorate/cluster"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/link"
@@ -269,32 +270,40 @@ func (d *Driver) syncOnce(t *tree) error {
 	if err != nil {
 		return err
 	}
-	if err := d.restrictPath(t); err != nil {
+	if err := d.restrictAccess(t); err != nil {
 		return err
 	}
 	return d.reconcileRecord(t, &st)
 }
 
-// restrictPath limits write access to the ZooKeeper path to clients that have the password, if the
-// path was created without a password. It checks once per session, and does not change a path that
-// other clusters share.
-func (d *Driver) restrictPath(t *tree) error {
+// restrictAccess limits write access to clients that have the password, if the path or the cluster
+// record was created without one. A znode does not inherit the ACL of its parent. The check runs once
+// per session.
+func (d *Driver) restrictAccess(t *tree) error {
 	if t.aclChecked {
 		return nil
 	}
-	exposed, err := t.exposed()
-	if err != nil || !exposed {
-		t.aclChecked = err == nil
+	exposed, err := t.exposed(t.record)
+	if exposed {
+		err = t.protect(t.record)
+	}
+	err = errors.Join(err, d.restrictPath(t))
+	t.aclChecked = err == nil || errors.Is(err, zk.ErrNoAuth) // a retry would be refused too
+	return err
+}
+
+// restrictPath protects the path, unless other clusters share it.
+func (d *Driver) restrictPath(t *tree) error {
+	if exposed, err := t.exposed(t.path); !exposed {
 		return err
 	}
-	t.aclChecked = true
 	foreign := func(m Member) bool { return m.ID != d.cfg.BrokerName || m.Node == "" }
 	if slices.ContainsFunc(t.members(), foreign) {
 		d.log.Warn("The ZooKeeper path is writable by any client: it was created without a password, and other brokers share it", "path", d.cfg.Path)
 		return nil
 	}
 	d.log.Info("Restricting write access to the ZooKeeper path to clients with zkPassword", "path", d.cfg.Path)
-	return t.protect()
+	return t.protect(t.path)
 }
 
 // register creates this node's member znode, or updates its data.

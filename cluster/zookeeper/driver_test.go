@@ -55,6 +55,7 @@ func TestDriver(t *testing.T) {
 		"the record is written again":           recordIsWrittenAgain,
 		"a deleted record comes back":           deletedRecordComesBack,
 		"an open path is closed":                openPathIsClosed,
+		"an open record is closed":              openRecordIsClosed,
 		"a shared path stays open":              sharedPathStaysOpen,
 		"the record of another cluster":         anotherClustersRecord,
 		"nodes that ran alone":                  nodesThatRanAlone,

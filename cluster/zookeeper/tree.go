@@ -28,7 +28,7 @@ type tree struct {
 	recordData []byte            // data of the cluster record; nil if it does not exist
 	watched    map[string]bool   // paths with a watch; the library would accumulate duplicate watches
 	prepared   bool
-	aclChecked bool // the path's ACL has been checked
+	aclChecked bool // the ACLs of the path and the record have been checked
 
 	own     string // name of this node's znode; empty until it has registered
 	data    []byte // data of this node's znode
@@ -71,25 +71,28 @@ func (t *tree) prepare() error {
 	return nil
 }
 
-// exposed reports whether any client may write to the path although a password is configured.
+// exposed reports whether any client may write to a znode although a password is configured.
 // ActiveMQ leaves the path in that state.
-func (t *tree) exposed() (bool, error) {
+func (t *tree) exposed(path string) (bool, error) {
 	if len(t.acl) == 1 {
 		return false, nil
 	}
-	acl, _, err := t.s.conn.GetACL(t.path)
+	acl, _, err := t.s.conn.GetACL(path)
+	if errors.Is(err, zk.ErrNoNode) {
+		return false, nil
+	}
 	if err != nil {
-		return false, fmt.Errorf("read the access list of %s: %w", t.path, err)
+		return false, fmt.Errorf("read the access list of %s: %w", path, err)
 	}
 	return slices.ContainsFunc(acl, func(a zk.ACL) bool {
 		return a.Scheme == "world" && a.Perms&^zk.PermRead != 0
 	}), nil
 }
 
-// protect restricts write access to the path to the holders of the password.
-func (t *tree) protect() error {
-	if _, err := t.s.conn.SetACL(t.path, t.acl, -1); err != nil {
-		return fmt.Errorf("restrict %s: %w", t.path, err)
+// protect restricts write access to a znode to the holders of the password.
+func (t *tree) protect(path string) error {
+	if _, err := t.s.conn.SetACL(path, t.acl, -1); err != nil {
+		return fmt.Errorf("restrict %s: %w", path, err)
 	}
 	return nil
 }
