@@ -32,10 +32,10 @@ func (s *storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return s.state, s.conf, nil
 }
 
-// Entries returns the entries in [lo, hi), limited by max and by the remaining budget. It returns
+// Entries returns the entries in [lo, hi), within limit and the remaining budget. It returns
 // no entries once the budget is used up.
-func (s *storage) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
-	size := min(max, maxRead)
+func (s *storage) Entries(lo, hi, limit uint64) ([]*pb.Entry, error) {
+	size := min(limit, maxRead)
 	if s.budget >= 0 {
 		if s.budget == 0 {
 			return nil, nil
@@ -50,7 +50,7 @@ func (s *storage) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
 		for i := range es {
 			s.budget -= len(es[i].Data)
 		}
-		s.budget = max0(s.budget)
+		s.budget = max(s.budget, 0)
 	}
 	return fromLog(es), nil
 }
@@ -78,8 +78,6 @@ func storageError(desc string, i uint64, err error) error {
 	}
 	panic(readError{fmt.Errorf("read %s at index %d: %w", desc, i, err)})
 }
-
-func max0(n int) int { return max(n, 0) }
 
 // fromLog converts log entries to raft entries. The data is shared.
 func fromLog(es []wal.Entry) []*pb.Entry {

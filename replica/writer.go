@@ -36,7 +36,6 @@ type writer struct {
 type writeTask struct {
 	msg  *pb.Message
 	call func() error
-	slow bool // the call may be slow even on a healthy disk, so the watchdog ignores it
 }
 
 func (w *writer) init(n *Node) {
@@ -214,9 +213,6 @@ func (w *writer) flushCommit(index wal.Index) error {
 // runSingle runs a call or installs the snapshot of a message.
 func (w *writer) runSingle(t writeTask) error {
 	if t.call != nil {
-		if t.slow {
-			w.since.Store(0)
-		}
 		return t.call()
 	}
 	w.since.Store(0) // do not time the Machine's work as a log write
