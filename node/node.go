@@ -9,6 +9,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -275,7 +276,7 @@ func (n *Node) open() error {
 	}
 	n.replica, err = n.env.OpenReplica(replica.Config{
 		Dir: s.Dir, Seat: s.MemberName(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
-		Token: s.SecurityToken, Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
+		Token: replicationToken(s), Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
 		Streams: n.streamHandlers(), Machine: n.store, Reads: feature.Latest, Settings: n.reportedSettings, Logger: n.log, FS: n.env.FS,
 		Limits: replicaLimits(n.cfg), Gossip: n.model.HistoryExchange(), SegmentReads: feature.RetainedLog.Version,
@@ -304,6 +305,15 @@ func bind(s config.Store) string {
 		return "127.0.0.1:0"
 	}
 	return s.Bind
+}
+
+// replicationToken returns the secret that a peer must prove. A standalone node uses a random one,
+// because every local account can reach its port.
+func replicationToken(s config.Store) string {
+	if s.Election == config.Alone {
+		return rand.Text()
+	}
+	return s.SecurityToken
 }
 
 // advertise returns the replication address that other nodes use to reach this node.
