@@ -40,6 +40,9 @@ func (k *consumer) subscriptionSpec(a *wire.Attach) (broker.Spec, *wire.Source, 
 			if !ok {
 				return spec, nil, newError(wire.InvalidField, "the selector must be a string, not %T", d.Value)
 			}
+			if spec.Selector != "" && spec.Selector != text {
+				return spec, nil, newError(wire.InvalidField, "a source can have only one selector: combine the conditions with AND")
+			}
 			spec.Selector = text
 		case noLocalFilter, noLocalFilterCode:
 			if shared {
@@ -66,10 +69,12 @@ func (k *consumer) subscriptionSpec(a *wire.Attach) (broker.Spec, *wire.Source, 
 		return spec, nil, err
 	}
 	readOptions(options, &spec)
-	k.browser = source.DistributionMode == wire.DistributionCopy && spec.Destination.Kind == message.Queue
+	k.browser = (spec.Browser || source.DistributionMode == wire.DistributionCopy) && !spec.Destination.Kind.IsTopic()
 	spec.Browser = k.browser
 	if k.durable = source.Durable != wire.DurableNone && spec.Destination.Kind == message.Topic; k.durable {
 		spec.DurableName, spec.Durable = k.name, true
+	} else if spec.Destination.Kind == message.Topic && options.Has("consumer.subscriptionName") {
+		return spec, nil, newError(wire.InvalidField, "consumer.subscriptionName is not supported: make the source durable, and name the link after the subscription")
 	}
 	if shared && spec.Destination.Kind == message.Topic {
 		if strings.HasPrefix(k.name, mqttsession.SharedNamePrefix) {
@@ -130,8 +135,8 @@ func filter(name, descriptor wire.Symbol, value any) wire.Pair {
 
 // readOptions applies the ?consumer.NAME=… options of an address to spec.
 func readOptions(options url.Values, spec *broker.Spec) {
-	spec.Exclusive = options.Get("consumer.exclusive") == "true"
-	spec.Retroactive = options.Get("consumer.retroactive") == "true"
+	on := func(name string) bool { return strings.EqualFold(options.Get("consumer."+name), "true") }
+	spec.Browser, spec.Exclusive, spec.Retroactive = on("browser"), on("exclusive"), on("retroactive")
 	spec.Backfill = spec.Retroactive
 	if n, err := strconv.ParseInt(options.Get("consumer.priority"), 10, 8); err == nil {
 		spec.Priority = int(n)

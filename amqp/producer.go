@@ -338,6 +338,11 @@ func (p *producer) toMessage(in *incoming) (*message.Message, error) {
 		m.Destination = p.dest
 	} else if m.Destination.IsZero() {
 		return nil, newError("failed", "Missing to field for message sent to an anonymous producer") // ActiveMQ's wording
+	} else {
+		var err error
+		if m.Destination, _, err = parseAddress(mapping.Address(m.Destination)); err != nil {
+			return nil, err
+		}
 	}
 	m.ID = p.id + ":" + strconv.FormatUint(uint64(in.localHandle), 10)
 	m.UserID = p.s.c.userID
