@@ -113,6 +113,8 @@ type connBase struct {
 	ctx       context.Context
 	cancel    context.CancelFunc
 	ended     atomic.Bool // Outlet.Close or Conn.Close was called
+
+	outletClosed atomic.Pointer[chan struct{}] // set by fail, and closed when Outlet.Close has returned
 }
 
 // ID returns the connection's id, which is unique in the cluster.
@@ -159,9 +161,25 @@ func (c *connBase) HasOlderNodes() bool {
 
 // fail ends the connection from the broker's side. Only the first call has an effect.
 func (c *connBase) fail(err error) {
-	if c.ended.CompareAndSwap(false, true) {
+	if c.ended.Load() {
+		return
+	}
+	closed := make(chan struct{})
+	first := c.outletClosed.CompareAndSwap(nil, &closed)
+	c.ended.Store(true)
+	if first {
+		defer close(closed)
 		c.cancel()
 		c.out.Close(err)
+	}
+}
+
+// failAndWait is like fail, but also waits if another goroutine is closing the Outlet. fail cannot
+// wait, because an acknowledgement within Outlet.Close can call it.
+func (c *connBase) failAndWait(err error) {
+	c.fail(err)
+	if closed := c.outletClosed.Load(); closed != nil {
+		<-*closed
 	}
 }
 

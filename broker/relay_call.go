@@ -142,7 +142,7 @@ func (k call[A, R]) check(c *edgeLine, arg A) error { return k.request(c, arg).r
 func (k call[A, R]) query(c *edgeLine, arg A) R {
 	result, err := k.ask(c, arg)
 	if err != nil {
-		c.fail(err)
+		c.failAndWait(err) // the zero result must not reach the client
 	}
 	return result
 }
