@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
@@ -191,6 +192,8 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	if action, _ := m.Property(propAction); (action == actionRemove || action == actionRemoveAll) && b.ChangesSchedules(m) {
 		return o.ID, b.discardJobs(ctx, r, m)
 	}
+	// Send can block on flow control. The delay is for HTTP clients that close without reading the response.
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(5*time.Second, c.Close) })()
 	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(&o, nil, done) })
 }
 

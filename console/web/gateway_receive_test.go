@@ -93,7 +93,7 @@ func TestEachUserHasItsOwnLimitOfClientIDs(t *testing.T) {
 
 // A blocked send occupies one of the port's connections, which operators need too.
 func TestBlockedSendEndsWithItsClient(t *testing.T) {
-	for _, ofBroker := range []bool{true} {
+	for _, ofBroker := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			var cfg broker.Config
 			cfg.Policies.Default = &broker.Entry{Policy: broker.DefaultPolicy()}
