@@ -84,6 +84,7 @@ func (b *Broker) Create(ctx context.Context, d message.Destination) error {
 	if r == nil {
 		return &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
+	d = r.dotted(d)
 	if err := checkName(op, d); err != nil {
 		return err
 	}
@@ -242,9 +243,10 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 	const op = "copy"
 	r, box, err := b.lookupQueue(op, name)
 	if err == nil {
+		to = r.dotted(to)
 		err = checkTarget(op, to)
 	}
-	if err == nil && (r.managesJobs(r.dotted(to)) || r.answersStatistics(r.dotted(to))) {
+	if err == nil && (r.managesJobs(to) || r.answersStatistics(to)) {
 		err = errorf(KindInvalidDestination, op, "%s would execute the messages as requests instead of storing them", to)
 	}
 	if err == nil && r.handover.begun.Load() { // browsers get no messages anymore

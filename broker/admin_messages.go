@@ -71,6 +71,9 @@ func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, 
 // sends. Each message moves atomically. In other respects Move is like Remove.
 func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.Destination) (Change, error) {
 	const op = "move"
+	if r := b.current(); r != nil {
+		to = r.dotted(to)
+	}
 	if err := checkTarget(op, to); err != nil {
 		return Change{}, err
 	}

@@ -292,3 +292,29 @@ func TestPostRefusesAListWithAMigrationQueue(t *testing.T) {
 	_, err := newRig(t, nil).b.Post(t.Context(), persistent(queueNamed("q,Quorate.Migration"), "m"))
 	wantKind(t, err, KindInvalidArgument)
 }
+
+// An existing queue a/b would take the sends away from the consumers of a.b.
+func TestOperatorsConvertPathSeparators(t *testing.T) {
+	to := queueNamed("a/b")
+	for name, request := range map[string]func(*testing.T, *Broker) error{
+		"create": func(t *testing.T, b *Broker) error { return b.Create(t.Context(), to) },
+		"move": func(t *testing.T, b *Broker) error {
+			_, err := b.Move(t.Context(), "q", Selection{}, to)
+			return err
+		},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) { c.Virtual.PathSeparators = "/" })
+			c := r.connect("")
+			c.subscribe(Spec{Destination: to})
+			c.sends(queueNamed("q"), 1, 1)
+			r.must(request(t, r.b))
+			c.sends(to, 1, 1)
+			c.expect("1")
+		})
+	}
+	r := newRig(t, func(c *Config) { c.Virtual.PathSeparators = "/" })
+	r.connect("").sends(queueNamed("q"), 1, 1)
+	_, err := r.b.Copy(t.Context(), "q", Selection{}, queueNamed("Quorate/Migration"))
+	wantKind(t, err, KindInvalidArgument)
+}

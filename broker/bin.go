@@ -557,7 +557,8 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 		if _, err := r.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) { r.createdDurable(out, err, want, charge{}, nil) }); err != nil {
 			return nil, err
 		}
-		if box, backfilling = find(); box != nil && *box.durable == want && !IsShared(&want) {
+		// A consumer whose topics are rewritten would replace the subscription.
+		if box, backfilling = find(); box != nil && *box.durable == want && !IsShared(&want) && withSingleTail(r.dotted(box.dest)) == box.dest {
 			_ = r.openDurable(ctx, want) // announces it to the bridges; if that fails, its subscriber has done so
 		}
 	}

@@ -794,3 +794,19 @@ func TestBinReportsAnEarlyExpiry(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoreKeepsATopicWithAPathSeparator(t *testing.T) {
+	for _, topic := range []string{"a/b.c", "a/b.>", "a/b.c,d"} {
+		simulate(t, topic, func(t *testing.T) {
+			r := newRig(t, withBin)
+			r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: topic}))
+			r.connect("").sends(topicNamed("a/b.c"), 1, 1)
+			r.must(r.b.DeleteDurable(t.Context(), "c", "s"))
+			r.cfg.Virtual.PathSeparators = "/"
+			r.failover()
+			if c, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID); err != nil || c.Done != 1 {
+				t.Fatal(c, err)
+			}
+		})
+	}
+}
