@@ -158,6 +158,10 @@ func (c *localConn) mayAll(right access.Right, d message.Destination) error {
 	return nil
 }
 
+func (c *localConn) mayReadEverything() bool {
+	return c.mayAll(access.Read, message.Destination{Kind: message.Queue, Name: ">,topic://>"}) == nil
+}
+
 type accessCheck func(*access.Guard, *access.Identity, access.Right, access.Destination) error
 
 func (c *localConn) checkAccess(check accessCheck, right access.Right, d message.Destination) error {

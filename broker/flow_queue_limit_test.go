@@ -710,3 +710,23 @@ func TestReplacingCommitAtTheByteLimit(t *testing.T) {
 		})
 	}
 }
+
+func TestAFullStoreHidesItsHoldersFromRestrictedUsers(t *testing.T) {
+	for _, bytes := range []int64{96_000, 120_000} {
+		simulate(t, fmt.Sprint(bytes), func(t *testing.T) {
+			var used atomic.Int64
+			r := newRig(t, func(c *Config) {
+				withPermissions(c)
+				c.Limits, c.Store = Limits{Store: 100_000, SendTimeout: -1}, usedStore{c.Store, &used}
+			})
+			r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "hidden", Name: "s", Topic: "t.t"}))
+			r.login("root").sends(queueNamed("hidden.q,topic://t.t"), 1, 1)
+			used.Store(bytes)
+			r.b.current().usage.refresh()
+			err := r.login("w").trySend(persistent(topicNamed("t.t"), "2"), nil)
+			if wantKind(t, err, KindResourceLimit); strings.Contains(err.Error(), "hidden") {
+				t.Fatal(err)
+			}
+		})
+	}
+}

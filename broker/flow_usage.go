@@ -433,7 +433,7 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason) *
 	}
 	b.logged = u.shouldLog(why.key())
 	if b.logged {
-		u.r.cfg.Logger.Warn(b.stopMessage(), "client", c.info.ClientID, "remote", c.info.Remote)
+		u.r.cfg.Logger.Warn(b.stopMessage(), "client", c.info.ClientID, "remote", c.info.Remote, "usage", why.describeUsage(u.r))
 	}
 	u.r.adviseBlocked(b)
 	return b
@@ -481,7 +481,10 @@ func (b *blockedSend) wait(ctx context.Context, one, other <-chan struct{}) erro
 
 func (b *blockedSend) refuse() error {
 	b.failed = true
-	text := b.stopMessage() + ": " + b.why.describeUsage(b.u.r)
+	text := b.stopMessage()
+	if _, shared := b.why.(*limit); !shared || b.c.mayReadEverything() { // the usage names other destinations and their clients
+		text += ": " + b.why.describeUsage(b.u.r)
+	}
 	if b.timer != nil {
 		text += fmt.Sprintf("; timed out after %v", b.u.r.cfg.Limits.SendTimeout)
 	}
@@ -718,11 +721,8 @@ func (u *usage) volatileLimit() (used, limit int64) {
 // measureSubscriptionSpace also subtracts the messages that the store does not have yet.
 func (u *usage) measureSubscriptionSpace() {
 	l := u.storeLimit()
-	u.r.admission.mu.Lock()
-	inFlight := u.r.admission.used
-	u.r.admission.mu.Unlock()
 	u.subscriptionTotal.Store(l.max)
-	u.subscriptionFree.Store(l.max - l.used - inFlight)
+	u.subscriptionFree.Store(l.max - l.used - u.r.admission.inFlight())
 }
 
 // checkOffline starts discardOffline if it is needed.
