@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -152,6 +153,17 @@ func (c *localConn) mayAll(right access.Right, d message.Destination) error {
 	}
 	for _, one := range list {
 		if err := c.checkAccess((*access.Guard).CheckAll, right, one); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mayReadStored is mayAll for reading a queue or the topics of a durable subscription. Their names have lost
+// their prefixes, so "://" is a part of a name.
+func (c *localConn) mayReadStored(d message.Destination) error {
+	for d.Name = range strings.SplitSeq(d.Name, ",") {
+		if err := c.mayAll(access.Read, d); err != nil {
 			return err
 		}
 	}
@@ -415,7 +427,7 @@ func (c *localConn) recheckTransactions() error {
 	var refusal error
 	for _, t := range txs {
 		for d := range t.storedSources() {
-			if err := c.mayAll(access.Read, d); err != nil {
+			if err := c.mayReadStored(d); err != nil {
 				refusal = err
 				t.Fail(err) // the protocol may already have read the commit
 			}

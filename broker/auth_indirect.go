@@ -317,7 +317,7 @@ func namesMQTTSubscription(name string) bool {
 }
 
 func (c *localConn) mayReadDurable(s store.Subscription) error {
-	return c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: s.Topic})
+	return c.mayReadStored(message.Destination{Kind: message.Topic, Name: s.Topic})
 }
 
 // mayAddDurable refuses a new durable subscription in another user's persistent session, because

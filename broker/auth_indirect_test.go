@@ -742,3 +742,14 @@ func TestRemovedUserDoesNotBecomeItsNamesake(t *testing.T) {
 	}
 	wantKind(t, owner.SendDeferred(t.Context(), persistent(queueNamed("hidden.q"), "x")), KindSecurity)
 }
+
+func TestTopicsOfADurableListAreParsedOnce(t *testing.T) {
+	r := newRig(t, withPermissions)
+	reader := r.login("r")
+	unsubscribe := func(topics string) error {
+		r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: topics, Topic: topics}))
+		return wait(t, func(done func(error)) { reader.c.RemoveDurable("c", topics, done) })
+	}
+	r.must(unsubscribe("t.a,topic://t.http://x"))
+	wantKind(t, unsubscribe("topic://temp-topic://a,topic://temp-topic://b"), KindSecurity)
+}

@@ -222,7 +222,7 @@ func (c *localConn) mayPerform(touches []store.Touch) bool {
 			}
 		}
 		if t.Queue != 0 {
-			if box := c.r.boxOf(t.Queue); box != nil && c.mayAll(access.Read, box.dest) != nil {
+			if box := c.r.boxOf(t.Queue); box != nil && c.mayReadStored(box.dest) != nil {
 				return false
 			}
 		}

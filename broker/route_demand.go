@@ -20,7 +20,7 @@ func (c *localConn) TopicDemand() (durables []store.Subscription, consumers []Sp
 	boxes := slices.Collect(maps.Values(reg.subs))
 	reg.mu.RUnlock()
 	for _, box := range boxes {
-		if c.mayAll(access.Read, box.dest) == nil || c.mayWatch(box.dest) {
+		if c.mayReadStored(box.dest) == nil || c.mayWatch(box.dest) {
 			durables = append(durables, *box.durable)
 		}
 	}

@@ -328,7 +328,7 @@ func (b *sessionBatch) deleteMailbox(box *mailbox) error {
 	x := &exit{box: box, reason: ReasonUnsubscribed, actor: c.label}
 	var ended func(store.Outcome, error)
 	if box.durable != nil {
-		if err := c.mayAll(access.Read, box.dest); err != nil {
+		if err := c.mayReadStored(box.dest); err != nil {
 			return err
 		}
 		if !box.beginDelete() {

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/message"
@@ -514,7 +513,7 @@ func (f *backfill) flaggedIfDoubtful(from *mailbox, m *message.Message, header [
 func (f *backfill) takes(from *mailbox, m *message.Message) bool {
 	sent, _ := m.Destination.Split() // the send has checked the list
 	wanted := func(to message.Destination) bool {
-		return to.Kind == message.Topic && f.box.subscribesTo(to.Name) && (slices.Contains(sent, to) || f.sub.conn.mayAll(access.Read, from.dest) == nil)
+		return to.Kind == message.Topic && f.box.subscribesTo(to.Name) && (slices.Contains(sent, to) || f.sub.conn.mayReadStored(from.dest) == nil)
 	}
 	if wanted(from.destination(m)) {
 		return true

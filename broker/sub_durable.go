@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -121,7 +120,7 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 		case *box.durable == want && (box.inBackfill() || box.backfillErr == nil):
 			return box, c.awaitBackfill(box)
 		default:
-			if err := c.mayAll(access.Read, box.dest); err != nil {
+			if err := c.mayReadStored(box.dest); err != nil {
 				return nil, err // the old subscription may belong to another user
 			}
 			if c.migrates() && *box.durable != want { // the application may have changed it since the command's survey
@@ -245,7 +244,7 @@ func (c *localConn) Durables() []store.Subscription {
 	reg.mu.RUnlock()
 	var all []store.Subscription
 	for _, box := range boxes {
-		if c.mayAll(access.Read, box.dest) == nil {
+		if c.mayReadStored(box.dest) == nil {
 			all = append(all, *box.durable)
 		}
 	}
@@ -324,7 +323,7 @@ func (c *localConn) RemoveDurable(client, name string, done func(error)) {
 	reg.mu.RUnlock()
 	var err error
 	if box != nil {
-		err = c.mayAll(access.Read, box.dest)
+		err = c.mayReadStored(box.dest)
 	}
 	if err == nil && box != nil && c.info.Via != "" {
 		err = c.checkDrained(op, box)
@@ -586,7 +585,7 @@ func (c *localConn) Backlogs() (pending map[[2]string]uint64, hidden bool) {
 	reg.mu.RUnlock()
 	pending = map[[2]string]uint64{}
 	for _, box := range boxes {
-		if c.mayAll(access.Read, box.dest) == nil {
+		if c.mayReadStored(box.dest) == nil {
 			pending[[2]string{box.durable.Client, box.durable.Name}] = box.pending()
 		} else {
 			hidden = true
