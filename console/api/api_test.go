@@ -286,11 +286,12 @@ func TestChangesRefuseInputThatTheyWouldIgnore(t *testing.T) {
 	u.want(400, "POST", "/configuration/reload?dryRun=true", "")
 }
 
-func TestPropertyTimeToLiveSetsNoExpiry(t *testing.T) {
+// Callers of version 0.3 may rely on this name.
+func TestPropertyTimeToLiveSetsTheExpiry(t *testing.T) {
 	u := newUser(t)
 	u.want(200, "POST", "/queues/q/messages", `{"properties":{"timeToLive":3600000}}`)
 	var got api.Messages
-	if u.call("GET", "/queues/q/messages", "", &got); len(got.Items) != 1 || got.Items[0].Expires != nil || len(got.Items[0].Properties) != 1 {
+	if u.call("GET", "/queues/q/messages", "", &got); len(got.Items) != 1 || got.Items[0].Expires == nil || len(got.Items[0].Properties) != 0 {
 		t.Errorf("got %+v", got)
 	}
 }

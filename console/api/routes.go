@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
-	"github.com/quorate/quorate/console/internal/params"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -315,7 +314,7 @@ func send(c *call) (any, error) {
 		}
 	}
 	for name, v := range n.Properties {
-		if err := params.SetHeader(m, name, javaNumber(v)); err != nil {
+		if err := model.SetHeader(m, name, javaNumber(v)); err != nil {
 			return nil, err
 		}
 	}

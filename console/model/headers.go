@@ -17,21 +17,16 @@ func SetHeader(m *message.Message, name string, value any) error {
 	err := setField(m, name, text)
 	switch {
 	case errors.Is(err, errProperty):
-		return SetProperty(m, name, value)
+		switch value.(type) {
+		case nil, bool, string, int32, int64, float64:
+		default:
+			return fmt.Errorf("%w: property %s must be a string, a number or a boolean", ErrBad, name)
+		}
+		m.Properties = append(m.Properties, message.Property{Name: name, Value: value})
 	case err != nil:
 		return fmt.Errorf("%w: %s=%q: %w", ErrBad, name, text, err)
 	}
 	return nil
-}
-
-// SetProperty adds a property to a new message, even if a header field has the same name.
-func SetProperty(m *message.Message, name string, value any) error {
-	switch value.(type) {
-	case nil, bool, string, int32, int64, float64:
-		m.Properties = append(m.Properties, message.Property{Name: name, Value: value})
-		return nil
-	}
-	return fmt.Errorf("%w: property %s must be a string, a number or a boolean", ErrBad, name)
 }
 
 var errProperty = errors.New("not a header field")

@@ -271,7 +271,9 @@ func setHeaders(m *message.Message, r *http.Request) error {
 		if slices.Contains([]string{"destination", "type", "body"}, name) || len(r.Form[name]) > 1 {
 			continue
 		}
-		if err := params.SetHeader(m, name, r.Form.Get(name)); err != nil {
+		if name == "timeToLive" { // ActiveMQ applies this name only in sendTextMessage
+			m.Properties = append(m.Properties, message.Property{Name: name, Value: r.Form.Get(name)})
+		} else if err := model.SetHeader(m, name, r.Form.Get(name)); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"net/url"
 
 	"github.com/quorate/quorate/console/model"
-	"github.com/quorate/quorate/message"
 )
 
 // CheckQuery returns an error if a parameter in the URL is unreadable.
@@ -21,15 +20,6 @@ func CheckQuery(r *http.Request) error {
 func ParseForm(r *http.Request) error {
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded") // a malformed charset is harmless
 	return refusal(r.ParseForm())
-}
-
-// SetHeader is [model.SetHeader], but timeToLive is an ordinary property. ActiveMQ applies that name only in
-// sendTextMessage.
-func SetHeader(m *message.Message, name string, value any) error {
-	if name != "timeToLive" {
-		return model.SetHeader(m, name, value)
-	}
-	return model.SetProperty(m, name, value)
 }
 
 func refusal(err error) error {
