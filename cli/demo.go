@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -200,7 +201,8 @@ func (d *demo) run(ctx context.Context, n *demoNode) error {
 		args = append(args, "--"+p.flag+"="+p.address(n.number))
 	}
 	cmd := exec.Command(d.bin, args...)
-	cmd.Env = append(os.Environ(), "QUORATE_SECURITY_TOKEN="+d.token)
+	cmd.Env = append(demoEnviron(), "QUORATE_SECURITY_TOKEN="+d.token)
+	cmd.Args[0] = "quorate" // under the name activemq, a node reads the installation's configuration
 	cmd.SysProcAttr = platform.Supervised()
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
@@ -236,6 +238,14 @@ func (d *demo) run(ctx context.Context, n *demoNode) error {
 		return errors.New("exit status 0")
 	}
 	return err
+}
+
+// demoEnviron returns the environment without the settings of a real node. The demo must not open
+// that node's store, or fetch messages over its network connectors.
+func demoEnviron() []string {
+	return slices.DeleteFunc(os.Environ(), func(v string) bool {
+		return strings.HasPrefix(v, "QUORATE_") || strings.HasPrefix(v, "ACTIVEMQ_")
+	})
 }
 
 func (n *demoNode) setProcess(cmd *exec.Cmd) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -22,5 +23,18 @@ func TestDemoSkipsPortInUse(t *testing.T) {
 	}
 	if want := "OpenWire is disabled in this demo: port " + ln.Addr().String() + " is in use"; !strings.Contains(out.String(), want) {
 		t.Errorf("got %q, want %q", out.String(), want)
+	}
+}
+
+func TestDemoIgnoresSettingsOfARealNode(t *testing.T) {
+	t.Setenv("QUORATE_CONFIG", "/real-node/activemq.xml")
+	t.Setenv("ACTIVEMQ_CONF", "/real-node")
+	var out strings.Builder
+	d := &demo{bin: t.TempDir() + "/node", token: "t", out: &lineWriter{w: &out}}
+	if err := os.WriteFile(d.bin, []byte("#!/bin/sh\necho $QUORATE_SECURITY_TOKEN $QUORATE_CONFIG $ACTIVEMQ_CONF\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.run(t.Context(), &demoNode{number: 1}); out.String() != "node1 | t\n" {
+		t.Errorf("%v: %s", err, &out)
 	}
 }
