@@ -127,6 +127,7 @@ func TestChartRefusesInvalidValues(t *testing.T) {
 		`uid=0`, `uid="any"`, `env.A=[1]`, `env.A=12345678901234567890`, `persistence.size="20GB"`, `persistence.size="0"`, `persistence.storageClass="A B"`,
 		`resources.limit={}`, `resources.limits.cpu="two"`, `users.ann="a\nb"`, `imagePullSecrets=["a"]`, `tolerations=[{"effect": "Never"}]`,
 		`nodeSelector.a="b c"`, `podAnnotations={"a b": "c"}`, `image.tag="1+2"`, `serviceMonitor.interval="15"`,
+		`groups={"admins eu": ["a", "b"]}`, `users={"a:b": "c"}`, `users.ann="a\\"`,
 	} {
 		template.expect(1, "schema", value)
 	}

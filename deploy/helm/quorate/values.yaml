@@ -30,6 +30,7 @@ securityToken: ""
 # Users and groups, as in ActiveMQ's property files. Without users, every client that can reach a port has full access, and the
 # console accepts admin/admin from loopback, which includes port forwarding.
 # `quorate password hash` prints a hash that you can use instead of a password.
+# As in those files, double each backslash, and put a backslash before a space, : or = in a name.
 users: {} # ann: "$2a$10$…"
 groups: {} # admins: [ann]    operators and monitors are also console roles
 # Alternatively, the name of an existing Secret that contains users.properties and groups.properties.
