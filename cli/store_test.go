@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"bytes"
+	"crypto/sha3"
 	"errors"
 	"fmt"
 	"os"
@@ -8,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
@@ -82,4 +85,41 @@ func TestDivergedStore(t *testing.T) {
 	}
 	expect(1, "had been flushed", "store", "verify", storeA)
 	expect(1, "IDENTITY", "store", "verify", storeB)
+}
+
+// A repair has given up the entry of one message and the body of another.
+func TestSalvageAroundLostMessages(t *testing.T) {
+	data := t.TempDir()
+	t.Setenv("QUORATE_DATA", data)
+	start := []string{"start", "--wait=2m", "--console=off", fmt.Sprint("--stomp=127.0.0.1:", freePort(t)), fmt.Sprint("--openwire=127.0.0.1:", freePort(t))}
+	block := func(i int) []byte { return fmt.Appendf(nil, "%x", sha3.SumSHAKE128([]byte{byte(i)}, 20_000)) }
+	defer quorate(t, "stop")
+	must(t, start...)
+	for i := range 5 {
+		must(t, "message", "send", "q", string(block(i)), "--property", "p="+string(block(10+i)))
+	}
+	must(t, "cluster", "verify") // writes the tables
+	must(t, "stop")
+	tables, _ := filepath.Glob(data + "/store/store/*/*.sst")
+	for _, path := range tables {
+		raw, err := os.ReadFile(path)
+		for _, i := range []int{1, 13} {
+			if at := bytes.Index(raw, block(i)[20:30]); at >= 0 {
+				raw[at]++
+			}
+		}
+		if err = errors.Join(err, os.WriteFile(path, raw, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(t, start...)
+	quorate(t, "cluster", "verify")
+	if !waitUntil(t.Context(), time.Minute, func() bool { return strings.Contains(must(t, "status", "--json"), "2 messages have no good copy") }) {
+		t.Fatal(must(t, "status", "--json"))
+	}
+	must(t, "stop")
+	out, errs, code := quorate(t, "store", "salvage", data+"/store", "--after", "0")
+	if code != 1 || !strings.Contains(out, "3 messages after") || !strings.Contains(out, "unreadable pending messages: 2") {
+		t.Errorf("status %d: %s%s", code, out, errs)
+	}
 }

@@ -3,6 +3,7 @@
 package salvage
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -36,6 +37,9 @@ func Open(disk recovery.FS, dir string, after wal.Index) (*content.Store, error)
 		r.Close()
 		return nil, fmt.Errorf("read %s: %w", dir, err)
 	}
+	if r.lost > 0 {
+		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: "damaged messages are left out", Messages: r.lost})
+	}
 	return s, nil
 }
 
@@ -45,6 +49,7 @@ type reader struct {
 	remove func()
 	after  wal.Index
 	places []place
+	lost   int // messages whose entry or body is unreadable
 }
 
 // A place locates a scheduled message, or the message that follows a position in a queue.
@@ -85,18 +90,29 @@ func (r *reader) list(s *content.Store) error {
 }
 
 func (r *reader) listQueue(q *store.QueueInfo) (refs []content.Ref, err error) {
+	r.lost += int(q.Depth) // Load skips lost entries
 	for at := (store.Pos{}); ; {
 		page, err := r.state.Load(q.ID, at, pageSize, pageBytes)
 		if err != nil || len(page) == 0 {
 			return refs, err
 		}
+		r.lost -= len(page)
 		for _, m := range page {
-			if m.Index > r.after {
+			if m.Index > r.after && r.intact(r.state.Body(q.ID, &m)) {
 				refs = append(refs, r.ref(place{queue: q, before: at}))
 			}
 			at = m.Pos
 		}
 	}
+}
+
+// intact takes the result of reading a body, and counts a damaged one. Read reports any other error.
+func (r *reader) intact(_ []byte, err error) bool {
+	if errors.Is(err, store.ErrLost) || errors.Is(err, store.ErrCorrupt) {
+		r.lost++
+		return false
+	}
+	return true
 }
 
 func (r *reader) listJobs(s *content.Store) error {
@@ -106,7 +122,7 @@ func (r *reader) listJobs(s *content.Store) error {
 			return err
 		}
 		for _, j := range page {
-			if at = j.JobPos; j.Index <= r.after {
+			if at = j.JobPos; j.Index <= r.after || !r.intact(r.state.JobBody(&j)) {
 				continue
 			}
 			plan, err := schedule.Decode(j.Spec)
