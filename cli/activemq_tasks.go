@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -41,11 +42,34 @@ func runTask(c *cobra.Command, task amqtask.Task, args []string) error {
 	case err != nil:
 		return usageError{err}
 	}
-	err = task.Run(c.Context(), taskEnv(&sockets{file: opts.ConfigFile, data: opts.DataDirs}, c.OutOrStdout()), opts)
+	s := &sockets{file: opts.ConfigFile, data: opts.DataDirs}
+	if opts.PID != 0 {
+		if err := s.requireProcess(c.Context(), opts.PID); err != nil {
+			return err
+		}
+	}
+	err = task.Run(c.Context(), taskEnv(s, c.OutOrStdout()), opts)
 	if errors.As(err, new(amqtask.UsageError)) {
 		return usageError{err}
 	}
 	return err
+}
+
+// requireProcess returns an error unless pid is a selected node. ActiveMQ's tasks use --pid to choose
+// among the brokers of a machine.
+func (s *sockets) requireProcess(ctx context.Context, pid int) error {
+	clients, err := s.clients()
+	if err != nil {
+		return err
+	}
+	answers, _, err := queryStatus(ctx, clients)
+	if slices.ContainsFunc(answers, func(st console.Status) bool { return st.PID == pid }) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return usagef("--pid %d is not the selected node: select the node with --config or --data", pid)
 }
 
 // taskEnv connects a task to the master among the nodes of s.

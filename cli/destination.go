@@ -51,6 +51,15 @@ func (s *sockets) nameToChange(ctx context.Context, kind, text string) (string, 
 	return name, nil
 }
 
+// target is nameToChange for a destination of any kind that receives messages. The default kind is queue.
+func (s *sockets) target(ctx context.Context, text string) (kind, name string, err error) {
+	if kind, _ = splitName(text); kind == "" {
+		kind = "queue"
+	}
+	name, err = s.nameToChange(ctx, kind, strings.TrimSpace(text))
+	return kind, name, err
+}
+
 // destinations converts a comma-separated list of destinations to STOMP notation. A first name
 // without a prefix is a queue.
 func destinations(text string) (string, error) {

@@ -98,6 +98,8 @@ func TestTasks(t *testing.T) {
 		}
 	}
 	a.want(0, "brokerName = ", "bin/activemq", "list")
+	pid, _ := os.ReadFile(a.root + "/data/activemq.pid")
+	a.want(0, "brokerName = ", "bin/activemq", "list", "--pid", string(bytes.TrimSpace(pid)))
 	a.want(0, "ID:", "bin/quorate", "message", "send", "orders", "hello")
 	a.want(0, "\norders                                                       1  ", "bin/activemq", "dstat")
 	a.want(0, "QueueSize = 1", "bin/activemq", "query", "-QQueue=ord*", "--view", "QueueSize")
@@ -138,6 +140,16 @@ func TestEarlierStore(t *testing.T) {
 	a.want(1, "quorate is not running ("+a.workDir+"/data)", "bin/quorate", "status")
 	a.write("data/kahadb/IDENTITY", "")
 	a.want(1, "quorate is not running ("+a.root+"/data)", "bin/quorate", "status")
+}
+
+func TestNodeLogsAnUnreadFile(t *testing.T) {
+	a := newAMQ(t)
+	stomp := fmt.Sprint("--stomp=127.0.0.1:", freePort(t))
+	defer a.run("bin/quorate", "stop", stomp)
+	a.want(0, "not read", "bin/quorate", "start", "--wait=2m", "--console=off", stomp, fmt.Sprint("--openwire=127.0.0.1:", freePort(t)))
+	if log, err := os.ReadFile(a.workDir + "/data/quorate.log"); !bytes.Contains(log, []byte(a.root+"/conf/activemq.xml")) {
+		t.Errorf("%v: %s", err, log)
+	}
 }
 
 // TestMistyped checks that an unknown command or flag does nothing and exits with status 2.

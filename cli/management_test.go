@@ -215,6 +215,7 @@ func TestNoOtherTarget(t *testing.T) {
 	for _, line := range []string{
 		"queue purge queue/orders", "queue delete /queue/orders", "message remove 'orders' --all", "purge queue/orders", "purge queue/o*",
 		"queue purge orders --config=", "purge orders --config=", "message remove orders --id= --selector JMSPriority>=0",
+		"purge orders --pid 99999999", "purge orders --pid=", "message send queue/orders x", "message copy queue:///queue/orders queue/orders --all",
 	} {
 		st.Send(t, "orders", "hello")
 		out, errs, code := quorate(t, strings.Fields(line)...)
@@ -225,6 +226,28 @@ func TestNoOtherTarget(t *testing.T) {
 	for arg, name := range map[string]string{"queue:///queue/orders": "/queue/orders", "queue:orders": "orders"} {
 		if out := run("queue", "purge", arg); out != "purged "+name+"\n" {
 			t.Errorf("%s: %s", arg, out)
+		}
+	}
+}
+
+func TestMessageListHasWholeBodies(t *testing.T) {
+	_, run := startMaster(t)
+	body := strings.Repeat("x", 60_000)
+	run("subscription", "create", "c", "s", "news")
+	run("message", "send", "orders", body)
+	run("message", "send", "topic://news", body)
+	for _, line := range []string{"message list orders", "message list >", "subscription messages c s"} {
+		if out := run(strings.Fields(line + " --json")...); !strings.Contains(out, body) || strings.Contains(out, `"cut"`) {
+			t.Errorf("%s: %d bytes", line, len(out))
+		}
+	}
+}
+
+func TestMigrateExcludes(t *testing.T) {
+	m := &migration{exclude: []string{"a,b", "queue/orders"}}
+	for name, want := range map[string]bool{"a": false, "b": false, "queue/orders": false, "c": true} {
+		if m.matches("queue://"+name) != want {
+			t.Errorf("%s: want moved=%v", name, want)
 		}
 	}
 }

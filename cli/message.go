@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -67,6 +68,9 @@ func listMessages(c *cobra.Command, route func(args []string, query url.Values) 
 		}
 		return l.show(c, func() (any, func(io.Writer) error, error) {
 			all, err := l.messages(c, path, maps.Clone(query), *limit)
+			if err == nil && l.json {
+				l.completeBodies(c, path, query, all)
+			}
 			return all, func(out io.Writer) error { return printMessages(out, all) }, err
 		})
 	}
@@ -95,6 +99,30 @@ func (s *sockets) messages(c *cobra.Command, path []string, query url.Values, mo
 			return all, nil
 		}
 		query.Set("after", part.Next)
+	}
+}
+
+// completeBodies fetches the bodies that a list has cut. A message that has left its queue keeps the cut body.
+func (s *sockets) completeBodies(c *cobra.Command, list []string, query url.Values, all []api.Message) {
+	subscription := url.Values{"client": query["client"], "name": query["name"]}
+	for i := range all {
+		m := &all[i]
+		if !m.Body.Cut {
+			continue
+		}
+		if query.Has("queues") {
+			list = []string{"queues", m.Queue, "messages"}
+		}
+		var whole api.Message
+		err := s.api(c.Context(), http.MethodGet, append(slices.Clip(list), m.Place), subscription, nil, &whole)
+		if err == nil && whole.ID != m.ID {
+			err = errors.New("the message has left its place")
+		}
+		if err != nil {
+			fmt.Fprintln(c.ErrOrStderr(), printable(fmt.Sprintf("quorate: the body of %s is cut: %v", m.ID, err)))
+			continue
+		}
+		m.Body = whole.Body
 	}
 }
 
@@ -136,7 +164,10 @@ func messageSendCommand() *cobra.Command {
 	properties := c.Flags().StringArray("property", nil, "message property as name=value; may be repeated")
 	correlation := c.Flags().String("correlation-id", "", "JMSCorrelationID of the message")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		kind, name := splitName(args[0])
+		kind, name, err := s.target(c.Context(), args[0])
+		if err != nil {
+			return err
+		}
 		if strings.HasPrefix(kind, "temp-") {
 			return usagef("%q is a %s: expected a queue or a topic", args[0], kind)
 		}
@@ -160,12 +191,8 @@ func messageSendCommand() *cobra.Command {
 		if !utf8.ValidString(m.Text) { // JSON would replace the invalid bytes
 			m.Text, m.Base64 = "", base64.StdEncoding.EncodeToString([]byte(m.Text))
 		}
-		where := "queues"
-		if kind == "topic" {
-			where = "topics"
-		}
 		var sent api.Sent
-		if err := s.api(c.Context(), http.MethodPost, []string{where, name, "messages"}, nil, m, &sent); err != nil {
+		if err := s.api(c.Context(), http.MethodPost, []string{kind + "s", name, "messages"}, nil, m, &sent); err != nil {
 			return err
 		}
 		return printResult(c, "%s", sent.ID)
@@ -197,9 +224,9 @@ func messageOperation(do, short string) *cobra.Command {
 			return usageError{errors.New("select the messages either with --id or --selector, or with --all")}
 		}
 		if hasDestination {
-			kind, to := splitName(args[1])
-			if kind == "" {
-				kind = "queue"
+			kind, to, err := s.target(c.Context(), args[1])
+			if err != nil {
+				return err
 			}
 			sel.To = kind + "://" + to
 		}

@@ -192,7 +192,10 @@ func (m *migration) matches(destination string) bool {
 		kind, p := splitName(pattern)
 		return (kind == destKind || kind == "" && destKind == "queue") && broker.Match(p, name)
 	}
-	return (len(m.queues) == 0 || slices.ContainsFunc(m.queues, matches)) && !slices.ContainsFunc(m.exclude, matches)
+	excludes := func(pattern string) bool { // also as a list, and as a literal name such as queue/orders
+		return matches(pattern) || slices.ContainsFunc(strings.Split(pattern, ","), matches) || matches("queue://"+pattern)
+	}
+	return (len(m.queues) == 0 || slices.ContainsFunc(m.queues, matches)) && !slices.ContainsFunc(m.exclude, excludes)
 }
 
 func (m *migration) count(place string, messages, _ int) {

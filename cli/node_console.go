@@ -50,7 +50,7 @@ SIGHUP reopens the log file. If the node has no log file or runs in a terminal, 
 			cfg, _, err := s.load(args)
 			return cfg, err
 		}
-		err = runNode(c.Context(), world, cfg, report)
+		err = runNode(c.Context(), world, cfg, report, s.installed.unread)
 		if errors.Is(err, node.ErrAgain) {
 			err = daemon.Reexec()
 		}
@@ -72,8 +72,8 @@ func logExit(cfg *config.Config, cause error) {
 	}
 }
 
-// runNode runs a node until it is stopped or fails.
-func runNode(ctx context.Context, world node.World, cfg *config.Config, report *config.Report) error {
+// runNode runs a node until it is stopped or fails. unread is installation.unread.
+func runNode(ctx context.Context, world node.World, cfg *config.Config, report *config.Report, unread string) error {
 	if err := durable.MakeDir(vfs.Default, cfg.DataDir, 0o755); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
@@ -108,6 +108,9 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 		log.Warn("Cannot record the store directory", "error", err)
 	}
 	configLog := log.With(logline.ComponentKey, "quorate.config")
+	if unread != "" {
+		configLog.Warn("A configuration file is not read, so its logins and other settings do not apply", "reason", unread)
+	}
 	for _, f := range report.Warnings() {
 		configLog.Warn(report.Text(f))
 	}

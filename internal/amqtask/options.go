@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -18,6 +19,7 @@ var (
 type Options struct {
 	ConfigFile string   // --config
 	DataDirs   []string // --data
+	PID        int      // --pid, or 0
 
 	include, exclude     []string // MBean object names, with wildcards
 	view                 []string // attributes to print; all if empty
@@ -37,7 +39,7 @@ func Parse(args []string) (*Options, error) {
 		"--view": func(v string) error { o.view = append(o.view, strings.Split(v, ",")...); return nil }, "--msgsel": o.addSelector,
 		"--objname": func(v string) error { o.include = append(o.include, withDomain(v)); return nil }, "--xobjname": func(v string) error { o.exclude = append(o.exclude, withDomain(v)); return nil },
 		"--config": func(v string) error { o.ConfigFile = v; return nil }, "--data": func(v string) error { o.DataDirs = append(o.DataDirs, v); return nil },
-		"--jmxurl": requireLocal, "--amqurl": requireLocal, "--jmxuser": nil, "--jmxpassword": nil, "--pid": nil, "--user": nil, "--password": nil,
+		"--jmxurl": requireLocal, "--amqurl": requireLocal, "--jmxuser": nil, "--jmxpassword": nil, "--pid": o.setPID, "--user": nil, "--password": nil,
 		"--factory": nil, "--passwordFactory": nil, "--invoke": func(v string) error { o.invoke = v; return nil },
 	}
 	for i := 0; i < len(args); i++ {
@@ -81,6 +83,13 @@ func Parse(args []string) (*Options, error) {
 		}
 	}
 	return o, err
+}
+
+func (o *Options) setPID(text string) (err error) {
+	if o.PID, err = strconv.Atoi(text); err != nil || o.PID < 1 {
+		return fmt.Errorf("--pid %q: expected the id of a process", text)
+	}
+	return nil
 }
 
 // addSelector adds a value of --msgsel. It rejects an empty value, which would select all messages.
