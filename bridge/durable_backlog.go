@@ -60,7 +60,7 @@ func (f *flow) admit(p *transfer, in *wire.MessageDispatch) (err error) {
 			if err := f.checkSubscriber(p, name); err != nil {
 				return err
 			}
-		case isRetried(in.Message) || f.owes(d, name):
+		case f.isRetried(in.Message) || f.owes(d, name):
 			p.undelivered = errExcluded
 		default:
 			f.countUnproven(d)
@@ -79,8 +79,12 @@ func (p *transfer) subscribesTo(topic string) bool {
 
 // isRetried reports whether a message may be a dead letter that an operator has returned to a subscription. Such a
 // message is owed whatever lists the scope has.
-func isRetried(m *wire.Message) bool {
-	return m.MessageID.TextView != "" && m.OriginalDestination == nil && strings.HasPrefix(m.MessageID.Identity(), message.CopyPrefix)
+func (f *flow) isRetried(m *wire.Message) bool {
+	prefix := message.CopyPrefix
+	if len(m.BrokerPath) > 0 { // a retry at an earlier broker was for another subscription
+		prefix += f.from.Broker().BrokerName + "-"
+	}
+	return m.MessageID.TextView != "" && m.OriginalDestination == nil && strings.HasPrefix(m.MessageID.Identity(), prefix)
 }
 
 // countUnproven counts a skipped message if no scope shows that it was never owed. It logs the count whenever that has doubled.

@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -144,6 +145,9 @@ func (f *flow) delete(d *demand) {
 			d.delay = nextDelay(d.delay)
 		} else {
 			d.exists, d.restored = false, false
+			if strings.HasPrefix(f.mu.problem, destination(d.info.Destination).String()+": ") && d.delay != 0 {
+				f.mu.problem = ""
+			}
 			if topic := destination(d.info.Destination); d.unlisted || d.relisted && f.terms.omissions(topic) != "" {
 				f.near.Logger.Warn("A changed bridge collects only the topics that its lists permit: remote subscribers miss the others unless another connector has subscribed",
 					"connector", f.terms.Name, "broker", f.to.Broker().BrokerName, "topic", topic.Name)
