@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
@@ -46,3 +47,26 @@ func (b *mailbox) exceedsBridgeTTL(m *message.Message) bool {
 	ttl, err := strconv.Atoi(mark[3] + mark[4])
 	return err != nil || 0 <= ttl && ttl <= strings.Count(path, ",")+1 // a name without a number stands for one hop
 }
+
+// A retryGate keeps a bridge from deleting a subscription with a retried message. Unlike a new message, that one is in no
+// other subscription.
+type retryGate struct{ state atomic.Int32 }
+
+const retriesNone, retriesAdmitted, retriesRefused = 0, 1, 2
+
+// admitRetry reports whether a dead letter may return to the durable subscription now.
+func (b *mailbox) admitRetry() bool {
+	state := &b.retryGate.state
+	return !strings.HasPrefix(b.durable.Name, bridgePrefix) || state.CompareAndSwap(retriesNone, retriesAdmitted) || state.Load() == retriesAdmitted
+}
+
+// close refuses further retries. It fails if one was admitted since the last call, so that the bridge probes again.
+func (g *retryGate) close() bool {
+	if g.state.CompareAndSwap(retriesNone, retriesRefused) {
+		return true
+	}
+	g.state.CompareAndSwap(retriesAdmitted, retriesNone)
+	return false
+}
+
+func (g *retryGate) reopen() { g.state.CompareAndSwap(retriesRefused, retriesNone) }

@@ -94,7 +94,8 @@ type mailbox struct {
 	waitingOps map[*bulkOp]struct{}    // the operators' requests that wait for the machine
 	dying      map[*queue.Entry]func() // the dead letters among the pending moves, with a callback or nil; see submitReturn
 
-	afterEmptyPull atomic.Uint64          // the first sequence number after the last empty pull; 0: none
+	afterEmptyPull atomic.Uint64 // the first sequence number after the last empty pull; 0: none
+	retryGate      retryGate
 	noLocalChanged atomic.Bool            // see Subscription.SetNoLocal
 	omitsClient    atomic.Pointer[string] // the counterpart of noLocalChanged for a queue; see Subscription.SetNoLocal
 }

@@ -331,8 +331,8 @@ func (c *localConn) RemoveDurable(client, name string, done func(error)) {
 	if err != nil {
 	} else if box == nil {
 		err = activeMQError(KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
-	} else {
-		err = c.dropDurable(op, box, ReasonUnsubscribed)
+	} else if err = c.dropDurable(op, box, ReasonUnsubscribed); err != nil {
+		box.retryGate.reopen()
 	}
 	c.submit(failedOp(op, done, err))
 }
@@ -349,7 +349,7 @@ func (b *mailbox) noteEmptyPull() {
 func (b *mailbox) hasPrepared() bool { return b.intake.prepared.Load().orZero().messages > 0 }
 
 // checkDrained refuses a bridge's deletion of a subscription that its last pull has wrongly found empty. A pull misses
-// the messages that are delayed, held back or prepared.
+// the messages that are delayed, held back, prepared or retried later.
 func (c *localConn) checkDrained(op string, box *mailbox) error {
 	next := box.afterEmptyPull.Load()
 	if next == 0 && c.relayed() && c.info.Gone == nil { // the connection was resumed, so the pull may have reached an earlier master
@@ -368,7 +368,7 @@ func (c *localConn) checkDrained(op string, box *mailbox) error {
 		}
 		remains = len(page) > 0 && uint64(page[0].Seq) < next
 	}
-	if remains {
+	if remains || !box.retryGate.close() {
 		return errorf(KindInUse, op, "subscription %s has messages that cannot be delivered yet", clip(box.durable.Name))
 	}
 	return nil
