@@ -327,6 +327,11 @@ func (l *loader) permissionDestinations(e *element) []Destination {
 func (l *loader) resolveAccess() {
 	l.applyRevocations()
 	a := &l.target.access
+	for i := range l.report.Findings {
+		if f := &l.report.Findings[i]; f.Reason == noSharedTopic && a.authorizationLine != 0 {
+			f.Verdict, f.Reason = Refused, "the permissions of this topic would not apply, because "+noSharedTopic
+		}
+	}
 	if a.login != nil || l.target.cfg.Console.Users != nil {
 		l.target.cfg.AccessFiles, l.target.cfg.AccessMissing = a.files, a.missing
 	}

@@ -80,6 +80,11 @@ func (l *loader) connector(e *element, path string) {
 		}
 	}
 	l.addResult(&f, note, err)
+	for option := range strings.SplitSeq(uri[strings.IndexByte(uri, '?')+1:], "&") {
+		if name := restricts.FindString(option); name != "" && l.props.inDoubt(option) {
+			l.refuseDoubtful(f.Line, c.Name+" option "+name)
+		}
+	}
 	first := len(l.report.Findings)
 	l.connectorOptions(&c, e, f.Line, query, path)
 	ignoreExcludedProtocols(&c, l.report.Findings[first:])
@@ -156,16 +161,18 @@ func (l *loader) connectorOptions(c *Connector, e *element, line int, query, pat
 	}
 }
 
-// unknownOption reports an unknown connector option. A misspelt client authentication option is
+// unknownOption reports an unknown connector option. A misspelt option that restricts clients is
 // refused, because ignoring it would open the port to every client.
 func (l *loader) unknownOption(f *Finding, c *Connector, name, path string) {
 	all := knownUnder(path+"@uri", "?")
 	suggestion := nearest(name, all)
-	if c.TLS == nil || !strings.HasSuffix(suggestion, "ClientAuth") {
+	k := byXML[pathOption+suggestion]
+	if k == nil || !restricts.MatchString(suggestion) || l.target.withoutEffect(k) != "" ||
+		c.TLS == nil && slices.ContainsFunc(connectorSSLKeys, func(tls Key) bool { return tls.Name == k.Name }) {
 		l.unknown(f, "option", name, all)
 		return
 	}
-	f.key, f.Verdict, f.Reason = byXML[path+"@uri?"+suggestion].Name, Refused, "unknown option; did you mean "+suggestion+"? It may affect authentication"
+	f.key, f.Verdict, f.Reason = k.Name, Refused, "unknown option; did you mean "+suggestion+"? It may affect authentication"
 	l.report.add(*f)
 }
 

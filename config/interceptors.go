@@ -53,7 +53,7 @@ func (l *loader) composite(e *element, path string) {
 		}
 		return
 	case len(c.Forward) == 0 && c.ForwardOnly && !c.Unmatched:
-		if !forwards(e) {
+		if len(l.report.Refused()) == 0 || !forwards(e) {
 			l.finding(e, Refused, "the destination neither forwards nor keeps messages, so they would be lost")
 		}
 		return

@@ -89,6 +89,9 @@ func (j *jetty) interpret() {
 	}
 	j.interpreted = true
 	for _, f := range j.files {
+		if slices.ContainsFunc(f.root.children, hasOwnProperties) {
+			j.l.props.unread = "the configurer of " + clip(f.by.attr("resource"))
+		}
 		j.springBeans(f.root)
 	}
 	j.resolveSystemProperties()

@@ -37,6 +37,7 @@ type jettyCall struct {
 type jettyValue struct {
 	text, ref string
 	object    *jettyObject
+	doubtful  bool  // see placeholders.inDoubt
 	err       error // why the value is unknown; reported only if the value is needed
 }
 
@@ -109,6 +110,8 @@ func (j *jetty) texts(o *jettyObject, c *jettyCall) (texts []string) {
 		switch {
 		case v.err != nil:
 			j.refuseCall(o, c, v.err.Error())
+		case v.doubtful && c.name != "port" && (c.name != "host" || !isLoopback(v.text+":0")):
+			j.refuseCall(o, c, j.l.props.doubt())
 		case v.object != nil || v.ref != "":
 			j.refuseCall(o, c, "expected text, not a reference or a Java object")
 		case strings.Contains(v.text, "#{"):

@@ -155,8 +155,9 @@ func (j *jetty) springValues(e *element) (values []jettyValue) {
 }
 
 func (j *jetty) springText(text string) jettyValue {
+	doubtful := j.l.props.inDoubt(text)
 	text, err := j.l.props.expand(strings.TrimSpace(text))
-	return jettyValue{text: text, err: withoutQuotedText(err)}
+	return jettyValue{text: text, doubtful: doubtful, err: withoutQuotedText(err)}
 }
 
 // systemProperty matches the expression by which a connector refers to the values of WebConsolePort.

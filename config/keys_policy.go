@@ -119,7 +119,7 @@ var policyKeys = []Key{
 	onPolicy(Key{Name: "deadLetterStrategy", XML: []string{pathShared, pathIndividual, pathDiscarding},
 		Type: "element", Default: "sharedDeadLetterStrategy", set: setDeadLetterStrategy,
 		Doc: "What happens to undeliverable messages: they go to one shared dead letter queue (DLQ), go to one DLQ per destination, or are discarded."}),
-	onPolicy(Key{Name: "deadLetterQueue", XML: []string{pathShared + "@deadLetterQueue", pathShared + "/deadLetterQueue/queue@physicalName"},
+	onPolicy(Key{Name: "deadLetterQueue", XML: []string{pathShared + "@deadLetterQueue", pathShared + "/deadLetterQueue/queue@physicalName", pathShared + "/deadLetterQueue/queue@name"},
 		Type: "text", Default: "ActiveMQ.DLQ", set: setDeadLetterQueue,
 		Doc: "Name of the dead letter queue, with `sharedDeadLetterStrategy`."}),
 	policyText("queuePrefix", "ActiveMQ.DLQ.Queue.", func(p *Policy) *string { return &p.DeadLetter.QueuePrefix },

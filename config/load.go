@@ -51,7 +51,7 @@ func Locate(src Sources) (*Config, error) {
 
 func newLoader(src Sources) *loader {
 	src.File = FilePath(src.File)
-	l := &loader{src: src, report: &Report{File: src.File}, variables: map[string]string{}, beansUsed: map[*element]bool{}, beanProperties: map[*element]map[string]string{}}
+	l := &loader{src: src, report: &Report{File: src.File}, variables: map[string]string{}, securityLines: map[string]int{}, beansUsed: map[*element]bool{}, beanProperties: map[*element]map[string]string{}}
 	for _, v := range src.Environ {
 		name, value, _ := strings.Cut(v, "=")
 		l.variables[name] = value
@@ -73,6 +73,7 @@ func (l *loader) read() error {
 		return err
 	}
 	l.checkDefinitions()
+	defer l.checkJavaVariables() // resolve also looks up properties
 	defer l.noteConfDirectory()
 	return l.resolve()
 }
@@ -100,7 +101,8 @@ type loader struct {
 	importedBy   map[*element]*element // maps each imported bean to its <import>
 	importErrors map[*element]error    // why an <import> was not read
 
-	isDefault bool // the current element is a default entry
+	securityLines map[string]int // by path; see refuseRepeated
+	isDefault     bool           // the current element is a default entry
 
 	encrypted encryption
 

@@ -427,12 +427,11 @@ func (l *loader) networks() {
 	if l.last("broker.name") == nil {
 		l.report.add(Finding{Line: cfg.Networks[0].Line, What: "broker brokerName", Warning: true, Reason: "each broker in a network needs a unique name, but this broker has the default name " + cfg.BrokerName})
 	}
-	stores := l.clientStores()
 	for i := range cfg.Networks {
 		n := &cfg.Networks[i]
 		if n.secure() {
-			n.Stores = stores
-			err := stores.Apply(&tls.Config{})
+			n.Stores = l.clientStores()
+			err := n.Stores.Apply(&tls.Config{})
 			for k := range n.Brokers {
 				if b := &n.Brokers[k]; b.TLS && err == nil {
 					b.Enabled = b.Enabled.Or(l.javaClientTLS())

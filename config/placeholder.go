@@ -30,6 +30,11 @@ type placeholders struct {
 
 	conflicts map[string]string // the values by which a configurer has replaced those that Spring uses
 
+	unread      string            // a source of properties that Spring requires and the loader cannot read
+	replaceable map[string]string // the properties that this source could replace
+	doubtful    bool              // the current text uses such a property, or a default
+	optional    bool              // the current configurer allows missing files
+
 	environFirst bool // the newer configurers check the environment before the files
 	localFirst   bool // localOverride
 	relaxed      bool // the newer configurers also find a.b-c as A_B_C in the environment
@@ -96,7 +101,7 @@ func withoutQuotedText(err error) error {
 
 // expand returns text with every placeholder replaced.
 func (p *placeholders) expand(text string) (string, error) {
-	p.replaced = 0
+	p.replaced, p.doubtful = 0, false
 	return p.expandAt(text, 0)
 }
 
@@ -146,6 +151,9 @@ func (p *placeholders) one(body string, depth int) (string, error) {
 		name, def, hasDefault = strings.Cut(whole, ":")
 	}
 	if v, ok := p.lookup(strings.TrimSpace(name)); ok {
+		if old, ok := p.replaceable[strings.TrimSpace(name)]; ok && old == v {
+			p.doubtful = true
+		}
 		if _, encrypted := jasypt.Unwrap(v); encrypted && p.decrypt != nil {
 			return p.decrypt(v) // ${ in the plaintext is literal
 		}
@@ -155,6 +163,7 @@ func (p *placeholders) one(body string, depth int) (string, error) {
 		if form := otherForm(name, def); form != "" {
 			return "", &formError{fmt.Sprintf("${%s:%s} is the syntax of another program: write %s", name, def, form)}
 		}
+		p.doubtful = true
 		return p.expandAt(def, depth+1)
 	}
 	if form := otherForm(name, ""); form != "" {

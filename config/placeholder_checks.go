@@ -13,6 +13,48 @@ import (
 // value.
 var trailingComment = regexp.MustCompile(`\s[#!]\s`)
 
+// inDoubt reports whether an unread source of properties could give text another value.
+func (p *placeholders) inDoubt(text string) bool {
+	if p.unread == "" {
+		return false
+	}
+	_, err := p.expand(text)
+	return err == nil && p.doubtful
+}
+
+func (l *loader) refuseDoubtful(line int, what string) {
+	l.report.add(Finding{Line: line, What: what, Verdict: Refused, Reason: l.props.doubt()})
+}
+
+func (p *placeholders) doubt() string {
+	return "its value may be in " + p.unread + ", which is not read: write the value itself, or correct or remove that source"
+}
+
+// checkJavaVariables refuses a property that the configuration uses, if ActiveMQ would take its value
+// from one of Java's own variables. These variables are not applied, because they often serve other programs.
+func (l *loader) checkJavaVariables() {
+	p := l.props
+	if p == nil {
+		return
+	}
+	for _, variable := range []string{"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"} {
+		for word := range strings.FieldsSeq(strings.NewReplacer(`"`, "", "'", "").Replace(l.variables[variable])) {
+			definition, isProperty := strings.CutPrefix(word, "-D")
+			name, value, _ := strings.Cut(definition, "=")
+			if _, given := p.system[name]; given || !isProperty || !p.used[name] || p.builtin[name] != "" {
+				continue
+			}
+			java := *p
+			java.system = map[string]string{name: value}
+			ours, _ := p.lookup(name)
+			if theirs, _ := java.lookup(name); theirs != ours {
+				l.report.add(Finding{What: "-D" + name, Verdict: Refused,
+					Reason: "the configuration uses this property, but " + variable + " is not applied: set the property in ACTIVEMQ_OPTS, or unset the variable"})
+			}
+		}
+	}
+}
+
 // checkDefinitions reports -D definitions that are not used, and property values that contain
 // quotes or a trailing comment.
 func (l *loader) checkDefinitions() {

@@ -22,7 +22,7 @@ func TestRestrictionsAreNotIgnored(t *testing.T) {
 		network("", `<sslContext><sslContext trustStore="partner.pem"/></sslContext>`),
 		network("", `<excludedDestinations>`+bean+`</excludedDestinations>`),
 		network("", `<excludedDestinations><value>queue://secret</value></excludedDestinations>`),
-		network("", `<excludedDestinations><list><queue physicalName="secret"/></list></excludedDestinations>`),
+		network("", `<excludedDestinations><list><value>secret</value></list></excludedDestinations>`),
 		network("", `<excludedDestinations>queue://secret</excludedDestinations>`),
 		network("", `<connectionFilter><bean class="org.example.Partners"/></connectionFilter>`),
 		network("", `<staticBridge>true</staticBridge>`),

@@ -25,6 +25,7 @@ var internals = map[string]string{
 	pathRetained:                           `broker`,
 	pathSlowDispatch:                       `brokerService`,
 	pathSlowAck:                            `brokerService`,
+	pathNetwork:                            `brokerService`,
 	pathMirror:                             `brokerService`,
 
 	pathDestinations + "/queue":                           `properties compositeDestinations`,
@@ -63,6 +64,9 @@ func internalRules(elements, attributes map[string]rule) {
 				attributes[path+"@"+name] = ignored(noObject)
 			}
 		}
+	}
+	for _, path := range under(networkLists, "/queue@DLQ", "/topic@DLQ", "/queue@properties", "/topic@properties") {
+		attributes[path] = ignored(noObject)
 	}
 	for name := range strings.FieldsSeq(kahaTuning) {
 		attributes[pathKahaDB+"@"+name] = ignored(kahaSetting)

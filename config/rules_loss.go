@@ -2,8 +2,6 @@ package config
 
 import (
 	"cmp"
-	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -88,39 +86,4 @@ func (l *loader) bridgesTopics(e *element, seen map[*element]bool) bool {
 		}
 	}
 	return l.bridgesTopics(l.beansByID[e.attr("bean")+e.attr("local")+e.attr("ref")], seen)
-}
-
-// routingName matches the names of elements that define a route or load a Java bean.
-var routingName = regexp.MustCompile(`(?i)intercept|virtual|composite|forward|mirror|destination|queue|topic|^(bean|ref)$`)
-
-// mayRoute reports whether an unknown element may decide where messages go. This is the case if the
-// element is inside <destinationInterceptors>, and it either resembles a known element or key, or
-// contains a route or a Java bean.
-func mayRoute(e *element, parent string) bool {
-	if parent != pathInterceptors && !strings.HasPrefix(parent, pathInterceptors+"/") {
-		return false
-	}
-	near := nearest(e.name, knownUnder(parent, "/"))
-	return near != "" && elements[parent+"/"+near].verdict != Ignored || byXML[parent+"@"+e.name] != nil || containsRoute(e)
-}
-
-func containsRoute(e *element) bool {
-	return routingName.MatchString(e.name) || e.attr("class") != "" || slices.ContainsFunc(e.children, containsRoute)
-}
-
-// springValues are the elements with which Spring supplies an object.
-var springValues = []string{"bean", "ref", "list", "set", "array", "value"}
-
-// protectsMessages reports whether the content of the element at path may keep messages, or decide
-// who receives them.
-func protectsMessages(path string) bool {
-	within := func(parent string) bool { return strings.HasPrefix(path+"/", parent+"/") }
-	return slices.ContainsFunc([]string{"broker/destinationPolicy", pathDestinations, pathPlugins}, within) &&
-		!slices.ContainsFunc([]string{pathSlow, pathPolicy + "/messageGroupMapFactory"}, within) && path != pathPending
-}
-
-// isAttribute reports whether name is an attribute of the element at path, and does more than tuning.
-func isAttribute(path, name string) bool {
-	r, known := attributes[path+"@"+name]
-	return known && r.verdict == Honoured || byXML[path+"@"+name] != nil && !slices.Contains(tuning, name)
 }

@@ -66,9 +66,9 @@ func TestSettingsThatPreventLossAreNeverIgnored(t *testing.T) {
 		inVirtualDestinations(`<bean class="com.example.Copier"/>`):                                                                             "would receive nothing",
 		inVirtualDestinations(`<virtualTopc name="t.>"/>`):                                                                                      "did you mean virtualTopic",
 		inVirtualDestinations(`<compositeQueue name="c"><forwardTo><bean class="com.example.Target"/></forwardTo></compositeQueue>`):            "would receive nothing",
-		inVirtualDestinations(`<group><virtualTopic name="t.>"/></group>`):                                                                      "may not reach",
-		inVirtualDestinations(`<virtualTopic><prefix>C.*.</prefix></virtualTopic>`):                                                             "may not reach",
-		`<destinationInterceptors><auditInterceptor/></destinationInterceptors>`:                                                                "may not reach",
+		inVirtualDestinations(`<group><virtualTopic name="t.>"/></group>`):                                                                      "who receives them",
+		inVirtualDestinations(`<virtualTopic><prefix>C.*.</prefix></virtualTopic>`):                                                             "must be an attribute",
+		`<destinationInterceptors><auditInterceptor/></destinationInterceptors>`:                                                                "who receives them",
 		`<destinationInterceptors><description>text</description><note/></destinationInterceptors>`:                                             "",
 		inVirtualDestinations(`<virtualTopic name="t.>"><concurrentSend>true</concurrentSend><meta key="owner" value="sales"/></virtualTopic>`): "",
 		`<networkConnectorURIs><value>nonsense</value></networkConnectorURIs>`:                                                                  "is not a URI",
@@ -83,7 +83,6 @@ func TestSettingsThatPreventLossAreNeverIgnored(t *testing.T) {
 
 func TestInterceptorChain(t *testing.T) {
 	const strategies = `<headerMessageInterceptorStrategy forceDeliveryMode="true" persistent="false" forceExpiration="true" zeroExpirationOverride="5000"/>
-		<bean class="com.example.Check"/>
 		<chainMessageInterceptorStrategy><messageStrategies><headerMessageInterceptorStrategy forceDeliveryMode="true"/></messageStrategies></chainMessageInterceptorStrategy>
 		<headerMessageInterceptorStrategy forceExpiration="true" expirationCeiling="1000"/>`
 	want := HeaderInterceptor{ForcePersistent: true, Stamps: []Stamp{{On: true, ZeroTTL: 5 * time.Second}, {On: true, MaxTTL: time.Second}}}

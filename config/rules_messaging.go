@@ -6,6 +6,7 @@ const (
 	singleDispatchMode = "Quorate has only one dispatch mode"
 	onDisk             = "a backlog is always kept on disk"
 	duplicates         = "the replicated store detects duplicates"
+	noSharedTopic      = "dead-lettered messages go to the queue ActiveMQ.DLQ; for topics, use individualDeadLetterStrategy"
 	oneOperation       = "all copies of a message are stored in one operation"
 )
 
@@ -40,19 +41,19 @@ func messagingElements() map[string]rule {
 
 		pathRecovery + "/queryBasedSubscriptionRecoveryPolicy": ignored("its query is a Java bean, which cannot be loaded"),
 
-		pathPolicy + "/dispatchPolicy":                                       group(),
-		pathPolicy + "/dispatchPolicy/roundRobinDispatchPolicy":              mapped("queue consumers always receive messages in turn, and every topic subscriber receives every message"),
-		pathPolicy + "/dispatchPolicy/simpleDispatchPolicy":                  mapped("queue consumers always receive messages in turn, and every topic subscriber receives every message"),
-		pathPolicy + "/dispatchPolicy/strictOrderDispatchPolicy":             mapped("all subscribers receive messages in log order; for redeliveries, see strictOrderDispatch"),
-		pathPolicy + "/dispatchPolicy/priorityDispatchPolicy":                mapped("useConsumerPriority, which is on by default, prefers consumers with a higher priority"),
-		pathPolicy + "/dispatchPolicy/priorityNetworkDispatchPolicy":         mapped("only one connector forwards to a subscriber that several connectors can reach: see suppressDuplicateTopicSubscriptions"),
-		pathPolicy + "/dispatchPolicy/clientIdFilterDispatchPolicy":          refused("not supported, so every subscriber would receive the messages for one client id: use a queue for each client"),
-		pathPolicy + "/messageGroupMapFactory":                               group(),
-		pathPolicy + "/messageGroupMapFactory/simpleMessageGroupMapFactory":  mapped(groupMap),
-		pathPolicy + "/messageGroupMapFactory/cachedMessageGroupMapFactory":  mapped(groupMap),
-		pathPolicy + "/messageGroupMapFactory/messageGroupHashBucketFactory": mapped(groupMap),
-		pathPolicy + "/networkBridgeFilterFactory":                           group(),
-		pathPolicy + "/networkBridgeFilterFactory/bean":                      ignored("Java beans cannot be loaded"),
+		pathPolicy + "/dispatchPolicy":                                               group(),
+		pathPolicy + "/dispatchPolicy/roundRobinDispatchPolicy":                      mapped("queue consumers always receive messages in turn, and every topic subscriber receives every message"),
+		pathPolicy + "/dispatchPolicy/simpleDispatchPolicy":                          mapped("queue consumers always receive messages in turn, and every topic subscriber receives every message"),
+		pathPolicy + "/dispatchPolicy/strictOrderDispatchPolicy":                     mapped("all subscribers receive messages in log order; for redeliveries, see strictOrderDispatch"),
+		pathPolicy + "/dispatchPolicy/priorityDispatchPolicy":                        mapped("useConsumerPriority, which is on by default, prefers consumers with a higher priority"),
+		pathPolicy + "/dispatchPolicy/priorityNetworkDispatchPolicy":                 mapped("only one connector forwards to a subscriber that several connectors can reach: see suppressDuplicateTopicSubscriptions"),
+		pathPolicy + "/dispatchPolicy/clientIdFilterDispatchPolicy":                  refused("not supported, so every subscriber would receive the messages for one client id: use a queue for each client"),
+		pathPolicy + "/messageGroupMapFactory":                                       group(),
+		pathPolicy + "/messageGroupMapFactory/simpleMessageGroupMapFactory":          mapped(groupMap),
+		pathPolicy + "/messageGroupMapFactory/cachedMessageGroupMapFactory":          mapped(groupMap),
+		pathPolicy + "/messageGroupMapFactory/messageGroupHashBucketFactory":         mapped(groupMap),
+		pathPolicy + "/networkBridgeFilterFactory":                                   group(),
+		pathPolicy + "/networkBridgeFilterFactory/defaultNetworkBridgeFilterFactory": mapped("this filter is the default"),
 		pathBridgeFilter:                               group(),
 		pathPolicy + "/pendingQueuePolicy":             ignored(onDisk),
 		pathPolicy + "/pendingSubscriberPolicy":        ignored(onDisk),
@@ -60,10 +61,9 @@ func messagingElements() map[string]rule {
 
 		pathMessageInterceptor:                group(),
 		pathHeaderInterceptor:                 honoured((*loader).headerInterceptor),
-		pathMessageInterceptor + "/bean":      ignored("Java beans cannot be loaded"),
 		pathRetained:                          {verdict: Mapped, reason: "retained messages are always kept", enter: (*loader).attributesAndChildren},
 		pathRetained + "/wrapped":             honoured((*loader).wrappedRecovery),
-		pathShared + "/deadLetterQueue/topic": ignored("dead-lettered messages go to the queue ActiveMQ.DLQ; for topics, use individualDeadLetterStrategy"),
+		pathShared + "/deadLetterQueue/topic": ignored(noSharedTopic),
 
 		pathRedeliveryPlugin:                           group(),
 		pathRedeliveryPlugin + "/redeliveryPolicyMap":  group(),
@@ -75,9 +75,11 @@ func messagingElements() map[string]rule {
 		pathForce:                                      group(),
 		pathDrop:                                       honoured((*loader).drop),
 
-		pathDestinations:            group(),
-		pathDestinations + "/queue": honoured((*loader).startup),
-		pathDestinations + "/topic": honoured((*loader).startup),
+		pathDestinations:                group(),
+		pathDestinations + "/tempQueue": ignored("a temporary destination belongs to its connection"),
+		pathDestinations + "/tempTopic": ignored("a temporary destination belongs to its connection"),
+		pathDestinations + "/queue":     honoured((*loader).startup),
+		pathDestinations + "/topic":     honoured((*loader).startup),
 
 		pathInterceptors: honoured((*loader).interceptors),
 		pathInterceptors + "/virtualDestinationInterceptor": honoured((*loader).virtualInterceptor),

@@ -8,12 +8,15 @@ import (
 // A setting that restricts access or prevents loss is applied or refused, however it is written.
 func TestSpellingsOfProtectiveSettings(t *testing.T) {
 	const (
-		queueBean = `<bean class="org.apache.activemq.command.ActiveMQQueue"><constructor-arg value="own"/></bean>`
-		forceBean = `<bean class="org.apache.activemq.plugin.ForcePersistencyModeBrokerPlugin"`
-		placer    = `<bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer">`
-		gate      = `<simpleAuthenticationPlugin id="gate" anonymousAccessAllowed="${open:true}"/>`
-		useGate   = `<plugins><ref bean="gate"/></plugins>`
-		twoFiles  = `<property-placeholder location="closed.properties"/><property-placeholder location="open.properties"`
+		queueBean   = `<bean class="org.apache.activemq.command.ActiveMQQueue"><constructor-arg value="own"/></bean>`
+		forceBean   = `<bean class="org.apache.activemq.plugin.ForcePersistencyModeBrokerPlugin"`
+		placer      = `<bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer">`
+		gate        = `<simpleAuthenticationPlugin id="gate" anonymousAccessAllowed="${open:true}"/>`
+		useGate     = `<plugins><ref bean="gate"/></plugins>`
+		openConsole = `<bean class="org.eclipse.jetty.security.ConstraintMapping"><property name="pathSpec" value="/"/><property name="constraint">` +
+			`<bean class="org.eclipse.jetty.util.security.Constraint"><property name="authenticate" value="${login:false}"/></bean></property></bean>`
+		missing  = `<property-placeholder location="missing.properties"`
+		twoFiles = `<property-placeholder location="closed.properties"/><property-placeholder location="open.properties"`
 	)
 	shared := func(inside string) string {
 		return `<deadLetterStrategy><sharedDeadLetterStrategy>` + inside + `</sharedDeadLetterStrategy></deadLetterStrategy>`
@@ -27,7 +30,15 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 	port := func(attrs string) string {
 		return `<transportConnectors><transportConnector ` + attrs + `/></transportConnectors>`
 	}
+	bridge := func(inside string) string {
+		return `<networkConnectors><networkConnector uri="static:(tcp://localhost:1)">` + inside + `</networkConnector></networkConnectors>`
+	}
 	loads := func(*Config) bool { return true }
+	onePolicy := func(c *Config) bool { return len(c.Messaging.Policies) == 1 }
+	permissions := func(inside string) string {
+		return `<plugins><simpleAuthenticationPlugin/><authorizationPlugin><map><authorizationMap>` + inside + `</authorizationMap></map></authorizationPlugin></plugins>`
+	}
+	topicDLQ := inPolicy(shared(`<deadLetterQueue><topic physicalName="private"/></deadLetterQueue>`))
 	ownDLQ := func(c *Config) bool { return c.Messaging.Policies[0].DeadLetter.Queue == "own" }
 	closed := func(c *Config) bool {
 		for _, s := range c.Report().Effective() {
@@ -38,9 +49,9 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 		return false
 	}
 	for name, c := range map[string]struct {
-		beside, inside, imported, stomp string
-		refusal                         string
-		holds                           func(*Config) bool
+		prolog, beside, inside, imported, stomp, java string
+		refusal                                       string
+		holds                                         func(*Config) bool
 	}{
 		"referenced destination": {beside: `<queue id="q" physicalName="own"/>`, inside: policyEntries(`<policyEntry destination="#q"/>`),
 			holds: func(c *Config) bool {
@@ -49,7 +60,7 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 		"two destinations": {inside: policyEntries(`<policyEntry><destination><queue physicalName="a,b"/></destination></policyEntry>`),
 			holds: func(c *Config) bool { return len(c.Messaging.Policies) == 2 }},
 		"expression as pattern": {inside: policyEntries(`<policyEntry queue="#{names.orders}"/>`), refusal: "expression"},
-		"list of policies":      {inside: policyEntries(`<list><policyEntry queue="q"/></list>`), refusal: "<list>"},
+		"list of policies":      {inside: policyEntries(`<list><policyEntry queue="q"/></list>`), holds: onePolicy},
 		"alias of a strategy":   {inside: inPolicy(`<deadLetterStrategy><ref bean="alias"/></deadLetterStrategy>`), refusal: "<ref>"},
 		"custom dispatch":       {inside: inPolicy(`<dispatchPolicy><bean class="com.example.Tenants"/></dispatchPolicy>`), refusal: "<bean>"},
 		"harmless elements":     {inside: inPolicy(`<topicPrefetch>1</topicPrefetch><slowConsumerStrategy><bean class="com.example.Slow"/></slowConsumerStrategy>`), holds: loads},
@@ -81,6 +92,51 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 		"referenced password": {beside: `<bean id="pw" class="java.lang.String"/>`, inside: user("#pw"), refusal: "another bean"},
 		"password with #":     {inside: user("#pw"), holds: loads},
 
+		"referenced list": {beside: `<list id="all"><ref bean="gate"/></list><simpleAuthenticationPlugin id="gate" anonymousAccessAllowed="false"/>`, inside: `<plugins><ref bean="all"/></plugins>`, holds: closed},
+		"list of exclusions": {inside: bridge(`<excludedDestinations><list><queue physicalName="secret"/></list></excludedDestinations>`),
+			holds: func(c *Config) bool { return len(c.Networks[0].Excluded) == 1 }},
+		"empty list of targets":    {inside: inVirtualDestinations(`<compositeTopic name="t"><forwardTo><list/></forwardTo></compositeTopic>`), refusal: "would be lost"},
+		"custom interceptor":       {inside: inPolicy(`<messageInterceptorStrategy><bean class="com.example.Check"/></messageInterceptorStrategy>`), refusal: "<bean>"},
+		"list in itself":           {beside: `<list id="all"><ref bean="all"/></list>`, inside: policyEntries(`<ref bean="all"/>`), refusal: "<ref>"},
+		"list in an entry":         {inside: inPolicy(`<list><destination><queue physicalName="a"/></destination></list>`), refusal: "<list>"},
+		"misspelt entry":           {inside: policyEntries(`<policyEntri queue="q"/>`), refusal: "did you mean policyEntry"},
+		"misspelt attribute":       {inside: inPolicy(`<deadLetterStrategy><sharedDeadLetterStrategy processNonPersistant="true"/></deadLetterStrategy>`), refusal: "did you mean"},
+		"misspelt bridge":          {inside: `<networkConnectors><networkConnector uri="static:(tcp://localhost:1)" staticBrige="true"/></networkConnectors>`, refusal: "did you mean"},
+		"misspelt origins":         {inside: port(`uri="ws://localhost:1?allowedOrigin=https://shop.example"`), refusal: "did you mean"},
+		"misspelt tuning":          {inside: policyEntries(`<description>all</description><policyEntry queue="q" queuPrefetch="1" useCach="false" producerFlowControll="true" comment="x"/>`), holds: onePolicy},
+		"foreign strategy":         {inside: inPolicy(`<deadLetterStrategy><archive/></deadLetterStrategy>`), refusal: "<archive>"},
+		"custom bridge filter":     {inside: inPolicy(`<networkBridgeFilterFactory><bean class="com.example.Tenants"/></networkBridgeFilterFactory>`), refusal: "<bean>"},
+		"DLQ by name":              {inside: inPolicy(shared(`<deadLetterQueue><queue name="own"/></deadLetterQueue>`)), holds: ownDLQ},
+		"idle parts of the schema": {inside: `<destinations><tempQueue/></destinations>` + bridge(`<brokerService/><excludedDestinations><queue name="q" DLQ="true"/></excludedDestinations>`), holds: loads},
+		"DLQ as text":              {inside: inPolicy(shared(`<deadLetterQueue>own</deadLetterQueue>`)), refusal: "text"},
+		"topic as DLQ":             {inside: topicDLQ, holds: loads},
+		"private topic as DLQ":     {inside: topicDLQ + permissions(""), refusal: "ActiveMQ.DLQ"},
+		"user id as element":       {inside: `<populateJMSXUserID>true</populateJMSXUserID>`, refusal: "attribute"},
+		"factory bean":             {inside: `<plugins>` + forceBean + ` factory-bean="f" factory-method="persistent"/></plugins>`, refusal: "factory-bean"},
+		"element in a bean":        {inside: `<plugins>` + forceBean + `><persistenceFlag>true</persistenceFlag></bean></plugins>`, refusal: "attribute"},
+		"repeated users":           {inside: `<plugins><simpleAuthenticationPlugin><users><authenticationUser username="old" password="p"/></users><users/></simpleAuthenticationPlugin></plugins>`, refusal: "already"},
+		"repeated permissions":     {inside: permissions(`<authorizationEntries><authorizationEntry queue=">" read="*"/></authorizationEntries><authorizationEntries/>`), refusal: "already"},
+
+		"missing file":          {beside: missing + `/>` + gate, inside: useGate, refusal: "missing.properties"},
+		"missing later file":    {beside: `<property-placeholder location="open.properties,missing.properties"/>` + gate, inside: useGate, refusal: "missing.properties"},
+		"missing earlier file":  {beside: `<property-placeholder location="missing.properties,closed.properties"/>` + gate, inside: useGate, holds: closed},
+		"missing import":        {beside: `<import resource="missing.xml"/>` + gate, inside: useGate, refusal: "missing.xml"},
+		"missing origins":       {beside: missing + `/>`, inside: port(`uri="ws://localhost:1?allowedOrigins=${origins:*}"`), refusal: "missing.properties"},
+		"missing token":         {beside: missing + `/>`, inside: `<persistenceAdapter><replicatedLevelDB securityToken="${token:}"/></persistenceAdapter>`, refusal: "missing.properties"},
+		"missing console login": {beside: missing + `/>`, imported: `<beans>` + openConsole + `</beans>`, refusal: "missing.properties"},
+		"console's configurer":  {imported: `<beans><property-placeholder location="closed.properties"/>` + openConsole + `</beans>`, refusal: "configurer"},
+		"default console port":  {beside: missing + `/>`, imported: `<bean class="org.eclipse.jetty.server.ServerConnector"><property name="port" value="${port:1}"/></bean>`, holds: loads},
+		"entity in a comment": {prolog: `<!DOCTYPE beans [<!-- <!ENTITY open "true"> --><!ENTITY open "false">]>`,
+			inside: `<plugins><simpleAuthenticationPlugin anonymousAccessAllowed="&open;"/></plugins>`, holds: closed},
+		"optional file":     {beside: missing + ` ignore-resource-not-found="true"/>` + gate, inside: useGate, holds: loads},
+		"harmless defaults": {beside: missing + `/>`, inside: port(`uri="tcp://localhost:${port:1}?maximumConnections=${n:9}"`) + policyEntries(`<policyEntry queue="q" memoryLimit="${m:1mb}"/>`), holds: loads},
+		"properties as map": {beside: placer + `<property name="properties"><map><entry key="open" value="false"/></map></property></bean>` + gate, inside: useGate, holds: closed},
+		"property sources":  {beside: placer + `<property name="propertySources" ref="vault"/></bean>` + gate, inside: useGate, refusal: "propertySources"},
+		"precedence in <value>": {beside: placer + `<property name="location" value="open.properties"/><property name="properties" value="open=false"/>` +
+			`<property name="localOverride"><value>true</value></property></bean>` + gate, inside: useGate, holds: closed},
+		"Java variable":        {java: `-Xss1m -Dopen="false"`, beside: gate, inside: useGate, refusal: "JAVA_TOOL_OPTIONS"},
+		"unused Java variable": {java: "-Dfile.encoding=UTF-8 -Djavax.net.ssl.trustStore=cacerts -Djdk.tls.client.protocols=TLSv1.3", inside: bridge(""), holds: loads},
+
 		"invalid origins":          {inside: port(`uri="ws://localhost:1?allowedOrigins=$SHOP"`), refusal: "not replaced"},
 		"client auth as attribute": {inside: port(`uri="ssl://localhost:1" needClientAuth="true"`), refusal: "security setting"},
 		"client auth in a flag":    {stomp: "stomp+ssl://localhost:1?needClientAuth=true", refusal: "option needClientAuth"},
@@ -90,10 +146,10 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 				c.beside += `<import resource="more.xml"/>`
 			}
 			write(t, map[string]string{
-				"a.xml":    `<beans>` + c.beside + `<broker id="broker">` + c.inside + `</broker></beans>`,
+				"a.xml":    c.prolog + `<beans>` + c.beside + `<broker id="broker">` + c.inside + `</broker></beans>`,
 				"more.xml": c.imported, "jetty.xml": "<beans>", "closed.properties": "open=false", "open.properties": "open=true",
 			})
-			cfg, _, err := Load(Sources{File: "a.xml", Environ: []string{"QUORATE_STOMP=" + c.stomp}})
+			cfg, _, err := Load(Sources{File: "a.xml", Environ: []string{"QUORATE_STOMP=" + c.stomp, "JAVA_TOOL_OPTIONS=" + c.java}})
 			switch {
 			case (err != nil) != (c.refusal != "") || err != nil && !strings.Contains(err.Error(), c.refusal):
 				t.Errorf("got %v, want the refusal %q", err, c.refusal)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +18,11 @@ import (
 func isConfigurer(e *element) bool {
 	return e.name == "property-placeholder" || e.name == "bean" && strings.Contains(e.attr("class"), "PlaceholderConfigurer") ||
 		e.name == "bean" && strings.Contains(e.attr("class"), "PropertySourcesPlaceholder")
+}
+
+// hasOwnProperties reports whether e is a configurer that may supply more than the environment does.
+func hasOwnProperties(e *element) bool {
+	return isConfigurer(e) && (len(e.children) > 0 || e.attr("location")+e.attr("properties-ref") != "")
 }
 
 // configurers reads all placeholder configurers into one set of properties, in which a later value
@@ -59,6 +65,8 @@ func (p *placeholders) configured() map[string]string {
 func (l *loader) configurer(e *element) {
 	p := l.props
 	l.finding(e, Mapped, "property files are read; environment variables and -D options also apply")
+	p.optional = allowsMissingFiles(e)
+	defer func() { p.optional = false }()
 	if e.name == "property-placeholder" {
 		mode := strings.ToUpper(e.attr("system-properties-mode"))
 		p.environFirst = mode == "" || mode == "ENVIRONMENT" || mode == "OVERRIDE"
@@ -72,6 +80,22 @@ func (l *loader) configurer(e *element) {
 		p.environFirst, p.relaxed = true, true
 	}
 	l.configurerParts(e)
+	for _, c := range e.children {
+		if name := c.attr("name"); c.name == "property" && !propertySource.MatchString(name) && !configurerOption.MatchString(name) {
+			p.unread = "the configurer's " + clip(name)
+		}
+	}
+}
+
+// These are the known properties of a configurer. Any other property may supply values.
+var (
+	propertySource   = regexp.MustCompile(`^(location|properties)`)
+	configurerOption = regexp.MustCompile(`^(ignore.*|systemPropertiesMode.*|searchSystemEnvironment|localOverride|order|fileEncoding|trimValues|nullValue)$`)
+)
+
+func allowsMissingFiles(bean *element) bool {
+	allows, _ := parseBool(bean.attr("ignore-resource-not-found") + beanProperty(bean, "ignoreResourceNotFound")) // the default is false
+	return allows
 }
 
 // configurerParts reads the properties of a configurer bean recursively.
@@ -85,12 +109,17 @@ func (l *loader) configurerParts(e *element) {
 		l.propertiesBean(e, cmp.Or(e.attr("ref"), e.attr("bean")))
 	case e.name == "property" && slices.Contains([]string{"placeholderPrefix", "placeholderSuffix", "valueSeparator"}, e.attr("name")):
 		l.report.add(Finding{Line: e.line, What: "property " + e.attr("name"), Verdict: Refused, Reason: "custom placeholder syntax is not supported: write ${name:default}"})
-	case e.name == "property" && strings.HasPrefix(e.attr("name"), "systemPropertiesMode"):
-		if value == "SYSTEM_PROPERTIES_MODE_OVERRIDE" || value == "2" {
+	case e.name == "property" && configurerOption.MatchString(e.attr("name")):
+		value = cmp.Or(value, childText(e, "value"))
+		if e.attr("name") == "localOverride" {
+			l.props.localFirst, _ = parseBool(value) // the default is false
+		} else if strings.HasPrefix(e.attr("name"), "systemPropertiesMode") && (value == "SYSTEM_PROPERTIES_MODE_OVERRIDE" || value == "2") {
 			l.props.environFirst = true
 		}
-	case e.name == "property" && e.attr("name") == "localOverride":
-		l.props.localFirst = value == "true"
+		return
+	case e.name == "entry":
+		l.props.local[e.attr("key")] = cmp.Or(value, childText(e, "value"))
+		return
 	case e.name == "value" && len(e.children) == 0:
 		if text := strings.TrimSpace(string(e.text)); strings.Contains(text, "=") {
 			parseProperties([]byte(text), l.props.local)
@@ -114,6 +143,7 @@ func (l *loader) propertiesBean(e *element, id string) {
 	}
 	if bean == nil {
 		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("properties %q", clip(id)), Verdict: Ignored, Reason: "there is no such bean", cause: true})
+		l.props.unread = "the bean " + clip(id)
 		return
 	}
 	l.propertiesInto(bean, l.props.local)
@@ -122,9 +152,9 @@ func (l *loader) propertiesBean(e *element, id string) {
 // propertiesInto reads the properties of a bean.
 func (l *loader) propertiesInto(bean *element, all map[string]string) {
 	p := l.props
-	files, local := p.files, p.local
-	p.files, p.local = all, all
-	defer func() { p.files, p.local = files, local }()
+	files, local, optional := p.files, p.local, p.optional
+	p.files, p.local, p.optional = all, all, allowsMissingFiles(bean)
+	defer func() { p.files, p.local, p.optional = files, local, optional }()
 	l.locations(bean, bean.attr("location"))
 	for _, c := range bean.children {
 		l.configurerParts(c)
@@ -144,6 +174,9 @@ func (l *loader) locations(e *element, list string) {
 		}
 		if err != nil {
 			f.Verdict, f.Reason, f.cause = Ignored, "not read: "+err.Error(), true
+			if p := l.props; !p.optional || strings.HasPrefix(path, "http") { // Spring can read a URL
+				p.unread, p.replaceable = clip(location), p.configured()
+			}
 		}
 		if errors.Is(err, errWildcard) {
 			f.Verdict = Refused

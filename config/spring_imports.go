@@ -49,6 +49,9 @@ func (l *loader) imported(e *element, dir string) []*element {
 	root, path, err := l.importFile(e.attr("resource"), dir)
 	if err != nil {
 		l.importErrors[e] = err
+		if !namesJetty(e) {
+			l.props.unread = clip(e.attr("resource")) // the file may have a configurer
+		}
 		return nil
 	}
 	if isJettyFile(root) || namesJetty(e) && !hasBroker(root) {

@@ -45,7 +45,6 @@ func unknownAttributeRisk(e *element, name, path string) string {
 		if !slices.ContainsFunc(e.attrs, func(a attribute) bool { return slices.Contains(destinationAttributes, a.name) }) {
 			return "no other attribute selects the destinations of this entry: set queue or topic"
 		}
-		return ""
 	case pathUsage + "/memoryUsage/memoryUsage", pathUsage + "/storeUsage/storeUsage", pathUsage + "/tempUsage/tempUsage":
 		if !slices.ContainsFunc(e.attrs, func(a attribute) bool { return byXML[path+"@"+a.name] != nil }) {
 			return "no other attribute sets the limit: set limit"
@@ -66,6 +65,9 @@ func unknownAttributeRisk(e *element, name, path string) string {
 	}
 	if reason == "" && securityName.MatchString(name) {
 		reason = "it may be a security setting"
+	}
+	if reason == "" && (matters(path, name) || restricts.MatchString(nearest(name, known))) {
+		reason = mayProtect
 	}
 	if n := resembles(name, known); n != "" && reason != "" {
 		return fmt.Sprintf("did you mean %s? %s", n, strings.ToUpper(reason[:1])+reason[1:])

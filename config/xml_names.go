@@ -160,7 +160,9 @@ func byClass(e *element, path string) *element {
 		switch {
 		case p.name == "constructor-arg": // unnamed arguments cannot be mapped to attributes
 			return e
+		case slices.Contains(annotations, p.name):
 		case p.name != "property":
+			out.children = append(out.children, p)
 		case len(p.children) == 0:
 			out.attrs = append(out.attrs, attribute{name: p.attr("name"), value: p.attr("value") + reference(p.attr("ref")), line: p.line})
 		case p.children[0].name == "value":
@@ -180,9 +182,11 @@ func reference(id string) string {
 	return "#" + id
 }
 
+func isList(e *element) bool { return e.name == "list" || e.name == "set" || e.name == "array" }
+
 // listed returns the elements of a Spring property, unwrapping a list, set or array.
 func listed(all []*element) []*element {
-	if len(all) == 1 && slices.Contains([]string{"list", "set", "array"}, all[0].name) {
+	if len(all) == 1 && isList(all[0]) {
 		return all[0].children
 	}
 	return all

@@ -12,6 +12,7 @@ import (
 // entity matches the declaration of an internal entity. External entities are not read.
 var (
 	entity         = regexp.MustCompile(`<!ENTITY\s+([A-Za-z_][\w.-]*)\s+(?:"([^"%]*)"|'([^'%]*)')\s*>`)
+	xmlComment     = regexp.MustCompile(`(?s)<!--.*?-->`)
 	externalEntity = regexp.MustCompile(`<!ENTITY\s+([A-Za-z_][\w.-]*)\s+(?:SYSTEM|PUBLIC)\s`)
 )
 
@@ -21,11 +22,10 @@ const maxNested = 8
 // replaceEntities expands the declared entities. If a name is declared twice, the first declaration
 // applies.
 func replaceEntities(data []byte) ([]byte, error) {
-	doctype := bytes.Index(data, []byte("<!DOCTYPE"))
-	if doctype < 0 {
+	if !bytes.Contains(data, []byte("<!DOCTYPE")) {
 		return data, nil
 	}
-	entities := entity.FindAllSubmatch(data[doctype:], 100)
+	entities := entity.FindAllSubmatch(xmlComment.ReplaceAll(data, nil), 100)
 	for range maxNested {
 		found := false
 		for _, m := range entities {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // beans reads Spring's <beans> root. It reads the property files first, because they may come after
@@ -103,6 +104,7 @@ func beanProperty(bean *element, name string) (text string) {
 // known reads an element whose path is in the elements table.
 func (l *loader) known(e *element, path string) {
 	r := elements[path]
+	l.refuseRepeated(e, path)
 	if why := misplacedSecurity(e); r.leaf && r.verdict == Ignored && why != "" {
 		l.finding(e, Refused, why)
 		return
@@ -124,7 +126,11 @@ func (l *loader) known(e *element, path string) {
 // attributesAndChildren reads each attribute and child element of e.
 func (l *loader) attributesAndChildren(e *element, path string) {
 	if text := strings.TrimSpace(string(e.text)); text != "" {
-		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("<%s> %q", clip(e.name), clip(text)), Verdict: Ignored, Reason: "text between elements has no effect: check for a missing < or an extra >"})
+		verdict := Ignored
+		if isStrict(path) && len(e.children)+len(e.attrs) == 0 && strings.ContainsFunc(text, unicode.IsLetter) {
+			verdict = Refused // the text stands in place of the element's value
+		}
+		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("<%s> %q", clip(e.name), clip(text)), Verdict: verdict, Reason: "text between elements has no effect: check for a missing < or an extra >"})
 	}
 	for _, a := range e.attrs {
 		l.attribute(e, a, path)
@@ -138,9 +144,17 @@ func (l *loader) childrenOf(e *element, path string) {
 			c = bean
 			l.normalizeCase(&element{name: e.name, children: []*element{c}}, path)
 		}
+		if isList(c) && (strings.HasSuffix(e.name, "s") || e.name == "forwardTo") { // the other collections have plural names
+			items := &element{name: e.name, children: c.children}
+			l.normalizeCase(items, path)
+			l.childrenOf(items, path)
+			continue
+		}
 		if converted := byClass(c, path); converted != c {
-			if c.attr("parent") != "" {
-				l.finding(c, Refused, "the properties of a parent bean are not inherited: write them in this bean, and remove parent")
+			for _, a := range c.attrs {
+				if a.name == "parent" || a.name != "class" && a.name != "name" && !slices.Contains([]string{"no", "default"}, a.value) && matters(below(path, converted.name), a.name) {
+					l.finding(c, Refused, "the attribute "+clip(a.name)+" is not supported: remove it, and write each setting as a <property> of this bean")
+				}
 			}
 			c = converted
 		}
@@ -172,6 +186,9 @@ func (l *loader) use(bean *element) bool {
 func (l *loader) attribute(e *element, a attribute, path string) {
 	if a.name == "id" {
 		return // only used for references between Spring beans
+	}
+	if l.props.inDoubt(a.value) && (matters(path, a.name) || restricts.MatchString(a.name)) {
+		l.refuseDoubtful(a.line, e.name+" "+a.name)
 	}
 	f := Finding{Line: a.line, What: fmt.Sprintf("%s %s=%q", e.name, a.name, clip(a.value))}
 	l.value(&f, path+"@"+a.name, a.value, func() {
@@ -337,10 +354,8 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = "unknown element in <" + within + ">; it may affect authentication or permissions" + hint
 	case e.name != "description" && slices.Contains(networkLists, parent), parent == pathNetwork && slices.Contains(networkLists, parent+"/"+n):
 		f.Reason = "unknown element in <" + within + ">; " + selectsForwarded + hint
-	case (parent == pathNetwork || parent == pathConnector) && slices.Contains([]string{"autoStart", "staticBridge", "destinationFilter"}, e.name):
-		f.Reason = "it may restrict the connector, and must be an attribute of <" + within + ">"
-	case misplaced(e.name) == "" && mayRoute(e, parent):
-		f.Reason = "unknown element in <" + within + ">; without it, messages may not reach their destinations" + hint
+	case misplaced(e.name) == "" && needsAttribute(parent, e.name):
+		f.Reason = "it may restrict access or prevent the loss of messages, and must be an attribute of <" + within + ">"
 	case parent != "beans" && e.name == "property":
 		f.Reason = fmt.Sprintf("a Spring <property> in <%s> is not supported and may be a security setting: write it as an attribute, or as an element that has the name of the property", within)
 	case parent != "beans" && misplaced(e.name) != "":
@@ -349,10 +364,8 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = misplacedSecurity(e)
 	case parent != "beans" && securityName.MatchString(e.name):
 		f.Reason = "unknown element in <" + within + ">; it may be a security setting" + hint
-	case protectsMessages(parent) && isAttribute(parent, e.name):
-		f.Reason = "it may prevent the loss of messages, and must be an attribute of <" + within + ">"
-	case protectsMessages(parent) && slices.Contains(springValues, e.name):
-		f.Reason = "it cannot be read, and may decide which messages are kept or who receives them: write ActiveMQ's own elements directly in <" + within + ">"
+	case matters(parent, e.name):
+		f.Reason = "unknown element in <" + within + ">; " + mayProtect + hint
 	case parent == pathBroker && n != "" && elements[pathBroker+"/"+n].verdict != Ignored:
 		f.Reason = "unknown element" + hint
 	default:
