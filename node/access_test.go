@@ -131,7 +131,7 @@ func TestPropertyFileMissing(t *testing.T) {
 	w := watch(t, map[string]string{
 		"secrets.properties": "ann=s3cret\n",
 		"activemq.xml": `<beans>
-			<bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"><property name="location" value="file:${activemq.conf}/secrets.properties"/></bean>
+			<bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"><property name="location" value="file:${activemq.conf}/secrets.properties"/><property name="ignoreResourceNotFound" value="true"/></bean>
 			<broker><plugins><simpleAuthenticationPlugin><users><authenticationUser username="ann" password="${ann:changeme}"/></users></simpleAuthenticationPlugin></plugins></broker>
 		</beans>`,
 	})
