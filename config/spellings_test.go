@@ -103,7 +103,7 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 		"misspelt attribute":       {inside: inPolicy(`<deadLetterStrategy><sharedDeadLetterStrategy processNonPersistant="true"/></deadLetterStrategy>`), refusal: "did you mean"},
 		"misspelt bridge":          {inside: `<networkConnectors><networkConnector uri="static:(tcp://localhost:1)" staticBrige="true"/></networkConnectors>`, refusal: "did you mean"},
 		"misspelt origins":         {inside: port(`uri="ws://localhost:1?allowedOrigin=https://shop.example"`), refusal: "did you mean"},
-		"misspelt tuning":          {inside: policyEntries(`<description>all</description><policyEntry queue="q" queuPrefetch="1" useCach="false" producerFlowControll="true" comment="x"/>`), holds: onePolicy},
+		"misspelt tuning":          {inside: policyEntries(`<description>all</description><policyEntry queue="q" queuPrefetch="1" useCach="false" producerFlowControll="true" comment="x" owningTeam="sales"/>`), holds: onePolicy},
 		"foreign strategy":         {inside: inPolicy(`<deadLetterStrategy><archive/></deadLetterStrategy>`), refusal: "<archive>"},
 		"custom bridge filter":     {inside: inPolicy(`<networkBridgeFilterFactory><bean class="com.example.Tenants"/></networkBridgeFilterFactory>`), refusal: "<bean>"},
 		"DLQ by name":              {inside: inPolicy(shared(`<deadLetterQueue><queue name="own"/></deadLetterQueue>`)), holds: ownDLQ},

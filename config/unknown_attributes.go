@@ -66,7 +66,8 @@ func unknownAttributeRisk(e *element, name, path string) string {
 	if reason == "" && securityName.MatchString(name) {
 		reason = "it may be a security setting"
 	}
-	if reason == "" && (matters(path, name) || restricts.MatchString(nearest(name, known))) {
+	// An attribute that resembles no setting is only reported, because files that 0.3 has started may have one.
+	if meant := nearest(name, known); reason == "" && meant != "" && (matters(path, name) || restricts.MatchString(meant)) {
 		reason = mayProtect
 	}
 	if n := resembles(name, known); n != "" && reason != "" {

@@ -9,7 +9,7 @@ import (
 )
 
 // Some parts of the file decide which messages are kept and who receives them. In these strict
-// parts, the loader refuses whatever it does not understand, unless it is known to be harmless.
+// parts, the loader refuses an unknown element or a misspelt attribute, unless it is known to be harmless.
 
 var strictParts = []string{"broker/destinationPolicy", pathDestinations, pathPlugins, pathInterceptors, pathNetworks, "broker/sslContext"}
 
