@@ -370,9 +370,9 @@ func (s *shard) act(box *mailbox, now int64) {
 		s.releaseHeld(box)
 	}
 	s.expire(box, now)
-	if n, bytes := box.excess(); n > 0 || bytes > 0 {
-		m.Trim(n, bytes)
-	} else if box.intake.stalled.Load() {
+	n, bytes := box.excess()
+	m.Trim(n, bytes) // also without an excess, which ends a trim that waits for a page
+	if n <= 0 && bytes <= 0 && box.intake.stalled.Load() {
 		box.intake.stalled.Store(false)
 	}
 	m.Dispatch(now)

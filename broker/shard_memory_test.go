@@ -114,3 +114,27 @@ func TestManyQueuesRespectTheMemoryLimit(t *testing.T) {
 		})
 	}
 }
+
+func TestDropOldestEndsWhenAcknowledgementsFreeSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q, disk := queueNamed("q"), &badDisk{}
+		r := newRig(t, func(c *Config) {
+			disk.Store, c.Store = c.Store, disk
+			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) {
+				p.QueueMessages, p.Overflow, p.WindowMessages, p.DeadLetter.Kind = 4, OverflowDropOldest, 2, DeadLetterDiscard
+			})}
+		})
+		a := r.connect("")
+		a.sends(q, 1, 4)
+		disk.failing.Store(true)
+		s := a.subscribe(Spec{Destination: q})
+		last := a.expect("1", "2")[1]
+		a.sends(q, 5, 6)
+		synctest.Wait() // the trim waits for a page
+		ack(t, last, true)
+		r.must(wait(t, s.Close))
+		disk.failing.Store(false)
+		advance(2 * loadRetry)
+		r.wantBodies("q", "3", "4", "5", "6")
+	})
+}
