@@ -139,7 +139,7 @@ func (m *Machine) endStep(s *Seizure, stored []*Entry) {
 	for _, e := range found {
 		i, known := m.window.find(e.Place)
 		if !known {
-			e.state = Held
+			e.state, e.Size = Held, e.Size+e.Missing // a trim after Release needs the whole size
 			m.window.insert(i, e)
 			list = append(list, e)
 		} else if old := m.window.list[i]; old.state.waiting() && e.Value != nil {

@@ -115,7 +115,7 @@ func (m *Machine) swept(q *Query, page []*Entry, last Place, end bool) {
 			continue
 		}
 		e.Volatile = q.Source == Spilled
-		e.state = Held
+		e.state, e.Size = Held, e.Size+e.Missing // a trim after Release needs the whole size
 		m.window.insert(i, e)
 		m.emit(Effect{Action: DeadLetter, Entry: e, Cause: Expired})
 	}

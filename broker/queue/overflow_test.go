@@ -1,0 +1,29 @@
+package queue
+
+import "testing"
+
+// A sweep or a seizure takes a message without its body, and the message returns to the queue.
+func TestTrimCountsAnUnreadBody(t *testing.T) {
+	for name, take := range map[string]func(*Machine){
+		"sweep":   func(m *Machine) { m.Expire(1) },
+		"seizure": func(m *Machine) { m.Seize(&Seizure{Header: true, Taken: func([]*Entry, int, bool) {}}, 1) },
+	} {
+		m := New(Limits{Messages: 8, Bytes: 1000, MaxWaiting: -1, ExpirePage: 8}, 2, true)
+		answer := func(page ...*Entry) {
+			effects := m.Take(nil)
+			m.Loaded(effects[len(effects)-1].Query, page, Place{Seq: 2}, true)
+		}
+		first := &Entry{Place: Place{Seq: 1}, Size: 10, Missing: 90, Bare: true, Value: 0}
+		second := &Entry{Place: Place{Seq: 2}, Size: 100, Value: 0}
+		take(m)
+		answer(first)
+		m.Add(&Consumer{})
+		m.Dispatch(1)
+		answer(&Entry{Place: first.Place, Size: 100, Value: 0}, second)
+		m.Release(first)
+		m.Trim(0, 50)
+		if m.Dispatch(1); first.state != Held || second.state != Ready {
+			t.Errorf("%s: the messages are %v and %v, want held and ready", name, first.state, second.state)
+		}
+	}
+}
