@@ -198,3 +198,38 @@ func TestSeatIsReleased(t *testing.T) {
 		c.converge()
 	})
 }
+
+// A replaced node gets a seat again, and restarts from a state that does not list it. It must keep its log,
+// which may have the only other copy of confirmed entries.
+func TestReadmittedNodeKeepsItsLog(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		c.converge()
+		back, third := others(c, l)[0], others(c, l)[1]
+		back.close()
+		original := back.mem
+		back.wipe()
+		back.start()
+		seated := func() bool { return c.isVoter(back) && l.node.Status().Joining == 0 }
+		c.eventually("the member is replaced", seated)
+		c.converge()
+		unlisted := back.toy.snapshot()
+		back.close()
+		back.mem = original
+		back.start()
+		c.eventually("the original has its seat again", seated)
+		c.converge()
+		third.close()
+		c.confirm(3)
+		c.closeAll()
+		if err := writeToy(back.mem, "/store", unlisted); err != nil { // the last flush happened during the catch-up
+			t.Fatal(err)
+		}
+
+		back.start()
+		third.start()
+		if !back.node.Status().Founded {
+			t.Error("the node has given up its identity")
+		}
+		c.converge()
+	})
+}

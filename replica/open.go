@@ -177,7 +177,12 @@ func (n *Node) checkLog(index wal.Index, term uint64, membership []byte) (startS
 		return startState{}, lostLogf("membership in the state: %v", err)
 	}
 	s, err := n.applyRecovery(startState{applied: index, table: table, conf: conf})
-	if err == nil && !isMember(s.conf, n.self.id()) {
+	if err != nil || isMember(s.conf, n.self.id()) {
+		return s, err
+	}
+	// A replaced node can get a seat again, and only the log may have that change.
+	latest, err := MemberTable(n.fs, n.cfg.Dir, n.wal, index, membership)
+	if err == nil && (latest.Cluster != table.Cluster || latest.Member(uint64(n.self.id())) == nil) {
 		return startState{}, &lostLogError{reason: "this node was replaced by another member", replaced: true}
 	}
 	return s, err

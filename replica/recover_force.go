@@ -141,7 +141,8 @@ func (n *Node) applyRecovery(s startState) (startState, error) {
 		return s, nil
 	}
 	ident := n.self.get()
-	if ident.Cluster != r.next && r.former != s.table.Cluster {
+	// The state can be two recoveries behind. The former cluster is then only in the identity.
+	if ident.Cluster != r.next && r.former != ident.Cluster && r.former != s.table.Cluster {
 		return s, nil // the record is left over from an earlier use of this directory
 	}
 	ident.Cluster = r.next

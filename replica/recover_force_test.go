@@ -376,3 +376,32 @@ func TestRecoveredNodeReplaysMembership(t *testing.T) {
 		c.converge()
 	})
 }
+
+// A cluster of two loses a disk for the second time. The survivor's durable state predates the first recovery.
+func TestContinueAloneAfterReplay(t *testing.T) {
+	inCluster(t, 2, func(t *testing.T, c *cluster) {
+		c.bootstrap()
+		c.confirm(3)
+		c.closeAll()
+		lost, kept := c.hosts[0], c.hosts[1]
+		c.forceRecover(kept)
+		kept.start()
+		c.eventually("the recovered node serves alone", kept.serves)
+		lost.wipe()
+		lost.start()
+		grown := func() bool { return seatsOf(kept) == 2 && kept.node.Status().Joining == 0 }
+		c.eventually("two seats", grown)
+		c.confirm(3)
+		c.closeAll()
+		kept.edit("/store/STATE", func([]byte) []byte { return nil })
+		kept.start()
+		c.eventually("the log is replayed", grown)
+
+		if err := kept.node.ContinueAlone(); err != nil {
+			t.Fatal(err)
+		}
+		kept.restart()
+		c.eventually("the survivor serves alone", kept.serves)
+		c.converge()
+	})
+}
