@@ -34,12 +34,17 @@ func reserveFileSize(s *config.Store, total int64) int64 {
 }
 
 // FreeDiskSpace frees disk space before a node starts on a nearly full disk. It deletes the reserve file
-// and the temporary files of earlier runs. No node may be running in the directory.
+// and the temporary files of earlier runs. It deletes nothing if the directory is in use.
 func FreeDiskSpace(world World, s *config.Store) error {
 	disk := world.withDefaults().FS
 	usage, err := disk.GetDiskUsage(s.Dir)
 	if err != nil || usage.AvailBytes >= uint64(s.SegmentSize+s.GenerationSize) {
 		return nil // enough space, unknown usage, or no directory yet
+	}
+	if lock, err := disk.Lock(filepath.Join(s.Dir, "LOCK")); err == nil {
+		defer lock.Close()
+	} else if !isTransient(err) { // a full disk may have no room for a missing lock file
+		return nil // opening the store reports the error
 	}
 	errs := []error{remove(disk, filepath.Join(s.Dir, reserveFile))}
 	for _, name := range []string{storedir.Spill, storedir.Snapshot} {

@@ -50,12 +50,12 @@ func TestLimitingDisk(t *testing.T) {
 	}
 }
 
-// On a full disk, FreeDiskSpace deletes the expendable files and nothing else.
+// On a full disk, FreeDiskSpace deletes the expendable files and nothing else. It leaves a running node alone.
 func TestFreeDiskSpace(t *testing.T) {
 	kept := []string{"IDENTITY", "store/CURRENT", "log/1.wal"}
 	spare := []string{reserveFile, "spill/0/1.sst", "snapshot/7/1.sst", "log/spare.tmp", "log/9.tmp"}
-	for _, free := range []uint64{0, 1 << 30} {
-		t.Run(fmt.Sprint(free), func(t *testing.T) {
+	for state, free := range map[string]uint64{"full": 0, "running": 0, "empty": 1 << 30} {
+		t.Run(state, func(t *testing.T) {
 			fs := vfs.NewMem()
 			fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: free, TotalBytes: 1 << 30})
 			for _, name := range append(kept, spare...) {
@@ -68,6 +68,13 @@ func TestFreeDiskSpace(t *testing.T) {
 					t.Fatal(err)
 				}
 				f.Close()
+			}
+			if state == "running" {
+				lock, err := fs.Lock("data/LOCK")
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer lock.Close()
 			}
 			if err := FreeDiskSpace(World{FS: fs}, &config.Store{Dir: "data", SegmentSize: 4 << 20, GenerationSize: 4 << 20}); err != nil {
 				t.Fatal(err)
@@ -82,7 +89,7 @@ func TestFreeDiskSpace(t *testing.T) {
 				}
 			}
 			for _, name := range spare {
-				if exists(name) != (free > 0) {
+				if exists(name) != (state != "full") {
 					t.Errorf("%s: exists = %v", name, exists(name))
 				}
 			}
