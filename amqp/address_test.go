@@ -20,6 +20,9 @@ func TestLinkConsumesOnlyWhatItsSourceRequests(t *testing.T) {
 	}{
 		"browser of a temporary queue": {target: wire.Target{Dynamic: true}, source: wire.Source{DistributionMode: wire.DistributionCopy}, receives: 1},
 		"browser option":               {options: "?consumer.browser=true", receives: 1},
+		"misspelled option":            {options: "?consumer.browse=true", refused: true},
+		"misspelled value":             {options: "?consumer.browser=yes", refused: true},
+		"option without effect":        {options: "?consumer.browser=True&consumer.prefetchSize=5&x=y", receives: 1},
 		"two selectors":                {source: wire.Source{Filter: selectors}, refused: true},
 	} {
 		solo.Run(t, name, func(t *testing.T) {

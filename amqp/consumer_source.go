@@ -68,7 +68,9 @@ func (k *consumer) subscriptionSpec(a *wire.Attach) (broker.Spec, *wire.Source, 
 	} else if spec.Destination, options, err = parseAddress(source.Address.Or("")); err != nil {
 		return spec, nil, err
 	}
-	readOptions(options, &spec)
+	if err := readOptions(options, &spec); err != nil {
+		return spec, nil, err
+	}
 	k.browser = (spec.Browser || source.DistributionMode == wire.DistributionCopy) && !spec.Destination.Kind.IsTopic()
 	spec.Browser = k.browser
 	if k.durable = source.Durable != wire.DurableNone && spec.Destination.Kind == message.Topic; k.durable {
@@ -133,8 +135,20 @@ func filter(name, descriptor wire.Symbol, value any) wire.Pair {
 	return wire.Pair{Key: name, Value: wire.Described{Descriptor: descriptor, Value: value}}
 }
 
-// readOptions applies the ?consumer.NAME=… options of an address to spec.
-func readOptions(options url.Values, spec *broker.Spec) {
+// consumerOptions are the options that an address may have. Those that readOptions omits are set by the link, or have no effect.
+var consumerOptions = []string{"browser", "clientId", "currentPrefetchSize", "dispatchAsync", "exclusive", "maximumPendingMessageLimit", "networkSubscription",
+	"noLocal", "noRangeAcks", "optimizedAcknowledge", "prefetchSize", "priority", "retroactive", "selector", "subscriptionName"}
+
+// readOptions applies the ?consumer.NAME=… options of an address to spec. As in ActiveMQ, an unknown name is an error.
+func readOptions(options url.Values, spec *broker.Spec) error {
+	for key := range options {
+		if name, ok := strings.CutPrefix(key, "consumer."); ok && !slices.Contains(consumerOptions, name) {
+			return newError(wire.InvalidField, "the address has the unknown option %.100q", key)
+		}
+	}
+	if v := strings.ToLower(options.Get("consumer.browser")); v != "" && v != "true" && v != "false" { // a consumer would empty the queue
+		return newError(wire.InvalidField, "consumer.browser must be true or false, not %.40q", v)
+	}
 	on := func(name string) bool { return strings.EqualFold(options.Get("consumer."+name), "true") }
 	spec.Browser, spec.Exclusive, spec.Retroactive = on("browser"), on("exclusive"), on("retroactive")
 	spec.Backfill = spec.Retroactive
@@ -144,4 +158,5 @@ func readOptions(options url.Values, spec *broker.Spec) {
 	if n, err := strconv.ParseInt(options.Get("consumer.maximumPendingMessageLimit"), 10, 32); err == nil {
 		spec.MaxWaiting = int(max(n, 0))
 	}
+	return nil
 }

@@ -36,9 +36,6 @@ func (c *connection) transactionOf(state wire.State) *transaction {
 
 // hasPartial reports whether any link has a partly received message that belongs to t. mu is held.
 func (c *connection) hasPartial(t *transaction) bool {
-	if c.mu.partialBytes == 0 {
-		return false
-	}
 	for _, s := range c.mu.sessions {
 		for _, l := range s.links {
 			if p, ok := l.(*producer); ok && p.current != nil && c.transactionOf(p.current.state) == t {

@@ -217,13 +217,14 @@ func TestCommitAfterSubscriptionHasEnded(t *testing.T) {
 
 // A transaction is rolled back if one of its messages was transferred only in part.
 func TestIncompleteMessageFailsTransaction(t *testing.T) {
-	part := func(p *peer, tx []byte) {
-		p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{Handle: 1, DeliveryID: wire.Some(p.id), DeliveryTag: []byte{1}, More: true, State: &wire.TransactionalState{TxnID: tx}}, []byte{0}))
+	part := func(p *peer, tx []byte, payload ...byte) {
+		p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{Handle: 1, DeliveryID: wire.Some(p.id), DeliveryTag: []byte{1}, More: true, State: &wire.TransactionalState{TxnID: tx}}, payload))
 		p.id++
 	}
 	for name, do := range map[string]func(p *peer, tx []byte){
-		"partial":              part,
-		"partial and detached": func(p *peer, tx []byte) { part(p, tx); p.write(&wire.Detach{Handle: 1}) },
+		"partial":              func(p *peer, tx []byte) { part(p, tx, 0) },
+		"empty first frame":    func(p *peer, tx []byte) { part(p, tx) },
+		"partial and detached": func(p *peer, tx []byte) { part(p, tx, 0); p.write(&wire.Detach{Handle: 1}) },
 		"on a refused link": func(p *peer, tx []byte) {
 			p.write(&wire.Attach{Name: "refused", Handle: 2, Role: wire.RoleSender})
 			p.send(2, text("x"), 512, &wire.TransactionalState{TxnID: tx})
