@@ -35,7 +35,7 @@ func (c *connection) loadSession() (*storedSession, error) {
 		c.bc.SortNotes(c.clientID, notes)
 	}
 	old := &storedSession{Session: session.Parse(notes), notes: notes, subs: c.durableSubscriptions()}
-	if c.strategy.virtual {
+	if c.strategy.virtual || len(notes) > 0 { // a connector with virtual topics may have created the session
 		old.subs = append(old.subs, c.queueSubscriptions()...)
 	}
 	wanted := map[string]session.Subscription{}
@@ -57,6 +57,9 @@ func (c *connection) loadSession() (*storedSession, error) {
 	for _, s := range old.subs {
 		if v, ok := old.Subscriptions[s.filter]; ok {
 			s.restore(v)
+		} else if v, ok := old.Subscriptions[strings.TrimRight(s.filter, splitSuffix)]; ok && !v.Member {
+			s.id, s.asPublished = v.ID, v.AsPublished
+			s.setNoLocal(v.NoLocal)
 		}
 	}
 	slices.SortStableFunc(old.subs, func(a, b *subscription) int { return cmp.Compare(b.firstID, a.firstID) })

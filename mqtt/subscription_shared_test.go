@@ -87,3 +87,56 @@ func TestSessionFollowsItsConnectorToVirtualTopics(t *testing.T) {
 		})
 	}
 }
+
+func TestDefaultStrategyServesTheQueuesOfASession(t *testing.T) {
+	for _, end := range []string{"UNSUBSCRIBE", "clean session"} {
+		inCluster(t, end, broker.Config{}, func(c *cluster) {
+			c.virtual = true
+			device := c.login(c.a, "device", keepSession)
+			device.subscribe(1, "t")
+			publisher := c.login(c.a, "publisher")
+			reconnect := func(change ...func(*wire.Connect)) {
+				synctest.Wait()
+				device.Close()
+				synctest.Wait()
+				publisher.publish("t", "backlog")
+				device = c.login(c.a, "device", change...)
+			}
+			if c.virtual = false; end == "clean session" {
+				reconnect()
+			} else {
+				for range 2 {
+					reconnect(keepSession)
+					device.receive("t", "backlog")
+					c.login(c.a, "other").publish("t", "later")
+					device.receive("t", "later")
+				}
+				device.send(&wire.Unsubscribe{ID: 1, Filters: []string{"t"}})
+				want[*wire.Suback](device)
+			}
+			c.virtual = true
+			reconnect(keepSession)
+			device.quietFor(time.Second)
+		})
+	}
+}
+
+// The durable subscription is created with No Local, which the client then turns off.
+func TestBacklogKeepsItsOptionsAcrossStrategies(t *testing.T) {
+	inCluster(t, "", broker.Config{}, func(c *cluster) {
+		device := c.login(c.a, "device", mqtt5(60))
+		for _, noLocal := range []bool{true, false} {
+			device.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "t", QoS: 1, NoLocal: noLocal}},
+				Properties: (&wire.Properties{SubscriptionIDs: []uint32{7}}).Set(wire.SubscriptionID)})
+			want[*wire.Suback](device)
+		}
+		device.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Payload: []byte("own")})
+		synctest.Wait()
+		device.Close()
+		synctest.Wait()
+		c.virtual = true
+		if p := c.login(c.a, "device", mqtt5(60)).receive("t", "own"); !p.Properties.Has(wire.SubscriptionID) {
+			c.t.Error("the message has no subscription identifier")
+		}
+	})
+}

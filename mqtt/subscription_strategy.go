@@ -70,10 +70,13 @@ func (s strategy) target(client, filter string, qos byte, persistent bool) targe
 	return target{from: message.Destination{Kind: message.Queue, Name: queuePrefix(client) + qosNames[qos] + "." + virtualTopicPrefix + converted}}
 }
 
-// bypasses reports whether sub is a durable subscription of the default strategy that misses the messages of
-// this strategy. The session then needs a queue too.
+// bypasses reports whether sub is a subscription of the other strategy that misses the messages of this
+// strategy. The session then needs both.
 func (s strategy) bypasses(sub *subscription) bool {
-	if !s.virtual || sub.durable == "" || strings.HasSuffix(sub.filter, splitSuffix) {
+	if !s.virtual {
+		return sub.from.Kind == message.Queue
+	}
+	if sub.durable == "" || strings.HasSuffix(sub.filter, splitSuffix) {
 		return false
 	}
 	name := brokerName(sub.filter)
