@@ -431,3 +431,45 @@ func TestLargeHeadersArriveOverSTOMP(t *testing.T) {
 	u.ctx = ctx
 	u.receive(u.subscribe(client.Spec{Destination: "/queue/q"}), "a")
 }
+
+func TestExclusiveIgnoresCase(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		spec := client.Spec{Destination: "/queue/q?consumer.exclusive=True"}
+		first := u.subscribe(spec)
+		u.subscribe(spec)
+		u.send("/queue/q", "a", "b", "c", "d")
+		u.receive(first, "a", "b")
+	})
+}
+
+func TestRolledBackTransactionCannotCommit(t *testing.T) {
+	for _, end := range []func(*client.Tx, context.Context) error{(*client.Tx).Abort, (*client.Tx).Commit} {
+		forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+			tx, err := u.Begin(u.ctx)
+			u.must(err)
+			u.must(tx.Send(&client.Message{Destination: "/remote-temp-queue/missing,/queue/q", Persistent: true}))
+			_ = end(tx, u.ctx) // both roll back
+			if tx.Commit(u.ctx) == nil {
+				t.Error("Commit confirms messages that were rolled back")
+			}
+			if tx.Send(&client.Message{Destination: "/queue/q"}) == nil {
+				t.Error("the ended transaction accepts a message")
+			}
+		})
+	}
+}
+
+func TestBrowsedDeliveriesInATransaction(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		u.send("/queue/q", "a")
+		s := u.subscribe(client.Spec{Destination: "/queue/q", Browse: true})
+		tx, err := u.Begin(u.ctx)
+		u.must(err)
+		for range 2 { // the message and the end
+			d, err := s.Receive(u.ctx)
+			u.must(err)
+			u.must(tx.Ack(d))
+		}
+		u.must(tx.Commit(u.ctx))
+	})
+}

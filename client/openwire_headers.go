@@ -321,7 +321,12 @@ func (o *options) text(name string) string {
 	return o.query.Get("consumer." + name)
 }
 
-func (o *options) flag(name string) bool { return strings.TrimSpace(o.text(name)) == "true" }
+// flag ignores case, except for noLocal: release 0.3 read "True" as false, and another value would replace a
+// durable subscription.
+func (o *options) flag(name string) bool {
+	v := strings.TrimSpace(o.text(name))
+	return v == "true" || name != "noLocal" && strings.EqualFold(v, "true")
+}
 
 func (o *options) number(name string, lo, hi int64) int64 {
 	v := o.text(name)

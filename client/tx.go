@@ -1,13 +1,22 @@
 package client
 
-import "context"
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+)
+
+// errTxEnded is neither ErrLost nor a ServerError, because the transaction may have been committed.
+var errTxEnded = errors.New("the transaction has already ended")
 
 // A Tx is a transaction. It is bound to one connection. If that connection is lost, the broker
-// rolls the transaction back, and the methods of Tx return [ErrLost].
+// rolls the transaction back, and the methods of Tx return [ErrLost]. A Tx cannot be used
+// again after Commit or Abort, even if that call has failed.
 type Tx struct {
 	c      *Client
 	conn   *connection
 	number receipt
+	ended  atomic.Bool // an OpenWire broker would confirm a further commit, even after a rollback
 }
 
 // Begin starts a transaction. It waits while the client is disconnected.
@@ -24,6 +33,9 @@ func (c *Client) Begin(ctx context.Context) (*Tx, error) {
 func (tx *Tx) write(p packet) error {
 	if tx.conn.isBroken() {
 		return ErrLost
+	}
+	if tx.ended.Load() {
+		return errTxEnded
 	}
 	return tx.conn.write(p)
 }
@@ -44,6 +56,9 @@ func (tx *Tx) Ack(d *Delivery) error {
 	if d.conn != tx.conn {
 		return ErrLost
 	}
+	if d.browsed || d.End {
+		return nil
+	}
 	return tx.write(tx.c.protocol.settle(d, false, tx, 0))
 }
 
@@ -60,5 +75,8 @@ func (tx *Tx) Abort(ctx context.Context) error {
 }
 
 func (tx *Tx) end(ctx context.Context, s step) error {
+	if tx.ended.Swap(true) {
+		return errTxEnded
+	}
 	return tx.conn.call(ctx, func(r receipt) packet { return tx.c.protocol.transact(tx, s, r) })
 }

@@ -144,7 +144,12 @@ func (t *Target) add(address, s string) error {
 		port = sch.port
 	}
 	t.Addresses = append(t.Addresses, net.JoinHostPort(u.Hostname(), port))
-	for name, values := range u.Query() {
+	query, err := url.ParseQuery(u.RawQuery)
+	if err != nil && sch.secure { // without its trust store, the client would trust the system's CAs
+		return fmt.Errorf("broker URL %q: separate the options with &, and write %% as %%25 and ; as %%3B", s)
+	}
+	for name, values := range query {
+		var err error
 		if name == inactivity {
 			err = t.setInactivity(values[0])
 		} else if _, known := tlsOptions[name]; known {
@@ -276,6 +281,11 @@ func (t *Target) setOptions(query string) error {
 		}
 		if err != nil {
 			return fmt.Errorf("broker URL: option %s: %w", name, err)
+		}
+	}
+	for name, field := range tlsOptions {
+		if field != nil && *field(&t.Stores) == "" { // a missing "nested." must not weaken the connection
+			*field(&t.Stores) = values.Get(name)
 		}
 	}
 	if !startup { // the same default as in ActiveMQ's Java client

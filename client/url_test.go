@@ -71,6 +71,8 @@ func TestURLsWithTLS(t *testing.T) {
 	for url, want := range map[string]Target{
 		"ssl://h?socket.trustStore=ca.pem&socket.verifyHostName=false": {Addresses: []string{"h:61617"}, OpenWire: true, Secure: true,
 			Stores: sslcontext.Client{TrustStore: sslcontext.File{Path: "ca.pem"}, AnyHost: true}},
+		"failover:(ssl://h)?socket.trustStore=ca.pem&socket.verifyHostName=false&socket.keyStore=b&nested.socket.keyStore=a": {Addresses: []string{"h:61617"}, OpenWire: true, Secure: true,
+			Stores: sslcontext.Client{TrustStore: sslcontext.File{Path: "ca.pem"}, KeyStore: sslcontext.File{Path: "a"}}},
 		"stomp+ssl://h": {Addresses: []string{"h:61614"}, Secure: true},
 		"failover:(nio+ssl://h1:1,ssl://h2:2)?nested.socket.keyStore=a.p12&nested.socket.keyStorePassword=x": {Addresses: []string{"h1:1", "h2:2"}, OpenWire: true, Secure: true,
 			Stores: sslcontext.Client{KeyStore: sslcontext.File{Path: "a.p12", Password: "x"}}},
@@ -81,6 +83,7 @@ func TestURLsWithTLS(t *testing.T) {
 		}
 	}
 	for _, url := range []string{"failover:(ssl://h,tcp://h)", "failover:(ssl://h,stomp+ssl://h)", "ssl://h?socket.verifyHostName=maybe",
+		"ssl://h?socket.trustStore=ca.jks;socket.trustStorePassword=s3cret", "ssl://h?socket.trustStore=%CONF%/ca.pem",
 		"ssl://?socket.trustStorePassword=s3cret", "failover:(ssl://h?socket.trustStorePassword=s3cret", "failover:(ssl://h)?nested.socket.keyStorePassword=s3cret&%zz", "gopher://h?socket.keyStorePassword=s3cret"} {
 		if _, err := ParseURL(url); err == nil || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%s: %v", url, err)
