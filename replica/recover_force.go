@@ -96,6 +96,8 @@ func (n *Node) ContinueAlone() error {
 		return fmt.Errorf("%w: it has no store", ErrNoSurvivor)
 	case st.Table.Replicas != 2 || st.Joining != 0 || st.Role == Learner || st.Damage != "":
 		return fmt.Errorf("%w: confirmed messages may exist only on other nodes", ErrNoSurvivor)
+	case st.Applied < st.Commit: // the remaining entries may add members
+		return errors.New("this node is still replaying its log: run the command again in a moment")
 	}
 	former := st.Table.Cluster
 	return n.writeRecovery(recoveryRecord{next: seat.Successor(former, time.Now()), former: former})
@@ -127,7 +129,7 @@ func (n *Node) Choose() error {
 // this store.
 func (n *Node) applyRecovery(s startState) (startState, error) {
 	r, err := n.readRecovery()
-	if own := n.self.get().Cluster; errors.Is(err, errDamaged) || err == nil && r == nil && seat.Succeeds(own, s.table.Cluster) {
+	if own := n.self.get().Cluster; errors.Is(err, errDamaged) || err == nil && r == nil && n.expectsRecovery(s.table) {
 		n.log.Warn("Rewriting a damaged or missing file", "file", n.path(fileRecovery))
 		r = &recoveryRecord{next: own, former: s.table.Cluster, served: own == s.table.Cluster && s.table.Replicas > 1}
 		err = n.writeRecovery(*r)
@@ -155,6 +157,13 @@ func (n *Node) applyRecovery(s startState) (startState, error) {
 	s.recoveryPending, s.chosen, s.served = true, true, r.served
 	n.log.Warn("Starting a new single-node cluster from this store, as requested by an operator", "cluster", fmt.Sprintf("%x", ident.Cluster))
 	return s, nil
+}
+
+// expectsRecovery reports whether a node whose state has the table t must have a recovery record. That
+// table is from the former cluster, or lists only this node in a recovered cluster.
+func (n *Node) expectsRecovery(t *seat.Table) bool {
+	own := n.self.get()
+	return seat.Succeeds(own.Cluster, t.Cluster) || seat.Chosen(own.Cluster) && t.Replicas == 1 && t.Seats[0].ID == own.ID
 }
 
 // startsOnProbation reports whether this node was chosen for a recovery and has not served. Such a node must

@@ -405,3 +405,61 @@ func TestContinueAloneAfterReplay(t *testing.T) {
 		c.converge()
 	})
 }
+
+// A cluster has grown from two nodes to three. A node that replays its log still has the table of two,
+// although the others have confirmed entries without it.
+func TestContinueAloneDuringReplayIsRefused(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		all, behind := c.hosts, c.hosts[0]
+		c.hosts, c.seats = all[:2], 2
+		c.bootstrap()
+		c.converge()
+		ofTwo := behind.toy.snapshot()
+		c.closeAll()
+		c.hosts, c.seats = all, 3
+		for _, h := range all {
+			h.start()
+		}
+		c.eventually("three seats", func() bool { return seatsOf(behind) == 3 && behind.node.Status().Joining == 0 })
+		c.converge()
+		behind.close()
+		c.confirm(3)
+
+		if err := errors.Join(writeToy(behind.mem, "/store", ofTwo), behind.open()); err != nil {
+			t.Fatal(err)
+		}
+		if behind.node.ContinueAlone() == nil {
+			t.Error("the node continues alone without all confirmed entries")
+		}
+		_ = behind.node.Close()
+		behind.start()
+		c.converge()
+	})
+}
+
+// A recovered node that has not served must not fence the running cluster, even without its recovery record.
+func TestProbationOutlastsRecoveryRecord(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		c.converge()
+		recovered := others(c, l)[0]
+		recovered.close()
+		c.forceRecover(recovered)
+		recovered.ownChecker = newChecker()
+		recovered.start()
+		<-time.After(5 * time.Second)
+		recovered.close()
+		if err := errors.Join(writeToy(recovered.mem, "/store", recovered.toy.snapshot()), recovered.mem.Remove("/node/RESCUE")); err != nil {
+			t.Fatal(err)
+		}
+
+		recovered.start()
+		<-time.After(5 * time.Second)
+		if err := l.node.Status().Failed; err != nil || recovered.serves() {
+			t.Fatalf("the recovered node has displaced the running cluster: %v", err)
+		}
+		for _, h := range others(c, recovered) {
+			h.close()
+		}
+		c.eventually("the recovered node serves alone", recovered.serves)
+	})
+}
