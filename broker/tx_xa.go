@@ -184,7 +184,7 @@ func (c *localConn) Branch(x store.Xid, again bool) (*Tx, error) {
 	tx, prepared := bs.get(b)
 	switch {
 	case prepared != nil, tx == nil && c.r.cfg.Store.Branch(x).State == store.BranchPrepared:
-		if !again {
+		if !again && (!c.relayed() || c.r.supports(feature.VolatileXA)) { // an edge of 0.3 can delay a Begin beyond its own prepare
 			put(&b.reusedBy, c.Sender(), true)
 		}
 		return nil, stateError(op, x, store.BranchPrepared)

@@ -12,6 +12,10 @@ import (
 // receiving and handling them does not count, because a replay can have any size.
 const replayWindow = 5 * time.Second
 
+// stallLimit is the time after the login in which a replay may continue although it has used up replayWindow. It equals
+// the silence that ends a connection by default.
+const stallLimit = time.Minute
+
 // reactionGap delays the answer to a prepare that fails during a replay. A rollback that arrives earlier is replayed, and
 // is no reaction to the failure.
 const reactionGap = 500 * time.Millisecond
@@ -39,6 +43,7 @@ const maxHeldEnds = 512
 type xaReplay struct {
 	// Only the reading goroutine uses these fields.
 	left           time.Duration        // the rest of replayWindow; zero once the replay is over
+	stallEnd       time.Time            // the end of stallLimit; zero once it has passed, or a command has ended the replay
 	inTransactions bool                 // the replay has reached the transactions
 	unfinished     wire.XATransactionID // the last branch begun, until this connection commits it or rolls it back
 
@@ -47,6 +52,7 @@ type xaReplay struct {
 
 	mu            sync.Mutex
 	replayed      map[wire.XATransactionID]replayedBranch // until each replayed Begin is handled
+	anyReplayed   bool                                    // a branch has begun within replayWindow
 	failedPrepare wire.XATransactionID                    // the last branch whose prepare failed
 	holding       *time.Timer                             // calls release at the end of the window; nil unless responses are held
 	held          []func()                                // the held responses, oldest first
@@ -57,16 +63,16 @@ type xaReplay struct {
 
 type replayedBranch struct {
 	begins   int  // the Begin commands that are not handled yet
-	reported bool // the broker knows of the replay
+	reported bool // the broker knows of the replay, or need not know
 }
 
 // reset discards the state of the previous login. Only the reading goroutine calls it.
 func (s *xaReplay) reset() {
-	s.left, s.inTransactions, s.unfinished = 0, false, wire.XATransactionID{}
+	s.left, s.stallEnd, s.inTransactions, s.unfinished = 0, time.Time{}, false, wire.XATransactionID{}
 	s.usesXA.Store(false)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.replayed, s.local, s.failedPrepare = nil, nil, wire.XATransactionID{}
+	s.replayed, s.anyReplayed, s.local, s.failedPrepare = nil, false, nil, wire.XATransactionID{}
 }
 
 // read returns the next command, and deducts the pause before it from the window.
@@ -89,10 +95,11 @@ func (s *xaReplay) read(r *wire.Reader) (wire.Data, error) {
 // note inspects a command. The reading goroutine calls it for every command.
 func (s *xaReplay) note(d wire.Data) {
 	if s.left > 0 && s.endsReplay(d) {
-		s.left = 0
+		s.left, s.stallEnd = 0, time.Time{}
 		s.release()
 	}
 	if s.active.Store(s.left > 0); s.left == 0 {
+		s.noteStalled(d)
 		return
 	}
 	t, ok := d.(*wire.TransactionInfo)
@@ -117,15 +124,40 @@ func (s *xaReplay) note(d wire.Data) {
 			s.local[*id] = map[*consumer]bool{}
 		}
 	case *wire.XATransactionID:
-		if s.replayed == nil {
-			s.replayed = make(map[wire.XATransactionID]replayedBranch)
-		}
-		s.replayed[*id] = replayedBranch{begins: s.replayed[*id].begins + 1}
+		s.anyReplayed = true
+		s.addBegin(id, false)
 		if s.holding == nil && s.unfinished != *id && s.unfinished != (wire.XATransactionID{}) {
 			s.holding = time.AfterFunc(s.left, s.release)
 		}
 		s.unfinished = *id
 	}
+}
+
+// noteStalled is note for a command after replayWindow. A Begin that may belong to a stalled replay is no reuse of a
+// prepared id, but does not make its branch rollback-only.
+func (s *xaReplay) noteStalled(d wire.Data) {
+	if s.stallEnd.IsZero() {
+		return
+	}
+	if s.endsReplay(d) || time.Now().After(s.stallEnd) {
+		s.stallEnd = time.Time{}
+	} else if t, ok := d.(*wire.TransactionInfo); ok && t.Step == wire.Begin {
+		s.inTransactions = true
+		if id, ok := t.TransactionID.(*wire.XATransactionID); ok {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			b, known := s.replayed[*id]
+			s.addBegin(id, b.reported || !known)
+		}
+	}
+}
+
+// addBegin records a Begin for takeBegin. mu is held.
+func (s *xaReplay) addBegin(id *wire.XATransactionID, reported bool) {
+	if s.replayed == nil {
+		s.replayed = make(map[wire.XATransactionID]replayedBranch)
+	}
+	s.replayed[*id] = replayedBranch{begins: s.replayed[*id].begins + 1, reported: reported}
 }
 
 // checkLimit returns an error if too many replayed branches are recorded. A branch stays if the broker refuses its replay.
@@ -218,7 +250,7 @@ func (s *xaReplay) prepareFailed(id wire.TransactionID) bool {
 func (s *xaReplay) hasReplayed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.replayed != nil
+	return s.anyReplayed
 }
 
 // isUnreported reports whether the client has replayed a branch, and the broker does not know that yet.

@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -365,5 +367,50 @@ func TestRefusedReplaysAreLimited(t *testing.T) {
 			}
 		}
 		t.Error("the connection keeps every refused id")
+	})
+}
+
+// A replay that counted as a reuse would make the rollback succeed and leave the branch prepared.
+func TestReplayIsNoReuse(t *testing.T) {
+	for name, c := range map[string]struct {
+		before     func(*peer)
+		vote, left string
+	}{
+		"a prompt replay":         {func(*peer) {}, "vote 0", "0 branches"},
+		"a stalled replay":        {func(*peer) { time.Sleep(2 * replayWindow) }, "vote 0", "0 branches"},
+		"a reuse after new work":  {func(p *peer) { time.Sleep(2 * replayWindow); p.send("other", "new") }, "-6", "1 branches"},
+		"a reuse after some time": {func(*peer) { time.Sleep(2 * time.Minute) }, "-6", "1 branches"},
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			n, address := serve(t, broker.Config{}, Options{})
+			x, p := branchID("x"), login(t, address, "c", failover(false))
+			p.sendInBranch(x, "first")
+			p.steps(x, wire.Prepare, "vote 0")
+			n.Failover()
+			p = login(t, address, "c", failover(true))
+			c.before(p)
+			p.step(wire.Begin, x) // the Java client does not wait for this response
+			m := p.message("out", "first")
+			m.TransactionID = x
+			p.write(m)
+			p.steps(x, wire.End, "-6", wire.Prepare, c.vote, wire.Rollback, "done", wire.Recover, c.left)
+		})
+	}
+}
+
+// A slave of release 0.3 passes on a Begin after its prepare, if another command has blocked the Begin.
+func TestLateBeginOfAnOlderSlaveIsNoReuse(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n := solo.Start(t, broker.Config{CheckVersion: func(version uint64, _ bool) error {
+			if version >= feature.VolatileXA.Version {
+				return errors.New("a node runs 0.3")
+			}
+			return nil
+		}})
+		slave := n.AddEdge("slave")
+		address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, slave.Broker(), Options{}) })
+		x, p := branchID("x"), login(t, address, "c")
+		p.sendInBranch(x, "first")
+		p.steps(x, wire.Prepare, "vote 0", wire.Begin, "-6", wire.Rollback, "done", wire.Recover, "0 branches")
 	})
 }
