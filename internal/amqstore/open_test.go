@@ -339,3 +339,18 @@ func FuzzSchedulerFiles(f *testing.F) {
 func FuzzMultiKahaDBFiles(f *testing.F) {
 	fuzzStore(f, "mkahadb-5.18.3-kill", "*/txStore/db-*", "*/*orders/db*")
 }
+
+// Only common messages show that a shorter log is an outdated replica, and not that of another cluster.
+func TestReplicasOfTwoClusters(t *testing.T) {
+	long, _ := oldstore.Unpack(t, crashedLevelDB)
+	short, _ := oldstore.Unpack(t, stoppedLevelDB)
+	check(t, os.Rename(filepath.Join(short, "leveldb-native"), filepath.Join(short, "leveldb")))
+	of := func(data string) string { return replica(t, data, func([]byte, []int) {}) }
+	other, overlapping := of(short), []string{of(long), of(long)}
+	check(t, os.Remove(glob(t, long, "leveldb/*.log")[0]))
+	for name, dirs := range map[string][]string{"overlapping": overlapping, "one each": {of(long)}, "two each": {of(long), of(long), of(short)}} {
+		if _, err := read(t, amqstore.Options{}, append(dirs, other)...); err == nil || !strings.Contains(err.Error(), "another cluster") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

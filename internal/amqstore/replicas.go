@@ -113,6 +113,9 @@ func (s *Source) choose(ctx context.Context, all []*content.Store) error {
 		return fmt.Errorf("%s\nNo majority shows which replica is right. Import only the replica of the last master, which ActiveMQ's logs name. "+
 			"Afterwards, --merge adds the messages that only another replica has", strings.Join(divergences, "\n"))
 	}
+	if err := checkRelated(chosen, all); err != nil {
+		return err
+	}
 	s.Warnings = append(s.Warnings, divergences...)
 	s.Stores = slices.DeleteFunc(s.Stores, func(store *content.Store) bool {
 		rejected := store != chosen && slices.Contains(all, store)
@@ -121,6 +124,17 @@ func (s *Source) choose(ctx context.Context, all []*content.Store) error {
 		}
 		return rejected
 	})
+	return nil
+}
+
+// checkRelated returns an error if a store with messages would be left out without proof that it is a replica of chosen.
+func checkRelated(chosen *content.Store, all []*content.Store) error {
+	for _, store := range all {
+		if store != chosen && store.Messages() > 0 && store.Lineage.Relation(chosen.Lineage) != content.Same {
+			return fmt.Errorf("%s has %d messages, and no log file in common with %s. If it belongs to another cluster, import each cluster separately. "+
+				"If it is an outdated replica, leave it out, and name only its BROKERNAME/scheduler directory", store.Dir, store.Messages(), chosen.Dir)
+		}
+	}
 	return nil
 }
 
