@@ -355,15 +355,18 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 		return !slices.Contains(sums, own) && m.records.byName[j.id] == nil, nil
 	}
 	listed := len(sums) > 0
+	stays := func() bool {
+		return j.isDue(time.Now()) || j.hasUnknownCount(time.Now()) || m.missing.mayReceive(j.listed.OriginalDestination)
+	}
 	if untouched := m.records.byName[j.id]; untouched != nil {
-		if !listed || j.isDue(time.Now()) {
+		if !listed || stays() {
 			return false, nil
 		}
 		if err := m.records.delete(ctx, untouched); err != nil {
 			return false, err
 		}
 	}
-	if listed && (j.isDue(time.Now()) || j.hasUnknownCount(time.Now()) || m.missing.mayReceive(j.listed.OriginalDestination)) {
+	if listed && stays() { // the deletion of the record takes time
 		return false, nil
 	}
 	began := time.Now()

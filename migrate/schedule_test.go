@@ -243,3 +243,18 @@ func TestJobScheduledTwiceIsFlagged(t *testing.T) {
 		}
 	}
 }
+
+// A staged job without a record counts as removed from the old broker, so a job that stays there must keep its record.
+func TestStagedJobThatStaysIsNotRevived(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.sendScheduled(1)
+	runUntilKilled(t, o, "held", 1)
+	from.drain("Consumer.A.VirtualTopic.T") // the job waits for this queue
+	if !runUntilKilled(t, o, "removed", 1) {
+		t.Fatal("the run was not interrupted")
+	}
+	from.send(text(schedulerTopic, "", wire.Property{Name: propAction, Value: "REMOVEALL"}))
+	if move(t, o); len(to.jobs()) != 0 {
+		t.Error("the cancelled job is scheduled at the new broker")
+	}
+}
