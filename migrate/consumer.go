@@ -1,7 +1,9 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
+	"strings"
 
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -93,14 +95,53 @@ func (r *consumer) pullOne(ctx context.Context) (*wire.MessageDispatch, error) {
 		}
 	}
 	const atOnce = -1
-	if err := r.conn.Ask(ctx, &wire.MessagePull{ConsumerID: r.info.ConsumerID, Destination: r.info.Destination, Timeout: atOnce}); err != nil {
-		return nil, err
+	for {
+		if err := r.conn.Ask(ctx, &wire.MessagePull{ConsumerID: r.info.ConsumerID, Destination: r.info.Destination, Timeout: atOnce}); err != nil {
+			return nil, err
+		}
+		d, err := r.next(ctx)
+		if err != nil || d.Message == nil {
+			return nil, err
+		}
+		if r.info.Destination.Kind != wire.TypeTopic || !isEcho(d.Message) {
+			return d, nil
+		}
+		ack := r.newAck([]*wire.MessageDispatch{d}, nil)
+		ack.AckType = wire.AckIndividual
+		if err := r.conn.Ask(ctx, ack); err != nil {
+			return nil, err
+		}
 	}
-	d, err := r.next(ctx)
-	if err != nil || d.Message == nil {
-		return nil, err
+}
+
+// isEcho reports whether a message is a scheduler request of this package, or an advisory about its activity.
+// A wildcard subscription collects those during its own move, so it becomes empty only if pullOne discards them.
+func isEcho(m *wire.Message) bool {
+	if m.Persistent || m.Destination == nil || !isInternal(*m.Destination) {
+		return false
 	}
-	return d, nil
+	return strings.HasPrefix(connectionOf(cmp.Or[wire.Data](m.DataStructure, m.ProducerID)), connectionIDPrefix)
+}
+
+// connectionOf returns a text that starts with the id of the connection that owns an object, or "".
+func connectionOf(object wire.Data) string {
+	switch d := object.(type) {
+	case *wire.RemoveInfo:
+		return connectionOf(d.ObjectID)
+	case *wire.ConnectionInfo:
+		return connectionOf(d.ConnectionID)
+	case *wire.ConsumerInfo:
+		return connectionOf(d.ConsumerID)
+	case *wire.DestinationInfo: // a temporary destination is named after its connection
+		return cmp.Or(d.Destination, &wire.Destination{}).Name
+	case *wire.ConnectionID:
+		return cmp.Or(d, &wire.ConnectionID{}).Value
+	case *wire.ConsumerID:
+		return cmp.Or(d, &wire.ConsumerID{}).ConnectionID
+	case *wire.ProducerID:
+		return cmp.Or(d, &wire.ProducerID{}).ConnectionID
+	}
+	return ""
 }
 
 // reopen closes the consumer and starts it again without a prefetch.

@@ -258,3 +258,14 @@ func TestStagedJobThatStaysIsNotRevived(t *testing.T) {
 		t.Error("the cancelled job is scheduled at the new broker")
 	}
 }
+
+// A wildcard subscription collects the command's own requests at a broker without a scheduler.
+func TestRunEndsDespiteItsOwnMessages(t *testing.T) {
+	from, to := start(t, broker.Config{Name: "old", NoScheduler: true}), start(t, broker.Config{Name: "new"})
+	from.pending("c", "s", ">")
+	from.send(text(topic("t"), "m"))
+	if runUntilKilled(t, Options{From: from.Broker, To: to.Broker}, "committed", 10) {
+		t.Error("the run does not end")
+	}
+	to.expectPending("c", "s", ">", "m")
+}
