@@ -87,6 +87,13 @@ func (t *table) forced(dest wire.Destination) bool {
 	return false
 }
 
+// forcesPartOf is like forced, for any match of a wildcard.
+func (t *table) forcesPartOf(dest wire.Destination) bool {
+	return slices.ContainsFunc(withIntersections([]string{dest.Name}, topicNames(t.terms.ForceDurable)), func(name string) bool {
+		return t.forced(wire.Destination{Kind: dest.Kind, Name: name})
+	})
+}
+
 // restore adds the demand for a subscription that the source broker already stores. The demand keeps the stored topic,
 // selector and noLocal, because a broker discards the backlog of a subscription that is opened with other values.
 // It returns nil if the table already has the subscription, or if that is a witness.

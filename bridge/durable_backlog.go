@@ -149,6 +149,9 @@ func (f *flow) checkSubscriber(p *transfer, topic string) error {
 	if d.subscribed == p.subscribed.Name || d.subscribed != "" && wildcard.Includes(d.subscribed, topic) {
 		return nil
 	}
+	if !d.adopted && t.forced(wire.Destination{Kind: wire.TypeTopic, Name: topic}) { // a part of a wider subscription
+		return nil
+	}
 	for _, s := range t.subscribers {
 		if wildcard.Includes(s.Destination.Name, topic) && t.reachable(s.BrokerPath) {
 			d.subscribed = s.Destination.Name

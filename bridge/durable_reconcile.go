@@ -52,14 +52,15 @@ func (f *flow) restore(stored []*wire.ConsumerInfo) {
 	}
 	for _, s := range own {
 		d, topic := t.restore(s, witnessed[*s.Destination]...), destination(s.Destination)
-		switch {
-		case d == nil:
+		if d == nil {
 			continue
-		case !f.terms.forwards(topic, f.inward):
+		}
+		if !f.terms.forwards(topic, f.inward) {
 			_, others := f.connectors(func(t *Terms) bool { return t.forwardsPartOf(topic, f.inward) })
 			d.relisted, d.unlisted, d.excluded = true, true, f.terms.excludes(topic) || len(others) == 0
 			d.replaced = d.replaced || d.excluded
-		case t.forced(*s.Destination):
+		}
+		if !d.excluded && t.forcesPartOf(*s.Destination) {
 			f.awaitConsumers(d)
 		}
 		// The list of a remote ActiveMQ or 0.3 can be incomplete, and forceDurable needs no durable subscriber.

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // virtualDemand configures a connector to forward messages for virtual destinations, and to exclude
@@ -152,6 +153,40 @@ func TestSecondCopyInAConsumerQueueIsFlagged(t *testing.T) {
 			if second := far.receive(sub, "m").Redelivered(); first || !second {
 				t.Errorf("the redelivered flags are %v and %v", first, second)
 			}
+		})
+	}
+}
+
+// A wider subscription stores the backlog of a forceDurable topic, and has lost its purpose during the outage.
+func TestForcedTopicOfAWiderSubscriptionNeedsNoSubscriber(t *testing.T) {
+	t.Parallel()
+	forced := func(name string) func(*Terms) {
+		return func(t *Terms) { t.Static, t.ForceDurable = topics(name), topics(name) }
+	}
+	for _, change := range []string{"unsubscribed", "narrowed"} {
+		t.Run(change, func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				only := func(t *Terms) { t.Included = t.Static }
+				if change == "narrowed" {
+					l.up(forced("t.>"), only)
+				} else {
+					l.target.subscribe("ann", "t.>", wire.ConsumerInfo{})
+					l.up(forced("t.a"))
+				}
+				l.source.awaitBridgeTopics("t.>")
+				l.down()
+				old := l.source.durables()[0]
+				l.source.sendNames("t.a", "t.b")
+				if change == "narrowed" {
+					l.up(forced("t.a"), only)
+				} else {
+					l.target.unsubscribe("ann", "ann")
+					l.up(forced("t.a"))
+				}
+				l.owner().await("the bridge", func() bool { return l.owner().network.Bridges()[0].Connected })
+				l.target.receive(l.target.consume(l.target.client(), client.Spec{Destination: "/topic/t.a"}), "t.a")
+				l.source.expectDeadLetters(old, "t.b")
+			})
 		})
 	}
 }
