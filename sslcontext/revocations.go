@@ -15,6 +15,7 @@ import (
 	"net"
 	"runtime"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -25,6 +26,7 @@ type revocations []*revocationList
 type revocationList struct {
 	*x509.RevocationList
 	revoked map[string]time.Time // by serial number
+	scope   scope
 }
 
 // readLists reads certificate revocation lists in PEM or DER. It fails if any list is unreadable,
@@ -68,7 +70,15 @@ func parseList(der []byte) (*revocationList, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid certificate revocation list: %w", err)
 	}
-	list := &revocationList{l, make(map[string]time.Time, len(l.RevokedCertificateEntries))}
+	list := &revocationList{RevocationList: l, revoked: make(map[string]time.Time, len(l.RevokedCertificateEntries))}
+	for _, e := range l.Extensions {
+		if !e.Id.Equal(issuingDistributionPoint) {
+			continue
+		}
+		if _, err := asn1.Unmarshal(e.Value, &list.scope); err != nil {
+			return nil, fmt.Errorf("invalid issuing distribution point in a certificate revocation list: %w", err)
+		}
+	}
 	for _, e := range l.RevokedCertificateEntries {
 		list.revoked[string(e.SerialNumber.Bytes())] = e.RevocationTime
 	}
@@ -77,6 +87,52 @@ func parseList(der []byte) (*revocationList, error) {
 
 func (l *revocationList) expired(now time.Time) bool {
 	return !l.NextUpdate.IsZero() && now.After(l.NextUpdate)
+}
+
+var issuingDistributionPoint = asn1.ObjectIdentifier{2, 5, 29, 28}
+
+// A scope limits a list to some certificates or reasons [RFC 5280 5.2.5]. The zero value limits nothing.
+type scope struct {
+	Raw   asn1.RawContent
+	Point struct {
+		Names []asn1.RawValue `asn1:"optional,tag:0"`
+	} `asn1:"optional,tag:0"`
+	OnlyUsers      bool           `asn1:"optional,tag:1"`
+	OnlyCAs        bool           `asn1:"optional,tag:2"`
+	OnlyReasons    asn1.BitString `asn1:"optional,tag:3"`
+	Indirect       bool           `asn1:"optional,tag:4"`
+	OnlyAttributes bool           `asn1:"optional,tag:5"`
+}
+
+// allReasons has one bit for each reason of a revocation [RFC 5280 4.2.1.13].
+const allReasons = 1<<8 - 1
+
+// reasons returns the reasons for which a list would name a certificate.
+func (s *scope) reasons(c *x509.Certificate) (bits int) {
+	if s.OnlyAttributes || s.OnlyUsers && c.IsCA || s.OnlyCAs && !c.IsCA || s.otherPoint(c) {
+		return 0
+	}
+	if s.OnlyReasons.Bytes == nil {
+		return allReasons
+	}
+	for i := range 8 {
+		bits |= s.OnlyReasons.At(i+1) << i // the first flag is unused
+	}
+	return bits
+}
+
+// otherPoint reports whether both the list and a certificate name the URLs of distribution points, and share none.
+func (s *scope) otherPoint(c *x509.Certificate) (other bool) {
+	const urlTag = 6
+	for _, name := range s.Point.Names {
+		for _, url := range c.CRLDistributionPoints {
+			if strings.EqualFold(url, string(name.Bytes)) {
+				return false
+			}
+			other = other || name.Tag == urlTag
+		}
+	}
+	return other
 }
 
 var deltaIndicator = asn1.ObjectIdentifier{2, 5, 29, 27}
@@ -131,9 +187,10 @@ func (r revocations) anyListed(chain []*x509.Certificate) (err error) {
 	return err
 }
 
-// covered returns an error unless a certificate's issuer has a complete list that is valid now.
+// covered returns an error unless a certificate's issuer has valid lists that cover it for all reasons.
 func (r revocations) covered(c, issuer *x509.Certificate, now time.Time) error {
 	cause := errors.New("there is no certificate revocation list from its issuer")
+	reasons := 0
 	for _, l := range r {
 		if !bytes.Equal(l.RawIssuer, c.RawIssuer) || l.delta() {
 			continue
@@ -144,7 +201,10 @@ func (r revocations) covered(c, issuer *x509.Certificate, now time.Time) error {
 		case l.expired(now):
 			cause = fmt.Errorf("the certificate revocation list expired on %s", l.NextUpdate.Format(time.DateOnly))
 		default:
-			return nil
+			if reasons |= l.scope.reasons(c); reasons == allReasons {
+				return nil
+			}
+			cause = errors.New("the valid revocation lists of its issuer cover only other certificates or some reasons: add the complete list to crlPath")
 		}
 	}
 	return cause
@@ -155,7 +215,7 @@ func (r revocations) covered(c, issuer *x509.Certificate, now time.Time) error {
 func (r revocations) expiryWarnings(now time.Time) (out []string) {
 	for _, l := range r {
 		replaces := func(o *revocationList) bool {
-			return bytes.Equal(o.RawIssuer, l.RawIssuer) && !o.expired(now) && !o.delta()
+			return bytes.Equal(o.RawIssuer, l.RawIssuer) && !o.expired(now) && !o.delta() && (o.scope.Raw == nil || bytes.Equal(o.scope.Raw, l.scope.Raw))
 		}
 		if l.expired(now) && !slices.ContainsFunc(r, replaces) {
 			out = append(out, fmt.Sprintf("the certificate revocation list of %s expired on %s: all certificates from this CA are rejected", l.Issuer, l.NextUpdate.Format(time.DateOnly)))

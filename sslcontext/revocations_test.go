@@ -190,3 +190,39 @@ func TestRevocationClosesAWatchedConnection(t *testing.T) {
 		}
 	})
 }
+
+// A list says nothing about a certificate outside its scope [RFC 5280 6.3.3].
+func TestScopeOfRevocationLists(t *testing.T) {
+	root, now := ca.New(t, "root"), time.Now()
+	ann := root.Issue(t, "ann", func(c *x509.Certificate) { c.CRLDistributionPoints = []string{"a:1"} })
+	const point, keyCompromise, otherReasons = "\xa0\x07\xa0\x05\x86\x03", "\x83\x02\x06\x40", "\x83\x03\x07\x3f\x80"
+	for name, c := range map[string]struct {
+		scopes  []string // the fields of each list's issuingDistributionPoint
+		covered bool
+	}{
+		"users":         {[]string{"\x81\x01\xff"}, true},
+		"CAs":           {[]string{"\x82\x01\xff"}, false},
+		"attributes":    {[]string{"\x85\x01\xff"}, false},
+		"its point":     {[]string{point + "a:2", point + "a:1"}, true},
+		"another point": {[]string{point + "a:2"}, false},
+		"one reason":    {[]string{keyCompromise}, false},
+		"all reasons":   {[]string{keyCompromise, otherReasons}, true},
+	} {
+		var file []byte
+		for _, s := range c.scopes {
+			list, err := x509.CreateRevocationList(rand.Reader, &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: now, NextUpdate: now.Add(time.Hour),
+				ExtraExtensions: []pkix.Extension{{Id: []int{2, 5, 29, 28}, Critical: true, Value: append([]byte{0x30, byte(len(s))}, s...)}}}, root.Cert, root.Key)
+			if err != nil {
+				t.Fatal(err)
+			}
+			file = append(file, list...)
+		}
+		lists, err := readLists(file)
+		if err != nil {
+			t.Fatal(name, err)
+		}
+		if err := lists.check([]*x509.Certificate{ann.Cert, root.Cert}, now); (err == nil) != c.covered {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
