@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"mime"
 	"net/http"
 	"regexp"
@@ -140,6 +141,9 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 		g.readers.unsubscribe(keyOf(s, r.FormValue("clientId")))
 		return nil
 	}
+	if len(r.PostForm) > 0 && r.MultipartForm == nil && !r.Form.Has("body") {
+		return fmt.Errorf("%w: the form has no field body: send body=TEXT, or the text alone with a Content-Type such as text/plain", model.ErrBad)
+	}
 	to, err := g.destination(r, b)
 	if err != nil {
 		return err
@@ -262,13 +266,9 @@ func setHeaders(m *message.Message, r *http.Request) error {
 			return fmt.Errorf("%w: %w", model.ErrBad, err)
 		}
 	}
-	names := make([]string, 0, len(r.Form))
-	for name := range r.Form {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
-		if slices.Contains([]string{"destination", "type", "body"}, name) || len(r.Form[name]) > 1 {
+	for _, name := range slices.Sorted(maps.Keys(r.Form)) {
+		// As in ActiveMQ, a repeated header has its first value, and a repeated property is omitted.
+		if slices.Contains([]string{"destination", "type", "body"}, name) || len(r.Form[name]) > 1 && !strings.HasPrefix(name, "JMS") {
 			continue
 		}
 		if name == "timeToLive" { // ActiveMQ applies this name only in sendTextMessage
@@ -303,9 +303,13 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) err
 	if err != nil {
 		return err
 	}
-	served := false
-	defer func() { release(served && !strings.EqualFold(r.FormValue("oneShot"), "true")) }()
-	subKey := subscriptionKey{from, r.Header.Get("selector")}
+	served, subKey := false, subscriptionKey{from, r.Header.Get("selector")}
+	defer func() {
+		if !served || strings.EqualFold(r.FormValue("oneShot"), "true") {
+			c.closeSubscription(subKey)
+		}
+		release(len(c.subs) > 0)
+	}()
 	d, err := c.receive(r.Context(), subKey, wait)
 	if d != nil {
 		memory := w.Respond(c.conn.Budget(), budget.Convert)

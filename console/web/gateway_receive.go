@@ -162,10 +162,17 @@ func (r *reader) abandon(subKey subscriptionKey, d *broker.Delivery) {
 	switch sub := r.subs[subKey]; {
 	case sub == nil: // the subscription was never created
 	case sub.Spec().Pull:
-		delete(r.subs, subKey)
-		sub.Close(nil)
+		r.closeSubscription(subKey)
 	case d != nil:
 		deliverySlot(sub) <- d // the slot is empty, because at most one message is unacknowledged
+	}
+}
+
+// closeSubscription closes one subscription, if it exists. The others keep their messages.
+func (r *reader) closeSubscription(subKey subscriptionKey) {
+	if sub := r.subs[subKey]; sub != nil {
+		delete(r.subs, subKey)
+		sub.Close(nil)
 	}
 }
 
@@ -186,7 +193,7 @@ type readers struct {
 }
 
 // acquire returns the reader for a request, and a function to call when the request ends. Pass
-// keep=true if the request succeeded and the reader should stay open.
+// keep=true if the reader should stay open.
 func (rs *readers) acquire(s *model.Session, client string) (r *reader, release func(keep bool), err error) {
 	if client == "" {
 		r = newReader()

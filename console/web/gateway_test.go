@@ -42,3 +42,43 @@ func TestControlCharacterInProperty(t *testing.T) {
 		t.Errorf("received %q", got)
 	}
 }
+
+const formType = "application/x-www-form-urlencoded"
+
+// curl declares a form by default, so its text would become the name of a property.
+func TestFormNeedsTheFieldBody(t *testing.T) {
+	s := open(t, true)
+	for form, want := range map[string]int{"hello": 400, `<a b="c"/>`: 400, "": 200, "body=&a=b": 200, "action=unsubscribe&clientId=c": 200} {
+		if code, text := s.do(request{method: "POST", path: textPath, user: "user", contentType: formType, body: form}); code != want {
+			t.Errorf("%q: %d %s", form, code, text)
+		}
+	}
+}
+
+// [Servlet 4.0 §3.1]
+func TestURLPrecedesForm(t *testing.T) {
+	s := open(t, true)
+	for _, c := range []struct{ path, form, selector string }{
+		{"/api/message?destination=queue://q", "destination=Paris", ""},
+		{textPath, "type=", ""},
+		{textPath + "&JMSCorrelationID=a", "JMSCorrelationID=b", "JMSCorrelationID = 'a'"},
+	} {
+		s.do(request{method: "POST", path: c.path, user: "user", contentType: formType, body: "body=text&" + c.form})
+		if _, got := s.do(request{path: textPath + "&readTimeout=5000", user: "user", header: map[string]string{"selector": c.selector}}); got != "text" {
+			t.Errorf("%s: received %q", c.form, got)
+		}
+	}
+}
+
+func TestReceiveKeepsOtherSubscriptions(t *testing.T) {
+	s := open(t, true)
+	const news, other = "/api/message/news?clientId=c&readTimeout=", textPath + "&clientId=c&readTimeout=0"
+	s.do(request{path: news + "0", user: "user"})
+	for _, r := range []request{{path: other + "&oneShot=true", user: "user"}, {path: other, user: "user", header: map[string]string{"selector": "("}}} {
+		s.do(request{method: "POST", path: "/api/message/news?body=text", user: "user"})
+		s.do(r)
+		if _, got := s.do(request{path: news + "5000", user: "user"}); got != "text" || len(s.Broker.Consumers()) != 1 {
+			t.Errorf("after %v: received %q, with %d consumers", r, got, len(s.Broker.Consumers()))
+		}
+	}
+}

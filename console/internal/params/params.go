@@ -16,10 +16,15 @@ func CheckQuery(r *http.Request) error {
 	return refusal(err)
 }
 
-// ParseForm is [http.Request.ParseForm] for a request with a URL-encoded body.
+// ParseForm is [http.Request.ParseForm] for a request with a URL-encoded body. The values in the URL come
+// first [Servlet 4.0 §3.1], so a field of the form cannot replace the destination.
 func ParseForm(r *http.Request) error {
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded") // a malformed charset is harmless
-	return refusal(r.ParseForm())
+	err := r.ParseForm()
+	for name, values := range r.URL.Query() {
+		r.Form[name] = append(values, r.PostForm[name]...)
+	}
+	return refusal(err)
 }
 
 func refusal(err error) error {
