@@ -121,7 +121,10 @@ func (r *route) checkUnusedInput(req *http.Request) error {
 	if r.method == http.MethodGet {
 		return nil
 	}
-	for name := range req.URL.Query() {
+	for name, values := range req.URL.Query() {
+		if len(values) > 1 {
+			return fmt.Errorf("%w: the parameter %.100q is repeated: send one request for each value", model.ErrBad, name)
+		}
 		if name != "on" && name != forceParameter.name && !slices.ContainsFunc(r.query, func(p parameter) bool { return p.name == name }) {
 			return fmt.Errorf("%w: this route has no parameter %.100q: see %s/openapi.json", model.ErrBad, name, prefix)
 		}

@@ -305,3 +305,12 @@ func TestDisplayedNameSelectsNoOtherQueue(t *testing.T) {
 	u.want(204, "DELETE", "/queues/caf%EF%BF%BD", "")
 	u.want(200, "GET", "/queues/caf%E8", "")
 }
+
+func TestNullLeavesAHeaderUnset(t *testing.T) {
+	u := newUser(t)
+	u.want(200, "POST", "/queues/q/messages", `{"properties":{"JMSXGroupID":null,"JMSReplyTo":null}}`)
+	var got api.Messages
+	if u.call("GET", "/queues/q/messages", "", &got); len(got.Items) != 1 || got.Items[0].Group+got.Items[0].ReplyTo != "" {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -58,6 +59,7 @@ func TestUnknownInputDestroysNothing(t *testing.T) {
 		{"POST", "/purge?dryRun=true"},
 		{"POST", "/remove?selector=a%3D1", `{"all":true}`},
 		{"DELETE", "/groups?name=a"},
+		{"DELETE", "/groups?group=a&group=b"},
 		{"DELETE", "/selectors", `{"selector":"a=1"}`},
 		{"DELETE", "?if-empty=true"},
 	} {
@@ -71,5 +73,21 @@ func TestUnknownInputDestroysNothing(t *testing.T) {
 	}
 	for _, empty := range []string{"", "{ }\n", "null"} {
 		u.want(204, "POST", "/queues/orders/purge?on=master&force=true", empty)
+	}
+}
+
+func TestForceIsAudited(t *testing.T) {
+	u := newUser(t)
+	for _, force := range []string{"true", "false"} {
+		for _, r := range [][3]string{
+			{"POST", "/queues/q/purge"}, {"DELETE", "/queues/q"}, {"POST", "/queues/q/remove", `{"all":true}`}, {"DELETE", "/subscriptions"},
+			{"DELETE", "/scheduled/1"}, {"POST", "/cluster/transfer", "{}"}, {"POST", "/configuration/reload"}, {"POST", "/site/promote", `{"force":` + force + "}"},
+		} {
+			before := len(u.Changes())
+			u.call(r[0], r[1]+"?force="+force, r[2], nil)
+			if got := u.Changes()[before:]; len(got) != 1 || strings.HasSuffix(got[0].On, "(forced)") != (force == "true") {
+				t.Errorf("%s with force=%s: %+v", r, force, got)
+			}
+		}
 	}
 }

@@ -28,3 +28,11 @@ func (s *Session) audit(do, on string, err error) {
 	s.audited.Add(1)
 	s.Changed(console.Change{User: s.User.Name, Source: s.User.Source, Do: do, On: on, Err: err})
 }
+
+// forceMark ends the object of an audit record if the user has overridden a check.
+func forceMark(force bool) string {
+	if force {
+		return " (forced)"
+	}
+	return ""
+}

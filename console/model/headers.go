@@ -13,7 +13,10 @@ import (
 // A time to live is relative to the message's Timestamp. The value must be a string, a number or a
 // boolean.
 func SetHeader(m *message.Message, name string, value any) error {
-	text := strings.TrimSpace(fmt.Sprint(value))
+	text := ""
+	if value != nil {
+		text = strings.TrimSpace(fmt.Sprint(value))
+	}
 	err := setField(m, name, text)
 	switch {
 	case errors.Is(err, errProperty):

@@ -55,7 +55,7 @@ func (s *Session) Create(ctx context.Context, d message.Destination) error {
 
 // Delete deletes a topic, or a queue with all its messages. It fails if the destination is in use.
 func (s *Session) Delete(ctx context.Context, d message.Destination) error {
-	return s.onMaster(Admin, "delete", d.String(), func(b *broker.Broker) error {
+	return s.onMaster(Admin, "delete", d.String()+forceMark(broker.ReviewOf(ctx).Force), func(b *broker.Broker) error {
 		if d.Kind.IsTopic() {
 			return b.DeleteTopic(d.Name)
 		}
@@ -65,7 +65,7 @@ func (s *Session) Delete(ctx context.Context, d message.Destination) error {
 
 // Purge removes all pending messages from a queue.
 func (s *Session) Purge(ctx context.Context, name string) error {
-	return s.onMaster(Operator, "purge", queue(name).String(), func(b *broker.Broker) error { return b.Purge(s.withUser(ctx), name) })
+	return s.onMaster(Operator, "purge", queue(name).String()+forceMark(broker.ReviewOf(ctx).Force), func(b *broker.Broker) error { return b.Purge(s.withUser(ctx), name) })
 }
 
 // Pause pauses or resumes the deliveries of a queue.
@@ -129,7 +129,7 @@ func Skipped(c broker.Change, cause string) (text string) {
 }
 
 func (s *Session) runBulkOp(ctx context.Context, do, name string, sel *broker.Selection, to string, fn bulkOp) (c broker.Change, err error) {
-	err = s.onMaster(Operator, do, queue(name).String()+describeSelection(sel)+s.describeGroup(ctx, name, sel.DeadLetterGroup)+to, func(b *broker.Broker) (err error) {
+	err = s.onMaster(Operator, do, queue(name).String()+describeSelection(sel)+s.describeGroup(ctx, name, sel.DeadLetterGroup)+to+forceMark(broker.ReviewOf(ctx).Force), func(b *broker.Broker) (err error) {
 		if chosen, err := selector.Parse(sel.Selector); err == nil && chosen == nil && sel.Selector != "" { // a blank selector must not select the whole queue by accident
 			return fmt.Errorf("%w: the selector %q is blank", ErrBad, sel.Selector)
 		}
@@ -246,7 +246,7 @@ func (s *Session) Subscribe(ctx context.Context, sub store.Subscription) error {
 
 // Unsubscribe deletes a durable subscription and its pending messages.
 func (s *Session) Unsubscribe(ctx context.Context, client, name string) error {
-	return s.onMaster(Admin, "delete subscription", describeSubscription(client, name), func(b *broker.Broker) error { return b.DeleteDurable(s.withUser(ctx), client, name) })
+	return s.onMaster(Admin, "delete subscription", describeSubscription(client, name)+forceMark(broker.ReviewOf(ctx).Force), func(b *broker.Broker) error { return b.DeleteDurable(s.withUser(ctx), client, name) })
 }
 
 func describeSubscription(client, name string) string {
@@ -260,7 +260,7 @@ func (s *Session) Disconnect(id string) error {
 
 // RemoveJob removes a scheduled message.
 func (s *Session) RemoveJob(ctx context.Context, id string) error {
-	return s.onMaster(Operator, "remove-job", id, func(b *broker.Broker) error { return b.RemoveJob(s.withUser(ctx), id) })
+	return s.onMaster(Operator, "remove-job", id+forceMark(broker.ReviewOf(ctx).Force), func(b *broker.Broker) error { return b.RemoveJob(s.withUser(ctx), id) })
 }
 
 // Reschedule changes the due time of a scheduled message.
@@ -279,7 +279,7 @@ func (s *Session) EndTransaction(ctx context.Context, name string, commit bool) 
 
 // HandOver transfers leadership to the named node, or to the best slave if to is empty.
 func (s *Session) HandOver(ctx context.Context, to string) error {
-	return s.change(Admin, "transfer", to, func() error { return s.Transfer(ctx, to) })
+	return s.change(Admin, "transfer", to+forceMark(broker.ReviewOf(ctx).Force), func() error { return s.Transfer(ctx, to) })
 }
 
 // ResetStatistics resets the counters of one destination, or of all destinations if d is the zero

@@ -43,7 +43,7 @@ type forcedReloader interface {
 }
 
 func (s *Session) reload(force bool) (diff console.ConfigDiff, err error) {
-	err = s.change(Admin, ReloadAction, s.Status().Node, func() (err error) {
+	err = s.change(Admin, ReloadAction, s.Status().Node+forceMark(force), func() (err error) {
 		r, ok := s.Node.(Reloader)
 		if !ok {
 			return errNoReload

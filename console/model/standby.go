@@ -21,7 +21,7 @@ type Successor interface {
 
 // Promote turns the standby site that this node belongs to into the primary cluster.
 func (s *Session) Promote(ctx context.Context, force bool) error {
-	return s.change(Admin, "promote the site", s.Status().Node, func() error {
+	return s.change(Admin, "promote the site", s.Status().Node+forceMark(force), func() error {
 		f, ok := s.Node.(Follower)
 		if !ok {
 			return errors.New("cannot promote: this node is not a standby site")
