@@ -109,14 +109,9 @@ func (ps *Policies) quotas() []quota {
 	return all
 }
 
-// count updates the quotas and the stored topics for a destination that was added (n is 1) or removed
+// count updates the quotas for a destination that was added (n is 1) or removed
 // (n is -1). The lock is held.
 func (d *registry) count(to message.Destination, n int) {
-	if to.Kind == message.Topic && n > 0 {
-		d.stored.add(d.topics[to.Name], ordinaryTopic)
-	} else if to.Kind == message.Topic {
-		d.stored.remove(to.Name)
-	}
 	for i := range d.quotas {
 		switch q := &d.quotas[i]; {
 		case !q.entry.matches(to) || isAdvisory(to):
@@ -568,6 +563,7 @@ func (r *master) removeTopicLocked(t *topic) {
 	delete(reg.topics, t.dest.Name)
 	reg.topicNames.remove(t.dest.Name)
 	reg.resources.release(&t.charge)
+	reg.stored.remove(t.dest.Name)
 	reg.count(t.dest, -1)
 	reg.generation.Add(1)
 	r.observe(Event{Kind: DestinationRemoved, Destination: t.dest})

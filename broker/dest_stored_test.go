@@ -114,3 +114,16 @@ func (r *rig) evictTopics() {
 	defer m.registry.mu.Unlock()
 	m.evictIdleTopics()
 }
+
+func TestReloadKeepsAnOperatorsTopic(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r, topic := newRig(t, withPermissions), topicNamed("t.created")
+		r.must(r.b.Create(t.Context(), topic))
+		r.reload(defaultEntry(func(p *Policy) { p.MaxDestinations = 100 }))
+		synctest.Wait()
+		r.failover()
+		synctest.Wait()
+		r.evictTopics()
+		r.login("w").sends(topic, 1, 1)
+	})
+}

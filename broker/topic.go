@@ -300,6 +300,7 @@ func (r *master) addTopic(d message.Destination, taken charge) *topic {
 	t.charge, t.number = taken, reg.topicsCreated.Add(1)
 	reg.topics[d.Name] = t
 	reg.topicNames.add(d.Name)
+	reg.stored.add(t, ordinaryTopic)
 	reg.count(d, 1)
 	for s := range reg.watchers.candidates(d.Name) {
 		s.topicCreated(t)
