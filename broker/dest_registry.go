@@ -97,6 +97,7 @@ func (d *registry) load(r *master) {
 			}
 		}
 	}
+	d.warnOfUnconverted(r)
 }
 
 func (r *master) shardOf(name string) *shard {
@@ -657,4 +658,21 @@ func (d *registry) stores(to message.Destination) bool {
 		}
 	}
 	return false
+}
+
+// warnOfUnconverted logs the subscriptions that converted sends can bypass. If stores covered their topics, the sends
+// would bypass the subscribers of the converted names instead. The lock is held.
+func (d *registry) warnOfUnconverted(r *master) {
+	const text = "A subscription can miss new messages: it is older than the path separator, so replace it by one with dots"
+	separators := strings.ReplaceAll(r.cfg.Virtual.PathSeparators, ".", "")
+	for _, b := range d.subs {
+		if b.wildcard && strings.ContainsAny(b.dest.Name, separators) {
+			r.cfg.Logger.Warn(text, "destination", clip(b.dest.String()), "subscription", clip(b.name))
+		}
+	}
+	for name, b := range d.queues {
+		if strings.ContainsAny(name, separators) && r.rules().virtualTopics().feed(b.dest) {
+			r.cfg.Logger.Warn(text, "destination", clip(b.dest.String()))
+		}
+	}
 }

@@ -1,7 +1,11 @@
 package broker
 
 import (
+	"bytes"
+	"log/slog"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -48,4 +52,19 @@ func TestWildcardDoesNotMatchAcrossAComma(t *testing.T) {
 	if box.subscribesToAny(topicNamed("a.x,a.secret")) || !box.subscribesToAny(topicNamed("b,a.x.secret")) {
 		t.Error("the parts of the list are not matched one by one")
 	}
+}
+
+func TestPathSeparatorWarnsOfOlderSubscriptions(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r, log := newRig(t, nil), new(bytes.Buffer)
+		for _, topic := range []string{"a/b.>", "a/b.c,d", "a/b", "a.>"} {
+			r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: topic, Topic: topic}))
+		}
+		r.connect("").sends(queueNamed("Consumer.A.VirtualTopic.a/b,a/b"), 1, 1)
+		r.cfg.Virtual.PathSeparators, r.cfg.Logger = "/", slog.New(slog.NewTextHandler(log, nil))
+		r.failover()
+		if synctest.Wait(); strings.Count(log.String(), "path separator") != 3 {
+			t.Error(log)
+		}
+	})
 }
