@@ -35,7 +35,7 @@ func (c *connection) loadSession() (*storedSession, error) {
 		c.bc.SortNotes(c.clientID, notes)
 	}
 	old := &storedSession{Session: session.Parse(notes), notes: notes, subs: c.durableSubscriptions()}
-	if c.strategy.virtual || len(notes) > 0 { // a connector with virtual topics may have created the session
+	if c.strategy.virtual {
 		old.subs = append(old.subs, c.queueSubscriptions()...)
 	}
 	wanted := map[string]session.Subscription{}
@@ -43,6 +43,9 @@ func (c *connection) loadSession() (*storedSession, error) {
 	for _, s := range old.subs {
 		if s.extra = found[s.filter] || strings.HasPrefix(s.filter, sharePrefix) || c.strategy.bypasses(s); s.extra {
 			s.filter += splitSuffix
+			for found[s.filter] {
+				s.filter += splitSuffix
+			}
 		}
 		s.currentQoS, s.exists, found[s.filter] = s.qos, true, true
 		wanted[strings.TrimRight(s.filter, splitSuffix)] = session.Subscription{QoS: s.qos, NoLocal: s.noLocal}

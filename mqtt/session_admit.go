@@ -42,6 +42,11 @@ func (c *connection) mayUseSession(old *storedSession) error {
 	for _, s := range old.subs {
 		all = append(all, s.target)
 	}
+	if !c.strategy.virtual && len(old.notes) > 0 { // another connector may have created the session
+		for _, s := range c.queueSubscriptions() {
+			all = append(all, s.target)
+		}
+	}
 	if will, err := c.bc.DelayedWill(); err != nil {
 		return err
 	} else if !will.IsZero() {

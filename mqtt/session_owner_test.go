@@ -375,3 +375,56 @@ func TestSessionCreatesNoQueueWithoutAdmin(t *testing.T) {
 		}
 	})
 }
+
+// A user who may write only to queues must not reach the subscriber of a topic.
+func TestDefaultStrategyIgnoresQueues(t *testing.T) {
+	guard, both := guardWith("sales"), []string{"sales", "none"}
+	guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Queue, Pattern: ">", Read: both, Write: both, Admin: both})
+	inCluster(t, "", broker.Config{Access: func() *access.Guard { return guard }}, func(c *cluster) {
+		c.login(c.a, "till", keepSession, asUser("ann")).subscribe(1, "sales/x")
+		eve, err := c.Broker.Connect(broker.ConnInfo{User: "eve", Password: "pw"}, noOutlet{})
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		defer eve.Close()
+		queue := strategy{virtual: true}.target("till", "sales/x", 1, true).from
+		if err := eve.Send(&message.Message{ID: "1", Destination: queue, Persistent: true}, nil, nil); err != nil {
+			c.t.Fatal(err)
+		}
+		synctest.Wait()
+		c.login(c.a, "till", keepSession, asUser("ann")).quietFor(time.Second)
+		c.login(c.a, "till", asUser("ann"))
+		if len(eve.QueuesWith(queue.Name)) == 0 {
+			c.t.Error("a clean session has deleted the queue")
+		}
+	})
+}
+
+// An imported session can have several durable subscriptions for one filter.
+func TestUnsubscribeCoversAllSubscriptionsOfAFilter(t *testing.T) {
+	for name, code := range map[string]wire.Code{"allowed": wire.Success, "refused": wire.NotAuthorized} {
+		var guard atomic.Pointer[access.Guard]
+		guard.Store(guardWith("sales"))
+		inCluster(t, name, broker.Config{Access: guard.Load}, func(c *cluster) {
+			ann, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till", User: "ann", Password: "pw"}, noOutlet{})
+			for qos := 1; qos <= 2 && err == nil; qos++ {
+				_, err = ann.Subscribe(broker.Spec{Destination: topicNamed("sales.x"), DurableName: qosNames[qos] + ":sales/x"})
+			}
+			if err != nil {
+				c.t.Fatal(err)
+			}
+			ann.Close()
+			c.login(c.a, "till", mqtt5(60), asUser("ann")).Close()
+			if synctest.Wait(); code.Failed() {
+				guard.Store(guardWith("none"))
+				c.Broker.AccessChanged()
+			}
+			c.virtual = true
+			device := c.login(c.a, "till", mqtt5(60), asUser("ann"))
+			device.send(&wire.Unsubscribe{ID: 1, Filters: []string{"sales/x"}})
+			if got, left := want[*wire.Suback](device).Codes[0], durables(c.Node, "till"); got != code || code.Failed() != (left > 0) {
+				c.t.Errorf("UNSUBACK has code %s, and %d subscriptions are left", got, left)
+			}
+		})
+	}
+}

@@ -205,8 +205,8 @@ func (c *connection) unsubscribe(p *wire.Unsubscribe) error {
 	var edits []*filterEdit
 	codes := map[*subscription]*wire.Code{}
 	for i, filter := range p.Filters {
-		for _, key := range []string{filter + splitSuffix, filter} {
-			if s := c.subscription(key); s != nil && codes[s] == nil {
+		for n := maxSuffixes; n >= 0; n-- {
+			if s := c.subscription(filter + strings.Repeat(splitSuffix, n)); s != nil && codes[s] == nil {
 				c.stop(s)
 				edits, codes[s] = append(edits, &filterEdit{edit: edit{Change: c.deletionOf(s)}, old: s}), &ack.Codes[i]
 			}
@@ -216,7 +216,10 @@ func (c *connection) unsubscribe(p *wire.Unsubscribe) error {
 		return err
 	}
 	for _, e := range edits {
-		if *codes[e.old] = codeIn(wire.TypeUnsuback, e.refusal); e.refusal == nil {
+		if code := codes[e.old]; !code.Failed() { // the subscriptions of a filter share its code
+			*code = codeIn(wire.TypeUnsuback, e.refusal)
+		}
+		if e.refusal == nil {
 			c.unregister(e.old, nil)
 		} else {
 			c.opt.Logger.Warn("Cannot delete the stored state of an MQTT subscription", "client", c.clientID, "filter", e.old.filter, "error", e.refusal)

@@ -88,39 +88,6 @@ func TestSessionFollowsItsConnectorToVirtualTopics(t *testing.T) {
 	}
 }
 
-func TestDefaultStrategyServesTheQueuesOfASession(t *testing.T) {
-	for _, end := range []string{"UNSUBSCRIBE", "clean session"} {
-		inCluster(t, end, broker.Config{}, func(c *cluster) {
-			c.virtual = true
-			device := c.login(c.a, "device", keepSession)
-			device.subscribe(1, "t")
-			publisher := c.login(c.a, "publisher")
-			reconnect := func(change ...func(*wire.Connect)) {
-				synctest.Wait()
-				device.Close()
-				synctest.Wait()
-				publisher.publish("t", "backlog")
-				device = c.login(c.a, "device", change...)
-			}
-			if c.virtual = false; end == "clean session" {
-				reconnect()
-			} else {
-				for range 2 {
-					reconnect(keepSession)
-					device.receive("t", "backlog")
-					c.login(c.a, "other").publish("t", "later")
-					device.receive("t", "later")
-				}
-				device.send(&wire.Unsubscribe{ID: 1, Filters: []string{"t"}})
-				want[*wire.Suback](device)
-			}
-			c.virtual = true
-			reconnect(keepSession)
-			device.quietFor(time.Second)
-		})
-	}
-}
-
 // The durable subscription is created with No Local, which the client then turns off.
 func TestBacklogKeepsItsOptionsAcrossStrategies(t *testing.T) {
 	inCluster(t, "", broker.Config{}, func(c *cluster) {

@@ -70,13 +70,10 @@ func (s strategy) target(client, filter string, qos byte, persistent bool) targe
 	return target{from: message.Destination{Kind: message.Queue, Name: queuePrefix(client) + qosNames[qos] + "." + virtualTopicPrefix + converted}}
 }
 
-// bypasses reports whether sub is a subscription of the other strategy that misses the messages of this
-// strategy. The session then needs both.
+// bypasses reports whether sub is a durable subscription of the default strategy that misses the messages of
+// this strategy. The session then needs a queue too.
 func (s strategy) bypasses(sub *subscription) bool {
-	if !s.virtual {
-		return sub.from.Kind == message.Queue
-	}
-	if sub.durable == "" || strings.HasSuffix(sub.filter, splitSuffix) {
+	if !s.virtual || sub.durable == "" || strings.HasSuffix(sub.filter, splitSuffix) {
 		return false
 	}
 	name := brokerName(sub.filter)
@@ -98,6 +95,10 @@ const dotLeader = "\u2024"
 // the whole filter, and both end together. The suffix keeps the two apart, because a client's
 // filter cannot contain this character.
 const splitSuffix = "\x00"
+
+// maxSuffixes is how often splitSuffix can follow a filter. QoS 1 and 2 can each have a durable subscription, a split
+// one and a queue.
+const maxSuffixes = 6
 
 // parseDurableName returns the filter and QoS in the name of a durable subscription. ok is false if
 // no MQTT client created the subscription.

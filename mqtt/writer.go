@@ -199,9 +199,6 @@ func (c *connection) outgoing(p *outbound, m *message.Message) wire.Publish {
 		c.lastDestination, c.lastTopic = from, c.strategy.name(from)
 	}
 	pub := wire.Publish{Topic: c.lastTopic, QoS: p.qos, ID: p.id, Retain: p.retained || c.asPublished(p), Dup: p.qos > 0 && p.delivery != nil && p.delivery.Redelivered, Payload: m.Body}
-	if !c.strategy.virtual && p.sub.from.Kind == message.Queue {
-		pub.Topic = strategy{virtual: true}.name(from)
-	}
 	if c.version >= wire.V5 {
 		pub.Properties = c.exportProperties(p, m)
 	}
