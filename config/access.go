@@ -140,10 +140,9 @@ func (l *loader) realm(e *element, name string, certificates bool) access.Module
 
 // modules reads an entry of login.config and the files that its login modules need.
 func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) {
-	file, given := l.props.lookup("java.security.auth.login.config")
-	file = FilePath(strings.TrimPrefix(file, "=")) // in Java, a second = means that this is the only login configuration
-	if !given {
-		file = filepath.Join(l.props.builtin["activemq.conf"], "login.config")
+	file, given := l.props.lookupOr("java.security.auth.login.config", filepath.Join(l.props.builtin["activemq.conf"], "login.config"))
+	if given {
+		file = FilePath(strings.TrimPrefix(file, "=")) // in Java, a second = means that this is the only login configuration
 	}
 	data, err := l.readAccess(file)
 	if err != nil {

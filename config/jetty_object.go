@@ -110,7 +110,7 @@ func (j *jetty) texts(o *jettyObject, c *jettyCall) (texts []string) {
 		switch {
 		case v.err != nil:
 			j.refuseCall(o, c, v.err.Error())
-		case v.doubtful && c.name != "port" && (c.name != "host" || !isLoopback(v.text+":0")):
+		case v.doubtful && c.name != "port" && (c.name != "host" || j.l.props.unread != "" && !isLoopback(v.text+":0")):
 			j.refuseCall(o, c, j.l.props.doubt())
 		case v.object != nil || v.ref != "":
 			j.refuseCall(o, c, "expected text, not a reference or a Java object")

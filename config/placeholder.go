@@ -31,9 +31,13 @@ type placeholders struct {
 	conflicts map[string]string // the values by which a configurer has replaced those that Spring uses
 
 	unread      string            // a source of properties that Spring requires and the loader cannot read
+	credentials string            // such a source, if it is the file of ActiveMQ's distribution for logins
 	replaceable map[string]string // the properties that this source could replace
 	doubtful    bool              // the current text uses such a property, or a default
 	optional    bool              // the current configurer allows missing files
+
+	tunes    bool          // the current attribute neither grants access nor keeps messages
+	decisive []propertyUse // the lookups outside such attributes
 
 	environFirst bool // the newer configurers check the environment before the files
 	localFirst   bool // localOverride
@@ -44,8 +48,24 @@ type placeholders struct {
 	decrypt  func(v string) (string, error) // decrypts ENC(…); may be nil
 }
 
-func (p *placeholders) lookup(name string) (string, bool) {
+// A propertyUse is a property with the value that applies if the property is not defined.
+type propertyUse struct{ name, fallback string }
+
+func (p *placeholders) lookup(name string) (string, bool) { return p.lookupOr(name, "") }
+
+// lookupOr returns fallback and false for a property that is not defined.
+func (p *placeholders) lookupOr(name, fallback string) (string, bool) {
 	p.used[name] = true
+	if use := (propertyUse{name, fallback}); !p.tunes && !slices.Contains(p.decisive, use) {
+		p.decisive = append(p.decisive, use)
+	}
+	if v, ok := p.find(name); ok {
+		return v, true
+	}
+	return fallback, false
+}
+
+func (p *placeholders) find(name string) (string, bool) {
 	if v, ok := p.define[name]; ok {
 		return v, true
 	}
@@ -150,7 +170,7 @@ func (p *placeholders) one(body string, depth int) (string, error) {
 		}
 		name, def, hasDefault = strings.Cut(whole, ":")
 	}
-	if v, ok := p.lookup(strings.TrimSpace(name)); ok {
+	if v, ok := p.lookupOr(strings.TrimSpace(name), def); ok {
 		if old, ok := p.replaceable[strings.TrimSpace(name)]; ok && old == v {
 			p.doubtful = true
 		}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -15,7 +16,7 @@ var trailingComment = regexp.MustCompile(`\s[#!]\s`)
 
 // inDoubt reports whether an unread source of properties could give text another value.
 func (p *placeholders) inDoubt(text string) bool {
-	if p.unread == "" {
+	if p.unread == "" && p.credentials == "" {
 		return false
 	}
 	_, err := p.expand(text)
@@ -27,11 +28,16 @@ func (l *loader) refuseDoubtful(line int, what string) {
 }
 
 func (p *placeholders) doubt() string {
-	return "its value may be in " + p.unread + ", which is not read: write the value itself, or correct or remove that source"
+	return "its value may be in " + cmp.Or(p.unread, p.credentials) + ", which is not read: write the value itself, or correct or remove that source"
 }
+
+// harmlessDefinition matches the properties without which a node admits no further client: a port, the
+// widest address, its own certificate, and Java's public certificate authorities.
+var harmlessDefinition = regexp.MustCompile(`^([^=]*(?i:port)=\d+|[^=]*=0\.0\.0\.0|javax\.net\.ssl\.(keyStore.*|trustStorePassword=.*|trustStore=.*cacerts))$`)
 
 // checkJavaVariables refuses a property that the configuration uses, if ActiveMQ would take its value
 // from one of Java's own variables. These variables are not applied, because they often serve other programs.
+// A harmless property is only reported.
 func (l *loader) checkJavaVariables() {
 	p := l.props
 	if p == nil {
@@ -46,11 +52,17 @@ func (l *loader) checkJavaVariables() {
 			}
 			java := *p
 			java.system = map[string]string{name: value}
-			ours, _ := p.lookup(name)
-			if theirs, _ := java.lookup(name); theirs != ours {
-				l.report.add(Finding{What: "-D" + name, Verdict: Refused,
-					Reason: "the configuration uses this property, but " + variable + " is not applied: set the property in ACTIVEMQ_OPTS, or unset the variable"})
+			ours, defined := p.find(name)
+			if theirs, _ := java.find(name); theirs == ours {
+				continue
 			}
+			f := Finding{What: "-D" + name, Verdict: Ignored,
+				Reason: "the configuration uses this property, but " + variable + " is not applied: set the property in ACTIVEMQ_OPTS, or unset the variable"}
+			differs := func(u propertyUse) bool { return u.name == name && (defined || u.fallback != value) }
+			if slices.ContainsFunc(p.decisive, differs) && !harmlessDefinition.MatchString(definition) {
+				f.Verdict = Refused
+			}
+			l.report.add(f)
 		}
 	}
 }

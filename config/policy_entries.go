@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -146,6 +147,9 @@ func (l *loader) redeliveryPolicy(e *element, path string) {
 func (l *loader) matching(e *element) []Destination {
 	var out []Destination
 	for _, a := range e.attrs {
+		if a.name != "destination" && !slices.Contains(destinationAttributes, a.name) {
+			continue
+		}
 		text, err := l.expand(a.value)
 		switch Kind(a.name) {
 		case Queue, Topic:
@@ -179,8 +183,6 @@ func (l *loader) matching(e *element) []Destination {
 			var named []Destination
 			named, err = l.entryDestinations(&element{children: []*element{bean}})
 			out = append(out, named...)
-		default:
-			continue
 		}
 		if err != nil {
 			l.finding(e, Refused, err.Error())

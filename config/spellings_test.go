@@ -15,8 +15,11 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 		useGate     = `<plugins><ref bean="gate"/></plugins>`
 		openConsole = `<bean class="org.eclipse.jetty.security.ConstraintMapping"><property name="pathSpec" value="/"/><property name="constraint">` +
 			`<bean class="org.eclipse.jetty.util.security.Constraint"><property name="authenticate" value="${login:false}"/></bean></property></bean>`
-		missing  = `<property-placeholder location="missing.properties"`
-		twoFiles = `<property-placeholder location="closed.properties"/><property-placeholder location="open.properties"`
+		consolePort = `<beans><bean class="org.apache.activemq.web.WebConsolePort"/><bean class="org.eclipse.jetty.server.Server"/></beans>`
+		tlsBridge   = `<networkConnectors><networkConnector uri="static:(ssl://localhost:1)"/></networkConnectors>`
+		stock       = `<property-placeholder location="file:${activemq.conf}/credentials.properties"/><import resource="conf/jetty.xml"/>`
+		missing     = `<property-placeholder location="missing.properties"`
+		twoFiles    = `<property-placeholder location="closed.properties"/><property-placeholder location="open.properties"`
 	)
 	shared := func(inside string) string {
 		return `<deadLetterStrategy><sharedDeadLetterStrategy>` + inside + `</sharedDeadLetterStrategy></deadLetterStrategy>`
@@ -136,6 +139,20 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 			`<property name="localOverride"><value>true</value></property></bean>` + gate, inside: useGate, holds: closed},
 		"Java variable":        {java: `-Xss1m -Dopen="false"`, beside: gate, inside: useGate, refusal: "JAVA_TOOL_OPTIONS"},
 		"unused Java variable": {java: "-Dfile.encoding=UTF-8 -Djavax.net.ssl.trustStore=cacerts -Djdk.tls.client.protocols=TLSv1.3", inside: bridge(""), holds: loads},
+
+		"stock file, policy":        {beside: stock, inside: inPolicy(shared(`<deadLetterQueue><queue name="${dlq:own}"/></deadLetterQueue>`)), holds: ownDLQ},
+		"stock file, bridge":        {beside: stock, inside: `<networkConnectors><networkConnector uri="static:(tcp://${peer:localhost}:1)" password="${pw:p}"/></networkConnectors>`, holds: loads},
+		"stock file, console":       {beside: stock, imported: `<bean class="org.eclipse.jetty.server.ServerConnector"><property name="host" value="${host:0.0.0.0}"/></bean>`, holds: loads},
+		"stock file, password":      {beside: stock, inside: user("${pw:admin}"), refusal: "credentials.properties"},
+		"stock file, console login": {beside: stock, imported: openConsole, refusal: "credentials.properties"},
+		"stock file and another":    {beside: missing + `/>` + stock, inside: policyEntries(`<policyEntry queue="${q:q}"/>`), refusal: "missing.properties"},
+		"Java variable as default":  {java: "-Dopen=true", beside: gate, inside: useGate, holds: loads},
+		"Java variable for tuning":  {java: "-Dm=2mb -Dtcp.port=2", inside: port(`uri="tcp://localhost:${tcp.port:1}"`) + policyEntries(`<policyEntry queue="q" memoryLimit="${m:1mb}"/>`), holds: loads},
+		"Java variable for both":    {java: "-Dm=2", inside: user("${m:1}") + policyEntries(`<policyEntry queue="q" queuePrefetch="${m:1}"/>`), refusal: "JAVA_TOOL_OPTIONS"},
+		"Java's console address":    {java: "-Djetty.host=0.0.0.0 -Djetty.port=2", imported: consolePort, holds: loads},
+		"Java's private console":    {java: "-Djetty.host=127.0.0.1", imported: consolePort, refusal: "JAVA_TOOL_OPTIONS"},
+		"Java's public roots":       {java: "-Djavax.net.ssl.trustStore=/jre/cacerts -Djavax.net.ssl.trustStorePassword=changeit", inside: tlsBridge, holds: loads},
+		"Java's private roots":      {java: "-Djavax.net.ssl.trustStore=partner.ts", inside: tlsBridge, refusal: "JAVA_TOOL_OPTIONS"},
 
 		"invalid origins":          {inside: port(`uri="ws://localhost:1?allowedOrigins=$SHOP"`), refusal: "not replaced"},
 		"client auth as attribute": {inside: port(`uri="ssl://localhost:1" needClientAuth="true"`), refusal: "security setting"},

@@ -187,7 +187,10 @@ func (l *loader) attribute(e *element, a attribute, path string) {
 	if a.name == "id" {
 		return // only used for references between Spring beans
 	}
-	if l.props.inDoubt(a.value) && (matters(path, a.name) || restricts.MatchString(a.name)) {
+	p := l.props
+	p.tunes = !restricts.MatchString(a.name) && (isHarmless(path, a.name) || strings.HasPrefix(path, pathUsage) || a.name == "brokerName")
+	defer func() { p.tunes = false }()
+	if p.inDoubt(a.value) && (matters(path, a.name) && (p.unread != "" || isSecurityPath(path)) || restricts.MatchString(a.name)) {
 		l.refuseDoubtful(a.line, e.name+" "+a.name)
 	}
 	f := Finding{Line: a.line, What: fmt.Sprintf("%s %s=%q", e.name, a.name, clip(a.value))}
