@@ -223,6 +223,9 @@ func TestNoOtherTarget(t *testing.T) {
 			t.Errorf("%s: exit code %d, %d messages left: %s%s", line, code, d.Pending, out, errs)
 		}
 	}
+	if out := run("purge", "queue:ord*"); out != "INFO: Purging all messages in queue: orders\n" {
+		t.Errorf("a pattern with a prefix that no queue has: %s", out)
+	}
 	for arg, name := range map[string]string{"queue:///queue/orders": "/queue/orders", "queue:orders": "orders"} {
 		if out := run("queue", "purge", arg); out != "purged "+name+"\n" {
 			t.Errorf("%s: %s", arg, out)

@@ -57,6 +57,9 @@ func (t Task) Run(ctx context.Context, env Env, opts *Options) error {
 	if t.Name == "purge" && len(opts.include)+len(opts.exclude) > 0 { // ignoring an exclusion would purge too much
 		return UsageError{errors.New("purge takes queue names, not -Q, -xQ, --objname or --xobjname")}
 	}
+	if opts.remote != nil && (t.Name == "purge" || opts.invoke != "") {
+		return UsageError{opts.remote}
+	}
 	return t.do(ctx, &run{Env: env, Options: *opts})
 }
 

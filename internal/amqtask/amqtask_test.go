@@ -27,8 +27,7 @@ func TestParse(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", arg, err, want)
 		}
 	}
-	for _, arg := range []string{"--view", "--unknown", "--msgsel=", "--amqurl=tcp://other.example:61616",
-		"--amqurl=failover:(tcp://localhost:1,tcp://other.example:1)", "--jmxurl=service:jmx:jmxmp://other.example:1"} {
+	for _, arg := range []string{"--view", "--unknown", "--msgsel=", "--amqurl=tcp://other.example:61616", "--jmxurl=service:jmx:jmxmp://other.example:1"} {
 		if _, err := Parse([]string{arg}); err == nil {
 			t.Errorf("%s was accepted", arg)
 		}
@@ -65,6 +64,7 @@ func TestOutput(t *testing.T) {
 		SplitName:    func(s string) (string, string) { return "", s },
 		NameToChange: func(_ context.Context, _, s string) (string, error) { return s, nil },
 	}
+	const failover = " --amqurl=failover:(tcp://localhost:1,tcp://other.example:1)"
 	tasks := Tasks()
 	runLine := func(line string) error {
 		words := strings.Fields(line)
@@ -76,6 +76,7 @@ func TestOutput(t *testing.T) {
 		return tasks[slices.IndexFunc(tasks, func(task Task) bool { return task.Name == words[0] })].Run(t.Context(), env, opts)
 	}
 	for line, want := range map[string]string{
+		"list" + failover:                  "brokerName = b\n\n",
 		"list":                             "brokerName = b\n\n",
 		"query -QQueue=* --view QueueSize": "QueueSize = 12000000\n\n",
 		"purge --dry-run ord*":             "POST preview/queues/orders/purge\nINFO: Dry run for queue orders: 0 messages would be processed, and none destroyed\n",
@@ -85,7 +86,7 @@ func TestOutput(t *testing.T) {
 			t.Errorf("%s: got %q, %v; want %q", line, out.String(), err, want)
 		}
 	}
-	for _, line := range []string{"purge", "dstat neither", "purge * -xQQueue=orders", "query --invoke purge --dry-run"} {
+	for _, line := range []string{"purge", "dstat neither", "purge * -xQQueue=orders", "query --invoke purge --dry-run", "purge orders" + failover, "query --invoke purge" + failover} {
 		if err := runLine(line); !errors.As(err, new(UsageError)) {
 			t.Errorf("%s: got %v, want a UsageError", line, err)
 		}

@@ -80,9 +80,25 @@ func (t *run) queues(ctx context.Context) ([]string, error) {
 	return all, nil
 }
 
+// checkUnambiguous returns an error if the prefix of an argument, such as queue/, may be part of the names that it selects.
+func (t *run) checkUnambiguous(ctx context.Context, arg string) error {
+	_, refusal := t.NameToChange(ctx, "queue", arg)
+	wildcard := strings.IndexAny(arg, "*?")
+	if refusal == nil || wildcard < 0 {
+		return refusal
+	}
+	beans, err := t.read(ctx, objectName("Queue", "*"), "Name")
+	for _, b := range beans {
+		if strings.HasPrefix(fmt.Sprint(b.attributes["Name"]), arg[:wildcard]) {
+			return refusal
+		}
+	}
+	return err
+}
+
 func purgeQueues(ctx context.Context, t *run) error {
 	for _, a := range t.args {
-		if _, err := t.NameToChange(ctx, "queue", a); err != nil {
+		if err := t.checkUnambiguous(ctx, a); err != nil {
 			return err
 		}
 	}

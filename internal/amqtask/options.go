@@ -26,6 +26,7 @@ type Options struct {
 	selectors            []string
 	reset, dryRun, force bool
 	invoke               string // an operation to invoke on each MBean instead of printing its attributes
+	remote               error  // a failover URL names another machine
 	args                 []string
 }
 
@@ -39,7 +40,7 @@ func Parse(args []string) (*Options, error) {
 		"--view": func(v string) error { o.view = append(o.view, strings.Split(v, ",")...); return nil }, "--msgsel": o.addSelector,
 		"--objname": func(v string) error { o.include = append(o.include, withDomain(v)); return nil }, "--xobjname": func(v string) error { o.exclude = append(o.exclude, withDomain(v)); return nil },
 		"--config": func(v string) error { o.ConfigFile = v; return nil }, "--data": func(v string) error { o.DataDirs = append(o.DataDirs, v); return nil },
-		"--jmxurl": requireLocal, "--amqurl": requireLocal, "--jmxuser": nil, "--jmxpassword": nil, "--pid": o.setPID, "--user": nil, "--password": nil,
+		"--jmxurl": requireLocal, "--amqurl": o.setBrokerURL, "--jmxuser": nil, "--jmxpassword": nil, "--pid": o.setPID, "--user": nil, "--password": nil,
 		"--factory": nil, "--passwordFactory": nil, "--invoke": func(v string) error { o.invoke = v; return nil },
 	}
 	for i := 0; i < len(args); i++ {
@@ -83,6 +84,15 @@ func Parse(args []string) (*Options, error) {
 		}
 	}
 	return o, err
+}
+
+// setBrokerURL accepts a failover URL, which usually lists the nodes of this cluster, for the tasks that only read.
+func (o *Options) setBrokerURL(address string) error {
+	err := requireLocal(address)
+	if strings.HasPrefix(address, "failover:") {
+		o.remote, err = err, nil
+	}
+	return err
 }
 
 func (o *Options) setPID(text string) (err error) {
