@@ -132,6 +132,8 @@ func TestConsumerTakesNothingByMistake(t *testing.T) {
 			"unprinted":  {object, "--count=1", 0},
 			"emptyText":  {message.Message{Format: message.Text, Body: []byte{}}, "--print --count=1", 0},
 			"emptyBytes": {message.Message{Format: message.Bytes}, "--print --count=1", 0},
+			"nullText":   {message.Message{Format: message.Text}, "--print --count=1", 0},
+			"noBody":     {message.Message{}, "--print --count=1", 0},
 			"none":       {object, "--messageCount=0 --timeout=2s", 2},
 		} {
 			c.m.Destination, c.m.Persistent = message.Destination{Kind: message.Queue, Name: scheme + name}, true

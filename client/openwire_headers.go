@@ -225,6 +225,9 @@ func properties(hs []frame.Header, encoded []byte) []frame.Header {
 // messages have no body, as with STOMP.
 func body(m *wire.Message) []byte {
 	content := m.Content
+	if len(content) == 0 && (m.Kind == wire.TypeMessage || m.Kind == wire.TypeTextMessage) {
+		return []byte{} // nil would stand for a body that is omitted
+	}
 	if m.Compressed && content != nil {
 		var err error
 		if content, err = wire.Inflate(m.Kind, content, math.MaxInt32); err != nil {

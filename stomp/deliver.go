@@ -70,7 +70,9 @@ func (s *session) appendMessage(b []byte, sub *subscription, d *broker.Delivery)
 	b = strconv.AppendInt(append(b, "expires:"...), m.Expiration, 10)
 	b = strconv.AppendInt(append(b, "\npriority:"...), int64(m.Priority), 10)
 	b = append(strconv.AppendInt(append(b, "\ntimestamp:"...), m.Timestamp, 10), '\n')
-	if _, converted := m.Property("transformation"); sub.transformation != "" && m.Format == message.Text && !converted {
+	// With jms-byte, the header distinguishes a message without a body from one whose body STOMP omits.
+	bodiless := sub.transformation == "jms-byte" && m.Format == message.Plain && len(m.Body) == 0
+	if _, converted := m.Property("transformation"); sub.transformation != "" && (m.Format == message.Text || bodiless) && !converted {
 		b = v.AppendHeader(b, "transformation", sub.transformation)
 	}
 	if m.Persistent {
