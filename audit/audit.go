@@ -183,6 +183,13 @@ func (l *Log) open() error {
 		return errors.Join(err, f.Close())
 	}
 	l.file, l.size = f, info.Size()
+	var last [1]byte
+	if n, _ := f.ReadAt(last[:], l.size-1); n == 1 && last[0] != '\n' { // a crash has left a partial line
+		if _, err := f.WriteString("\n"); err != nil {
+			return errors.Join(err, l.closeFile())
+		}
+		l.size++
+	}
 	return nil
 }
 

@@ -120,3 +120,18 @@ func TestWriteDoesNotWait(t *testing.T) {
 		t.Errorf("%d records were lost, want 2", n)
 	}
 }
+
+func TestRecordAfterCrashStartsANewLine(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.log")
+	if err := os.WriteFile(path, []byte(`{"time":"20`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		l := Open(path, 1000, quiet)
+		l.Write(Record{What: "purge"})
+		l.Close()
+	}
+	if page, err := Read(path, Query{Limit: 10}); err != nil || len(page.Records) != 2 || page.Skipped != 1 {
+		t.Errorf("got %+v, %v", page, err)
+	}
+}
