@@ -141,9 +141,6 @@ func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) er
 		g.readers.unsubscribe(keyOf(s, r.FormValue("clientId")))
 		return nil
 	}
-	if len(r.PostForm) > 0 && r.MultipartForm == nil && !r.Form.Has("body") {
-		return fmt.Errorf("%w: the form has no field body: send body=TEXT, or the text alone with a Content-Type such as text/plain", model.ErrBad)
-	}
 	to, err := g.destination(r, b)
 	if err != nil {
 		return err

@@ -45,12 +45,15 @@ func TestControlCharacterInProperty(t *testing.T) {
 
 const formType = "application/x-www-form-urlencoded"
 
-// curl declares a form by default, so its text would become the name of a property.
-func TestFormNeedsTheFieldBody(t *testing.T) {
+// ActiveMQ 5.18.3 sends an empty text with the fields as properties.
+func TestFormWithoutBody(t *testing.T) {
 	s := open(t, true)
-	for form, want := range map[string]int{"hello": 400, `<a b="c"/>`: 400, "": 200, "body=&a=b": 200, "action=unsubscribe&clientId=c": 200} {
-		if code, text := s.do(request{method: "POST", path: textPath, user: "user", contentType: formType, body: form}); code != want {
-			t.Errorf("%q: %d %s", form, code, text)
+	for form, selector := range map[string]string{"a=1&b=2": "a = '1' AND b = '2'", "hello": "hello = ''", "": "", "body=&a=b": "a = 'b'"} {
+		if code, text := s.do(request{method: "POST", path: textPath, user: "user", contentType: formType, body: form}); code != 200 {
+			t.Fatalf("%q: %d %s", form, code, text)
+		}
+		if code, text := s.do(request{path: textPath, user: "user", header: map[string]string{"selector": selector}}); code != 200 || text != "" {
+			t.Errorf("%q: received %d %q", form, code, text)
 		}
 	}
 }
