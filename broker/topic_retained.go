@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -365,6 +366,7 @@ func setLatest(all map[string]*retainedEntry, name string, e *retainedEntry, obs
 // remove deletes messages from the store, in order: a message precedes the empty one that has cleared it. If a
 // failover interrupts the removal, the next master repeats it.
 func (ret *retainedStore) remove(obsolete []store.Pos) {
+	slices.SortFunc(obsolete, func(a, b store.Pos) int { return cmp.Compare(a.Seq, b.Seq) }) // the store then reads each block once
 	for part := range slices.Chunk(obsolete, maxBatchOps) {
 		var b store.Batch
 		for _, p := range part {
