@@ -168,11 +168,14 @@ func (n *Node) Run(ctx context.Context) error {
 	runPorts := n.preparePorts()
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	problems := make(chan error, 4)
+	var mu sync.Mutex // guards problems
+	var problems []error
 	run := func(name string, f func(context.Context) error) {
 		wg.Go(func() {
 			if err := f(ctx); err != nil && !errors.Is(err, context.Canceled) {
-				problems <- fmt.Errorf("%s: %w", name, err)
+				mu.Lock()
+				problems = append(problems, fmt.Errorf("%s: %w", name, err))
+				mu.Unlock()
 				cancel()
 			}
 		})
@@ -201,9 +204,8 @@ func (n *Node) Run(ctx context.Context) error {
 	close(n.halted)
 	cancel()
 	wg.Wait()
-	close(problems)
 	err = n.close()
-	for p := range problems {
+	for _, p := range problems {
 		if errors.Is(p, errReplaceState) {
 			p = cmp.Or(n.setStateAside(), p)
 		}
