@@ -166,3 +166,10 @@ func (e *Edge) AssumeEarlierMaster() {
 	defer e.mu.Unlock()
 	e.sessions = false
 }
+
+// LimitBatches lowers maxBatchOps. The test must not run in parallel.
+func LimitBatches(ops int) (restore func()) {
+	before := maxBatchOps
+	maxBatchOps = ops
+	return func() { maxBatchOps = before }
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -353,7 +354,9 @@ func TestResumedDeliveryIsReplacedAtTheByteLimit(t *testing.T) {
 // A settlement outside a transaction can cover more messages than the store allows in one batch.
 func TestSettlementAboveTheOperationsOfATransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const n = 101_000
+		const n = 1010
+		t.Cleanup(broker.LimitBatches(500))
+		solo.LimitOperations(t, 1000)
 		k := newCluster(t, broker.Config{})
 		c := k.connect(k.a, "")
 		for range n {

@@ -168,8 +168,8 @@ func (s *Subscription) settle(o *op, sel selection, how Outcome, tx *Tx, d *Deli
 }
 
 // maxBatchOps limits a batch whose operations need not be atomic. The deliveries of a consumer and the entries of the bin
-// can outnumber store.Options.MaxTransactionOps.
-const maxBatchOps = 50_000
+// can outnumber store.Options.MaxTransactionOps. Only a test changes it.
+var maxBatchOps = 50_000
 
 // consume logs the removal of the acknowledged messages.
 func (s *Subscription) consume(o *op) {

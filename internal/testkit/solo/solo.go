@@ -110,7 +110,7 @@ func Start(t testing.TB, cfg broker.Config) *Node {
 }
 
 func (n *Node) openStore() {
-	st, err := store.Open("store", store.Options{FS: vfs.NewMem(), GenerationBodies: -1})
+	st, err := store.Open("store", store.Options{FS: vfs.NewMem(), GenerationBodies: -1, MaxTransactionOps: settingOf(n.t).operations})
 	if err != nil {
 		n.t.Fatal(err)
 	}

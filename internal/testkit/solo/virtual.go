@@ -18,10 +18,11 @@ const Host = "solo"
 // the deadlock, because the broker's tickers keep running.
 const timeLimit = time.Hour
 
-// A setting describes how the clients of a test reach its nodes.
+// A setting describes the nodes of a test, and how its clients reach them.
 type setting struct {
 	throughEdge bool
 	network     *memnet.Net // nil for TCP
+	operations  int         // see LimitOperations
 }
 
 // settings maps each running testing.TB of Test and TestOverTCP to its setting.
@@ -36,6 +37,13 @@ func settingOf(t testing.TB) setting {
 func (s setting) apply(t testing.TB) {
 	settings.Store(t, s)
 	t.Cleanup(func() { settings.Delete(t) })
+}
+
+// LimitOperations sets store.Options.MaxTransactionOps for the nodes that t starts afterwards.
+func LimitOperations(t testing.TB, n int) {
+	s := settingOf(t)
+	s.operations = n
+	s.apply(t)
 }
 
 // Test runs test twice in virtual time. In the subtest "direct", Node.Clients returns the master's
