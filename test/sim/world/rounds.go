@@ -3,6 +3,7 @@ package world
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -89,8 +90,14 @@ func (w *World) inspect(check func(node any, master *broker.Broker) error) error
 	return err
 }
 
-// checkIdle returns an error unless the consumers of all edges have their full credit and byte budget.
+// checkIdle returns an error unless the master has applied its log, and the consumers of all edges have their full
+// credit and byte budget.
 func (w *World) checkIdle() error {
+	if m := w.master(); m != nil {
+		if st := m.node.Status(); st.Applied < st.Commit {
+			return fmt.Errorf("the master has applied %d of %d entries", st.Applied, st.Commit)
+		}
+	}
 	return w.inspect(func(node any, master *broker.Broker) error {
 		return node.(interface{ CheckIdle(*broker.Broker) error }).CheckIdle(master)
 	})

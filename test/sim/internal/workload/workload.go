@@ -85,14 +85,17 @@ func (w *Workload) Hurry(d time.Duration) {
 func (w *Workload) Finish(idle, empty func() error) {
 	close(w.finishing)
 	w.await(func() error { return stillRunning(w.producing) })
-	w.await(func() error {
+	drained := func() error {
 		err := errors.Join(w.Cluster.checkDrained(), w.Remote.checkDrained())
 		if missing := w.model.Missing(); err == nil && len(missing) > 0 {
 			err = fmt.Errorf("%d messages are lost, first %v", len(missing), missing[0])
 		}
 		return err
-	})
-	w.await(idle)
+	}
+	for range 2 { // while the master applies the entry of a due job, neither the scheduler nor the queue shows the message
+		w.await(drained)
+		w.await(idle)
+	}
 	close(w.drained)
 	w.await(func() error { return stillRunning(w.consuming) })
 	w.await(empty)
