@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -66,6 +67,25 @@ func TestBridgeReturns(t *testing.T) {
 		}
 		p.send("q", "last")
 		c.receive("last")
+	})
+}
+
+// A transaction manager compares the IDs of two connections at any time, also while one of them reconnects.
+func TestReconnectingApplicationSeesOneBrokerID(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		const id = "ID:b-1-2-0:1"
+		_, address := serve(t, broker.Config{}, Options{BrokerName: "b", ResourceID: id})
+		p := agree(t, address, wire.Options{Version: wire.Newest, ProviderName: "ActiveMQ"})
+		p.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, ClientID: "c", Manageable: true, FailoverReconnect: true})
+		if got := p.expect(wire.TypeBrokerInfo).(*wire.BrokerInfo).BrokerID.Value; got != id {
+			t.Errorf("the first ID is %s, want %s", got, id)
+		}
+		time.Sleep(2 * loginWait)
+		for d := p.request(&wire.KeepAliveInfo{}); d.Type() != wire.TypeKeepAliveInfo; d = p.request(&wire.KeepAliveInfo{}) {
+			if d.Type() == wire.TypeBrokerInfo {
+				t.Fatalf("got another ID: %+v", d)
+			}
+		}
 	})
 }
 

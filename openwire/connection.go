@@ -39,6 +39,7 @@ type connection struct {
 	sender            string // see message.Wire.Sender
 	bridge            string // name of the remote broker, if the client is a bridge
 	sentBrokerID      string // see identify
+	identified        sync.Once
 	remoteBrokerPath  string // ID of that broker, in the format of message.BrokerPath
 	duplex            bool   // the remote broker also wants to receive messages
 	duplexName        string // see broker.ConnInfo

@@ -44,6 +44,14 @@ type peer struct {
 // dial connects and negotiates.
 func dial(t testing.TB, address string, o wire.Options) *peer {
 	t.Helper()
+	p := agree(t, address, o)
+	p.broker = p.expect(wire.TypeBrokerInfo).(*wire.BrokerInfo)
+	return p
+}
+
+// agree is dial without the wait for the BrokerInfo.
+func agree(t testing.TB, address string, o wire.Options) *peer {
+	t.Helper()
 	conn := solo.Dial(t, address)
 	p := &peer{t: t, conn: conn, r: wire.NewReader(conn), e: wire.NewEncoder()}
 	if o.Version == 0 {
@@ -61,7 +69,6 @@ func dial(t testing.TB, address string, o wire.Options) *peer {
 	agreed := wire.Agree(o, remote)
 	p.r.Use(agreed)
 	p.e.Use(agreed)
-	p.broker = p.expect(wire.TypeBrokerInfo).(*wire.BrokerInfo)
 	return p
 }
 

@@ -16,6 +16,7 @@ const loginRefused = "User name or password is invalid."
 
 // connect handles a ConnectionInfo: it authenticates the client and connects it to the broker.
 func (c *connection) connect(info *wire.ConnectionInfo) error {
+	c.identifyFirst(c.bridge != "" || !info.Manageable)
 	if info.ConnectionID == nil || info.ConnectionID.Value == "" {
 		return invalid("ConnectionInfo has no connection id")
 	}

@@ -51,7 +51,11 @@ func (c *connection) negotiate(info *wire.WireFormatInfo) error {
 	}
 	c.Push(item{use: &c.agreed}) // applies from the next command
 	// Before 5.14, ActiveMQ sent no ProviderName. The .NET and C++ clients send no MaxFrameSize.
-	c.identify(c.out.outgoing.java || remote.ProviderName == "" && remote.MaxFrameSize != 0)
+	if java := c.out.outgoing.java || remote.ProviderName == "" && remote.MaxFrameSize != 0; java && c.opt.ResourceID != "" {
+		time.AfterFunc(loginWait, func() { c.identifyFirst(true) })
+	} else {
+		c.identifyFirst(false)
+	}
 	if idle := time.Duration(c.agreed.MaxInactivityDuration) * time.Millisecond; idle > 0 {
 		// ActiveMQ checks once per interval whether data has arrived since the previous check, so
 		// it tolerates up to two intervals of inactivity.
@@ -67,9 +71,19 @@ func (c *connection) negotiate(info *wire.WireFormatInfo) error {
 	return nil
 }
 
+// loginWait delays the first BrokerInfo for a Java peer that has not logged in. An application that reconnects logs in
+// at once, and must not see the ID for bridges even briefly: its transaction manager would take two connections of one
+// branch for different brokers, and leave one of them in that branch forever.
+const loginWait = time.Second
+
+// identifyFirst is identify, unless the client already has an ID. Any goroutine may call it.
+func (c *connection) identifyFirst(mayBeBridge bool) {
+	c.identified.Do(func() { c.identify(mayBeBridge) })
+}
+
 // identify sends a BrokerInfo, unless the client already has the right ID. A bridge needs
 // Options.BrokerID, and an application needs Options.ResourceID. ActiveMQ's bridge reveals itself
-// only after the first BrokerInfo, so a Java application gets a second one with its login.
+// only after the first BrokerInfo, so a Java application that logs in after loginWait gets a second one.
 func (c *connection) identify(mayBeBridge bool) {
 	id := c.opt.ResourceID
 	if id == "" || mayBeBridge || c.out.outgoing.quorateClient {
