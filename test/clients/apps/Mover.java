@@ -43,6 +43,10 @@ public class Mover {
 
     public static void main(String[] args) throws Exception {
         Logger.getLogger("").setLevel(Level.OFF); // the transaction manager's, which tells of each failover at length
+        Thread.currentThread().setUncaughtExceptionHandler((thread, e) -> {
+            e.printStackTrace();
+            System.exit(1);
+        });
         factory = new ActiveMQXAConnectionFactory("user", "", args[0]);
         factory.setRmIdFromConnectionId(List.of(args).contains("branches"));
         senderFirst = List.of(args).contains("sender");
