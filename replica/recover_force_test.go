@@ -395,7 +395,10 @@ func TestContinueAloneAfterReplay(t *testing.T) {
 		c.closeAll()
 		kept.edit("/store/STATE", func([]byte) []byte { return nil })
 		kept.start()
-		c.eventually("the log is replayed", grown)
+		c.eventually("the log is replayed", func() bool {
+			st := kept.node.Status()
+			return grown() && st.Applied >= st.Commit
+		})
 
 		if err := kept.node.ContinueAlone(); err != nil {
 			t.Fatal(err)
