@@ -78,7 +78,7 @@ func (p *transfer) subscribesTo(topic string) bool {
 }
 
 // isRetried reports whether a message may be a dead letter that an operator has returned to a subscription. Such a
-// message is owed whatever lists the scope has.
+// message must be forwarded or dead-lettered, even if the scope excludes its topic.
 func (f *flow) isRetried(m *wire.Message) bool {
 	prefix := message.CopyPrefix
 	if len(m.BrokerPath) > 0 { // a retry at an earlier broker was for another subscription

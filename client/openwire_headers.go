@@ -226,7 +226,7 @@ func properties(hs []frame.Header, encoded []byte) []frame.Header {
 func body(m *wire.Message) []byte {
 	content := m.Content
 	if len(content) == 0 && (m.Kind == wire.TypeMessage || m.Kind == wire.TypeTextMessage) {
-		return []byte{} // nil would stand for a body that is omitted
+		return []byte{} // nil would mean that the body is omitted
 	}
 	if m.Compressed && content != nil {
 		var err error

@@ -128,7 +128,7 @@ func (l *loader) attributesAndChildren(e *element, path string) {
 	if text := strings.TrimSpace(string(e.text)); text != "" {
 		verdict := Ignored
 		if isStrict(path) && len(e.children)+len(e.attrs) == 0 && strings.ContainsFunc(text, unicode.IsLetter) {
-			verdict = Refused // the text stands in place of the element's value
+			verdict = Refused // the user probably meant the text as the element's value
 		}
 		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("<%s> %q", clip(e.name), clip(text)), Verdict: verdict, Reason: "text between elements has no effect: check for a missing < or an extra >"})
 	}

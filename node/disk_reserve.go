@@ -43,7 +43,7 @@ func FreeDiskSpace(world World, s *config.Store) error {
 	}
 	if lock, err := disk.Lock(filepath.Join(s.Dir, "LOCK")); err == nil {
 		defer lock.Close()
-	} else if !isTransient(err) { // a full disk may have no room for a missing lock file
+	} else if !isTransient(err) { // a full disk may have no space for a missing lock file
 		return nil // opening the store reports the error
 	}
 	errs := []error{remove(disk, filepath.Join(s.Dir, reserveFile))}
