@@ -167,7 +167,8 @@ func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Cop
 	if err := from.Restore(ctx, vfs.Default, dir, at); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n",
+	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n"+
+		"later durable subscriptions are missing and collect nothing: create them again before producers and bridges connect\n",
 		dir, cmp.Or(from.Broker, from.Node), at, describeContents(dir, at))
 	return err
 }
