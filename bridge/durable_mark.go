@@ -71,8 +71,7 @@ func (t *table) recordScope(d *demand) {
 	dest := d.info.Destination
 	current := t.markOfNew(*dest).scope
 	recorded := d.anyScope(func(s scope) bool {
-		ttl := s.messageTTL()
-		return (s.lists == "" || s.lists == current.lists) && (ttl < 0 || 0 <= t.terms.MessageTTL && t.terms.MessageTTL <= ttl)
+		return (s.lists == "" || s.lists == current.lists) && reachesAsFar(s.messageTTL(), t.terms.MessageTTL)
 	})
 	if t.scoped && !recorded {
 		t.insert(wire.ConsumerInfo{Destination: dest, SubscriptionName: t.randomName(*dest), Selector: witnessSelector})

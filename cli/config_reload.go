@@ -22,7 +22,7 @@ func configDiffCommand() *cobra.Command {
 reads the files with the flags and variables that it was started with. Secrets are not shown.
 
 The exit status is 1 if a reload would be refused, because a file is invalid, a change needs a
-restart, or a lower limit would drop pending messages.`,
+restart, or a lower limit or narrower bridge would drop pending messages.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
@@ -51,9 +51,11 @@ A node applies all changes or none. If a file is invalid or a change needs a res
 running configuration remains in effect, and the exit status is 1. With several --data flags,
 the command checks all nodes before it reloads the first.
 
-A reload is refused if a lower limit would drop pending messages, unless the flag --force is
-given. Prefetch limits and alwaysRetroactive apply to new consumers. Redelivery
-settings apply at a message's next failure, and its earlier failures count.
+A reload is refused if a lower limit would drop pending messages, or if a narrower bridge could
+drop those of an earlier broker. --force accepts that loss.
+
+Prefetch limits and alwaysRetroactive apply to new consumers. Redelivery settings apply at a
+message's next failure, and its earlier failures count.
 
 A message takes the route that is in effect at its commit, or when its schedule is due. Pending
 messages stay in their queues. After a virtual topic is added or removed, consumers of a name
@@ -62,7 +64,7 @@ such as Consumer.A.VirtualTopic.> must subscribe again.`,
 	}
 	s := socketsOf(c)
 	asJSON := c.Flags().Bool("json", false, "print the applied changes of each node as JSON")
-	force := c.Flags().Bool("force", false, "reload even if lower limits drop pending messages")
+	force := c.Flags().Bool("force", false, "reload even if the changes drop pending messages")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if len(s.data) > 1 {
 			diffs, err := s.configDiffs(c.Context(), http.MethodGet, "diff")
@@ -86,7 +88,7 @@ func needsRestart(d console.ConfigDiff) bool { return d.Restart }
 
 func dropsMessages(d console.ConfigDiff) bool { return len(d.Drops) > 0 }
 
-var errDrops = errors.New("lower limits would drop pending messages: 'quorate config diff' lists them, and --force drops them")
+var errDrops = errors.New("lower limits or narrower bridges would drop pending messages: 'quorate config diff' lists them, and --force drops them")
 
 // configDiffs sends a request below /configuration to each selected node, whatever its role. It stops at
 // the first error, and also returns the earlier responses.

@@ -111,3 +111,38 @@ func TestRestartChecksTheLimitsOfPlaceholders(t *testing.T) {
 	}
 	must(t, "restart", "--wait", "2m", "--data", data, "-Dlimit=3")
 }
+
+func TestNarrowerBridgeNeedsForce(t *testing.T) {
+	far, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer far.Close()
+	data, file := t.TempDir(), filepath.Join(t.TempDir(), "broker.xml")
+	write := func(ttl string) {
+		xml := `<broker><networkConnectors><networkConnector name="east" uri="static:(tcp://` + far.Addr().String() + `)" networkTTL="` + ttl + `">
+			<staticallyIncludedDestinations><topic physicalName="t?forceDurable=true"/></staticallyIncludedDestinations></networkConnector></networkConnectors></broker>`
+		if err := os.WriteFile(file, []byte(xml), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	refused := func(want string, args ...string) {
+		t.Helper()
+		if out, text, code := quorate(t, append(args, "--data", data)...); code != 1 || !strings.Contains(out+text, want) {
+			t.Errorf("%s: status %d: %s%s", args, code, out, text)
+		}
+	}
+	write("${ttl:3}")
+	flags := []string{"--config", file, "--stomp", "127.0.0.1:0", "--console", "off"}
+	must(t, append([]string{"start", "--wait", "2m", "--data", data}, flags...)...)
+	defer must(t, "stop", "--data", data)
+	refused("would drop", "restart", "-Dttl=2")
+	write("2")
+	refused(`networkConnector "east" would relay fewer messages of the topics t:`, "config", "diff")
+	refused("would drop", "config", "reload")
+	refused("would drop", "restart")
+	refused("would drop", append([]string{"restart"}, flags...)...)
+	must(t, "config", "reload", "--force", "--data", data)
+	write("3")
+	must(t, "config", "reload", "--data", data)
+}

@@ -34,14 +34,14 @@ func restartCommand() *cobra.Command {
 started with its previous command line, so 'quorate restart --data DIR' is enough. Flags that
 are given here override the previous values.
 
-The node keeps running if the configuration is invalid, or if a lower limit in its files would
+The node keeps running if the configuration is invalid, or if a change in its files would
 drop pending messages. The exit status is that of 'quorate start'.`,
 	}
 	s := settingsOf(c)
 	var wait time.Duration
 	periodVar(c.Flags(), &wait, "wait", 10*time.Second, "how long to wait until the node is ready")
 	ready := c.Flags().Bool("ready", false, "exit with status 1 if the node is not ready after --wait")
-	force := c.Flags().Bool("force", false, "restart even if lower limits drop pending messages")
+	force := c.Flags().Bool("force", false, "restart even if the changes drop pending messages")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, out := c.Context(), c.OutOrStdout()
 		cfg, err := s.locate(args)
@@ -137,7 +137,7 @@ const checkDropsFlag = "check-drops"
 
 func checkDrops(ctx context.Context, cfg, next *config.Config) error {
 	if restartDrops(ctx, cfg, next) {
-		return errors.New("lower limits would drop pending messages: --force drops them")
+		return errors.New("lower limits or narrower bridges would drop pending messages: --force drops them")
 	}
 	return nil
 }
@@ -151,12 +151,16 @@ func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
 	var diff console.ConfigDiff
 	err := client.Ask(ctx, http.MethodGet, "/api/v1/configuration/diff", nil, &diff)
 	drops := err == nil && dropsMessages(diff)
-	if next == nil {
+	narrows := func(line string) bool { return strings.HasPrefix(line, "networkConnector") }
+	if next == nil || slices.ContainsFunc(diff.Drops, narrows) { // only the node still knows its connectors
 		return drops
 	}
 	var old broker.Policies
-	if err == nil && !drops {
-		old = launchedPolicies(ctx, cfg, diff.File)
+	launched := launchedConfig(ctx, cfg, diff.File)
+	if launched != nil && err == nil && !drops { // a busy queue can exceed its present limit for a moment, which must not prevent a restart
+		if messaging, err := node.Messaging(launched); err == nil {
+			old = messaging.Policies
+		}
 	}
 	// The node compares only its own files and placeholders, so apply the limits of next to its list of destinations.
 	var list []console.Destination
@@ -176,19 +180,18 @@ func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
 		}
 		queues = append(queues, q)
 	}
-	return len(broker.StoredDrops(queues, old, messaging.Policies)) > 0
+	return len(broker.StoredDrops(queues, old, messaging.Policies)) > 0 || launched != nil && len(node.BridgeDrops(queues, launched, next)) > 0
 }
 
-// launchedPolicies returns the policies of a file with the placeholders of the running node, or none if they
-// are unknown. A busy queue can exceed its present limit for a moment, which must not prevent a restart.
-func launchedPolicies(ctx context.Context, cfg *config.Config, file string) (none broker.Policies) {
+// launchedConfig loads a file with the placeholders of the running node. It returns nil if that fails.
+func launchedConfig(ctx context.Context, cfg *config.Config, file string) *config.Config {
 	pid, err := daemon.FindProcess(ctx, cfg)
 	if err != nil {
-		return none
+		return nil
 	}
 	l, err := launchOf(pid)
 	if err != nil {
-		return none
+		return nil
 	}
 	src := config.Sources{File: file, Environ: l.environ, Flags: l.flags.changed(), Define: map[string]string{}}
 	for _, d := range l.flags.define {
@@ -197,13 +200,9 @@ func launchedPolicies(ctx context.Context, cfg *config.Config, file string) (non
 	}
 	launched, _, err := config.Load(src)
 	if err != nil {
-		return none
+		return nil
 	}
-	messaging, err := node.Messaging(launched)
-	if err != nil {
-		return none
-	}
-	return messaging.Policies
+	return launched
 }
 
 // A launch describes how a running node was started.

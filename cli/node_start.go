@@ -52,7 +52,7 @@ an unreachable ZooKeeper; the node then keeps running and retries. In a systemd 
 	periodVar(c.Flags(), &wait, "wait", startWait, "how long to wait until the node is ready")
 	ready := c.Flags().Bool("ready", false, "exit with status 1 if the node is not ready after --wait; use this in a rolling restart")
 	dryRun := c.Flags().Bool("dry-run", false, "check the configuration and the flags, but start no node")
-	drops := c.Flags().Bool(checkDropsFlag, false, "with --dry-run, fail if lower limits would drop pending messages of the running node")
+	drops := c.Flags().Bool(checkDropsFlag, false, "with --dry-run, fail if the changes would drop pending messages of the running node")
 	c.Flags().Lookup(checkDropsFlag).Hidden = true
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *dryRun {

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/store"
 )
 
 var _ model.Reloader = (*Node)(nil)
@@ -59,21 +60,23 @@ func (n *Node) readCandidate() (*candidate, error) {
 	if removed := n.jolokiaChanges(cfg, config.Restart); removed != nil {
 		c.diff.Changes, c.diff.Restart = append(c.diff.Changes, removed...), true
 	}
-	c.diff.Drops = n.drops(old.messaging.Policies, messaging.Policies)
+	c.diff.Drops = n.drops(old, c.running)
 	return c, nil
 }
 
-// drops describes the pending messages that this node would drop under other policies.
-func (n *Node) drops(old, next broker.Policies) []string {
+// drops describes the pending messages that another configuration would drop.
+func (n *Node) drops(old, next *running) []string {
+	var queues []store.QueueInfo
+	if st := n.reload.store.Load(); st != nil {
+		queues = st.Queues()
+	}
+	relayed := BridgeDrops(queues, old.cfg, next.cfg)
 	if b, err := n.masterBroker(); err == nil {
-		if lines, err := b.ReloadDrops(next); err == nil { // otherwise the node has just been demoted
-			return lines
+		if lines, err := b.ReloadDrops(next.messaging.Policies); err == nil { // otherwise the node has just been demoted
+			return append(lines, relayed...)
 		}
 	}
-	if st := n.reload.store.Load(); st != nil {
-		return broker.StoredDrops(st.Queues(), old, next)
-	}
-	return nil
+	return append(broker.StoredDrops(queues, old.messaging.Policies, next.messaging.Policies), relayed...)
 }
 
 // newWarnings returns the warnings of next that old does not have.
@@ -156,7 +159,7 @@ func (n *Node) logFailedReload(err error) {
 }
 
 // errDrops has no counts, so that the file watcher reports it only once.
-var errDrops = errors.New("lower limits would drop pending messages: 'quorate config diff' lists them, and 'quorate config reload --force' drops them")
+var errDrops = errors.New("lower limits or narrower bridges would drop pending messages: 'quorate config diff' lists them, and 'quorate config reload --force' drops them")
 
 // errFilesChanging is returned if the files changed while they were being read.
 var errFilesChanging = errors.New("the files are being changed")
@@ -202,7 +205,7 @@ func (n *Node) reloadIf(force bool, unchanged func() bool) (console.ConfigDiff, 
 func (n *Node) apply(c *candidate, force bool) error {
 	n.reload.promotion.Lock()
 	defer n.reload.promotion.Unlock()
-	c.diff.Drops = n.drops(n.running.Load().messaging.Policies, c.running.messaging.Policies) // a promotion may have imported messages
+	c.diff.Drops = n.drops(n.running.Load(), c.running) // a promotion may have imported messages
 	if len(c.diff.Drops) > 0 && !c.diff.Restart && !force {
 		return errDrops
 	}

@@ -1,0 +1,48 @@
+package bridge
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestCutOff(t *testing.T) {
+	stored := []Durable{{Name: "NC-DS_near_t.>", Topic: "t.>"}, {Name: "ann", Topic: "local,other"}}
+	type changes = []func(*Terms)
+	to := func(address string, change ...func(*Terms)) Connector {
+		return connector(&testBroker{address: address}, append(changes{twoHops}, change...)...)
+	}
+	exclude := func(names ...string) func(*Terms) { return func(t *Terms) { t.Excluded = topics(names...) } }
+	include := func(names ...string) func(*Terms) { return func(t *Terms) { t.Included = topics(names...) } }
+	hops := func(n int) func(*Terms) { return func(t *Terms) { t.MessageTTL = n } }
+	renamed := func(t *Terms) { t.Name = "renamed" }
+	forced := func(t *Terms) { t.Included, t.ForceDurable = topics("f"), topics("f") }
+	check := func(name, want string, old Connector, next ...Connector) {
+		t.Helper()
+		if got := strings.Join(old.CutOff([]Connector{old}, next, stored), " "); got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+		if got := old.CutOff([]Connector{old}, []Connector{old}, stored); got != nil {
+			t.Errorf("%s: the unchanged connector cuts off %q", name, got)
+		}
+	}
+	check("lower messageTTL", "t.>", to("a"), to("a", hops(1)))
+	check("first messageTTL", "t.>", to("a", hops(-1)), to("a", hops(9)))
+	check("no messageTTL", "", to("a"), to("a", hops(-1)))
+	check("lower consumerTTL", "t.>", to("a"), to("a", func(t *Terms) { t.ConsumerTTL = 1 }))
+	check("excluded part", "t.>", to("a"), to("a", exclude("t.x")))
+	check("excluded whole", "t.>", to("a"), to("a", exclude(">")))
+	check("unrelated exclusion", "", to("a"), to("a", exclude("local")))
+	check("smaller exclusion", "", to("a", exclude("t.x.>")), to("a", exclude("t.x.y")))
+	check("narrower inclusion", "t.>", to("a", include("t.>")), to("a", include("t.*")))
+	check("wider inclusion", "", to("a", include("t.*")), to("a", include("t.>")))
+	check("removed inclusion", "t.b", to("a", include("t.a", "t.b")), to("a", include("t.a")))
+	check("moved inclusion", "", to("a", include("t.a", "t.b")), to("a", include("t.a")), to("a", include("t.b"), renamed))
+	check("inclusion for another broker", "t.b", to("a", include("t.a", "t.b")), to("a", include("t.a")), to("b", include("t.b"), renamed))
+	check("one hop", "", to("a", hops(1)), to("a", hops(1), exclude("t.x")))
+	check("removed", "", to("a"))
+	check("renamed", "t.>", to("a"), to("a", renamed, hops(1)))
+	check("renamed and moved", "t.>", to("a"), to("b", renamed, hops(1)))
+	check("duplex", "other", to("a", duplex), to("a", duplex, exclude("other")))
+	check("no longer duplex", "", to("a", duplex), to("a"))
+	check("forceDurable", "f", to("a", duplex, forced), to("a", duplex, forced, hops(1)))
+}
