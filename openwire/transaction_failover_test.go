@@ -151,10 +151,18 @@ func TestSeenAfterClockAhead(t *testing.T) {
 
 // TestReplayWithoutAcknowledgements loses the connection between an acknowledgement and its commit.
 // The commit must fail, or the client would discard messages that are still assigned to it.
-func TestReplayWithoutAcknowledgements(t *testing.T) {
+func TestReplayWithoutAcknowledgements(t *testing.T) { testReplayWithoutAcks(t, 0) }
+
+func TestStalledReplayWithoutAcknowledgements(t *testing.T) {
+	testReplayWithoutAcks(t, replayWindow+time.Second)
+	testReplayWithoutAcks(t, stallLimit+time.Second)
+}
+
+func testReplayWithoutAcks(t *testing.T, stall time.Duration) {
 	solo.Test(t, func(t *testing.T) {
 		p, old := reconnected(t, "1")
 		id := p.consume("q", 1, 10)
+		time.Sleep(stall)
 		p.finish(1, wire.Begin)
 		p.finish(2, wire.Begin) // a producer's transaction, whose replay is complete
 		m := p.message("other", "2")

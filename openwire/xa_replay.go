@@ -58,7 +58,6 @@ type xaReplay struct {
 	held          []func()                                // the held responses, oldest first
 
 	// local has the replayed local transactions, each with the consumers that have acknowledged in it since.
-	// The value is nil for a transaction that began after replayWindow.
 	local map[wire.LocalTransactionID]map[*consumer]bool
 }
 
@@ -118,7 +117,7 @@ func (s *xaReplay) note(d wire.Data) {
 	defer s.mu.Unlock()
 	switch id := t.TransactionID.(type) {
 	case *wire.LocalTransactionID:
-		s.addLocal(id, map[*consumer]bool{})
+		s.addLocal(id)
 	case *wire.XATransactionID:
 		s.anyReplayed = true
 		s.addBegin(id, false)
@@ -130,7 +129,7 @@ func (s *xaReplay) note(d wire.Data) {
 }
 
 // noteStalled is note for a command after replayWindow. A Begin that may belong to a stalled replay is no reuse of a
-// prepared id, but does not make its branch rollback-only. A local transaction fails only at a refused send.
+// prepared id, but does not make its branch rollback-only. A local transaction counts as replayed after any pause.
 func (s *xaReplay) noteStalled(d wire.Data) {
 	if s.stallEnd.IsZero() {
 		return
@@ -143,7 +142,7 @@ func (s *xaReplay) noteStalled(d wire.Data) {
 		defer s.mu.Unlock()
 		switch id := t.TransactionID.(type) {
 		case *wire.LocalTransactionID:
-			s.addLocal(id, nil)
+			s.addLocal(id)
 		case *wire.XATransactionID:
 			if b, known := s.replayed[*id]; !time.Now().After(s.stallEnd) {
 				s.addBegin(id, b.reported || !known)
@@ -153,12 +152,12 @@ func (s *xaReplay) noteStalled(d wire.Data) {
 }
 
 // addLocal records the Begin of a local transaction. mu is held.
-func (s *xaReplay) addLocal(id *wire.LocalTransactionID, acked map[*consumer]bool) {
+func (s *xaReplay) addLocal(id *wire.LocalTransactionID) {
 	if s.local == nil {
 		s.local = make(map[wire.LocalTransactionID]map[*consumer]bool)
 	}
 	if len(s.local) < maxTracked {
-		s.local[*id] = acked
+		s.local[*id] = map[*consumer]bool{}
 	}
 }
 
