@@ -473,3 +473,17 @@ func TestBrowsedDeliveriesInATransaction(t *testing.T) {
 		u.must(tx.Commit(u.ctx))
 	})
 }
+
+// TestCoveredAckKeepsTheConnection acknowledges deliveries that a cumulative Ack has covered.
+func TestCoveredAckKeepsTheConnection(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		u.send("/queue/q", "a", "b", "c", "d")
+		all := u.receive(u.subscribe(client.Spec{Destination: "/queue/q", Cumulative: true}), "a", "b", "c", "d")
+		u.must(all[2].Ack(u.ctx))
+		u.must(all[0].AckAsync(nil))
+		if err := all[1].Ack(u.ctx); !errors.As(err, new(*client.ServerError)) {
+			u.must(err)
+		}
+		u.must(all[3].Ack(u.ctx))
+	})
+}

@@ -205,7 +205,14 @@ func (c *stompCodec) read() (incoming, error) {
 	case frame.Receipt:
 		return incoming{receipt: parseReceipt(f.Value("receipt-id"))}, nil
 	case frame.Error:
-		return incoming{receipt: parseReceipt(f.Value("receipt-id")), refused: serverError(f), last: true}, nil
+		return incoming{receipt: parseReceipt(f.Value("receipt-id")), refused: serverError(f), last: !reportsRepeatedAck(f)}, nil
 	}
 	return incoming{}, nil
+}
+
+// reportsRepeatedAck reports whether Quorate has refused to settle a delivery twice, which leaves the connection
+// usable. The error is no confirmation, because the first acknowledgement may not be stored yet.
+func reportsRepeatedAck(f *frame.Frame) bool {
+	text := f.Value("message")
+	return strings.HasPrefix(text, "Unexpected ") && strings.HasSuffix(text, "]: it was acknowledged.")
 }

@@ -17,7 +17,8 @@ var ErrUnsubscribed = errors.New("the subscription has ended")
 // A Spec describes a subscription.
 type Spec struct {
 	Destination string
-	// Cumulative makes Ack also acknowledge all earlier deliveries of the subscription.
+	// Cumulative makes Ack also acknowledge all earlier deliveries of the subscription. A further Ack or
+	// Nack of those deliveries has no effect, and may return a [*ServerError].
 	Cumulative bool
 	Prefetch   int            // maximum number of unacknowledged deliveries; 0 selects the default
 	Selector   string         // JMS message selector; empty matches all messages
