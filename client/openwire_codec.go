@@ -153,7 +153,9 @@ func (c *openwireCodec) read() (incoming, error) {
 	case *wire.Response:
 		return incoming{receipt: receipt(d.CorrelationID)}, nil
 	case *wire.ExceptionResponse:
-		return incoming{receipt: receipt(d.CorrelationID), refused: refusal(d.Exception)}, nil
+		// Once ActiveMQ disagrees with the count of a cumulative acknowledgement, it refuses the later ones too.
+		refused := refusal(d.Exception)
+		return incoming{receipt: receipt(d.CorrelationID), refused: refused, last: strings.HasPrefix(refused.Message, "Unmatched acknowledge")}, nil
 	case *wire.ConnectionError:
 		// The error names no request, so the outcome of every pending request is unknown.
 		return incoming{}, fmt.Errorf("the broker reports: %v", refusal(d.Exception))
@@ -188,6 +190,7 @@ func (c *openwireCodec) dispatched(d *wire.MessageDispatch) (incoming, error) {
 	}
 	s := c.streams[d.ConsumerID.Value]
 	if s == nil {
+		c.pruneStreams()
 		s = &stream{consumer: d.ConsumerID}
 		c.streams[d.ConsumerID.Value] = s
 	}
@@ -196,4 +199,19 @@ func (c *openwireCodec) dispatched(d *wire.MessageDispatch) (incoming, error) {
 	h.delivery.Body = body(d.Message)
 	h.delivery.Headers = c.protocol.headers(d, h.delivery.Body)
 	return h, nil
+}
+
+// pruneStreams drops the streams of ended subscriptions once they outnumber the others.
+func (c *openwireCodec) pruneStreams() {
+	mu := &c.conn.c.mu
+	mu.Lock()
+	defer mu.Unlock()
+	if len(c.streams) <= 2*len(mu.subs) {
+		return
+	}
+	kept := make(map[int64]*stream)
+	for _, s := range mu.subs {
+		kept[int64(s.number)] = c.streams[int64(s.number)]
+	}
+	c.streams = kept
 }

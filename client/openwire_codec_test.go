@@ -1,0 +1,42 @@
+package client
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// The texts are those of ActiveMQ 5.15.3.
+func TestUnmatchedAckEndsTheConnection(t *testing.T) {
+	for text, want := range map[string]bool{
+		"Unmatched acknowledge: MessageAck":                                      true,
+		"Could not correlate acknowledgment with dispatched message: MessageAck": false,
+	} {
+		b, err := wire.NewEncoder().Append(nil, &wire.ExceptionResponse{Exception: &wire.Throwable{Class: "javax.jms.JMSException", Message: text}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := openwireCodec{reader: wire.NewReader(bytes.NewReader(b))}
+		if got, err := c.read(); err != nil || got.refused == nil || got.last != want {
+			t.Errorf("%s: read returns %+v, %v", text, got, err)
+		}
+	}
+}
+
+func TestEndedSubscriptionsLeaveNoStreams(t *testing.T) {
+	c := &Client{}
+	codec := openwireCodec{protocol: newOpenwire(&c.opt, &c.target), conn: &connection{c: c}, streams: map[int64]*stream{}}
+	for n := 1; n <= 100; n++ {
+		c.mu.subs = []*Subscription{{number: 0}, {number: n}}
+		for _, s := range c.mu.subs {
+			m := &wire.Message{MessageID: &wire.MessageID{ProducerID: codec.protocol.producer}}
+			if _, err := codec.dispatched(&wire.MessageDispatch{ConsumerID: codec.protocol.consumer(s), Message: m}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if n, delivered := len(codec.streams), codec.streams[0].delivered; n > 5 || delivered != 100 {
+		t.Errorf("%d streams remain, and the lasting one has %d of 100 deliveries", n, delivered)
+	}
+}
