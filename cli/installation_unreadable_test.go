@@ -94,3 +94,18 @@ func TestNodeOfNamedFileIsFound(t *testing.T) {
 		pid.Release()
 	}
 }
+
+// The default store must not start without its users if activemq.xml disappears or selects another store.
+func TestDefaultStoreKeepsItsLogins(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const moved = `<broker dataDirectory="new"><plugins><simpleAuthenticationPlugin/></plugins></broker>`
+	if err := errors.Join(os.MkdirAll("data/store", 0o700), os.WriteFile("data/store/IDENTITY", nil, 0o600), os.WriteFile("moved.xml", []byte(moved), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for file, missing := range map[string]error{"": home.ErrNoConfiguration, "moved.xml": nil} {
+		var src config.Sources
+		if _, err := completeSources(&src, &home.Home{Config: file}, missing); err == nil || !locatesNode(err) || !hasStore(&src) {
+			t.Errorf("%q: got %v, want a refusal that still locates the store", file, err)
+		}
+	}
+}
