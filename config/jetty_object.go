@@ -52,6 +52,10 @@ type jetty struct {
 	byID    map[string]*jettyObject
 	aliases map[string]string
 
+	parents  map[*element]*element // the <beans> around each top-level element
+	skipped  []*element            // the <beans> of inactive profiles that do not apply
+	fallback string                // the inactive profile that applies; see springFiles
+
 	properties     map[string]string // of jetty-spring.properties
 	propertiesUsed map[string]bool
 
@@ -66,8 +70,9 @@ type jetty struct {
 
 // A jettyFile is a Spring file with Jetty's beans.
 type jettyFile struct {
-	by   *element // the <import>
-	root *element
+	by     *element // the <import>
+	root   *element
+	active bool // its profile is active; Spring decides that before it reads any property file
 }
 
 // simpleClass returns the class name without its package.

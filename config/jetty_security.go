@@ -197,6 +197,9 @@ func (j *jetty) constraint(o *jettyObject, paths []webaccess.PathSpec) webaccess
 	default:
 		j.refuse(o, "Constraint."+clip(o.factory)+" is "+notSupported)
 	}
+	if !c.Authenticate && j.fallback != "" {
+		j.refuse(o, fmt.Sprintf("it admits clients without a login, but its profile %q is not active: remove the import, or %s", clip(j.fallback), selectProfile))
+	}
 	return c
 }
 

@@ -41,10 +41,10 @@ func each(e *element, name string, f func(*element)) {
 // later, when the values of placeholders are known.
 func (l *loader) addJettyFile(by, root *element, dir string) {
 	if l.jetty == nil {
-		l.jetty = &jetty{l: l, by: by, byID: map[string]*jettyObject{}, aliases: map[string]string{}}
+		l.jetty = &jetty{l: l, by: by, files: l.earlyPorts, parents: map[*element]*element{}, byID: map[string]*jettyObject{}, aliases: map[string]string{}}
 	}
 	root.children = l.flattenJettyFile(root, dir)
-	l.jetty.files = append(l.jetty.files, jettyFile{by, root})
+	l.jetty.files = append(l.jetty.files, jettyFile{by, root, l.active(root.attr("profile"))})
 }
 
 // flattenJettyFile returns the children of root, with the contents of imports and active profiles in their place.
@@ -69,11 +69,11 @@ func (l *loader) flattenJettyFile(root *element, dir string) (all []*element) {
 		}
 		switch {
 		case e.name != "beans":
-			all = append(all, e)
+			all, l.jetty.parents[e] = append(all, e), root
 		case l.active(e.attr("profile")):
 			all = append(all, l.flattenJettyFile(e, from)...)
 		default:
-			l.reportInactive(e)
+			l.jetty.skipped = append(l.jetty.skipped, e)
 			each(e, "import", func(by *element) {
 				l.addJettyFile(by, &element{name: e.name, line: by.line, attrs: e.attrs, children: []*element{by}}, from)
 			})
@@ -85,21 +85,34 @@ func (l *loader) flattenJettyFile(root *element, dir string) (all []*element) {
 // springFiles reads the saved files. If the profile of none is active, all of them apply, because
 // the console would otherwise run without restrictions.
 func (j *jetty) springFiles() {
-	active := func(f jettyFile) bool { return j.l.active(f.root.attr("profile")) }
-	anyActive := slices.ContainsFunc(j.files, func(f jettyFile) bool { return active(f) && isJettyFile(f.root) })
+	anyActive := slices.ContainsFunc(j.files, func(f jettyFile) bool { return f.active && isJettyFile(f.root) })
 	var all []*element
 	for _, f := range j.files {
-		if anyActive && !active(f) {
-			j.l.reportInactive(f.root)
+		if anyActive && !f.active {
+			j.skipped = append(j.skipped, f.root)
 			continue
+		}
+		if profile := f.root.attr("profile"); !f.active && isJettyFile(f.root) {
+			if j.fallback = cmp.Or(j.fallback, profile); j.fallback != profile {
+				j.l.finding(f.root, Refused, "the console's files have different profiles, and none is active: "+selectProfile)
+			}
 		}
 		if slices.ContainsFunc(f.root.children, hasOwnProperties) {
 			j.l.props.unread = "the configurer of " + clip(f.by.attr("resource"))
 		}
 		all = append(all, f.root.children...)
 	}
+	for _, e := range j.skipped {
+		if j.l.active(e.attr("profile")) {
+			j.l.finding(e, Refused, "a property file selects this profile, which has no effect in ActiveMQ: remove that property, or "+selectProfile)
+		} else {
+			j.l.reportInactive(e)
+		}
+	}
 	j.springBeans(all)
 }
+
+const selectProfile = "select a profile with -Dspring.profiles.active=…"
 
 // importsJetty reports whether the <import> e has imported a Jetty configuration file.
 func (l *loader) importsJetty(e *element) bool {
@@ -130,14 +143,14 @@ func restrictsConsoleHost(bean *element) bool {
 	return strings.HasSuffix(bean.attr("class"), ".WebConsolePort") && host != "" && host != "0.0.0.0"
 }
 
-// springBeans reads the top-level elements. A bean replaces one of an earlier file that has the same id.
+// springBeans reads the top-level elements. A bean replaces one of an earlier <beans> that has the same id.
 func (j *jetty) springBeans(all []*element) {
 	last := map[string]*element{}
 	for _, e := range all {
-		last[e.attr("id")] = e
+		last[beanID(e)] = e
 	}
 	for _, e := range all {
-		if id := e.attr("id"); id != "" && last[id].line/fileLineStride != e.line/fileLineStride {
+		if id := beanID(e); id != "" && j.parents[last[id]] != j.parents[e] {
 			j.l.finding(e, Ignored, "the bean on "+j.l.report.line(last[id].line)+" replaces it, as in ActiveMQ")
 			continue
 		}
@@ -164,11 +177,19 @@ func (j *jetty) springBeans(all []*element) {
 	}
 }
 
+// beanID returns the name under which Spring registers an element, or "".
+func beanID(e *element) string {
+	if e.name != "bean" {
+		return e.attr("id")
+	}
+	return cmp.Or(e.attr("id"), cmp.Or(springNames(e.attr("name"))...))
+}
+
 // lifecycleAttributes are the attributes of a <bean> that do not change its settings.
 var lifecycleAttributes = []string{"id", "name", "class", "init-method", "destroy-method", "depends-on", "lazy-init", "scope"}
 
 func (j *jetty) springBean(e *element) *jettyObject {
-	o := j.newObject(e.attr("class"), cmp.Or(e.attr("id"), e.attr("name")), e.line)
+	o := j.newObject(e.attr("class"), beanID(e), e.line)
 	o.started = e.attr("init-method") == "start"
 	for _, a := range e.attrs {
 		if !slices.Contains(lifecycleAttributes, a.name) {

@@ -202,7 +202,7 @@ func TestReplacedAndUnusedJettyBeans(t *testing.T) {
 	}
 	mapping := jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/")
 	closed, open := port("p", "127.0.0.1")+login("true")+mapping, port("p", "0.0.0.0")+login("false")
-	for name, c := range map[string]struct{ profile, beans, afterImport string }{
+	for name, c := range map[string]struct{ profile, beans, beforeImport, afterImport string }{
 		"replaced import":      {beans: `<import resource="open.xml"/>` + closed},
 		"inactive import":      {beans: closed + `<beans profile="dev"><import resource="open.xml"/></beans>`},
 		"inactive file":        {beans: closed + `<import resource="dev.xml"/>`},
@@ -212,11 +212,15 @@ func TestReplacedAndUnusedJettyBeans(t *testing.T) {
 		"inactive only nested": {beans: `<beans profile="prod"><import resource="closed.xml"/></beans>`},
 		"unused missing file":  {beans: closed + `<beans profile="dev"><import resource="missing.xml"/></beans>`},
 		"unused connector":     {beans: closed + port("spare", "0.0.0.0") + jettyBean("s", "server.Server", "connectors", "@p")},
+		"replaced in profile":  {beans: open + `<beans profile="!dev">` + closed + `</beans>`},
+		"replaced by name":     {beans: `<import resource="open.xml"/>` + strings.ReplaceAll(closed, " id=", " name=")},
+		"earlier address":      {beforeImport: address("127.0.0.1"), beans: port("p", "#{systemProperties['jetty.host']}") + login("true") + mapping},
+		"earlier, replaced":    {beforeImport: address("192.0.2.1"), beans: address("127.0.0.1") + login("true") + mapping},
 		"replaced address":     {beans: address("0.0.0.0") + login("true") + mapping, afterImport: address("127.0.0.1")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg, _, err := loadConsole(t, "", map[string]string{
-				"conf/activemq.xml": `<beans><broker/><import resource="jetty.xml"/>` + c.afterImport + `</beans>`,
+				"conf/activemq.xml": `<beans><broker/>` + c.beforeImport + `<import resource="jetty.xml"/>` + c.afterImport + `</beans>`,
 				"conf/jetty.xml":    `<beans profile="` + c.profile + `">` + c.beans + `</beans>`,
 				"conf/open.xml":     `<beans>` + open + `</beans>`,
 				"conf/closed.xml":   `<beans>` + closed + `</beans>`,
@@ -268,6 +272,29 @@ func TestReferencesToJettyBeans(t *testing.T) {
 		cfg, _, err := loadConsole(t, open+`handler.InetAccessHandler"/>`+list("handler.HandlerCollection", "handlers", item)+jettyBean("s", "server.Server", "handler", "@all"), nil)
 		if err != nil || len(cfg.Console.Policy.AddressLists) != 1 {
 			t.Errorf("%s: the address list is ignored: %v", item, err)
+		}
+	}
+}
+
+// A profile that Spring does not select must not open the console.
+func TestUnclearJettyProfileIsRefused(t *testing.T) {
+	port := func(host string) string { return jettyBean("p", "server.ServerConnector", "host", host) }
+	for name, c := range map[string]struct{ beans, properties string }{
+		"no login":              {beans: `<import resource="anonymous.xml"/>`},
+		"two profiles":          {beans: `<import resource="prod.xml"/><import resource="dev.xml"/>`},
+		"property file":         {port("127.0.0.1") + `<import resource="anonymous.xml"/>`, "spring.profiles.active=dev"},
+		"property file, nested": {`<beans profile="prod">` + port("127.0.0.1") + `</beans>`, "spring.profiles.active=prod"},
+	} {
+		_, _, err := loadConsole(t, c.beans, map[string]string{
+			"conf/activemq.xml": `<beans><property-placeholder location="a.properties"/><broker/><import resource="jetty.xml"/></beans>`,
+			"conf/a.properties": c.properties,
+			"conf/prod.xml":     `<beans profile="prod">` + port("127.0.0.1") + `</beans>`,
+			"conf/dev.xml":      `<beans profile="dev">` + port("0.0.0.0") + `</beans>`,
+			"conf/anonymous.xml": `<beans profile="dev">` + jettyBean("c", "util.security.Constraint", "authenticate", "false") +
+				jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/") + `</beans>`,
+		})
+		if err == nil || !strings.Contains(err.Error(), "-Dspring.profiles.active") {
+			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }

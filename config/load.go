@@ -27,8 +27,8 @@ type Sources struct {
 // If lines are refused, the error is a *RefusedError that lists them. The Config is nil whenever
 // the error is not nil.
 func Load(src Sources) (*Config, *Report, error) {
-	l := newLoader(src)
-	if err := l.read(); err != nil {
+	l, err := readSources(src)
+	if err != nil {
 		return nil, l.report, err
 	}
 	l.report.sort()
@@ -42,8 +42,8 @@ func Load(src Sources) (*Config, *Report, error) {
 // Locate returns a configuration for finding a node's data directory, store, socket and PID file.
 // Unlike Load, it succeeds even if lines of the configuration are refused.
 func Locate(src Sources) (*Config, error) {
-	l := newLoader(src)
-	if err := l.read(); err != nil {
+	l, err := readSources(src)
+	if err != nil {
 		return nil, err
 	}
 	return l.target.cfg, nil
@@ -51,11 +51,30 @@ func Locate(src Sources) (*Config, error) {
 
 // Expand replaces the placeholders in text with the values that they have in the configuration file.
 func Expand(src Sources, text string) (string, error) {
-	l := newLoader(src)
-	if err := l.read(); err != nil || l.props == nil {
+	l, err := readSources(src)
+	if err != nil || l.props == nil {
 		return text, err
 	}
 	return l.expand(text)
+}
+
+// readSources applies all sources. With the newer configurers, release 0.3 reads an empty ACTIVEMQ_DATA as the value
+// of ${activemq.data}, and so puts the store into the root directory. Such a store stays in use.
+func readSources(src Sources) (*loader, error) {
+	l := newLoader(src)
+	if err := l.read(); err != nil || l.props == nil || !l.props.emptyData {
+		return l, err
+	}
+	former := newLoader(src)
+	former.keepEmptyData = true
+	if former.read() == nil {
+		if old, dir := former.target.cfg.Store.Dir, l.target.cfg.Store.Dir; old != dir && exists(filepath.Join(old, "IDENTITY")) {
+			former.report.add(Finding{What: "${activemq.data}", Warning: true,
+				Reason: fmt.Sprintf("an earlier release has created the store in %s, which stays in use: stop the node, and move the store to %s", old, dir)})
+			return former, nil
+		}
+	}
+	return l, nil
 }
 
 func newLoader(src Sources) *loader {
@@ -106,7 +125,8 @@ type loader struct {
 
 	beanProperties map[*element]map[string]string // cached properties of the beans that expressions refer to
 
-	jetty *jetty // the console's files; nil if none is imported
+	jetty      *jetty      // the console's files; nil if none is imported
+	earlyPorts []jettyFile // the WebConsolePort beans before the first such file
 
 	importedBy   map[*element]*element // maps each imported bean to its <import>
 	importErrors map[*element]error    // why an <import> was not read
@@ -115,6 +135,8 @@ type loader struct {
 	isDefault     bool           // the current element is a default entry
 
 	encrypted encryption
+
+	keepEmptyData bool // see readSources
 
 	stages           int // the <virtualDestinationInterceptor> elements that were read
 	interceptorsLine int // line of <destinationInterceptors>, 0 if there are none
@@ -180,7 +202,7 @@ func (l *loader) preparePlaceholders() {
 		}
 	}
 	l.props = &placeholders{define: l.src.Define, files: map[string]string{}, local: map[string]string{}, system: l.properties, environ: l.env, builtin: builtin, used: map[string]bool{},
-		decrypt: func(v string) (string, error) { return l.decrypt("", v) }}
+		keepEmptyData: l.keepEmptyData, decrypt: func(v string) (string, error) { return l.decrypt("", v) }}
 }
 
 // conf returns the directory of the configuration file. If that directory is "." or "..", conf

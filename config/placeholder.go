@@ -43,6 +43,10 @@ type placeholders struct {
 	localFirst   bool // localOverride
 	relaxed      bool // the newer configurers also find a.b-c as A_B_C in the environment
 
+	inEnvironment bool // see enterEnvironment
+	emptyData     bool // the default has replaced an empty ACTIVEMQ_DATA
+	keepEmptyData bool // see readSources
+
 	used     map[string]bool                // names that were looked up
 	replaced int                            // placeholders replaced in the current text
 	decrypt  func(v string) (string, error) // decrypts ENC(…); may be nil
@@ -84,8 +88,18 @@ func (p *placeholders) find(name string) (string, bool) {
 	if v, ok := p.variable(name); ok {
 		return v, true
 	}
-	v, ok := p.builtin[name]
-	return v, ok
+	if v, ok := p.builtin[name]; ok || !p.inEnvironment {
+		return v, ok
+	}
+	return p.relaxedVariable(name)
+}
+
+// enterEnvironment applies the rules of Spring's Environment until leave is called. The Environment resolves profiles
+// and file names, and finds a.b as A_B with any configurer.
+func (p *placeholders) enterEnvironment() (leave func()) {
+	before := p.inEnvironment
+	p.inEnvironment = true
+	return func() { p.inEnvironment = before }
 }
 
 func (p *placeholders) variable(name string) (string, bool) {
@@ -95,6 +109,14 @@ func (p *placeholders) variable(name string) (string, bool) {
 	if v, ok := p.environ(name); ok || !p.relaxed {
 		return v, ok
 	}
+	v, ok := p.relaxedVariable(name)
+	if ok && v == "" && name == "activemq.data" && !p.keepEmptyData { // package home passes the default as an empty variable
+		v, p.emptyData = p.builtin[name], true
+	}
+	return v, ok
+}
+
+func (p *placeholders) relaxedVariable(name string) (string, bool) {
 	under := strings.NewReplacer(".", "_", "-", "_").Replace(name)
 	for _, n := range []string{under, strings.ToUpper(name), strings.ToUpper(under)} {
 		if v, ok := p.environ(n); ok {

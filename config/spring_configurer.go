@@ -164,6 +164,7 @@ func (l *loader) propertiesInto(bean *element, all map[string]string) {
 
 // locations reads a list of property files. Later files override earlier ones.
 func (l *loader) locations(e *element, list string) {
+	defer l.props.enterEnvironment()()
 	for _, location := range parseList(list) {
 		f := Finding{Line: e.line, What: fmt.Sprintf("property file %q", clip(location))}
 		path, err := l.props.expand(location)

@@ -139,7 +139,10 @@ func (x *expression) operand() (*string, error) {
 		return nil, nil
 	case "systemEnvironment":
 		return x.member(x.l.env)
-	case "systemProperties", "environment":
+	case "environment":
+		defer x.l.props.enterEnvironment()()
+		return x.member(x.l.props.lookup)
+	case "systemProperties":
 		return x.member(x.l.props.lookup)
 	case "T":
 		return x.javaCall()

@@ -34,6 +34,8 @@ func (l *loader) imports(root *element, dir string) {
 			l.refuseStrayJettyBean(e)
 			if l.jetty != nil && restrictsConsoleHost(e) { // it replaces the imported address
 				l.addJettyFile(e, &element{children: []*element{e}}, dir)
+			} else if restrictsConsoleHost(e) {
+				l.earlyPorts = append(l.earlyPorts, jettyFile{e, &element{children: []*element{e}}, true})
 			}
 		case "import":
 			all = append(all, l.imported(e, dir)...)
@@ -112,6 +114,7 @@ func matchesOnlyUnrelated(pattern string) bool {
 
 // importData reads an imported file.
 func (l *loader) importData(resource, dir string) (path string, data []byte, err error) {
+	defer l.props.enterEnvironment()()
 	if path, err = l.props.expand(strings.TrimSpace(resource)); err != nil {
 		return "", nil, err
 	}
@@ -204,6 +207,7 @@ func (l *loader) active(profile string) bool {
 	if len(names) == 0 {
 		return true
 	}
+	defer l.props.enterEnvironment()()
 	chosen, _ := l.props.lookup("spring.profiles.active")
 	if variable, _ := l.env("SPRING_PROFILES_ACTIVE"); chosen == "" {
 		chosen = variable
