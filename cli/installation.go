@@ -75,6 +75,9 @@ func completeSources(src *config.Sources, h *home.Home, missing error) (*install
 	case missing != nil: // the missing file may have the users of this store
 		*src = bare
 		return nil, runningNodeError{fmt.Errorf("%w: restore the file, or unset these variables to run without logins", missing)}
+	case h.Config == "" && asActiveMQ() && exists("conf") && !configuredByFlags(src) && hasStore(&bare): // an installation that no variable names
+		*src = bare
+		return nil, runningNodeError{fmt.Errorf("%w in conf: restore the file, or use --openwire to run without logins", home.ErrNoConfiguration)}
 	case h.Config == "":
 		*src = bare
 		return in, useService(src)

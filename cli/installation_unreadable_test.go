@@ -108,4 +108,12 @@ func TestDefaultStoreKeepsItsLogins(t *testing.T) {
 			t.Errorf("%q: got %v, want a refusal that still locates the store", file, err)
 		}
 	}
+	defer func(program string) { os.Args[0] = program }(os.Args[0])
+	os.Args[0] = "activemq"
+	if err := os.Mkdir("conf", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := completeSources(new(config.Sources), new(home.Home), nil); err == nil || !locatesNode(err) {
+		t.Errorf("without variables: got %v", err)
+	}
 }
