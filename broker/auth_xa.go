@@ -41,14 +41,14 @@ func (c *localConn) mayRollBack(b *branch) error {
 		return nil
 	}
 	own := []string{"", c.Sender()}
-	protected := func(to store.Target) bool { // the rules may have changed since the prepare
-		box := c.r.boxOf(to.Queue)
-		return box != nil && box.durable == nil && !c.mayDiscardAt(box.dest)
-	}
 	for _, t := range c.r.cfg.Store.Touches(b.xid) {
 		m, err := message.DecodeHeader(t.Header)
 		if err != nil || tx == nil && slices.Contains(own, wireOf(m).Sender) {
 			continue // a removal has no header
+		}
+		protected := func(to store.Target) bool { // the rules may have changed since the prepare
+			box := c.r.boxOf(to.Queue)
+			return box != nil && (box.durable == nil || len(box.topicsOf(m)) == 0) && !c.mayDiscardAt(box.dest)
 		}
 		if d := m.Destination; !c.mayDiscardCopies(d) || d.Kind.IsTemp() && c.mayInspect(access.Read, d) != nil || slices.ContainsFunc(t.Targets, protected) {
 			return c.refuseBranch(b.xid)

@@ -232,3 +232,22 @@ func TestRecordOfADecisionEndsWithItsBranch(t *testing.T) {
 		})
 	}
 }
+
+// A reload has removed the rule that led the prepared message to a durable subscription.
+func TestRollbackChecksTheStoredSubscriptions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			c.Virtual.Composites = []Composite{{Destination: queueNamed("t.in"), Forward: []Forward{{Destination: topicNamed("t.audit")}}}}
+		})
+		root := r.login("root")
+		root.subscribe(Spec{Destination: topicNamed("t.audit"), DurableName: "s"})
+		root.send(persistent(queueNamed("t.in"), "1"), root.begin(branchName))
+		r.must(errorOf(root.prepare(branchName)))
+		other := r.login("rw")
+		wantSecurity(t, other.rollback(branchName))
+		r.reload(Rules{})
+		wantSecurity(t, other.rollback(branchName))
+		r.must(r.login("rwa").rollback(branchName))
+	})
+}
