@@ -566,10 +566,10 @@ func (g *dlqTarget) topics() []*topic {
 	return append(slices.Clip(g.forwarded), g.topic)
 }
 
-// hasSubscriber reports whether a connected subscriber selects the dead letter.
+// hasSubscriber reports whether a connected subscriber selects the dead letter. A bridge does not count, because it may skip the letter.
 func (b *dlqMove) hasSubscriber() bool {
 	return slices.ContainsFunc(b.to.topics(), func(t *topic) bool {
-		return slices.ContainsFunc(t.listeners(), func(l *source) bool { return selects(l.sub.selector, b.letter) })
+		return slices.ContainsFunc(t.listeners(), func(l *source) bool { return l.sub.spec.Via == "" && selects(l.sub.selector, b.letter) })
 	})
 }
 

@@ -45,7 +45,7 @@ type dlqMove struct {
 	fate   letterFate
 	letter *message.Message // the message for the target; nil if the message is discarded
 	header []byte           // encoded header of letter, or of the message for the bin
-	bin    store.QueueID    // bin entry for a removed message; 0: none
+	bin    store.QueueID    // bin entry for a removed message, or for the original of a letter that bridges may skip; 0: none
 	to     dlqTarget
 
 	startExcess bool // the message exceeded the limit of box when this term began
@@ -94,6 +94,10 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 	}
 	if b.bulk == nil && b.letter != nil && allMaySkip(b.to.boxes, b.letter) { // a dead letter has a new identity, so its way can begin here
 		b.letter = b.letter.Without(message.BrokerPath)
+		if b.bin == 0 && s.r.cfg.Bin.Keep > 0 && !b.entry.Volatile && allMaySkip(b.to.boxes, b.letter) && !b.hasSubscriber() {
+			s.moveToBin(b)
+			return
+		}
 	}
 	if b.bulk != nil && b.letter != nil && len(b.to.boxes) == 0 {
 		s.keepInMailbox(&b, noTarget)
@@ -261,7 +265,10 @@ func (b *dlqMove) log(batch *store.Batch) (moved int, leaves bool) {
 	}
 	send := b.send()
 	x.targets = send.targets(nil)
-	b.at = batch.Len()
+	if b.at = batch.Len(); b.bin != 0 && b.letter != nil {
+		send.enqueue(batch)
+		x.header = b.msg.AppendHeader(nil)
+	}
 	leaves = x.log(batch)
 	b.last = batch.Len() - 1
 	if size := len(x.body) + b.entry.Missing; !b.entry.Volatile && (b.bin != 0 || len(x.targets) == 1) && size <= store.PartSize {
@@ -396,6 +403,10 @@ func (g *dlqMoves) logged(s *shard, list []dlqMove, res store.Result, err error)
 		if !b.entry.Volatile {
 			b.exit().applied(&res.Ops[b.last])
 		}
+		if b.bin != 0 && b.letter != nil { // only the move to the bin may need a retry
+			b.arrive(&res.Ops[b.at])
+			b.letter, b.to, b.at, b.reason = nil, dlqTarget{}, b.last, ReasonDeadLetterTopic
+		}
 		if out := &res.Ops[b.at]; (b.letter != nil || b.bin != 0) && out.Code == store.NoQueue {
 			again = append(again, b) // the dead letter queue, the bin entry or the source mailbox was deleted in the meantime
 			continue
@@ -472,10 +483,11 @@ func (s *shard) retryMove(b dlqMove) {
 		s.finishMove(&b)
 		return
 	}
-	if b.bin != 0 {
+	if b.bin != 0 && b.letter == nil {
 		s.moveToBin(b)
 		return
 	}
+	b.bin = 0 // the new targets decide whether a dead letter needs the bin
 	if b.bulk != nil {
 		s.keepInMailbox(&b, "the target was deleted")
 		s.mark(b.box)

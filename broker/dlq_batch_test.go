@@ -137,3 +137,41 @@ func TestLargeDeadLettersGoInSmallBatches(t *testing.T) {
 		})
 	}
 }
+
+// The bridge may exclude the dead letter topic from its wildcard, and then skips the letter.
+func TestBinKeepsADeadLetterThatBridgesMaySkip(t *testing.T) {
+	q, all := queueNamed("q"), topicNamed("ActiveMQ.DLQ.>")
+	composite := func(c *Config) {
+		withBin(c)
+		c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: topicNamed("ActiveMQ.DLQ.all")}}}}
+	}
+	for route, change := range map[string]func(*Config){"topic": withPolicy(deadLetterTopics), "composite": composite} {
+		for name, tt := range map[string]struct {
+			spec Spec
+			kept uint64
+		}{
+			"exclusion":     {Spec{Destination: all, DurableName: bridgePrefix + "east_@h1xab2b6d54_" + all.Name}, 1},
+			"unknown lists": {Spec{Destination: all, DurableName: bridgePrefix + "east_" + all.Name}, 1},
+			"no exclusion":  {Spec{Destination: all, DurableName: bridgePrefix + "east_@h1_" + all.Name}, 0},
+			"non-durable":   {Spec{Destination: all, Via: "[east]"}, 1},
+		} {
+			simulate(t, route+"/"+name, func(t *testing.T) {
+				r := newRig(t, change)
+				a, bridge := r.connect(""), r.connect("bridge")
+				bridge.subscribe(tt.spec)
+				a.subscribe(Spec{Destination: q})
+				a.sends(q, 1, 1)
+				r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
+				ack(t, bridge.expect("1")[0], false)
+				bridge.nothing(r)
+				r.wantInBin(tt.kept - r.depth(sharedDLQ))
+				for _, entry := range r.b.InBin() {
+					r.must(errorOf(r.b.RestoreFromBin(t.Context(), entry.ID)))
+					if m := a.expect("1")[0].Message; isDeadLetter(m) {
+						t.Errorf("the restored message has %v", m.Properties)
+					}
+				}
+			})
+		}
+	}
+}

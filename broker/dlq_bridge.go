@@ -51,11 +51,16 @@ func (b *mailbox) exceedsBridgeTTL(m *message.Message) bool {
 // listsMark matches the name of a subscription whose connector omits a part of its wildcard.
 var listsMark = regexp.MustCompile(`_@h-?[0-9]+x[0-9a-f]{8}`)
 
+// mayOmitTopics reports whether the connector of a bridge's subscription omits some of its topics, or has unknown lists.
+func (b *mailbox) mayOmitTopics() bool {
+	return listsMark.MatchString(b.durable.Name) || b.wildcard && !strings.Contains(b.durable.Name, "_@h")
+}
+
 // allMaySkip reports whether all targets are subscriptions of bridges that may skip m. A bridge skips a topic message that
 // has visited its target, has made too many hops, or is outside the connector's lists.
 func allMaySkip(targets []*mailbox, m *message.Message) bool {
 	return len(targets) > 0 && !slices.ContainsFunc(targets, func(b *mailbox) bool {
-		return b.durable == nil || !strings.HasPrefix(b.durable.Name, bridgePrefix) || local(m, nil) && !listsMark.MatchString(b.durable.Name)
+		return b.durable == nil || !strings.HasPrefix(b.durable.Name, bridgePrefix) || local(m, nil) && !b.mayOmitTopics()
 	})
 }
 
