@@ -149,7 +149,7 @@ const noTarget = "no queue or durable subscription would store the message"
 // target for good, so that no message overtakes one that was left behind.
 func (b *dlqMove) reserve() *queueFull {
 	b.room = nil
-	b.room.need(b.to.boxes, b.bulk != nil, func() int { return storedSize(b.letter, max(len(b.letter.Body), b.entry.Missing)) })
+	b.room.need(b.to.boxes, b.bulk != nil || b.overflowReturns(), func() int { return storedSize(b.letter, max(len(b.letter.Body), b.entry.Missing)) })
 	if b.bulk == nil {
 		return b.room.take()
 	}
@@ -163,6 +163,24 @@ func (b *dlqMove) reserve() *queueFull {
 		b.bulk.full[full.box] = full
 	}
 	return full
+}
+
+// overflowReturns reports whether the message that an overflowing dead letter displaces could in turn overflow into
+// its source. Full queues would then exchange their messages forever.
+func (b *dlqMove) overflowReturns() bool {
+	if b.reason != ReasonQueueFull || !b.box.isDLQ() {
+		return false
+	}
+	r := b.box.shard.r
+	var passed []message.Destination
+	for d := b.letter.Destination; d != b.box.dest; {
+		p := r.policy(d)
+		if p.Overflow != OverflowDropOldest || p.DeadLetter.Kind == DeadLetterIndividual || p.destroysOverflow(d) || slices.Contains(passed, d) {
+			return false
+		}
+		passed, d = append(passed, d), r.confined(p.DeadLetter.shared())
+	}
+	return true
 }
 
 // claimSpace applies the store limit to a dead letter that was only in memory.

@@ -656,3 +656,31 @@ func TestRetryToABridgeKeepsItsHops(t *testing.T) {
 		}
 	})
 }
+
+// The entry of DEAD inherits nothing, so DEAD and ActiveMQ.DLQ are each other's dead letter queue.
+func TestOverflowDoesNotCirculate(t *testing.T) {
+	for name, bodies := range map[string][]string{"full": {"1", "2", "3", "4"}, "oversized": {strings.Repeat("x", 6000)}} {
+		simulate(t, name, func(t *testing.T) {
+			bounded := policyWith(func(p *Policy) { p.QueueMessages, p.QueueBytes, p.Overflow = 1, 5000, OverflowDropOldest })
+			others := bounded
+			others.DeadLetter.Queue = "DEAD"
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{{Pattern: ">", Policy: others}, {Pattern: "DEAD", Policy: bounded}}
+			})
+			r.log.mu.Lock()
+			r.log.skip, r.log.onPropose = 100, func() {
+				t.Error("the dead letters keep moving")
+				r.log.failWith(store.ErrUnknown)
+			}
+			r.log.mu.Unlock()
+			for _, body := range bodies {
+				r.connect("").send(persistent(queueNamed("q"), body), nil)
+				synctest.Wait()
+			}
+			advance(2 * holdTime)
+			if n := r.depth(queueNamed("q")) + r.depth(queueNamed("DEAD")) + r.depth(sharedDLQ); n != uint64(len(bodies)) {
+				t.Errorf("%d of %d messages remain", n, len(bodies))
+			}
+		})
+	}
+}
