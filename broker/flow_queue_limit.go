@@ -396,7 +396,7 @@ func (r *master) adviseBlocked(b *blockedSend) {
 }
 
 // checkKeepable refuses a message that exceeds the byte limit of its only queue, if OverflowDropOldest would destroy it
-// there or in the dead letter queue. A refusal must neither keep a message from other targets nor stop a bridge.
+// there, or if the dead letter queue cannot keep it either. A refusal must neither keep a message from other targets nor stop a bridge.
 func (s *outgoing) checkKeepable() error {
 	if len(s.boxes) != 1 || len(s.topics) > 0 || s.boxes[0].dest.Kind != message.Queue {
 		return nil
@@ -410,7 +410,9 @@ func (s *outgoing) checkKeepable() error {
 	}
 	if !p.DeadLetter.discards(e.Volatile, queue.Overflow) {
 		to := p.DeadLetter.destinationFor(box, box.dest.Name)
-		if to.Kind != message.Queue || !r.policy(to).oversized(&e) || r.rules().applyTo(to) || r.rules().Policies.overflowFate(&mailbox{dest: to}) != overflowDestroyed {
+		next := r.policy(to)
+		passesOn := next.Overflow == OverflowDropOldest && r.rules().Policies.overflowFate(&mailbox{dest: to}) != overflowDestroyed
+		if to.Kind != message.Queue || pendingVolume(&e, s.msg).fits(next) || r.rules().applyTo(to) || passesOn {
 			return nil
 		}
 	}

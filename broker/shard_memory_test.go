@@ -312,3 +312,27 @@ func TestOversizedArrivalLeavesTheBinToTheStartExcess(t *testing.T) {
 		})
 	}
 }
+
+func TestOversizedMessageThatItsDLQRefusesIsDelivered(t *testing.T) {
+	for name, compose := range map[string]func(message.Destination, string) *message.Message{"persistent": persistent, "non-persistent": volatileMessage} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{
+					{Pattern: "q", Policy: policyWith(func(p *Policy) {
+						p.QueueBytes, p.Overflow, p.DeadLetter.ProcessNonPersistent = 5000, OverflowDropOldest, true
+					})},
+					{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueBytes = 5000 })},
+				}
+			})
+			c, q, large := r.connect(""), queueNamed("q"), strings.Repeat("x", 6000)
+			c.sends(q, 1, 1)
+			c.send(compose(queueNamed("q,other"), large), nil)
+			advance(2 * holdTime)
+			c.subscribe(Spec{Destination: q})
+			ack(t, c.expect("1", large)[1], true)
+			c.sends(q, 2, 2)
+			synctest.Wait()
+			wantKind(t, c.trySend(compose(q, large), nil), KindResourceLimit)
+		})
+	}
+}
