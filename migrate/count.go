@@ -15,15 +15,25 @@ const maxCounted = 10_000
 // countQueue counts the messages of a queue by browsing it. At ActiveMQ the count may be only a
 // lower bound, because a browser receives at most maxBrowsePageSize messages, which is 400 unless
 // the queue's policy sets it.
-func (conn *connection) countQueue(ctx context.Context, q *Queue) (err error) {
+func (conn *connection) countQueue(ctx context.Context, q *Queue) error {
 	const page = 400
-	q.Messages, err = conn.countSelected(ctx, &wire.Destination{Kind: wire.TypeQueue, Name: q.Name}, "")
-	q.More = q.Messages == maxCounted || !conn.isQuorate() && q.Messages >= page
+	q.Messages = 0
+	browsed, err := conn.browse(ctx, &wire.Destination{Kind: wire.TypeQueue, Name: q.Name}, "", func(d *wire.MessageDispatch) {
+		if !isList(q.Name) || d.Destination == nil || d.Destination.Name == q.Name { // a browser of a list also sees its members
+			q.Messages++
+		}
+	})
+	q.More = browsed == maxCounted || !conn.isQuorate() && q.Messages >= page
 	return err
 }
 
 // countSelected counts the messages of a queue that match a selector, up to maxCounted.
-func (conn *connection) countSelected(ctx context.Context, queue *wire.Destination, selector string) (n int, err error) {
+func (conn *connection) countSelected(ctx context.Context, queue *wire.Destination, selector string) (int, error) {
+	return conn.browse(ctx, queue, selector, func(*wire.MessageDispatch) {})
+}
+
+// browse is countSelected with a call of f for each message.
+func (conn *connection) browse(ctx context.Context, queue *wire.Destination, selector string, f func(*wire.MessageDispatch)) (n int, err error) {
 	const window = 200
 	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, PrefetchSize: window, Browser: true})
 	if err != nil {
@@ -39,6 +49,7 @@ func (conn *connection) countSelected(ctx context.Context, queue *wire.Destinati
 			return n, r.close(ctx)
 		}
 		n++
+		f(d)
 		if seen = append(seen, d); len(seen) == window/2 {
 			if err := conn.Ask(ctx, r.newAck(seen, nil)); err != nil {
 				return 0, err

@@ -236,8 +236,8 @@ func (im *importer) closeClients() {
 // openTarget creates a queue or subscription, and returns a writer that sends only to it.
 func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, error) {
 	if t.Queue != "" {
-		if strings.Contains(t.Queue, ",") {
-			return nil, &peer.Refused{Message: "the queue name contains a comma, which is not allowed"}
+		if isList(t.Queue) {
+			return nil, errListQueue
 		}
 		w := &writer{conn: im.to, queue: &wire.Destination{Kind: wire.TypeQueue, Name: t.Queue}}
 		if err := im.to.Ask(ctx, &wire.DestinationInfo{ConnectionID: im.to.ID(), Destination: w.queue}); err != nil {

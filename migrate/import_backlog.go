@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -124,11 +125,16 @@ func (s *batchSender) refuse(m *wire.Message, err error) {
 // subscription has its own key in the ledger, so that a later import does not create it again after
 // an operator has deleted it.
 func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Imported) (err error) {
+	if isList(b.Queue) {
+		for _, name := range members(message.Queue, b.Queue) {
+			err = errors.Join(err, im.importBacklog(ctx, &content.Backlog{Target: content.Target{Queue: name}}, r))
+		}
+		if err != nil || len(b.Messages) == 0 {
+			return err
+		}
+	}
 	ofMigration := b.Queue == Records || b.Queue == Waiting
 	switch empty := len(b.Messages) == 0; {
-	case empty && strings.Contains(b.Queue, ","):
-		im.opt.warn("%s is not imported, because it has no messages and its name is a list", b)
-		return nil
 	case empty && ofMigration:
 		return nil
 	case ofMigration && !im.options.Merge:

@@ -132,8 +132,12 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 		o.warn("MQTT retained messages are not moved: if the old broker's topics have any, publish them again at the new broker")
 	}
 	for i := range p.Queues {
-		if err := conn.countQueue(ctx, &p.Queues[i]); err != nil {
+		q := &p.Queues[i]
+		if err := conn.countQueue(ctx, q); err != nil {
 			return nil, err
+		}
+		if q.Messages > 0 && isList(q.Name) {
+			p.Left = append(p.Left, q.left())
 		}
 	}
 	for i := range p.Subscriptions {
@@ -286,7 +290,7 @@ func (m *mover) reportRemaining(ctx context.Context) error {
 			return err
 		}
 		if q.Messages > 0 && !q.refused {
-			m.plan.Left = append(m.plan.Left, Left{"queue://" + q.Name, fmt.Sprintf("%d messages are unacknowledged by consumers of the old broker, or are paused or delayed there", q.Messages)})
+			m.plan.Left = append(m.plan.Left, q.left())
 		}
 	}
 	for i := range m.plan.bridges {
@@ -397,7 +401,7 @@ func (m *mover) pass(ctx context.Context) error {
 	for _, q := range queues {
 		err := errForwarded
 		if !m.circular[q.Name] && !m.forwardedBack(state, q.Name) {
-			if err = m.createQueue(ctx, state, q); err == nil {
+			if err = m.createQueue(ctx, state, q.Name); err == nil {
 				err = m.retrySmaller(func() error { return m.moveQueue(ctx, q) })
 			}
 			m.circular[q.Name] = errors.Is(err, errForwarded)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -22,6 +23,9 @@ const queueTimeSlice = 20 * time.Second
 // moveQueue moves the deliverable messages of a queue in batches, until the queue is empty or its
 // time slice has ended.
 func (m *mover) moveQueue(ctx context.Context, q *Queue) error {
+	if isList(q.Name) {
+		return nil // a consumer would receive the messages of the members; reportRemaining counts those of the list
+	}
 	place := &wire.Destination{Kind: wire.TypeQueue, Name: q.Name}
 	r, err := m.from.subscribe(ctx, m.sourceConsumer(place))
 	if err != nil {
@@ -52,6 +56,8 @@ func (m *mover) moveByQueue(ctx context.Context, r *consumer, w *writer, all []*
 		switch {
 		case m.returned(from, b):
 			err = errForwarded
+		case isList(from.Name):
+			err = fmt.Errorf("its wildcard matches %s: %w", destinationURI(from), errListQueue)
 		case *from == *w.queue:
 			err = m.moveBatch(ctx, r, w, b)
 		case !slices.ContainsFunc(m.plan.Queues, func(q Queue) bool { return q.Name == from.Name && !q.refused }):
@@ -67,12 +73,18 @@ func (m *mover) moveByQueue(ctx context.Context, r *consumer, w *writer, all []*
 
 // createQueue creates a queue at the new broker. Empty queues are created too, because a virtual
 // topic copies messages only to consumer queues that exist.
-func (m *mover) createQueue(ctx context.Context, state *brokerState, q *Queue) error {
-	place := wire.Destination{Kind: wire.TypeQueue, Name: q.Name}
+func (m *mover) createQueue(ctx context.Context, state *brokerState, name string) (err error) {
+	if isList(name) {
+		for _, member := range members(message.Queue, name) {
+			err = errors.Join(err, m.createQueue(ctx, state, member))
+		}
+		return err
+	}
+	place := wire.Destination{Kind: wire.TypeQueue, Name: name}
 	if state.destinations[place] {
 		return nil
 	}
-	if w := (&writer{conn: m.to, queue: &place}); m.to.isQuorate() && wildcard.IsPattern(q.Name) { // only a consumer creates it
+	if w := (&writer{conn: m.to, queue: &place}); m.to.isQuorate() && wildcard.IsPattern(name) { // only a consumer creates it
 		return errors.Join(w.openTarget(ctx), w.close(ctx))
 	}
 	if err := m.to.Ask(ctx, &wire.DestinationInfo{ConnectionID: m.to.ID(), Destination: &place}); err != nil {

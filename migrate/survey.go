@@ -52,6 +52,14 @@ type Queue struct {
 	refused bool // Plan.Left already lists the queue
 }
 
+// left explains why the counted messages stay.
+func (q *Queue) left() Left {
+	if isList(q.Name) {
+		return Left{"queue://" + q.Name, errListQueue.Message}
+	}
+	return Left{"queue://" + q.Name, fmt.Sprintf("%d messages are unacknowledged by consumers of the old broker, or are paused or delayed there", q.Messages)}
+}
+
 // A Subscription describes a durable subscription.
 type Subscription struct {
 	Client   string `json:"client"`

@@ -1,0 +1,31 @@
+package migrate
+
+import (
+	"strings"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/peer"
+)
+
+// For a STOMP consumer of several queues, ActiveMQ creates one queue that is named after the whole list, such as
+// a,queue://b. It creates no member. Virtual topics deliver to that queue, so the new broker needs the members instead.
+
+// errListQueue refuses the messages of such a queue. They cannot join a member, which may have had its own copies.
+var errListQueue = &peer.Refused{Message: "ActiveMQ keeps these messages for a consumer of the whole list, and Quorate has no queue that is named after a list: " +
+	"subscribe to the same list at ActiveMQ until this queue is empty, or delete the queue there if that consumer is obsolete, and run this again"}
+
+func isList(name string) bool { return strings.Contains(name, ",") }
+
+// members returns the names of one kind in a list, without their schemes. Any other name is its own member.
+func members(kind message.Kind, list string) (names []string) {
+	parts, err := message.Destination{Kind: kind, Name: list}.Split()
+	if err != nil { // ActiveMQ accepts longer lists, and unknown schemes
+		return strings.Split(list, ",")
+	}
+	for _, d := range parts {
+		if d.Kind == kind && d.Name != "" {
+			names = append(names, d.Name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,42 @@
+package migrate
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
+)
+
+func TestMembersOfAListQueueAreCreated(t *testing.T) {
+	const list = "Consumer.A.VirtualTopic.>,topic://t,queue://Consumer.B.VirtualTopic.T"
+	for name, create := range map[string]func(*testBroker) error{
+		"import": func(to *testBroker) error {
+			store := &content.Store{Backlogs: []*content.Backlog{{Target: content.Target{Queue: list}}}}
+			_, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}})
+			return err
+		},
+		"migrate": func(to *testBroker) error {
+			return (&mover{to: to.client("")}).createQueue(testContext(t), &brokerState{}, list)
+		},
+	} {
+		to := start(t, broker.Config{})
+		if err := create(to); err != nil {
+			t.Fatal(name, err)
+		}
+		to.fill(topic("VirtualTopic.T"), 1)
+		for _, member := range []string{"Consumer.A.VirtualTopic.>", "Consumer.B.VirtualTopic.T"} {
+			if got := to.drain(member); len(got) != 1 {
+				t.Errorf("after %s, %s has %q", name, member, got)
+			}
+		}
+	}
+}
+
+func TestListQueueDoesNotCountItsMembers(t *testing.T) {
+	from := start(t, broker.Config{})
+	from.fill(queue("b"), 2)
+	q := Queue{Name: "a,queue://b"}
+	if err := from.client("").countQueue(testContext(t), &q); err != nil || q.Messages != 0 {
+		t.Errorf("%+v, %v", q, err)
+	}
+}
