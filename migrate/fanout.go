@@ -96,7 +96,7 @@ func (m *mover) copyObstacle(ctx context.Context, state *brokerState, d wire.Des
 		return fmt.Sprintf("where the copies cannot be removed because more than %d messages precede them; let the consumers of that queue empty it, then stop them", maxBacklog), nil
 	}
 	all, err := m.targetSubscriptions(ctx)
-	if i := slices.IndexFunc(all, func(s Subscription) bool { return wildcard.Overlap(s.Topic, d.Name) }); i >= 0 {
+	if i := slices.IndexFunc(all, func(s Subscription) bool { return topicsOverlap(s.Topic, d.Name) }); i >= 0 {
 		return fmt.Sprintf("which has the durable subscription %s there; remove the forwarding from its configuration", &all[i]), nil
 	}
 	return "", err

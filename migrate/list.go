@@ -3,6 +3,7 @@ package migrate
 import (
 	"strings"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 )
@@ -12,7 +13,7 @@ import (
 
 // errListQueue refuses the messages of such a queue. They cannot join a member, which may have had its own copies.
 var errListQueue = &peer.Refused{Message: "ActiveMQ keeps these messages for a consumer of the whole list, and Quorate has no queue that is named after a list: " +
-	"subscribe to the same list at ActiveMQ until this queue is empty, or delete the queue there if that consumer is obsolete, and run this again"}
+	"subscribe to the same list at ActiveMQ until this queue is empty, and run this again"}
 
 func isList(name string) bool { return strings.Contains(name, ",") }
 
@@ -28,4 +29,15 @@ func members(kind message.Kind, list string) (names []string) {
 		}
 	}
 	return names
+}
+
+// topicsOverlap is wildcard.Overlap for lists as ActiveMQ reports them, such as a,topic://b.
+func topicsOverlap(a, b string) bool {
+	plain := func(list string) string {
+		if !isList(list) {
+			return list
+		}
+		return strings.Join(members(message.Topic, list), ",")
+	}
+	return wildcard.Overlap(plain(a), plain(b))
 }

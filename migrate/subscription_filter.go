@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/selector"
 )
@@ -26,7 +27,7 @@ func newFilter(s *Subscription) filter {
 // matches reports whether the subscription would receive the message if it were published again.
 func (f filter) matches(d *wire.MessageDispatch) bool {
 	to := cmp.Or(d.Message.Destination, d.Destination)
-	if to == nil || !wildcard.Overlap(f.sub.Topic, to.Name) {
+	if to == nil || !topicsOverlap(f.sub.Topic, to.Name) {
 		return false
 	}
 	return f.selector == nil || f.selector.Match(func(name string) any { return selectorValue(d.Message, name) })
@@ -96,6 +97,32 @@ func (g *merger) checkRecipients(copies []*wire.MessageDispatch, receivers []*st
 	return nil
 }
 
+// checkTopics refuses a message that would miss one of its receivers. Unlike Quorate, ActiveMQ takes a wildcard in the
+// topic of a message literally.
+func (m *mover) checkTopics(d *wire.MessageDispatch, receivers []*stream) error {
+	topics := topicsOf(d)
+	wild := slices.ContainsFunc(topics, wildcard.IsPattern)
+	if !wild && len(topics) == 1 {
+		return nil
+	}
+	for _, s := range receivers {
+		patterns, n := s.sub.topics(), 0
+		for _, topic := range topics {
+			if slices.ContainsFunc(patterns, func(p string) bool { return wildcard.Match(p, topic) }) {
+				n++
+			}
+		}
+		if n == 0 && wild {
+			return &peer.Refused{Message: fmt.Sprintf("message %s was sent to a wildcard, and would miss the subscription %s at the new broker; "+
+				"let its application consume its messages at the old broker, stop the application, and run this again", d.Message.MessageID, s.sub)}
+		}
+		if n > 1 {
+			m.warnOnce("the subscription %s gets a message through several topics, so ActiveMQ 5.15 can skip its earlier messages: consume them before you restart ActiveMQ", s.sub)
+		}
+	}
+	return nil
+}
+
 // groupByTopic returns the sets of subscriptions whose topics overlap, directly or through other
 // subscriptions.
 func groupByTopic(all []Subscription) (sets [][]*Subscription) {
@@ -114,7 +141,7 @@ func groupByTopic(all []Subscription) (sets [][]*Subscription) {
 			continue
 		}
 		for topic := range parent {
-			if wildcard.Overlap(pattern, topic) {
+			if topicsOverlap(pattern, topic) {
 				parent[root(topic)] = root(pattern)
 			}
 		}

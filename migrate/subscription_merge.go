@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -131,15 +131,16 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 				m.opt.warn("%s already has a backlog at the new broker. If it exceeds ActiveMQ's memory cache, ActiveMQ can deliver its first message twice and hold back the last", s.sub)
 			}
 			w.subscribed = w.subscribed || s.exists
-		} else if slices.ContainsFunc(streams, func(s *stream) bool { return wildcard.Overlap(k.Topic, s.sub.Topic) }) {
+		} else if slices.ContainsFunc(streams, func(s *stream) bool { return topicsOverlap(k.Topic, s.sub.Topic) }) {
 			if w.subscribed = true; !k.isBridge() { // the broker path prevents a bridge from forwarding the messages
 				w.otherSubscriptions = append(w.otherSubscriptions, newFilter(k))
 			}
 		}
 	}
 	for _, s := range streams {
-		if !s.exists && !s.removed && strings.Contains(s.sub.Topic, ",") {
-			m.warnOnce("the subscription %s is created for the list %s: its application must use exactly that order at ActiveMQ, which otherwise discards its messages", s.sub, s.sub.Topic)
+		if !s.exists && !s.removed && isList(s.sub.Topic) {
+			return nil, &peer.Refused{Message: fmt.Sprintf("ActiveMQ would discard the messages of the subscription %s if its client spells the list of topics differently: "+
+				"let its application subscribe once at the new broker, stop the application, and run this again", s.sub)}
 		}
 	}
 	return w, nil
@@ -248,6 +249,9 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 			break // the new subscription must not receive the earlier messages of the batch
 		}
 		entry := toAllTopics(copies)
+		if err := m.checkTopics(entry, receivers); err != nil {
+			return err
+		}
 		for _, s := range receivers {
 			if err := s.create(ctx); err != nil {
 				return err

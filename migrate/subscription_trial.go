@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -45,7 +44,7 @@ func (m *mover) checkSelectors(ctx context.Context, w *writer, streams []*stream
 			case needed && !selected:
 				return &peer.Refused{Message: fmt.Sprintf("the selector %q of the subscription %s would reject its pending message %s at the new broker; "+
 					"let its application consume its messages at the old broker, stop the application, and run this again", f.sub.Selector, f.sub, d.Message.MessageID)}
-			case !needed && selected && !m.opt.AllowCopies && wildcard.Overlap(f.sub.Topic, strings.Join(topics, ",")):
+			case !needed && selected && !m.opt.AllowCopies && topicsOverlap(f.sub.Topic, strings.Join(topics, ",")):
 				return fmt.Errorf("%w: the selector %q of the subscription %s would accept message %s there, which is not pending for that subscription; "+
 					"let the applications consume their messages at the old broker, stop them, and run this again", errCopies, f.sub.Selector, f.sub, d.Message.MessageID)
 			}

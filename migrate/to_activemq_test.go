@@ -331,3 +331,26 @@ func TestSpellingOfATopicListIsNoChange(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestRollbackKeepsWhatActiveMQWouldMisdeliver(t *testing.T) {
+	for name, c := range map[string]struct{ subscribed, sent, refusal string }{
+		"message to a wildcard":    {subscribed: "t.a", sent: "t.*", refusal: "would miss"},
+		"list of unknown spelling": {subscribed: "t.a,t.b", sent: "t.b", refusal: "subscribe once"},
+	} {
+		from, _, o := startBrokers(t)
+		o.asActiveMQ = true
+		from.pending("c", "s", c.subscribed)
+		from.send(text(topic(c.sent), "1"))
+		if left := move(t, o).Left; len(left) != 1 || !strings.Contains(left[0].Why, c.refusal) {
+			t.Errorf("%s: Plan.Left = %v", name, left)
+		}
+		from.expectPending("c", "s", c.subscribed, "1")
+	}
+}
+
+// ActiveMQ puts schemes into the list of a STOMP subscriber.
+func TestBystanderWithSchemesInItsList(t *testing.T) {
+	if !newFilter(&Subscription{Topic: "a,topic://b"}).matches(&wire.MessageDispatch{Message: text(topic("b"), "1")}) {
+		t.Error("the second topic does not match")
+	}
+}
