@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/atomicfile"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
@@ -26,8 +27,9 @@ import (
 )
 
 const (
-	arrivingDir = "arriving" // receives a checkpoint of the primary site
-	lockFile    = "LOCK"
+	arrivingDir  = "arriving" // receives a checkpoint of the primary site
+	lockFile     = "LOCK"
+	comparedFile = "COMPARED" // marks a checkpoint in arrivingDir whose history includes this node's data
 
 	pollInterval   = 100 * time.Millisecond // polling interval once the follower has caught up
 	retryInterval  = time.Second            // delay after an error
@@ -150,16 +152,22 @@ func (f *Follower) installPending() error {
 // install closes the store and replaces it with a checkpoint. It cannot be canceled, because a promotion
 // needs a complete store.
 func (f *Follower) install(c *backup.Copy) error {
-	superseded := f.log != nil && f.primary == c.Cluster // only an open log was checked for a divergence
+	disk := f.cfg.FS
+	dir := disk.PathJoin(f.path(arrivingDir), c.Name)
+	if f.log != nil && f.primary == c.Cluster { // only an open log was checked for a divergence, and Replace deletes it first
+		if err := atomicfile.Replace(disk, dir, comparedFile, nil, vfs.DiskWriteCategory("site")); err != nil {
+			return err
+		}
+	}
 	if err := f.closeStore(); err != nil && f.damage() == "" {
 		return err
 	}
-	if f.primary != "" && !superseded {
+	if _, err := disk.Stat(disk.PathJoin(dir, comparedFile)); err != nil && f.primary != "" {
 		if err := f.keepFormer(); err != nil {
 			return fmt.Errorf("keep the former data: %w", err)
 		}
 	}
-	return c.Replace(context.Background(), f.cfg.FS, f.cfg.Dir)
+	return c.Replace(context.Background(), disk, f.cfg.Dir)
 }
 
 // keepFormer moves the data to the subdirectory former-N, because the primary site may
@@ -189,14 +197,18 @@ func (f *Follower) keepFormer() error {
 	return nil
 }
 
-// removePartial removes the files of a checkpoint transfer, which are not needed once the log can
-// be followed.
+// removePartial removes the files of a checkpoint's transfer and installation, which are not needed once
+// the log can be followed.
 func (f *Follower) removePartial() error {
 	if !f.mayHavePartial {
 		return nil
 	}
 	f.mayHavePartial = false
-	return f.cfg.FS.RemoveAll(f.path(arrivingDir))
+	return f.removeCheckpoint()
+}
+
+func (f *Follower) removeCheckpoint() error {
+	return errors.Join(f.cfg.FS.RemoveAll(f.path(arrivingDir)), f.cfg.FS.RemoveAll(f.path(replica.Restoring)))
 }
 
 func (f *Follower) path(name string) string { return f.cfg.FS.PathJoin(f.cfg.Dir, name) }

@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/internal/testkit/faultfs"
 	"github.com/quorate/quorate/internal/testkit/lone"
+	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
@@ -554,6 +555,43 @@ func TestKilledWhileDeletingLog(t *testing.T) {
 	defer f.Close()
 	if succession, err := f.Promote(); err != nil || succession.Position < end {
 		t.Errorf("promoted at entry %d, want %d: %v", succession.Position, end, err)
+	}
+	if _, err := fs.Stat(lone.Dir + "/former-1"); err == nil {
+		t.Error("the rest of the replaced store was kept")
+	}
+}
+
+// An interrupted installation has hard links to all tables of its checkpoint.
+func TestInterruptedInstallationRemoved(t *testing.T) {
+	h := lone.Start(t, vfs.NewMem())
+	for _, promote := range []bool{false, true} {
+		l, fs := linkTo(h), vfs.NewMem()
+		s := follow(t, fs, l)
+		s.expectSameState(h)
+		h.Send(1)
+		l.cut.Store(true)
+		s.cfg.FS = stuckFile{fs, lone.Dir + "/" + storedir.Log}
+		f, err := Open(s.cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(f.Run(t.Context()), f.Close()); !errors.Is(err, syscall.EBUSY) {
+			t.Fatalf("the installation was not interrupted: %v", err)
+		}
+		if f, err = Open(s.cfg); err != nil {
+			t.Fatal(err)
+		}
+		if promote {
+			_, err = f.Promote()
+		} else {
+			_, err = f.step(t.Context(), &s.cfg.Leaders[0])
+		}
+		if err = errors.Join(err, f.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := fs.Stat(f.path(replica.Restoring)); err == nil {
+			t.Errorf("promote=%v: the files of the installation were kept", promote)
+		}
 	}
 }
 

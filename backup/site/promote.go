@@ -65,7 +65,7 @@ func (f *Follower) Promote() (s Succession, err error) {
 		return s, err
 	}
 	// Remove any partial checkpoint before writing, because it may have filled the disk.
-	if err := f.cfg.FS.RemoveAll(f.path(arrivingDir)); err != nil {
+	if err := f.removeCheckpoint(); err != nil {
 		f.cfg.Logger.Warn("Cannot remove a partially transferred checkpoint", "directory", f.path(arrivingDir), "error", err)
 	}
 	if err := f.cfg.FS.RemoveAll(f.path(primaryFile)); err != nil {
