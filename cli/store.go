@@ -54,7 +54,8 @@ difference was found but a store is behind and could not be compared.`,
 			if len(dirs) > 1 {
 				fmt.Fprintf(out, "%s\n", dir)
 			}
-			errs = append(errs, verifyLog(out, dir), verifyIndex(out, dir))
+			first, err := verifyLog(out, dir)
+			errs = append(errs, err, verifyIndex(out, dir, first))
 			errs = append(errs, replica.VerifyFiles(vfs.Default, dir)...)
 		}
 		if err := errors.Join(errs...); err != nil || !*compare {
@@ -65,7 +66,7 @@ difference was found but a store is behind and could not be compared.`,
 	return c
 }
 
-func verifyLog(out io.Writer, dir string) error {
+func verifyLog(out io.Writer, dir string) (first wal.Index, err error) {
 	r, err := replica.VerifyLog(vfs.Default, dir)
 	fmt.Fprintf(out, "log: %d segments, %d bytes, %d entries from %d to %d, term %d, committed %d\n",
 		r.Segments, r.Bytes, r.Entries, r.First, r.Last, r.State.Term, r.State.Commit)
@@ -79,19 +80,26 @@ func verifyLog(out io.Writer, dir string) error {
 		fmt.Fprintf(out, "log: %s is not needed and will be removed\n", name)
 	}
 	if err != nil {
-		return fmt.Errorf("log: %w", err)
+		return 0, fmt.Errorf("log: %w", err)
 	}
 	fmt.Fprintln(out, "log: intact")
-	return nil
+	return r.First, nil
 }
 
-func verifyIndex(out io.Writer, dir string) error {
+// verifyIndex also checks that the index has all entries before logStart.
+func verifyIndex(out io.Writer, dir string, logStart wal.Index) error {
 	index := filepath.Join(dir, storedir.State)
 	if _, err := vfs.Default.Stat(index); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("index: the directory %s is missing", index) // a node creates it before its log
 	}
 	if err := store.Verify(vfs.Default, index, prefixWriter{out, "index: "}); err != nil {
 		return fmt.Errorf("index: %w", err)
+	}
+	switch applied, err := store.AppliedIndex(vfs.Default, index); {
+	case err != nil:
+		return fmt.Errorf("index: %w", err)
+	case logStart > max(applied, 1)+1: // the bootstrap has no log entry
+		return fmt.Errorf("index: it ends at entry %d, but the log starts at entry %d, so the entries between them are lost", applied, logStart)
 	}
 	fmt.Fprintln(out, "index: intact")
 	return nil

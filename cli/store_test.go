@@ -14,7 +14,27 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
 )
+
+// A copy of a running node can have an intact index and an intact log, but lack the entries between them.
+func TestVerifyFindsGap(t *testing.T) {
+	for dropped, want := range map[wal.Index]int{1: 0, 2: 1} {
+		dir := t.TempDir()
+		state, stateErr := store.Open(filepath.Join(dir, "store"), store.Options{})
+		log, logErr := wal.Open(filepath.Join(dir, "log"), wal.Options{})
+		if err := errors.Join(stateErr, logErr); err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(state.Close(), log.Reset(dropped, 1), log.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if out, errs, got := quorate(t, "store", "verify", dir); got != want {
+			t.Errorf("the log starts after entry %d: status %d, want %d\n%s%s", dropped, got, want, out, errs)
+		}
+	}
+}
 
 // A node and a copy of it receive different messages in the same term.
 func TestDivergedStore(t *testing.T) {

@@ -55,16 +55,24 @@ func inspect(disk FS, dir string) *Store {
 		s.Trouble = err.Error()
 	}
 	s.Entry, s.Term = uint64(log.Last), log.Term
+	var applied wal.Index
 	if index := filepath.Join(dir, storedir.State); !store.LacksIndex(disk, index) {
 		if err := store.Verify(disk, index, io.Discard); err != nil {
 			s.IndexDamage, _, _ = strings.Cut(err.Error(), "\n")
 		}
-		// Release 0.3 has no watermark that shows a shortened log. Verify has reported an unreadable index.
-		if s.Damage == "" && log.Last > 0 && !exists(disk, filepath.Join(dir, installFile)) {
-			if applied, err := store.AppliedIndex(disk, index); err == nil && applied > log.Last {
-				s.Damage = fmt.Sprintf("the log ends at entry %d, but the index has entry %d", log.Last, applied)
-			}
+		if applied, err = store.AppliedIndex(disk, index); err != nil {
+			return s // Verify has reported the unreadable index
 		}
+	}
+	switch {
+	case s.Damage != "" || s.Trouble != "" || log.Last == 0:
+	case log.First > max(applied, 1)+1: // the bootstrap has no log entry
+		s.Damage = fmt.Sprintf("the index ends at entry %d, but the log starts at entry %d", applied, log.First)
+		if s.damagedLog = filepath.Join(dir, storedir.Log); applied == 0 {
+			s.Trouble, s.Damage = s.Damage, ""
+		}
+	case applied > log.Last && !exists(disk, filepath.Join(dir, installFile)): // release 0.3 has no watermark that shows a shortened log
+		s.Damage = fmt.Sprintf("the log ends at entry %d, but the index has entry %d", log.Last, applied)
 	}
 	return s
 }

@@ -61,6 +61,8 @@ func TestRecoverComparesIndexes(t *testing.T) {
 		"lost log":                  {stoppedStore{member, 50, 0, false}, 50, false},
 		"lost log and old index":    {stoppedStore{member, 5, 0, false}, 10, false},
 		"lost log and new identity": {stoppedStore{stranger, 50, 0, false}, 50, false},
+		"old index":                 {stoppedStore{member, 5, 50, false}, 10, false},
+		"lost index":                {stoppedStore{member, 0, 50, false}, 10, false},
 		"empty":                     {stoppedStore{stranger, 0, 0, false}, 10, false},
 	} {
 		t.Run(name, func(t *testing.T) {
