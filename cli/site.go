@@ -226,6 +226,9 @@ func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (
 	for _, q := range lost.Messages {
 		fmt.Fprintf(out, "  %d pending messages in %s\n", q.Messages, printable(q.Name))
 	}
+	if cfg.Store.Replicas > 1 {
+		fmt.Fprintf(out, "the other nodes of this site may have later messages: list them there with quorate store salvage DIR --after %d\n", s.Position)
+	}
 	return nil
 }
 

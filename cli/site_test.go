@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,6 +16,7 @@ import (
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/replica/seat"
 )
 
 // The lost+found directory of a mounted disk is not part of the store, and only root may move it. A
@@ -60,5 +64,22 @@ func TestSuccessionNeedsEveryAnswer(t *testing.T) {
 		if (s != nil) != c.found || (err != nil) != c.refused {
 			t.Errorf("%s: got %v, %v", name, s, err)
 		}
+	}
+}
+
+// A slave that lagged has no unreplicated entries, although its master may have confirmed some.
+func TestFollowOnLaggingNode(t *testing.T) {
+	dir, who := t.TempDir(), seat.Identity{Cluster: seat.NewCluster(), ID: 1}
+	if err := errors.Join(who.Save(vfs.Default, dir), os.Mkdir(filepath.Join(dir, "log"), 0o750), os.Mkdir(filepath.Join(dir, "store"), 0o750)); err != nil {
+		t.Fatal(err)
+	}
+	promoted := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"succeeded":{"cluster":"%x","position":7}}`, who.Cluster)
+	}))
+	defer promoted.Close()
+	var out strings.Builder
+	err := printUnreplicated(t.Context(), &out, &config.Config{Store: config.Store{Dir: dir, Replicas: 3, Follow: []string{promoted.URL}}})
+	if err != nil || !strings.Contains(out.String(), "salvage DIR --after 7") {
+		t.Errorf("the output does not refer to the other stores: %q, %v", &out, err)
 	}
 }
