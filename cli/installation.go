@@ -72,12 +72,6 @@ func completeSources(src *config.Sources, h *home.Home, missing error) (*install
 		return in, nil
 	case missing != nil && !hasStore(&bare):
 		return nil, missing
-	case missing != nil: // the missing file may have the users of this store
-		*src = bare
-		return nil, runningNodeError{fmt.Errorf("%w: restore the file, or unset these variables to run without logins", missing)}
-	case h.Config == "" && asActiveMQ() && exists("conf") && !configuredByFlags(src) && hasStore(&bare): // an installation that no variable names
-		*src = bare
-		return nil, runningNodeError{fmt.Errorf("%w in conf: restore the file, or use --openwire to run without logins", home.ErrNoConfiguration)}
 	case h.Config == "":
 		*src = bare
 		return in, useService(src)
@@ -87,19 +81,16 @@ func completeSources(src *config.Sources, h *home.Home, missing error) (*install
 	}
 	full := bare
 	full.File, full.Environ = h.Config, h.Environ
-	if cfg, err := config.Locate(full); err == nil && !inImage(src) && !hasStore(&full) && hasStore(&bare) { // keep a store from an earlier version, which read a file only if it was named
+	if _, err := config.Locate(full); err == nil && !inImage(src) && !hasStore(&full) && hasStore(&bare) { // keep a store from an earlier version, which read a file only if it was named
 		in.unread = h.Config + ": the node continues with its existing store, which was created without a configuration file. To read this file, use --config"
 		*src = bare
-		if cfg.Access != nil { // the store may have been created with this file, before its directory was changed
-			return nil, runningNodeError{fmt.Errorf("%s has logins, but selects the new store %s instead of the existing one: correct its directory, use --config to create that store, or use --openwire to run without the file", h.Config, cfg.Store.Dir)}
-		}
 		return in, nil
 	}
 	*src, in.settings = full, h.Settings
 	return in, nil
 }
 
-// A runningNodeError reports that activemq.xml is missing or does not fit a node that may be running.
+// A runningNodeError reports a missing activemq.xml of a node that is running, usually with a named file.
 // The sources then locate that node, but must not configure one.
 type runningNodeError struct{ error }
 

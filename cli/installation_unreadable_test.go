@@ -95,25 +95,23 @@ func TestNodeOfNamedFileIsFound(t *testing.T) {
 	}
 }
 
-// The default store must not start without its users if activemq.xml disappears or selects another store.
-func TestDefaultStoreKeepsItsLogins(t *testing.T) {
-	t.Chdir(t.TempDir())
-	const moved = `<broker dataDirectory="new"><plugins><simpleAuthenticationPlugin/></plugins></broker>`
-	if err := errors.Join(os.MkdirAll("data/store", 0o700), os.WriteFile("data/store/IDENTITY", nil, 0o600), os.WriteFile("moved.xml", []byte(moved), 0o600)); err != nil {
-		t.Fatal(err)
+func TestStoreKeepsItsLoginsWithoutItsFile(t *testing.T) {
+	data, file := t.TempDir(), filepath.Join(t.TempDir(), "broker.xml")
+	start := []string{"start", "--wait", "2m", "--data", data, "--stomp", "127.0.0.1:0", "--console", "off"}
+	runWith := func(plugins string) {
+		if err := os.WriteFile(file, []byte("<broker>"+plugins+"</broker>"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		must(t, append(start, "--config", file, "--store", filepath.Join(data, "store"))...)
+		must(t, "stop", "--data", data)
 	}
-	for file, missing := range map[string]error{"": home.ErrNoConfiguration, "moved.xml": nil} {
-		var src config.Sources
-		if _, err := completeSources(&src, &home.Home{Config: file}, missing); err == nil || !locatesNode(err) || !hasStore(&src) {
-			t.Errorf("%q: got %v, want a refusal that still locates the store", file, err)
+	runWith(`<plugins><simpleAuthenticationPlugin><users><authenticationUser username="ann" password="a" groups="g"/></users></simpleAuthenticationPlugin></plugins>`)
+	for _, dryRun := range []string{"--dry-run", "--dry-run=false"} {
+		if out, text, code := quorate(t, append(start, dryRun)...); code != 1 || !strings.Contains(out+text, "last ran with the logins") {
+			t.Errorf("start %s: status %d: %s%s", dryRun, code, out, text)
+			quorate(t, "stop", "--data", data)
 		}
 	}
-	defer func(program string) { os.Args[0] = program }(os.Args[0])
-	os.Args[0] = "activemq"
-	if err := os.Mkdir("conf", 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := completeSources(new(config.Sources), new(home.Home), nil); err == nil || !locatesNode(err) {
-		t.Errorf("without variables: got %v", err)
-	}
+	runWith("")
+	must(t, append(start, "--dry-run")...)
 }

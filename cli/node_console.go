@@ -101,10 +101,10 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 		return fmt.Errorf("log: %w", err)
 	}
 	defer closeLog()
-	if err := checkStoreKept(cfg); err != nil {
+	if err := errors.Join(checkStoreKept(cfg), checkLoginsKept(cfg)); err != nil {
 		return err
 	}
-	if err := recordSingleStore(cfg); err != nil { // a node must start on a full disk
+	if err := recordStart(cfg); err != nil { // a node must start on a full disk
 		log.Warn("Cannot record the store directory", "error", err)
 	}
 	configLog := log.With(logline.ComponentKey, "quorate.config")

@@ -97,7 +97,7 @@ func checkStart(ctx context.Context, cfg *config.Config) error {
 	if _, err := node.Messaging(cfg); err != nil {
 		return err
 	}
-	if err := checkStoreKept(cfg); err != nil {
+	if err := errors.Join(checkStoreKept(cfg), checkLoginsKept(cfg)); err != nil {
 		return err
 	}
 	if dir := filepath.Dir(cfg.Log.File); dir != cfg.DataDir { // a start creates the data directory

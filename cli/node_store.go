@@ -14,19 +14,49 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// singleStoreFile is the file in the data directory that has the store directory of a single node.
-const singleStoreFile = "single-store"
+// These files in the data directory have the store directory of the last start.
+const (
+	singleStoreFile  = "single-store"      // if the node ran alone
+	guardedStoreFile = "store-with-logins" // if a configuration file required logins
+)
 
-// recordSingleStore writes singleStoreFile, or removes it if the node is configured for a cluster.
-func recordSingleStore(cfg *config.Config) error {
-	name := filepath.Join(cfg.DataDir, singleStoreFile)
-	if cfg.Store.Replicas > 1 {
-		return os.RemoveAll(name)
+// recordStart writes the files that the next start checks, and removes those that no longer apply.
+func recordStart(cfg *config.Config) error {
+	record := func(file string, applies bool) error {
+		name := filepath.Join(cfg.DataDir, file)
+		if !applies {
+			return os.RemoveAll(name)
+		}
+		if recorded, _ := os.ReadFile(name); string(recorded) == cfg.Store.Dir {
+			return nil
+		}
+		return os.WriteFile(name, []byte(cfg.Store.Dir), 0o640)
 	}
-	if recorded, _ := os.ReadFile(name); string(recorded) == cfg.Store.Dir {
+	err := record(singleStoreFile, cfg.Store.Replicas <= 1)
+	if cfg.File == "" {
+		return err
+	}
+	return errors.Join(err, record(guardedStoreFile, cfg.Access != nil))
+}
+
+// checkLoginsKept returns an error if a store would lose its logins because no configuration file is read. The file may be
+// missing, or a flag or variable may have ended the search for it.
+func checkLoginsKept(cfg *config.Config) error {
+	if cfg.File != "" {
 		return nil
 	}
-	return os.WriteFile(name, []byte(cfg.Store.Dir), 0o640)
+	name := filepath.Join(cfg.DataDir, guardedStoreFile)
+	recorded, err := os.ReadFile(name)
+	if errors.Is(err, fs.ErrNotExist) || !exists(filepath.Join(cfg.Store.Dir, "IDENTITY")) {
+		return nil
+	}
+	// The installation may have moved, so only another store that still exists can be the recorded one.
+	own, _ := os.Stat(cfg.Store.Dir)
+	if other, err := os.Stat(string(recorded)); err == nil && !os.SameFile(own, other) {
+		return nil
+	}
+	return fmt.Errorf("the store in %s last ran with the logins of a configuration file, but no file is read now. "+
+		"Name that file with --config, and check that it selects this store. To run without its logins, delete %s", cfg.Store.Dir, name)
 }
 
 // checkStoreKept returns an error if the node would enter a cluster with a new store, although it has a store in another
