@@ -155,7 +155,20 @@ func TestReplayWithoutAcknowledgements(t *testing.T) { testReplayWithoutAcks(t, 
 
 func TestStalledReplayWithoutAcknowledgements(t *testing.T) {
 	testReplayWithoutAcks(t, replayWindow+time.Second)
-	testReplayWithoutAcks(t, stallLimit+time.Second)
+	testReplayWithoutAcks(t, stallLimit-time.Second)
+}
+
+func TestIdleClientCommitsAfterReconnect(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		p, _ := reconnected(t, "1")
+		p.consume("replies", 1, 10)
+		time.Sleep(stallLimit + time.Second)
+		p.finish(1, wire.Begin)
+		m := p.message("requests", "2")
+		m.TransactionID = p.transaction(1)
+		p.mustSucceed(m)
+		p.finish(1, wire.CommitOnePhase)
+	})
 }
 
 func testReplayWithoutAcks(t *testing.T, stall time.Duration) {

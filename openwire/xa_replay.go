@@ -58,6 +58,7 @@ type xaReplay struct {
 	held          []func()                                // the held responses, oldest first
 
 	// local has the replayed local transactions, each with the consumers that have acknowledged in it since.
+	// The value is nil for a transaction that began after stallLimit, which is usually the first one of an idle client.
 	local map[wire.LocalTransactionID]map[*consumer]bool
 }
 
@@ -117,7 +118,7 @@ func (s *xaReplay) note(d wire.Data) {
 	defer s.mu.Unlock()
 	switch id := t.TransactionID.(type) {
 	case *wire.LocalTransactionID:
-		s.addLocal(id)
+		s.addLocal(id, map[*consumer]bool{})
 	case *wire.XATransactionID:
 		s.anyReplayed = true
 		s.addBegin(id, false)
@@ -129,7 +130,7 @@ func (s *xaReplay) note(d wire.Data) {
 }
 
 // noteStalled is note for a command after replayWindow. A Begin that may belong to a stalled replay is no reuse of a
-// prepared id, but does not make its branch rollback-only. A local transaction counts as replayed after any pause.
+// prepared id, but does not make its branch rollback-only. After stallLimit, a local transaction fails only at a refused send.
 func (s *xaReplay) noteStalled(d wire.Data) {
 	if s.stallEnd.IsZero() {
 		return
@@ -142,7 +143,11 @@ func (s *xaReplay) noteStalled(d wire.Data) {
 		defer s.mu.Unlock()
 		switch id := t.TransactionID.(type) {
 		case *wire.LocalTransactionID:
-			s.addLocal(id)
+			var acked map[*consumer]bool
+			if !time.Now().After(s.stallEnd) {
+				acked = map[*consumer]bool{}
+			}
+			s.addLocal(id, acked)
 		case *wire.XATransactionID:
 			if b, known := s.replayed[*id]; !time.Now().After(s.stallEnd) {
 				s.addBegin(id, b.reported || !known)
@@ -152,12 +157,12 @@ func (s *xaReplay) noteStalled(d wire.Data) {
 }
 
 // addLocal records the Begin of a local transaction. mu is held.
-func (s *xaReplay) addLocal(id *wire.LocalTransactionID) {
+func (s *xaReplay) addLocal(id *wire.LocalTransactionID, acked map[*consumer]bool) {
 	if s.local == nil {
 		s.local = make(map[wire.LocalTransactionID]map[*consumer]bool)
 	}
 	if len(s.local) < maxTracked {
-		s.local[*id] = map[*consumer]bool{}
+		s.local[*id] = acked
 	}
 }
 
@@ -315,6 +320,7 @@ func (s *xaReplay) hasLocal(tx wire.TransactionID) bool {
 
 // takeLocal reports whether a local transaction was replayed, and removes it from the set. acked has the
 // consumers that have acknowledged in it since.
+	// The value is nil for a transaction that began after stallLimit, which is usually the first one of an idle client.
 func (s *xaReplay) takeLocal(id *wire.LocalTransactionID) (acked map[*consumer]bool, replayed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
