@@ -251,8 +251,8 @@ func (w *writer) encodeFrames(s *session, p *outgoingMessage) {
 				w.abandon(s, p)
 			} else {
 				s.partial = p
-				s.schedule()
 			}
+			s.schedule()
 			s.suspendIfClosed()
 			c.mu.Unlock()
 			return
@@ -289,6 +289,7 @@ func (w *writer) skip(s *session, p *outgoingMessage) {
 	k.sending = false
 	k.returning++
 	k.schedule()
+	s.schedule() // other consumers may have waited behind the message
 	first := !k.oversizeLogged
 	k.oversizeLogged = true
 	c.mu.Unlock()

@@ -3,6 +3,7 @@ package amqp
 import (
 	"bytes"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
@@ -60,4 +61,42 @@ func TestWindowClosesDuringEncoding(t *testing.T) {
 	if s.window != 0 {
 		t.Errorf("the closed window has grown to %d frames", s.window)
 	}
+}
+
+// A session continues with its other links after it has skipped a message that had to wait for memory.
+func TestSkipAfterWaitingForMemory(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{Limits: broker.Limits{Budget: budget.New(0)}}, withoutSASL)
+		p := open(t, address, "client")
+		for i, name := range []string{"a", "b", "small"} {
+			m := text(name)
+			if size := map[string]int{"a": maxOutgoingFrame, "b": budget.Free}[name]; size > 0 {
+				header := &wire.Header{TTL: wire.Some[uint32](3_600_000)} // the broker must encode the message again
+				m = wire.AppendMessage(nil, &wire.Message{Header: header, Body: wire.Sequence{{[]any{bytes.Repeat([]byte(name), size)}}}})
+			}
+			p.produce(uint32(10+i), name)
+			p.send(uint32(10+i), m, 32<<10, nil)
+			want[*wire.Disposition](p)
+		}
+		first := receiver(0, wire.Source{Address: wire.Some("a")})
+		for _, f := range []wire.Composite{ // this session's window closes while it holds the memory
+			&wire.Begin{IncomingWindow: 1}, first,
+			&wire.Flow{IncomingWindow: 1, Handle: wire.Some[uint32](0), LinkCredit: wire.Some[uint32](1)},
+		} {
+			p.raw(wire.AppendFrame(nil, 1, f, nil))
+		}
+		want[*wire.Transfer](p)
+		limited := receiver(0, wire.Source{Address: wire.Some("b")})
+		limited.Name, limited.MaxMessageSize = "limited", wire.Some[uint64](1000)
+		p.write(limited)
+		want[*wire.Attach](p)
+		p.credit(0, 0, 1, false)
+		<-time.After(time.Second)
+		p.consume(1, "small", 1)
+		<-time.After(time.Second)
+		p.raw(wire.AppendFrame(nil, 1, &wire.End{}, nil))
+		if _, got := p.transfer(); got != "small" {
+			t.Errorf("got %q", got)
+		}
+	})
 }
