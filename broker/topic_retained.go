@@ -71,6 +71,8 @@ type retainedEntry struct {
 	cleared bool     // the message has no body and clears the retained message
 }
 
+func (e *retainedEntry) expired(now int64) bool { return e.expires != 0 && e.expires <= now }
+
 // count counts a retained message that was added (n is 1) or dropped (n is -1). The names of all its topics
 // stay in memory until it is dropped.
 func (ret *retainedStore) count(e *retainedEntry, n int64) {
@@ -138,6 +140,26 @@ func (ret *retainedStore) load() {
 		}
 	}
 	ret.remove(obsolete)
+	ret.r.wg.Go(ret.expiryLoop)
+}
+
+// retainedExpiryPeriod is the time between two scans for expired retained messages.
+const retainedExpiryPeriod = time.Minute
+
+// expiryLoop removes the expired messages that no subscriber reads, because they count toward the limits.
+func (ret *retainedStore) expiryLoop() {
+	for sleep.For(ret.r.ctx, retainedExpiryPeriod) == nil {
+		var obsolete []store.Pos
+		now := ret.r.now()
+		ret.mu.Lock()
+		for name, e := range ret.topics {
+			if e.expired(now) {
+				obsolete = ret.dropExpired(name, obsolete)
+			}
+		}
+		ret.remove(obsolete)
+		ret.mu.Unlock()
+	}
 }
 
 // The times for which a planned transfer may run while the notes are unreadable. The master then ends its term and
@@ -349,6 +371,18 @@ func (ret *retainedStore) dropIfCleared(name string, obsolete []store.Pos) []sto
 	return ret.outdate(e, name, obsolete)
 }
 
+// dropExpired removes a topic whose retained message has expired from the index. The message stays while it
+// hides an older one, which may be from before the path separator.
+func (ret *retainedStore) dropExpired(name string, obsolete []store.Pos) []store.Pos {
+	if ret.older[name] > 0 || slices.ContainsFunc(ret.spellings[name], func(older string) bool { return ret.topics[older] != nil }) {
+		return obsolete
+	}
+	e := ret.topics[name]
+	delete(ret.topics, name)
+	ret.wildcards.remove(name)
+	return ret.outdate(e, name, obsolete)
+}
+
 // setLatest makes e the latest entry for a name, unless a later one exists. It appends the position
 // of the entry that is no longer needed to obsolete.
 func setLatest(all map[string]*retainedEntry, name string, e *retainedEntry, obsolete []store.Pos) []store.Pos {
@@ -555,12 +589,8 @@ func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error
 	for {
 		ret.mu.Lock()
 		e := ret.topics[topic]
-		if e != nil && e.expires != 0 && e.expires <= ret.r.now() {
-			if ret.older[topic] == 0 {
-				delete(ret.topics, topic)
-				ret.wildcards.remove(topic)
-				ret.remove(ret.outdate(e, topic, nil))
-			}
+		if e != nil && e.expired(ret.r.now()) {
+			ret.remove(ret.dropExpired(topic, nil))
 			e = nil
 		}
 		ret.mu.Unlock()
