@@ -87,9 +87,13 @@ func (b *sessionBatch) prepare(change *session.Change) (refused []error, err err
 	b.repeated = len(change.Targets) > 0 && b.stored(change.Add)
 	for i := range change.Targets {
 		t, stage := &change.Targets[i], b.create
-		if t.From = withSingleTail(c.r.dotted(t.From)); t.Action == session.Leave || t.Action == session.Delete {
+		converted := c.r.dotted(t.From)
+		if t.Action == session.Leave || t.Action == session.Delete {
 			stage = b.delete
+		} else if converted != t.From && converted.Kind == message.Queue {
+			stage = b.createConverted
 		}
+		t.From = withSingleTail(converted)
 		if err := stage(t); endsConnection(err) {
 			return nil, err
 		} else if err != nil {
@@ -215,6 +219,15 @@ func (b *sessionBatch) create(t *session.Target) error {
 		b.effects = append(b.effects, func([]store.Outcome) { c.replaceSubscription(t.Replaces, b.mailbox(t)) })
 	}
 	return nil
+}
+
+// createConverted is create for a queue whose name the path separator has changed. A client id that has become
+// several elements no longer fits the prefix of the virtual topic, so the queue would stay empty.
+func (b *sessionBatch) createConverted(t *session.Target) error {
+	if !slices.ContainsFunc(b.c.r.rules().virtualTopics(), func(v VirtualTopic) bool { return v.feeds(t.From.Name) }) {
+		return errorf(KindInvalidClientID, "subscribe", "destinationPathSeparatorPlugin renames the subscription's queue to %s, which no virtual topic feeds: use a client id without dots or path separators", clip(t.From.Name))
+	}
+	return b.create(t)
 }
 
 // checkStrategy refuses a member of a shared MQTT subscription whose connector maps the filter to another topic, because the

@@ -106,10 +106,12 @@ type edit struct {
 	session.Change
 	refusal error
 	rejoins bool // a stored session returns to a shared subscription
+	resumes bool // a stored session returns to any target
 }
 
-// errCannotRejoin refuses a session whose shared subscription is in use with another strategy. MQTT cannot report the
-// failure of one resumed subscription, so a connected client would miss its messages without notice.
+// errCannotRejoin refuses a session whose shared subscription is in use with another strategy, or whose client id cannot
+// have a queue. MQTT cannot report the failure of one resumed subscription, so a connected client would miss its messages
+// without notice.
 var errCannotRejoin = errors.New("cannot resume the session")
 
 // commitEdits logs all edits that are not refused as one entry.
@@ -130,7 +132,8 @@ func (c *connection) commitEdits(edits []*edit) error {
 			return err
 		}
 		for i, e := range owners {
-			if e.refusal = cmp.Or(e.refusal, refused[i]); e.rejoins && broker.KindOf(e.refusal) == broker.KindInUse {
+			e.refusal = cmp.Or(e.refusal, refused[i])
+			if kind := broker.KindOf(e.refusal); e.rejoins && kind == broker.KindInUse || e.resumes && kind == broker.KindInvalidClientID {
 				return fmt.Errorf("%w: %w", errCannotRejoin, e.refusal)
 			}
 		}
@@ -245,7 +248,7 @@ func (c *connection) continueSession(old *storedSession, next session.Session) e
 			next.Subscriptions[s.filter] = v
 		}
 		if !s.exists && !s.live() {
-			edits = append(edits, &edit{Change: session.Change{Targets: []session.Target{c.targetOf(s, session.Resume)}}, rejoins: s.group != ""})
+			edits = append(edits, &edit{Change: session.Change{Targets: []session.Target{c.targetOf(s, session.Resume)}}, resumes: true, rejoins: s.group != ""})
 		}
 	}
 	notes.Rewrite(old.notes, next.Notes())

@@ -398,3 +398,24 @@ func TestCleanStartEndsAHugeSession(t *testing.T) {
 		}
 	})
 }
+
+// The path separator splits a client id with a dot, so that no virtual topic would feed the client's queue.
+func TestPathSeparatorInAClientID(t *testing.T) {
+	inCluster(t, "virtual topics", broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		older := c.login(c.a, "hall.2", keepSession)
+		older.subscribe(1, "door")
+		older.disconnect()
+		c.virtual = true
+		if ack := want[*wire.Connack](c.begin(c.a, "hall.2", keepSession)); ack.Code != wire.RefusedIdentifier {
+			c.t.Errorf("a session of the default strategy resumes with code %s", ack.Code)
+		}
+		for client, code := range map[string]wire.Code{"hall.1": wire.SubscribeFailed, "hall": 1} {
+			p := c.login(c.a, client, keepSession)
+			for _, filter := range []string{"door", "v1.0/door", "v2.0/#"} {
+				if got := p.subscribe(1, filter)[0]; got != code {
+					c.t.Errorf("%s subscribes to %s: code %s, want %s", client, filter, got, code)
+				}
+			}
+		}
+	})
+}
