@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/queue"
@@ -114,7 +115,7 @@ func (r *master) browse(ctx context.Context, op string, box *mailbox, q Question
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		v.browser.start()
 		if box.machine != nil {
-			v.page.UpTo = placeOf(box.mark())
+			v.page.UpTo = box.place(box.mark())
 		}
 	}})
 	select {
@@ -155,7 +156,7 @@ func (v *browseQuery) add(e *queue.Entry) {
 		v.page.counted++
 		return
 	}
-	s := Seen{Place: placeOf(e.Place), Message: withoutRecordedTopics(m), Count: int(e.Count), Redelivered: e.Redelivered, at: e.Place, bodySize: max(len(m.Body), e.Missing)}
+	s := Seen{Place: v.browser.at.Load().place(e.Place), Message: withoutRecordedTopics(m), Count: int(e.Count), Redelivered: e.Redelivered, at: e.Place, bodySize: max(len(m.Body), e.Missing)}
 	if machine := v.browser.at.Load().machine; machine != nil {
 		if now := machine.Find(e.Place); now != nil {
 			s.Count, s.Redelivered, s.Parked = int(now.Count), now.Redelivered, now.State() == queue.Parked
@@ -209,17 +210,41 @@ func (b *Broker) Count(ctx context.Context, name string, q Question) (n int, pag
 }
 
 // A Place is the position of a message in its queue, in text form. It is stable while the message
-// is pending, and allows a direct lookup in a queue of any length. The empty Place precedes the
-// first message.
+// is pending, but for a non-persistent message only until the master changes. It allows a direct lookup
+// in a queue of any length. The empty Place precedes the first message.
 type Place string
 
 func placeOf(p queue.Place) Place { return Place(fmt.Sprintf("%d-%d-%d", p.Lane, p.Seq, p.Sub)) }
+
+// place is placeOf with a suffix that identifies the numbering. Stored messages are numbered from 1 in each
+// new queue of a name, and non-persistent messages in each new machine.
+func (b *mailbox) place(at queue.Place) Place {
+	p := fmt.Sprintf("%s.%d", placeOf(at), b.id)
+	if at.Sub > 0 {
+		p += fmt.Sprintf("-%d-%d", b.shard.r.cfg.Store.ReignIndex(), b.released.Load())
+	}
+	return Place(p)
+}
+
+// checkPlaces refuses the places of another numbering, which may belong to newer messages now.
+// Those of release 0.3 have no suffix.
+func (s *Selection) checkPlaces(op string, box *mailbox) error {
+	for _, p := range append(slices.Clip(s.Places), s.UpTo) {
+		if at, err := p.parse(op); err != nil {
+			return err
+		} else if p != "" && p != placeOf(at) && p != box.place(at) {
+			return errorf(KindInvalidArgument, op, "nothing was changed, because the position %.100q is out of date: list the messages of %s again", string(p), box.dest)
+		}
+	}
+	return nil
+}
 
 func (p Place) parse(op string) (at queue.Place, err error) {
 	if p == "" {
 		return at, nil
 	}
-	if _, err := fmt.Sscanf(string(p), "%d-%d-%d", &at.Lane, &at.Seq, &at.Sub); err != nil || placeOf(at) != p {
+	position, _, _ := strings.Cut(string(p), ".")
+	if _, err := fmt.Sscanf(position, "%d-%d-%d", &at.Lane, &at.Seq, &at.Sub); err != nil || placeOf(at) != Place(position) {
 		return queue.Place{}, errorf(KindInvalidArgument, op, "%q is not a valid message position: use a value from an earlier response, such as 0-17-0", string(p))
 	}
 	return at, nil
@@ -382,6 +407,9 @@ func (r *master) temporary() (all []Found) {
 func (r *master) checkBulkOp(ctx context.Context, op string, s *Selection, z *bulkOp) error {
 	review := ReviewOf(ctx)
 	if err := review.checkInternal(op, z.box); err != nil && !z.copies {
+		return err
+	}
+	if err := s.checkPlaces(op, z.box); err != nil {
 		return err
 	}
 	if err := r.checkSelector(ctx, op, s, z); err != nil || !review.DryRun || z.to == nil {

@@ -408,3 +408,52 @@ func TestMessageThatABridgeMaySkipStays(t *testing.T) {
 		})
 	}
 }
+
+// A queue can assign a position again. An operator's earlier list must not select the new message.
+func TestStalePositionsSelectNoNewerMessage(t *testing.T) {
+	for name, renumber := range map[string]func(*rig){
+		"failover": (*rig).failover,
+		"deleted":  func(r *rig) { r.must(r.b.Delete(context.Background(), "q")) },
+		"idle": func(r *rig) {
+			r.must(r.b.Purge(context.Background(), "q"))
+			synctest.Wait()
+			s := r.queueBox("q").shard
+			r.must(s.runAndWait(context.Background(), s.releaseIdle))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, nil)
+				send := func(body string) {
+					m := volatileMessage(queueNamed("q"), body)
+					m.Persistent = name == "deleted"
+					r.connect("").send(m, nil)
+				}
+				send("old")
+				page, err := r.b.Browse(t.Context(), "q", Question{})
+				r.must(err)
+				renumber(r)
+				send("new")
+				for _, s := range []Selection{{Places: []Place{page.Messages[0].Place}}, {UpTo: page.UpTo}} {
+					_, errCopy := r.b.Copy(t.Context(), "q", s, queueNamed("other"))
+					_, errRemove := r.b.Remove(t.Context(), "q", s)
+					if KindOf(errCopy) != KindInvalidArgument || KindOf(errRemove) != KindInvalidArgument {
+						t.Errorf("%+v: got %v and %v, want refusals", s, errCopy, errRemove)
+					}
+				}
+				r.wantBodies("q", "new")
+			})
+		})
+	}
+}
+
+func TestStoredPositionsSurviveAFailover(t *testing.T) {
+	r := newRig(t, nil)
+	r.connect("").sends(queueNamed("q"), 1, 3)
+	page, err := r.b.Browse(t.Context(), "q", Question{})
+	r.must(err)
+	r.failover()
+	_, err = r.b.Remove(t.Context(), "q", Selection{Places: []Place{page.Messages[0].Place, "0-2-0"}, UpTo: page.UpTo})
+	r.must(err)
+	r.wantBodies("q", "3")
+}

@@ -50,6 +50,7 @@ type mailbox struct {
 	spared     atomic.Bool  // sharedCleanupLoop skips the subscription once, because its consumer has only just been disconnected
 	discarding atomic.Int32 // number of running calls of discardQueue that stop the dispatch
 	unlogged   atomic.Int64 // see maxUnlogged
+	released   atomic.Int64 // number of idle machines that were released; see place
 
 	policyCache policyCache // see policy
 	prioritized bool        // Policy.Prioritized when the mailbox was created; see PriorityError

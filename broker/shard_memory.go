@@ -76,6 +76,7 @@ func (s *shard) releaseIdle() {
 		if box.machine.Idle() && !box.dirty && len(box.browsers) == 0 && len(box.pulls) == 0 {
 			box.countGroups(0)
 			box.machine = nil
+			box.released.Add(1)
 			delete(s.boxes, box)
 			s.alarms.at(box, 0)
 		} else if box.excessGroupBytes() > 0 {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/quorate/quorate/broker"
@@ -252,7 +253,7 @@ func showMessage(c *call) (any, error) {
 		if err != nil {
 			return 0, err
 		}
-		if len(page.Messages) == 0 || page.Messages[0].Place != place {
+		if len(page.Messages) == 0 || !strings.HasPrefix(string(page.Messages[0].Place)+".", string(place)+".") { // the suffix of a place is optional
 			return 0, fmt.Errorf("%w: the message at position %s is no longer in the queue", model.ErrMissing, place)
 		}
 		out, kept = wholeMessage(c.s, &page.Messages[0])
