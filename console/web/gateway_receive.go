@@ -63,11 +63,49 @@ func (k subscriptionKey) hasTopic() bool {
 	return slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind.IsTopic() })
 }
 
+// hasQueue reports whether the destination is a queue, or a list that contains one.
+func (k subscriptionKey) hasQueue() bool {
+	all, _ := k.to.Split() // as above
+	return slices.ContainsFunc(all, func(d message.Destination) bool { return !d.Kind.IsTopic() })
+}
+
 // A slot is where a subscription's next message waits for a request. A subscription has at most one such
 // message. Each subscription has its own slot, so that the subscriptions of one client id cannot block each other.
 type slot struct {
 	got   chan *broker.Delivery
 	empty chan struct{} // reports that a pull found no message; nil unless a pull is pending, which can outlast its request
+
+	unwatch func() // ends watch, and waits for it
+}
+
+// watch takes the result of a pull that has outlasted its request, until the next request calls unwatch.
+func (s *slot) watch(closed <-chan struct{}) {
+	var watcher sync.WaitGroup
+	stop := make(chan struct{})
+	s.unwatch = sync.OnceFunc(func() {
+		close(stop)
+		watcher.Wait()
+	})
+	watcher.Go(func() {
+		select {
+		case d := <-s.got:
+			s.empty = nil
+			s.putBack(d, broker.Unread)
+		case <-s.empty:
+			s.empty = nil
+		case <-stop:
+		case <-closed:
+		}
+	})
+}
+
+// putBack keeps a topic message for the next request, and returns a queue message for the other consumers.
+func (s *slot) putBack(d *broker.Delivery, how broker.Result) {
+	if d.Sub.Spec().Pull && !d.Destination.Kind.IsTopic() {
+		d.Sub.Settle(d.ID, d.ID, broker.Outcome{Result: how}, nil, nil)
+		return
+	}
+	s.got <- d // the slot is empty, because at most one message is unacknowledged
 }
 
 func slotOf(s *broker.Subscription) *slot { return s.Value().(*slot) }
@@ -152,13 +190,19 @@ func (r *reader) receive(ctx context.Context, subKey subscriptionKey, now time.T
 	sub := r.subs[subKey]
 	if sub == nil {
 		var err error
-		spec := broker.Spec{Destination: subKey.to, Selector: subKey.selector, Pull: subKey.to.Kind == message.Queue, Prefetch: 1, Value: &slot{got: make(chan *broker.Delivery, 1)}}
+		spec := broker.Spec{Destination: subKey.to, Selector: subKey.selector, Pull: subKey.hasQueue(), Prefetch: 1, Value: &slot{got: make(chan *broker.Delivery, 1), unwatch: func() {}}}
 		if sub, err = r.conn.Subscribe(spec); err != nil {
 			return nil, err
 		}
 		r.subs[subKey] = sub
 	}
 	next := slotOf(sub)
+	next.unwatch()
+	defer func() {
+		if next.empty != nil && r.idle != nil { // a reader without a client id ends with its request
+			next.watch(r.closed)
+		}
+	}()
 	select {
 	case <-next.empty:
 		next.empty = nil
@@ -207,7 +251,7 @@ func (r *reader) abandon(subKey subscriptionKey, d *broker.Delivery) {
 	case sub.Spec().Pull && !subKey.hasTopic():
 		r.closeSubscription(subKey)
 	case d != nil:
-		slotOf(sub).got <- d // the slot is empty, because at most one message is unacknowledged
+		slotOf(sub).putBack(d, broker.Returned)
 	}
 }
 
@@ -215,6 +259,7 @@ func (r *reader) abandon(subKey subscriptionKey, d *broker.Delivery) {
 func (r *reader) closeSubscription(subKey subscriptionKey) {
 	if sub := r.subs[subKey]; sub != nil {
 		delete(r.subs, subKey)
+		slotOf(sub).unwatch()
 		sub.Close(nil)
 	}
 }

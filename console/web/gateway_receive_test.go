@@ -276,3 +276,22 @@ func TestListTakesOnlyRequestedQueueMessages(t *testing.T) {
 		want("", "GET", "destination=queue://a", 200, "2")
 	})
 }
+
+func TestListHoldsNoQueueMessageBetweenRequests(t *testing.T) {
+	for _, list := range []string{"destination=queue://a,topic://news", "destination=topic://news,queue://a"} {
+		for method, status := range map[string]int{"ABORT": 200, "GET": 204} {
+			t.Run(method+" "+list, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					st := station.New(t, broker.Config{})
+					want := topicClient(t, st)
+					want("", method, list, status, "")
+					st.Send(t, "a", "1")
+					want("", "GET", "destination=queue://a", 200, "1")
+					want("", method, list, status, "")
+					want("", "POST", "body=2", 200, "")
+					want("", "GET", list, 200, "2")
+				})
+			})
+		}
+	}
+}
