@@ -3,6 +3,7 @@ package jolokia
 import (
 	"encoding/hex"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -186,26 +187,35 @@ func formatJobTime(millis int64) string { return time.UnixMilli(millis).Format(t
 // ActiveMQ's scheduler. A zero time means no bound.
 func (v *view) jobs(from, to time.Time, limit int) (object, error) {
 	table := object{}
+	err := v.eachJob(from, to, limit, func(j *broker.Job) {
+		table = append(table, field{j.ID, object{{"jobId", j.ID}, {"cronEntry", j.Asked.Cron}, {"start", formatJobTime(j.Message.Timestamp)}, {"delay", j.Asked.Delay},
+			{"next", formatJobTime(j.At.Due)}, {"period", j.Asked.Period}, {"repeat", j.Left}, {"destinationName", j.Message.Destination.String()}}})
+	})
+	return table, err
+}
+
+// eachJob calls fn for the scheduled messages that jobs returns.
+func (v *view) eachJob(from, to time.Time, limit int, fn func(*broker.Job)) error {
 	after := store.JobPos{}
 	if !from.IsZero() {
 		after = store.JobPos{Due: from.UnixMilli() - 1, ID: 1<<64 - 1}
 	}
-	for len(table) < limit {
-		page, err := v.b.Jobs(after, min(limit-len(table), 1000))
+	for limit > 0 {
+		page, err := v.b.Jobs(after, min(limit, 1000))
 		if err != nil || len(page) == 0 {
-			return table, err
+			return err
 		}
 		for i := range page {
 			j := &page[i]
 			if !to.IsZero() && j.At.Due > to.UnixMilli() {
-				return table, nil
+				return nil
 			}
-			table = append(table, field{j.ID, object{{"jobId", j.ID}, {"cronEntry", j.Asked.Cron}, {"start", formatJobTime(j.Message.Timestamp)}, {"delay", j.Asked.Delay},
-				{"next", formatJobTime(j.At.Due)}, {"period", j.Asked.Period}, {"repeat", j.Left}, {"destinationName", j.Message.Destination.String()}}})
+			fn(j)
 			after = j.At
 		}
+		limit -= len(page)
 	}
-	return table, nil
+	return nil
 }
 
 const maxJobs = 10_000
@@ -232,17 +242,16 @@ func (v *view) removeJobs(args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	for {
-		page, err := v.jobs(from, to, 1000)
-		if err != nil || len(page) == 0 {
+	var ids []string // listed first, because producers can schedule messages faster than they are removed
+	if err := v.eachJob(from, to, math.MaxInt, func(j *broker.Job) { ids = append(ids, j.ID) }); err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		if err := v.s.RemoveJob(v.ctx, id); err != nil && broker.KindOf(err) != broker.KindNotFound {
 			return nil, err
 		}
-		for _, j := range page {
-			if err := v.s.RemoveJob(v.ctx, j.name); err != nil && broker.KindOf(err) != broker.KindNotFound {
-				return nil, err
-			}
-		}
 	}
+	return nil, nil
 }
 
 var (

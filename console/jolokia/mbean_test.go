@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/jolokia"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/testkit/station"
@@ -292,5 +294,29 @@ func TestPathEndsWithEscapedSlash(t *testing.T) {
 		if _, exists := s.Broker.Destination(message.Destination{Kind: message.Queue, Name: want}); !exists {
 			t.Errorf("%s has not created the queue %s", text, want)
 		}
+	}
+}
+
+// A hookedNode calls a function after each change.
+type hookedNode struct {
+	*station.Station
+	changed func()
+}
+
+func (n hookedNode) Changed(console.Change) { n.changed() }
+
+func TestRemoveAllJobsLeavesLaterJobs(t *testing.T) {
+	s, ask := open(t)
+	schedule := func() {
+		delay := []message.Property{{Name: "AMQ_SCHEDULED_DELAY", Value: time.Hour.Milliseconds()}}
+		if _, err := s.Broker.Post(t.Context(), &message.Message{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Properties: delay}); err != nil {
+			t.Error(err)
+		}
+	}
+	schedule()
+	s.Model.Node = hookedNode{s, sync.OnceFunc(schedule)}
+	status, _ := ask("/exec/" + bean + ",service=JobScheduler,name=JMS/removeAllJobs()")
+	if left := s.Broker.Usage().Jobs; status != 200 || left != 1 {
+		t.Errorf("status %d and %d jobs, want 200 and the later job", status, left)
 	}
 }
