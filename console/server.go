@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/internal/forward"
@@ -66,8 +67,12 @@ func Caller(ctx context.Context) (name, source string) {
 }
 
 // Run serves requests until ctx is done, and then gives running requests one second to finish. It
-// closes the listener.
+// closes the listener. No request is running when Run returns, so each has written its audit record.
 func (s *Server) Run(ctx context.Context, ln net.Listener) error {
+	var conns sync.WaitGroup
+	defer conns.Wait()
+	requests, abort := context.WithCancel(context.Background())
+	defer abort()
 	srv := &http.Server{
 		Handler:           s.wrap(s.Handler()),
 		ReadHeaderTimeout: time.Minute, // a backup runs at a low priority; a ReadTimeout would cancel long requests
@@ -75,11 +80,21 @@ func (s *Server) Run(ctx context.Context, ln net.Listener) error {
 		ConnContext:       withSocket,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
+		BaseContext:       func(net.Listener) context.Context { return requests },
+		ConnState: func(_ net.Conn, state http.ConnState) {
+			switch state {
+			case http.StateNew:
+				conns.Add(1)
+			case http.StateClosed, http.StateHijacked:
+				conns.Done()
+			}
+		},
 	}
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(ln) }()
 	select {
 	case err := <-served:
+		srv.Close()
 		return err
 	case <-ctx.Done():
 	}

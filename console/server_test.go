@@ -71,3 +71,25 @@ func TestLongRequest(t *testing.T) {
 		}
 	})
 }
+
+// The node closes the audit log and the store when Run has returned.
+func TestRunWaitsForCanceledRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clientEnd, serverEnd := net.Pipe()
+		ln := &singleConnListener{conns: make(chan net.Conn, 1)}
+		ln.conns <- serverEnd
+		ctx, stop := context.WithCancel(t.Context())
+		s, audited := New(&fakeNode{}, slog.New(slog.DiscardHandler)), make(chan bool, 1)
+		s.Mount("/api/", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			stop()
+			<-r.Context().Done()
+			time.Sleep(time.Millisecond)
+			audited <- true
+		}))
+		go clientEnd.Write([]byte("POST /api/ HTTP/1.1\r\nHost: node\r\n\r\n"))
+		if err := s.Run(ctx, ln); err != nil || len(audited) == 0 {
+			t.Errorf("Run has returned %v with %d finished requests, want 1", err, len(audited))
+		}
+		<-audited
+	})
+}
