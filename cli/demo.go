@@ -201,7 +201,7 @@ func (d *demo) run(ctx context.Context, n *demoNode) error {
 		args = append(args, "--"+p.flag+"="+p.address(n.number))
 	}
 	cmd := exec.Command(d.bin, args...)
-	cmd.Env = append(demoEnviron(), "QUORATE_SECURITY_TOKEN="+d.token)
+	cmd.Env = append(demoEnviron(n.dir), "QUORATE_SECURITY_TOKEN="+d.token)
 	cmd.Args[0] = "quorate" // under the name activemq, a node reads the installation's configuration
 	cmd.SysProcAttr = platform.Supervised()
 	pipe, err := cmd.StdoutPipe()
@@ -241,11 +241,13 @@ func (d *demo) run(ctx context.Context, n *demoNode) error {
 }
 
 // demoEnviron returns the environment without the settings of a real node. The demo must not open
-// that node's store, or fetch messages over its network connectors.
-func demoEnviron() []string {
-	return slices.DeleteFunc(os.Environ(), func(v string) bool {
+// that node's store, or fetch messages over its network connectors. dir becomes the installation, so that
+// the node does not search for one.
+func demoEnviron(dir string) []string {
+	environ := slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "QUORATE_") || strings.HasPrefix(v, "ACTIVEMQ_")
 	})
+	return append(environ, "ACTIVEMQ_HOME="+dir)
 }
 
 func (n *demoNode) setProcess(cmd *exec.Cmd) {

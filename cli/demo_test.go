@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/config"
 )
 
 // TestDemoSkipsPortInUse occupies the port of one protocol. The demo must print a notice and
@@ -36,5 +38,13 @@ func TestDemoIgnoresSettingsOfARealNode(t *testing.T) {
 	}
 	if err := d.run(t.Context(), &demoNode{number: 1}); out.String() != "node1 | t\n" {
 		t.Errorf("%v: %s", err, &out)
+	}
+}
+
+func TestDemoFindsNoInstallation(t *testing.T) {
+	t.Chdir("..") // has conf/activemq.xml
+	in, err := applyInstallation(&config.Sources{Environ: demoEnviron(t.TempDir()), Flags: map[string]string{"stomp": "127.0.0.1:0"}})
+	if err != nil || in.unread != "" {
+		t.Errorf("got %+v, %v", in, err)
 	}
 }
