@@ -71,8 +71,8 @@ func (f *Follower) compareLast(ctx context.Context, l *Leader) error {
 	return nil
 }
 
-// A checkedSource refuses a checkpoint whose history lacks entries of the follower. The history
-// outlasts the entries themselves.
+// A checkedSource refuses a checkpoint that lacks entries of the follower. The checks of the log do not
+// cover it, because a load balancer can pass each request to another node.
 type checkedSource struct {
 	backup.Source
 	f *Follower
@@ -80,10 +80,27 @@ type checkedSource struct {
 
 func (s checkedSource) Begin(ctx context.Context) (backup.Shot, error) {
 	shot, err := s.Source.Begin(ctx)
-	if err == nil && s.f.log != nil && shot.Cluster == s.f.primary {
-		if common, conflict := replica.Conflicts(s.f.log, shot.History); conflict {
-			err = errors.Join(s.f.diverge(common), s.End(ctx, shot.ID))
-		}
+	if err != nil {
+		return shot, err
 	}
-	return shot, err
+	if err := s.f.checkCheckpoint(&shot); err != nil {
+		return shot, errors.Join(err, s.End(ctx, shot.ID))
+	}
+	return shot, nil
+}
+
+func (f *Follower) checkCheckpoint(shot *backup.Shot) error {
+	switch {
+	case f.primary != "" && !backup.DescendsFrom(shot.Cluster, f.primary):
+		return errOther
+	case f.log == nil || shot.Cluster != f.primary:
+		return nil // install keeps the former data
+	}
+	if common, conflict := replica.Conflicts(f.log, shot.History); conflict { // the history outlasts the entries
+		return f.diverge(common)
+	}
+	if own := f.log.LastIndex(); shot.Position < own {
+		return fmt.Errorf("%w: its checkpoint is at entry %d, but this node has entry %d", backup.ErrBehind, shot.Position, own)
+	}
+	return nil
 }

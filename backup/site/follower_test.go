@@ -604,3 +604,47 @@ func (p partialRemoval) RemoveAll(path string) error {
 	}
 	return errors.Join(syscall.EINTR, p.MkdirAll(path, 0o750))
 }
+
+// A balancer passes the first two requests for the log to one node, and all other requests to another.
+type balancer struct {
+	backup.Source
+	first    backup.Source
+	requests atomic.Int32
+}
+
+func (b *balancer) Log(ctx context.Context, from wal.Index, reader string) (backup.Part, error) {
+	if b.requests.Add(1) <= 2 {
+		return b.first.Log(ctx, from, reader)
+	}
+	return b.Source.Log(ctx, from, reader)
+}
+
+// Behind a load balancer, the checkpoint can come from another node than the one whose log was checked.
+func TestCheckpointOfOtherNode(t *testing.T) {
+	disk := vfs.NewCrashableMem()
+	h := lone.Start(t, disk)
+	h.Send(10)
+	lagging, err := backup.OpenStopped(disk.CrashClone(vfs.CrashCloneCfg{}), lone.Dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lagging.Close()
+	for name, other := range map[string]backup.Source{"lagging": lagging, "unrelated": linkTo(lone.Start(t, vfs.NewMem()))} {
+		h.Send(10)
+		l := linkTo(h)
+		s := follow(t, vfs.NewMem(), l)
+		s.expectSameState(h)
+		end := l.last()
+		h.Send(1)
+		l.cut.Store(true)
+		f, err := Open(s.cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, refusal := f.step(t.Context(), &Leader{Source: &balancer{Source: other, first: l}})
+		succession, err := f.Promote()
+		if err = errors.Join(err, f.Close()); err != nil || refusal == nil || succession.Position != end {
+			t.Errorf("%s: promoted at entry %d, want %d: %v, %v", name, succession.Position, end, refusal, err)
+		}
+	}
+}
