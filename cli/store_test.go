@@ -75,7 +75,10 @@ func TestDivergedStore(t *testing.T) {
 	run(b, func() {
 		expect(0, "3 imported now", append(salvage, "--to", "tcp://"+openwire)...)
 		expect(0, "0 imported now, 3 imported before", append(salvage, "--to", "tcp://"+openwire)...)
-		expect(0, "both\nb1\na1\na2\n", "consumer", "--broker-url", "stomp://"+stomp, "--destination", "/queue/q", "--count", "4", "--print")
+		summary := expect(0, "both\nb1\na1\na2\n", "consumer", "--broker-url", "stomp://"+stomp, "--destination", "/queue/q", "--count", "4", "--print")
+		if !strings.Contains(summary, "4 redelivered") {
+			t.Errorf("the salvaged messages lack the redelivered flag: %s", summary)
+		}
 	})
 
 	if err := os.WriteFile(filepath.Join(storeB, "DIVERGED"), nil, 0o600); err != nil {

@@ -167,7 +167,12 @@ func (r *reader) Read(ref content.Ref) (*wire.Message, error) {
 	case !strings.ContainsAny(q.Subscription.Topic, "*>,"):
 		to = message.Destination{Kind: message.Topic, Name: q.Subscription.Topic}
 	}
-	return openwire.Export(m, to), nil
+	w := openwire.Export(m, to)
+	if p.queue != nil {
+		// The old master may have delivered the message. So may the cluster, if it has the job or the XA transaction too.
+		w.RedeliveryCounter = 1
+	}
+	return w, nil
 }
 
 func (r *reader) load(p place) (header, body []byte, err error) {
