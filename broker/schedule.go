@@ -559,7 +559,9 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 		if r.usage.shouldLog("jobs " + full.key()) {
 			r.cfg.Logger.Warn("Scheduled messages wait: " + full.String())
 		}
-		o.retry = full.changed()
+		if o.retry = full.changed(); full.tooLarge() {
+			o.waits = forLargerDLQ
+		}
 		return errJobWaits
 	}
 	for _, box := range send.boxes[:send.stored] {
@@ -683,6 +685,7 @@ type waitReason uint8
 const (
 	forDestination waitReason = iota
 	forDLQ
+	forLargerDLQ // the dead letter would not even fit into the empty queue
 	forStore
 	forSpill
 )

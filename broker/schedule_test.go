@@ -636,3 +636,25 @@ func TestJobIsOlderThanThePathSeparator(t *testing.T) {
 		})
 	}
 }
+
+func TestOversizedDeadLetterHoldsUpNoJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies.Entries = []Entry{
+				{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueBytes = 100 })},
+				{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueMessages, p.QueueBytes = 1, 5000 })},
+			}
+		})
+		c, fits := r.connect(""), strings.Repeat("y", 200)
+		c.sends(sharedDLQ, 1, 1)
+		c.send(delayed(queueNamed("q"), strings.Repeat("x", 6000), 1), nil)
+		c.send(delayed(queueNamed("q"), fits, 2), nil)
+		advance(time.Second)
+		c.subscribe(Spec{Destination: sharedDLQ})
+		ack(t, c.expect("1")[0], false)
+		c.expect(fits)
+		if n := r.b.Usage().Jobs; n != 1 {
+			t.Errorf("%d jobs remain, want the oversized one", n)
+		}
+	})
+}
