@@ -589,6 +589,7 @@ type heldMessages struct {
 	until   int64 // milliseconds since 1970; 0: no message is held
 
 	rejecter *queue.Consumer // the consumer that last rejected a message of the mailbox
+	resume   *time.Timer     // see pauseOverflow
 }
 
 // hold keeps a message in its queue although the machine has marked it for dead-lettering.
@@ -614,6 +615,27 @@ func (s *shard) hold(box *mailbox, e *queue.Entry, warning string) {
 	if s.r.usage.shouldLog("held " + box.name) {
 		s.r.cfg.Logger.Warn(warning, "destination", box.dest.String())
 	}
+}
+
+// pauseOverflow stops OverflowDropOldest for holdTime, because the dead letter queue has refused a message. The held
+// messages return at the next dispatch. If one never fits there, only a consumer or an operator can unblock the queue.
+func (b *mailbox) pauseOverflow() {
+	h := &b.held
+	if h.until = b.shard.now(); b.intake.overflowPaused.Swap(true) {
+		return
+	}
+	if h.resume != nil {
+		h.resume.Stop()
+	}
+	h.resume = time.AfterFunc(holdTime, func() {
+		b.shard.inbox.post(event{kind: evFunc, box: b, call: func() {
+			if b.intake.overflowPaused.Load() && !b.deleted.Load() {
+				b.intake.stalled.Store(true)
+				b.intake.overflowPaused.Store(false)
+				b.open()
+			}
+		}})
+	})
 }
 
 // releaseHeld makes the held messages of a mailbox deliverable again.

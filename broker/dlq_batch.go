@@ -379,7 +379,7 @@ func (s *shard) keepInMailbox(b *dlqMove, cause string) {
 	}
 	switch b.reason {
 	case ReasonQueueFull:
-		b.box.intake.stalled.Store(true)
+		b.box.pauseOverflow()
 	case ReasonQueueFullDiscarded: // the next attempt needs the bin too; see binsOverflow
 		b.box.startExcess = b.box.startExcess.plus(pendingVolume(b.entry, b.msg))
 	}

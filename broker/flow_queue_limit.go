@@ -89,10 +89,15 @@ type intake struct {
 	purged   atomic.Uint64 // the last purge has taken the stored messages up to this Seq
 	purging  atomic.Int32  // purges that are proposed and not yet applied
 	withheld atomic.Bool   // reserved includes withheld messages, for which a move must not wait: the moves of the deletion follow it
-	stalled  atomic.Bool   // OverflowDropOldest cannot drop a message, because the dead letter queue is full
+	stalled  atomic.Bool   // the excess has outlasted a pause, and OverflowDropOldest tries again
+
+	overflowPaused atomic.Bool // see pauseOverflow
 
 	entering, deleting atomic.Int32 // see entered
 }
+
+// cannotDrop reports whether the mailbox has an excess that its dead letter queue has refused.
+func (in *intake) cannotDrop() bool { return in.overflowPaused.Load() || in.stalled.Load() }
 
 // volume returns the pending messages of the mailbox, stored and non-persistent.
 func (b *mailbox) volume() volume {
@@ -111,7 +116,7 @@ func (b *mailbox) bounded(noDrop bool) bool {
 	case p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() || b.retained != nil:
 		return false
 	case p.Overflow == OverflowDropOldest:
-		return noDrop || b.intake.stalled.Load()
+		return noDrop || b.intake.cannotDrop()
 	case b.durable != nil: // a full subscription blocks its whole topic, so a default entry does not suffice
 		all := &b.shard.r.rules().Policies
 		return all.entry(b.dest) != all.Default
@@ -334,7 +339,7 @@ func (o *queueFull) usage() (string, int64) {
 
 func (o *queueFull) describeUsage(*master) string {
 	text := fmt.Sprintf("%d messages of %d bytes in total are pending, and the queue has %d consumers", o.used.messages, o.used.bytes, o.box.stats.consumers.Load())
-	if o.box.intake.stalled.Load() {
+	if o.box.intake.cannotDrop() {
 		text += "; its dead letter queue is full too"
 	}
 	return text

@@ -764,3 +764,37 @@ func TestDropOldestRefusesAMessageThatItWouldDestroy(t *testing.T) {
 		})
 	}
 }
+
+// Neither an operator nor a consumer that polls is present at the moment when a hold ends.
+func TestRefusedOverflowStaysAvailable(t *testing.T) {
+	q, large := queueNamed("q"), strings.Repeat("x", 6000)
+	for mode, compose := range map[string]func(message.Destination, string) *message.Message{"persistent": persistent, "non-persistent": volatileMessage} {
+		for name, take := range map[string]func(*rig, *client){
+			"remove": func(r *rig, _ *client) {
+				if got, err := r.b.Remove(r.t.Context(), "q", Selection{}); err != nil || got != (Change{Done: 1}) {
+					r.t.Fatalf("got %+v, %v", got, err)
+				}
+			},
+			"poll": func(r *rig, c *client) {
+				r.must(c.subscribe(Spec{Destination: q, Pull: true}).Pull(time.Second, func() {}))
+				ack(r.t, c.expect(large)[0], false)
+			},
+		} {
+			simulate(t, mode+"/"+name, func(t *testing.T) {
+				r := newRig(t, func(c *Config) {
+					c.Policies.Entries = []Entry{
+						{Pattern: "q", Policy: policyWith(func(p *Policy) {
+							p.QueueBytes, p.Overflow, p.DeadLetter.ProcessNonPersistent = 5000, OverflowDropOldest, true
+						})},
+						{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueBytes = 5000 })},
+					}
+				})
+				c := r.connect("")
+				c.send(compose(queueNamed("q,other"), large), nil)
+				advance(holdTime * 3 / 2)
+				take(r, c)
+				c.sends(q, 1, 1)
+			})
+		}
+	}
+}

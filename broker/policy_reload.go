@@ -506,6 +506,11 @@ func (p *Policy) destroysOverflow(d message.Destination) bool {
 // droppable returns the part of an excess that OverflowDropOldest may drop now. The excess of the
 // start stays until the bin is available, and the queue does not grow meanwhile. Only the shard calls it.
 func (b *mailbox) droppable(excess volume) volume {
+	if paused := &b.intake.overflowPaused; paused.Load() && excess != (volume{}) {
+		return volume{}
+	} else if paused.Swap(false) {
+		b.gate.open()
+	}
 	start := &b.startExcess
 	if b.binReady || start.messages <= 0 && start.bytes <= 0 || b.shard.r.cfg.Bin.Keep <= 0 {
 		return excess

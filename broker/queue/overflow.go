@@ -36,9 +36,8 @@ func (m *Machine) TrimThrough(last uint64, n, bytes int) {
 
 func (m *Machine) oversized(e *Entry) bool { return m.limits.Oversized != nil && m.limits.Oversized(e) }
 
-// trimOversized takes the oversized messages of the window out of the excess, and drops those that no consumer holds or can take.
-// A page can load one before its arrival, and a full dead letter queue returns it. If it never fits there, only a
-// consumer can unblock the queue.
+// trimOversized takes the oversized messages of the window out of the excess, and drops those that nobody holds.
+// A page can load one before its arrival, and a full dead letter queue returns it.
 func (m *Machine) trimOversized() {
 	if m.limits.Oversized == nil {
 		return
@@ -51,18 +50,10 @@ func (m *Machine) trimOversized() {
 			continue
 		}
 		if m.excessBytes -= e.Size; e.state.waiting() {
-			if m.excess--; !m.hasTaker(e) {
-				m.dropExcess(e)
-			}
+			m.excess--
+			m.dropExcess(e)
 		}
 	}
-}
-
-// hasTaker reports whether a consumer with credit may select e.
-func (m *Machine) hasTaker(e *Entry) bool {
-	return e.state == Ready && !m.halted && slices.ContainsFunc(m.cs.all, func(c *Consumer) bool {
-		return c.canReceive() && (c.view.match == nil || e.Value == nil || c.view.match(e))
-	})
 }
 
 func (m *Machine) dropExcess(e *Entry) {
@@ -84,7 +75,7 @@ func (m *Machine) trim() {
 		if !m.trimming() {
 			break
 		}
-		if e.state.waiting() && !m.oversized(e) {
+		if e.state.waiting() {
 			drop = append(drop, e)
 			m.excess--
 			m.excessBytes -= e.Size
