@@ -5,23 +5,24 @@ import (
 
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
-// CutOff returns the topics of which the connector would relay fewer messages to durable subscribers if next replaced old,
+// CutOff returns the topics of which the connector would relay fewer messages to durable subscribers if next replaced
 // the running connectors. stored lists the durable subscriptions of this broker.
 //
 // A bridge dead-letters its own backlog after such a change. It cannot tell the backlog of an earlier broker from new
-// messages, so the operator must confirm that this backlog has arrived.
-func (c Connector) CutOff(old, next []Connector, stored []Durable) (topics []string) {
+// messages, so the operator must confirm that this backlog has arrived. That includes a removal, because no later
+// check could tell that a new connector is narrower.
+func (c Connector) CutOff(next []Connector, stored []Durable) (topics []string) {
 	if c.Terms.MessageTTL == 0 || c.Terms.MessageTTL == 1 {
 		return nil
 	}
 	for _, far := range c.Brokers {
 		for _, inward := range []bool{false, true} {
-			heirs := c.successors(far, inward, old, next)
+			heirs := c.successors(far, inward, next)
 			for _, topic := range c.Terms.collected(stored, inward) {
-				// Without a successor, the subscriptions keep collecting.
-				if len(heirs) > 0 && !slices.ContainsFunc(heirs, func(t *Terms) bool { return t.keeps(c.Terms, topic) }) {
+				if !c.Terms.passesOn(topic, heirs) {
 					topics = append(topics, topic)
 				}
 			}
@@ -31,26 +32,32 @@ func (c Connector) CutOff(old, next []Connector, stored []Durable) (topics []str
 	return slices.Compact(topics)
 }
 
-// successors returns the connectors that lead to a broker of c. If its addresses have changed, the name decides, and
-// then any new connector may lead there.
-func (c Connector) successors(far Far, inward bool, old, next []Connector) (heirs []*Terms) {
-	for _, test := range []func(Connector) bool{
-		func(n Connector) bool { return n.leadsTo(far) },
-		func(n Connector) bool { return n.Terms.Name == c.Terms.Name },
-		func(n Connector) bool {
-			return !slices.ContainsFunc(old, func(o Connector) bool { return o.Terms.Name == n.Terms.Name })
-		},
-	} {
-		for _, n := range next {
-			if test(n) && (n.Terms.Duplex || !inward) {
-				heirs = append(heirs, n.Terms)
-			}
-		}
-		if heirs != nil {
-			break
+// successors returns the connectors that lead to a broker of c. If its addresses have changed, the name decides.
+func (c Connector) successors(far Far, inward bool, next []Connector) (heirs []*Terms) {
+	moved := !slices.ContainsFunc(next, func(n Connector) bool { return n.leadsTo(far) })
+	for _, n := range next {
+		readdressed := moved && n.Terms.Name == c.Terms.Name && len(n.Brokers) >= len(c.Brokers)
+		if (n.leadsTo(far) || readdressed) && (n.Terms.Duplex || !inward) {
+			heirs = append(heirs, n.Terms)
 		}
 	}
 	return heirs
+}
+
+// passesOn reports whether the successors of t relay a topic as t does. Unless t keeps the topic, the first of them to
+// connect claims its subscribers, so none may have a lower TTL.
+func (t *Terms) passesOn(topic string, heirs []*Terms) bool {
+	kept, shorter := false, false
+	for _, h := range heirs {
+		if h.keeps(t, topic) {
+			if kept = true; h.Name == t.Name {
+				return true
+			}
+		} else if !h.reachesLike(t) && h.forwardsPartOf(message.Destination{Kind: message.Topic, Name: topic}, false) {
+			shorter = true
+		}
+	}
+	return kept && !shorter
 }
 
 func (c Connector) leadsTo(far Far) bool {
@@ -87,10 +94,20 @@ func (t *Terms) includesAll(topic string) bool {
 
 // keeps reports whether t forwards all the messages of a topic that old has forwarded.
 func (t *Terms) keeps(old *Terms, topic string) bool {
-	return reachesAsFar(t.MessageTTL, old.MessageTTL) && reachesAsFar(t.ConsumerTTL, old.ConsumerTTL) && t.includesAll(topic) &&
+	return t.reachesLike(old) && t.includesAll(topic) && (t.coversOutages(topic) || !old.coversOutages(topic)) &&
 		!slices.ContainsFunc(topicNames(t.Excluded), func(pattern string) bool {
-			return wildcard.Overlap(pattern, topic) && !old.excludes(message.Destination{Kind: message.Topic, Name: wildcard.Intersect(topic, pattern)})
+			return wildcard.Overlap(pattern, topic) && !slices.Contains(topicNames(old.Excluded), pattern) &&
+				!old.excludes(message.Destination{Kind: message.Topic, Name: wildcard.Intersect(topic, pattern)})
 		})
+}
+
+// coversOutages reports whether the connector serves the durable subscribers of a topic with a durable subscription.
+func (t *Terms) coversOutages(topic string) bool {
+	return !t.StaticOnly || (&table{terms: t}).forced(wire.Destination{Kind: wire.TypeTopic, Name: topic})
+}
+
+func (t *Terms) reachesLike(old *Terms) bool {
+	return reachesAsFar(t.MessageTTL, old.MessageTTL) && reachesAsFar(t.ConsumerTTL, old.ConsumerTTL)
 }
 
 func reachesAsFar(ttl, other int) bool { return ttl < 0 || 0 <= other && other <= ttl }

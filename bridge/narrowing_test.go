@@ -18,10 +18,10 @@ func TestCutOff(t *testing.T) {
 	forced := func(t *Terms) { t.Included, t.ForceDurable = topics("f"), topics("f") }
 	check := func(name, want string, old Connector, next ...Connector) {
 		t.Helper()
-		if got := strings.Join(old.CutOff([]Connector{old}, next, stored), " "); got != want {
+		if got := strings.Join(old.CutOff(next, stored), " "); got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
-		if got := old.CutOff([]Connector{old}, []Connector{old}, stored); got != nil {
+		if got := old.CutOff([]Connector{old}, stored); got != nil {
 			t.Errorf("%s: the unchanged connector cuts off %q", name, got)
 		}
 	}
@@ -33,16 +33,26 @@ func TestCutOff(t *testing.T) {
 	check("excluded whole", "t.>", to("a"), to("a", exclude(">")))
 	check("unrelated exclusion", "", to("a"), to("a", exclude("local")))
 	check("smaller exclusion", "", to("a", exclude("t.x.>")), to("a", exclude("t.x.y")))
+	check("repeated tail", "", to("a", include("t.x"), exclude("t.>.>")), to("a"))
 	check("narrower inclusion", "t.>", to("a", include("t.>")), to("a", include("t.*")))
 	check("wider inclusion", "", to("a", include("t.*")), to("a", include("t.>")))
 	check("removed inclusion", "t.b", to("a", include("t.a", "t.b")), to("a", include("t.a")))
 	check("moved inclusion", "", to("a", include("t.a", "t.b")), to("a", include("t.a")), to("a", include("t.b"), renamed))
 	check("inclusion for another broker", "t.b", to("a", include("t.a", "t.b")), to("a", include("t.a")), to("b", include("t.b"), renamed))
 	check("one hop", "", to("a", hops(1)), to("a", hops(1), exclude("t.x")))
-	check("removed", "", to("a"))
+	check("removed", "t.>", to("a"))
 	check("renamed", "t.>", to("a"), to("a", renamed, hops(1)))
 	check("renamed and moved", "t.>", to("a"), to("b", renamed, hops(1)))
+	check("only renamed", "", to("a"), to("a", renamed))
+	check("only moved", "", to("a"), to("b"))
+	check("removed broker", "t.>", Connector{to("a").Terms, append(to("a").Brokers, to("b").Brokers...)}, to("a"))
+	check("shorter than its sibling", "t.>", to("a"), to("a", hops(1)), to("a", renamed))
+	check("shorter sibling", "", to("a"), to("a", renamed, hops(1)), to("a"))
+	static := func(t *Terms) { t.StaticOnly, t.Static = true, topics("t.>") }
+	check("static", "t.>", to("a"), to("a", static))
+	check("static and durable", "", to("a"), to("a", static, func(t *Terms) { t.ForceDurable = t.Static }))
+	check("no longer static", "", to("a", static), to("a"))
 	check("duplex", "other", to("a", duplex), to("a", duplex, exclude("other")))
-	check("no longer duplex", "", to("a", duplex), to("a"))
+	check("no longer duplex", "local other t.>", to("a", duplex), to("a"))
 	check("forceDurable", "f", to("a", duplex, forced), to("a", duplex, forced, hops(1)))
 }

@@ -98,9 +98,9 @@ func BridgeDrops(queues []store.QueueInfo, old, next *config.Config) (lines []st
 			stored = append(stored, bridge.Durable{Name: s.Name, Topic: s.Topic})
 		}
 	}
-	before, after := networkConnectors(old), networkConnectors(next)
-	for _, c := range before {
-		if topics := c.CutOff(before, after, stored); len(topics) > 0 {
+	after := networkConnectors(next)
+	for _, c := range networkConnectors(old) {
+		if topics := c.CutOff(after, stored); len(topics) > 0 {
 			if len(topics) > 10 {
 				topics = append(topics[:10], "and more")
 			}
