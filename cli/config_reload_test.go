@@ -145,4 +145,9 @@ func TestNarrowerBridgeNeedsForce(t *testing.T) {
 	must(t, "config", "reload", "--force", "--data", data)
 	write("3")
 	must(t, "config", "reload", "--data", data)
+	write("2")
+	if err := os.Rename(file, file+".moved"); err != nil {
+		t.Fatal(err)
+	}
+	refused("would drop", append([]string{"restart", "--config", file + ".moved"}, flags[2:]...)...)
 }

@@ -137,7 +137,8 @@ const checkDropsFlag = "check-drops"
 
 func checkDrops(ctx context.Context, cfg, next *config.Config) error {
 	if restartDrops(ctx, cfg, next) {
-		return errors.New("lower limits or narrower bridges would drop pending messages: --force drops them")
+		return errors.New("lower limits or narrower bridges would drop pending messages: --force drops them " +
+			"(a bridge also counts as narrower if the node's previous file cannot be read)")
 	}
 	return nil
 }
@@ -157,6 +158,10 @@ func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
 	}
 	var old broker.Policies
 	launched := launchedConfig(ctx, cfg, diff.File)
+	bridges := launched
+	if err != nil || launched == nil && diff.File != next.File {
+		bridges = withWidestBridges(next)
+	}
 	if launched != nil && err == nil && !drops { // a busy queue can exceed its present limit for a moment, which must not prevent a restart
 		if messaging, err := node.Messaging(launched); err == nil {
 			old = messaging.Policies
@@ -180,7 +185,17 @@ func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
 		}
 		queues = append(queues, q)
 	}
-	return len(broker.StoredDrops(queues, old, messaging.Policies)) > 0 || launched != nil && len(node.BridgeDrops(queues, launched, next)) > 0
+	return len(broker.StoredDrops(queues, old, messaging.Policies)) > 0 || bridges != nil && len(node.BridgeDrops(queues, bridges, next)) > 0
+}
+
+// withWidestBridges stands in for a running configuration whose file can no longer be read.
+func withWidestBridges(next *config.Config) *config.Config {
+	var widest config.Config
+	for _, n := range next.Networks {
+		n.MessageTTL, n.ConsumerTTL, n.StaticOnly, n.Excluded, n.Included = -1, -1, false, nil, nil
+		widest.Networks = append(widest.Networks, n)
+	}
+	return &widest
 }
 
 // launchedConfig loads a file with the placeholders of the running node. It returns nil if that fails.
