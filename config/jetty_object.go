@@ -52,6 +52,7 @@ type jetty struct {
 	byID    map[string]*jettyObject
 	aliases map[string]string
 
+	topLevel []*element            // of the files that apply
 	parents  map[*element]*element // the <beans> around each top-level element
 	skipped  []*element            // the <beans> of inactive profiles that do not apply
 	fallback string                // the inactive profile that applies; see springFiles

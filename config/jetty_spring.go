@@ -29,11 +29,18 @@ func isJettyClass(class string) bool { return strings.Contains(class, ".jetty.")
 
 // each calls f for all elements of a name, at any depth.
 func each(e *element, name string, f func(*element)) {
-	if e.name == name {
-		f(e)
-	}
+	walk(e, func(c *element) {
+		if c.name == name {
+			f(c)
+		}
+	})
+}
+
+// walk calls f for e and its descendants.
+func walk(e *element, f func(*element)) {
+	f(e)
 	for _, c := range e.children {
-		each(c, name, f)
+		walk(c, f)
 	}
 }
 
@@ -52,6 +59,9 @@ func (l *loader) addJettyFile(by, root *element, dir string) {
 func (l *loader) flattenJettyFile(root *element, dir string) (all []*element) {
 	for _, e := range root.children {
 		from := dir
+		if e.name == "beans" && l.active(e.attr("profile")) {
+			l.warnOfNesting(e)
+		}
 		if e.name == "import" {
 			missing := l.target.access.missing
 			inner, path, err := l.importFile(e.attr("resource"), dir)
@@ -109,6 +119,7 @@ func (j *jetty) springFiles() {
 			j.l.reportInactive(e)
 		}
 	}
+	j.topLevel = all
 	j.springBeans(all)
 }
 
@@ -138,9 +149,13 @@ func (l *loader) refuseStrayJettyBean(e *element) {
 	})
 }
 
+func isConsolePort(bean *element) bool {
+	return strings.HasSuffix(bean.attr("class"), ".WebConsolePort")
+}
+
 func restrictsConsoleHost(bean *element) bool {
 	host := beanProperty(bean, "host")
-	return strings.HasSuffix(bean.attr("class"), ".WebConsolePort") && host != "" && host != "0.0.0.0"
+	return isConsolePort(bean) && host != "" && host != "0.0.0.0"
 }
 
 // springBeans reads the top-level elements. A bean replaces one of an earlier <beans> that has the same id.
@@ -192,7 +207,8 @@ func (j *jetty) springBean(e *element) *jettyObject {
 	o := j.newObject(e.attr("class"), beanID(e), e.line)
 	o.started = e.attr("init-method") == "start"
 	for _, a := range e.attrs {
-		if !slices.Contains(lifecycleAttributes, a.name) {
+		mayNotRun := strings.Contains(o.class, ".MethodInvoking") && (a.name == "lazy-init" && a.value == "true" || a.name == "scope" && a.value != "singleton")
+		if mayNotRun || !slices.Contains(lifecycleAttributes, a.name) {
 			o.addCall(a.name, a.line, []jettyValue{{text: a.value}}, false)
 		}
 	}
@@ -228,7 +244,11 @@ func (j *jetty) springValues(e *element) (values []jettyValue) {
 		case "ref":
 			values = append(values, jettyValue{ref: cmp.Or(c.attr("bean"), c.attr("local"), c.attr("parent"))})
 		case "bean":
+			outer := j.byID[beanID(c)]
 			values = append(values, jettyValue{object: j.springBean(c)})
+			if outer != nil { // an inner bean replaces no other bean
+				j.byID[outer.id] = outer
+			}
 		case "list", "set", "array", "map", "entry":
 			values = append(values, j.springValues(c)...)
 		case "null", "description":
@@ -285,6 +305,10 @@ func (j *jetty) applyInvocations() {
 		}
 		method := j.text(o, "targetMethod")
 		for _, target := range j.linked(o, "targetObject") {
+			repeats := func(c *jettyCall) bool { return strings.EqualFold("set"+c.name, method) }
+			if target.simpleClass() != "Server" && slices.ContainsFunc(target.calls, repeats) { // two lists would add up
+				j.refuse(o, fmt.Sprintf("%s replaces an earlier value of %s: set the property once", clip(method), target))
+			}
 			target.addCall(method, o.line, args, true)
 		}
 	}

@@ -103,6 +103,8 @@ func (l *loader) read() error {
 	l.checkDefinitions()
 	l.checkDoubtfulKeys()
 	defer l.checkJavaVariables() // resolve also looks up properties
+	defer l.checkDifferences()
+	defer l.checkBeans()
 	defer l.noteConfDirectory()
 	return l.resolve()
 }
@@ -119,6 +121,7 @@ type loader struct {
 	brokers    int
 	adapters   int // number of elements in <persistenceAdapter>
 
+	topLevel   []*element          // the children of <beans>, with those of imported files
 	beansByID  map[string]*element // top-level beans, which the broker may refer to
 	beansUsed  map[*element]bool
 	references int
@@ -128,8 +131,9 @@ type loader struct {
 	jetty      *jetty      // the console's files; nil if none is imported
 	earlyPorts []jettyFile // the WebConsolePort beans before the first such file
 
-	importedBy   map[*element]*element // maps each imported bean to its <import>
-	importErrors map[*element]error    // why an <import> was not read
+	importedBy    map[*element]*element // maps each imported bean to its <import>
+	importErrors  map[*element]error    // why an <import> was not read
+	unreadImports map[*element]bool     // those of them that may configure the broker
 
 	securityLines map[string]int // by path; see refuseRepeated
 	isDefault     bool           // the current element is a default entry
@@ -137,6 +141,7 @@ type loader struct {
 	encrypted encryption
 
 	keepEmptyData bool // see readSources
+	exact         bool // properties beans have the precedence that Spring gives them; see exactLoader
 
 	stages           int // the <virtualDestinationInterceptor> elements that were read
 	interceptorsLine int // line of <destinationInterceptors>, 0 if there are none
@@ -202,7 +207,7 @@ func (l *loader) preparePlaceholders() {
 		}
 	}
 	l.props = &placeholders{define: l.src.Define, files: map[string]string{}, local: map[string]string{}, system: l.properties, environ: l.env, builtin: builtin, used: map[string]bool{},
-		keepEmptyData: l.keepEmptyData, decrypt: func(v string) (string, error) { return l.decrypt("", v) }}
+		differences: map[string]difference{}, keepEmptyData: l.keepEmptyData, decrypt: func(v string) (string, error) { return l.decrypt("", v) }}
 }
 
 // conf returns the directory of the configuration file. If that directory is "." or "..", conf

@@ -28,7 +28,8 @@ type placeholders struct {
 	environ func(string) (string, bool)
 	builtin map[string]string
 
-	conflicts map[string]string // the values by which a configurer has replaced those that Spring uses
+	singles     []singleConfigurer
+	differences map[string]difference // by property
 
 	unread      string            // a source of properties that Spring requires and the loader cannot read
 	credentials string            // such a source, if it is the file of ActiveMQ's distribution for logins
@@ -95,7 +96,7 @@ func (p *placeholders) find(name string) (string, bool) {
 }
 
 // enterEnvironment applies the rules of Spring's Environment until leave is called. The Environment resolves profiles
-// and file names, and finds a.b as A_B with any configurer.
+// and the names of property files, and finds a.b as A_B with any configurer.
 func (p *placeholders) enterEnvironment() (leave func()) {
 	before := p.inEnvironment
 	p.inEnvironment = true
@@ -192,7 +193,11 @@ func (p *placeholders) one(body string, depth int) (string, error) {
 		}
 		name, def, hasDefault = strings.Cut(whole, ":")
 	}
-	if v, ok := p.lookupOr(strings.TrimSpace(name), def); ok {
+	v, ok := p.lookupOr(strings.TrimSpace(name), def)
+	if ok || hasDefault {
+		p.compare(strings.TrimSpace(name), v, def, hasDefault)
+	}
+	if ok {
 		if old, ok := p.replaceable[strings.TrimSpace(name)]; ok && old == v {
 			p.doubtful = true
 		}

@@ -37,10 +37,13 @@ func (l *loader) checkDoubtfulURI(line int, what, uri string) {
 	}
 }
 
+// placingKeys select the store and the cluster, or expose replication.
+var placingKeys = strings.Fields("broker.data store.directory store.replicas store.peers store.zkAddress store.zkPath store.bind store.plainLinks store.follow")
+
 // checkDoubtfulKeys refuses the values that may select another store or cluster, expose replication or
 // delete subscriptions. It runs after the flags and variables, which replace such values.
 func (l *loader) checkDoubtfulKeys() {
-	names := strings.Fields("broker.data store.directory store.replicas store.peers store.zkAddress store.zkPath store.bind store.plainLinks store.follow")
+	names := slices.Clone(placingKeys)
 	if l.target.cfg.Messaging.IdleDurables > 0 {
 		names = append(names, "messaging.offlineDurableSubscriberTimeout")
 	}
@@ -129,15 +132,6 @@ func (l *loader) checkDefinitions() {
 		return
 	}
 	for _, name := range names {
-		if later, ok := l.props.conflicts[name]; ok {
-			if v, _ := l.props.find(name); v == later {
-				f := Finding{What: "${" + name + "}", Warning: true, Reason: "two placeholder configurers give it different values, and ActiveMQ uses the first: remove one of the values"}
-				if slices.ContainsFunc(l.props.decisive, func(u propertyUse) bool { return u.name == name }) && !portDefinition.MatchString(name+"="+v) {
-					f.Verdict, f.Warning = Refused, false
-				}
-				l.report.add(f)
-			}
-		}
 		v, ok := l.props.files[name]
 		if _, quoted := unquoted(v); ok && (quoted || trailingComment.MatchString(v)) {
 			l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value has quotes or a trailing comment, which become part of the value, as in ActiveMQ"})

@@ -14,7 +14,7 @@ func TestSpringEnvironmentFindsVariables(t *testing.T) {
 	for _, c := range []struct{ variable, beans string }{
 		{"spring_profiles_active=prod", profiles},
 		{"SPRING_PROFILES_DEFAULT=prod", profiles},
-		{"APP_STAGE=prod", `<import resource="${app.stage:dev}.xml"/>`},
+		{"APP_STAGE=dev", `<import resource="${app.stage:prod}.xml"/>`}, // ActiveMQ 5.15 resolves imports itself
 		{"APP_STAGE=prod", `<bean class="PropertyPlaceholderConfigurer"><property name="location" value="${app.stage:dev}.properties"/></bean>` + gate("${open}")},
 		{"APP_OPEN=false", gate("#{environment['app.open'] ?: 'true'}")},
 	} {

@@ -17,6 +17,8 @@ func TestRestrictionsAreNotIgnored(t *testing.T) {
 	for _, inside := range []string{
 		connector(`uri="tcp://localhost:1" autoStart="false"`),
 		connector(`uri="ws://localhost:1?jetty.config=ws.xml"`),
+		connector(`uri="tcp://localhost:1"`) + connector(`uri="tcp://localhost:2"`),
+		network(`name="a"`, "") + network(`name="b"`, ""),
 		network(`destinationFilter="Queue.public.>"`, ""),
 		network(`excludeDestinations="queue://secret"`, ""),
 		network("", `<sslContext><sslContext trustStore="partner.pem"/></sslContext>`),

@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"math"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -27,27 +25,14 @@ func hasOwnProperties(e *element) bool {
 }
 
 // configurers reads all placeholder configurers into one set of properties, in which a later value
-// replaces an earlier one. Spring uses the earlier value, unless the later configurer has a lower
-// order. configurers records these differences for checkDefinitions.
+// replaces an earlier one.
 func (l *loader) configurers(root *element) {
-	p, lowest := l.props, math.MaxInt32
-	p.conflicts = map[string]string{}
 	for _, e := range root.children {
-		if !isConfigurer(e) {
-			continue
-		}
-		before := p.configured()
-		l.configurer(e)
-		if order, err := strconv.Atoi(e.attr("order") + beanProperty(e, "order")); err == nil && order < lowest {
-			lowest = order
-			continue
-		}
-		for name, value := range p.configured() {
-			if earlier, ok := before[name]; ok && earlier != value {
-				p.conflicts[name] = value
-			}
+		if isConfigurer(e) {
+			l.configurer(e)
 		}
 	}
+	l.props.singles = l.singleConfigurers(root.children)
 }
 
 // configured returns the properties of the configurers.
@@ -103,6 +88,12 @@ func allowsMissingFiles(bean *element) bool {
 func (l *loader) configurerParts(e *element) {
 	value := e.attr("value")
 	switch {
+	case l.exact && isPropertiesBean(e):
+		l.propertiesInto(e, l.props.local)
+		return
+	case l.exact && e.attr("name") == "properties" && len(e.children) == 1 && e.children[0].name == "value":
+		parseProperties(e.children[0].text, l.props.local)
+		return
 	case e.name == "property" && value != "" && strings.HasPrefix(e.attr("name"), "location"):
 		l.locations(e, value)
 	case e.name == "property" && strings.HasPrefix(e.attr("name"), "properties") || e.name == "ref":
@@ -156,10 +147,19 @@ func (l *loader) propertiesInto(bean *element, all map[string]string) {
 	files, local, optional := p.files, p.local, p.optional
 	p.files, p.local, p.optional = all, all, allowsMissingFiles(bean)
 	defer func() { p.files, p.local, p.optional = files, local, optional }()
+	if l.exact {
+		p.files, p.local = map[string]string{}, map[string]string{}
+	}
 	l.locations(bean, bean.attr("location"))
 	for _, c := range bean.children {
 		l.configurerParts(c)
 	}
+	own := placeholders{files: p.files, local: p.local, localFirst: overridesLocally(bean)}
+	maps.Copy(all, own.configured())
+}
+
+func isPropertiesBean(e *element) bool {
+	return e.name == "properties" || strings.HasSuffix(e.attr("class"), "PropertiesFactoryBean")
 }
 
 // locations reads a list of property files. Later files override earlier ones.

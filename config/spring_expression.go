@@ -22,6 +22,8 @@ type expression struct {
 	depth     int
 	numbers   []*string // the values that are integer literals
 	undefined string    // the last name that had no value
+
+	hasFallback bool // the expression may have a value although a property is not defined
 }
 
 // expand replaces ${…} in text, and then #{…} in the result, as Spring does. An unsupported
@@ -39,7 +41,8 @@ func (l *loader) expand(text string) (string, error) {
 		if !found {
 			return out.String(), nil
 		}
-		x := expression{l: l, rest: inside}
+		body, _, _ := strings.Cut(inside, "}")
+		x := expression{l: l, rest: inside, hasFallback: strings.ContainsAny(body, "?,=")}
 		value, err := x.choice()
 		switch {
 		case err != nil || !x.take("}"):
@@ -141,9 +144,9 @@ func (x *expression) operand() (*string, error) {
 		return x.member(x.l.env)
 	case "environment":
 		defer x.l.props.enterEnvironment()()
-		return x.member(x.l.props.lookup)
+		return x.member(x.systemProperty)
 	case "systemProperties":
-		return x.member(x.l.props.lookup)
+		return x.member(x.systemProperty)
 	case "T":
 		return x.javaCall()
 	default:
@@ -154,12 +157,31 @@ func (x *expression) operand() (*string, error) {
 		if all := x.l.propertiesOf(strings.TrimPrefix(name, "@")); all != nil {
 			return x.member(func(key string) (string, bool) {
 				v, ok := all[key]
+				if bean := x.l.beansByID[strings.TrimPrefix(name, "@")]; x.l.exactProperties(bean)[key] != v || !x.l.exactLoader().hasKnownSyntax(bean, "") {
+					x.l.props.differs(key, v, "in ActiveMQ, the bean "+clip(name)+" may give it another value: define it in one place only, or write the value itself")
+				}
 				x.l.props.doubtful = x.l.props.doubtful || !ok
 				return v, ok
 			})
 		}
 		return nil, errExpression
 	}
+}
+
+// systemProperty looks a property up in all sources. In Spring, an expression does not see those of the configurers,
+// and only the Environment has variables.
+func (x *expression) systemProperty(name string) (string, bool) {
+	p := x.l.props
+	ours, ok := p.lookup(name)
+	java := *p
+	java.files, java.local = nil, nil
+	if !p.inEnvironment && p.builtin[name] == "" {
+		java.environ = noVariables
+	}
+	if theirs, found := java.find(name); theirs != ours && (found || x.hasFallback) {
+		p.differs(name, ours, "in ActiveMQ, this expression does not see the source of the value: write a placeholder, or remove the property")
+	}
+	return ours, ok
 }
 
 // javaCall evaluates a call of a supported static Java method.
@@ -173,7 +195,7 @@ func (x *expression) javaCall() (*string, error) {
 	case strings.HasPrefix(x.rest, ".getenv("):
 		return x.member(x.l.env)
 	}
-	return x.member(x.l.props.lookup)
+	return x.member(x.systemProperty)
 }
 
 // member parses a property access and looks up its value: ['x'], .x, or .getProperty('x',
@@ -238,7 +260,7 @@ func (x *expression) word() string {
 // propertiesOf returns the properties of a properties bean, or nil if id is not such a bean.
 func (l *loader) propertiesOf(id string) map[string]string {
 	bean := l.beansByID[id]
-	if bean == nil || bean.name != "properties" && !strings.HasSuffix(bean.attr("class"), "PropertiesFactoryBean") {
+	if bean == nil || !isPropertiesBean(bean) {
 		return nil
 	}
 	all := l.beanProperties[bean]

@@ -24,8 +24,9 @@ const maxImports = 100
 // as Spring does.
 func (l *loader) imports(root *element, dir string) {
 	if l.importedBy == nil {
-		l.importedBy, l.importErrors = map[*element]*element{}, map[*element]error{}
+		l.importedBy, l.importErrors, l.unreadImports = map[*element]*element{}, map[*element]error{}, map[*element]bool{}
 	}
+	inheritAutowiring(root)
 	var all []*element
 	for _, e := range root.children {
 		all = append(all, e)
@@ -41,6 +42,7 @@ func (l *loader) imports(root *element, dir string) {
 			all = append(all, l.imported(e, dir)...)
 		case "beans":
 			if l.active(e.attr("profile")) {
+				l.warnOfNesting(e)
 				l.imports(e, dir)
 				all = append(all[:len(all)-1], e.children...)
 			}
@@ -57,6 +59,7 @@ func (l *loader) imported(e *element, dir string) []*element {
 		l.importErrors[e] = err
 		if !namesJetty(e) && !errors.Is(err, errUnrelated) {
 			l.props.unread = clip(e.attr("resource")) // the file may have a configurer
+			l.unreadImports[e] = true
 		}
 		return nil
 	}
@@ -112,9 +115,8 @@ func matchesOnlyUnrelated(pattern string) bool {
 	})
 }
 
-// importData reads an imported file.
+// importData reads an imported file. ActiveMQ resolves its name without Spring's Environment.
 func (l *loader) importData(resource, dir string) (path string, data []byte, err error) {
-	defer l.props.enterEnvironment()()
 	if path, err = l.props.expand(strings.TrimSpace(resource)); err != nil {
 		return "", nil, err
 	}
@@ -213,11 +215,22 @@ func (l *loader) active(profile string) bool {
 		chosen = variable
 	}
 	fallback, _ := l.props.lookup("spring.profiles.default")
+	if strings.ContainsAny(profile, "&|()") || strings.Contains(cmp.Or(chosen, fallback), "${") {
+		what := fmt.Sprintf("profile %q", clip(profile))
+		if !slices.ContainsFunc(l.report.Findings, func(f Finding) bool { return f.What == what }) {
+			l.report.add(Finding{What: what, Verdict: Refused, Reason: "expressions and placeholders are not supported in profiles or in their selection: list the names"})
+		}
+	}
 	active := springNames(cmp.Or(chosen, fallback, "default"))
 	return slices.ContainsFunc(names, func(n string) bool {
 		bare, not := strings.CutPrefix(n, "!")
 		return slices.Contains(active, bare) != not
 	})
+}
+
+// warnOfNesting reports an active nested <beans>. Spring reads such an element, but ActiveMQ's XBean reader skips it.
+func (l *loader) warnOfNesting(e *element) {
+	l.report.add(Finding{Line: e.line, What: "<beans>", Warning: true, Reason: "its beans apply, although a standalone ActiveMQ skips nested <beans>: check them"})
 }
 
 func (l *loader) reportInactive(e *element) {

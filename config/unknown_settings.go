@@ -55,10 +55,11 @@ func needsAttribute(path, name string) bool {
 // restricts matches the settings outside the strict parts that restrict access.
 var restricts = regexp.MustCompile(`(?i)ClientAuth|allowedOrigins|auto\.protocols|transport\.enabled|populateJMSXUserID|rejectDurableConsumers|autoStart|securityToken|zkPassword|zkSecure`)
 
-// refuseRepeated refuses the second occurrence of a part of a login or authorization plugin.
+// refuseRepeated refuses the second occurrence of a list of connectors, or of a part of a login or authorization plugin.
 // ActiveMQ uses only one occurrence, so their sum would grant more access.
 func (l *loader) refuseRepeated(e *element, path string) {
-	if !isSecurityPath(strings.TrimSuffix(path, "/"+e.name)) || path == pathUser || path == pathPermission && !l.isDefault {
+	connectors := (path == pathConnectors || path == pathNetworks) && len(e.children) > 0
+	if !connectors && !isSecurityPath(strings.TrimSuffix(path, "/"+e.name)) || path == pathUser || path == pathPermission && !l.isDefault {
 		return
 	}
 	if line, seen := l.securityLines[path]; seen {

@@ -13,7 +13,7 @@ import (
 // the broker that uses them.
 func (l *loader) beans(root *element) {
 	l.encryptors(root)
-	l.beansByID = map[string]*element{}
+	l.topLevel, l.beansByID = root.children, map[string]*element{}
 	for _, e := range root.children {
 		if id := e.attr("id"); id != "" {
 			l.beansByID[id] = e
@@ -48,8 +48,8 @@ func (l *loader) broker(e *element, path string) {
 
 // besideBroker gives the verdict on a top-level element that the broker does not use.
 func (l *loader) besideBroker(e *element) {
-	if l.overridesBroker(e) {
-		l.finding(e, Refused, "this bean overrides values of the broker and is not supported: set the values directly")
+	if strings.HasSuffix(e.name, "property-override") || strings.HasSuffix(e.attr("class"), "PropertyOverrideConfigurer") {
+		l.finding(e, Refused, overridesBroker)
 		return
 	}
 	if l.importedBy[e] != nil && l.importErrors[e] == nil { // the finding of its <import> covers it
@@ -83,15 +83,7 @@ func (l *loader) besideBroker(e *element) {
 	}
 }
 
-// overridesBroker reports whether a top-level element may change the broker or a bean that it uses.
-func (l *loader) overridesBroker(e *element) bool {
-	class := e.attr("class")
-	if !strings.Contains(class, ".MethodInvoking") {
-		return e.name == "property-override" || strings.HasSuffix(class, "PropertyOverrideConfigurer")
-	}
-	target, method := l.beansByID[beanProperty(e, "targetObject")], beanProperty(e, "targetMethod")
-	return target != nil && (target.name == pathBroker || l.beansUsed[target]) && (strings.HasPrefix(method, "set") || strings.HasPrefix(method, "add"))
-}
+const overridesBroker = "this bean overrides values of the broker and is not supported: set the values directly"
 
 // beanProperty returns the text of a bean's property, or the id that the property refers to.
 func beanProperty(bean *element, name string) (text string) {
@@ -155,7 +147,8 @@ func (l *loader) childrenOf(e *element, path string) {
 		}
 		if converted := byClass(c, path); converted != c {
 			for _, a := range c.attrs {
-				if a.name == "parent" || a.name != "class" && a.name != "name" && !slices.Contains([]string{"no", "default"}, a.value) && matters(below(path, converted.name), a.name) {
+				important := path == pathAdapters && !slices.Contains(annotations, a.name) || matters(below(path, converted.name), a.name)
+				if a.name == "parent" || important && a.name != "class" && a.name != "name" && !slices.Contains([]string{"no", "default"}, a.value) {
 					l.finding(c, Refused, "the attribute "+clip(a.name)+" is not supported: remove it, and write each setting as a <property> of this bean")
 				}
 			}
@@ -360,6 +353,8 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = "unknown element in <" + within + ">; it may affect authentication or permissions" + hint
 	case e.name != "description" && slices.Contains(networkLists, parent), parent == pathNetwork && slices.Contains(networkLists, parent+"/"+n):
 		f.Reason = "unknown element in <" + within + ">; " + selectsForwarded + hint
+	case byXML[parent+"@"+e.name] != nil && slices.Contains(placingKeys, byXML[parent+"@"+e.name].Name):
+		f.Reason = "it selects the store or the cluster, and must be an attribute of <" + within + ">. If this node already has a store, remove the element to keep that store"
 	case misplaced(e.name) == "" && needsAttribute(parent, e.name):
 		f.Reason = "it may restrict access or prevent the loss of messages, and must be an attribute of <" + within + ">"
 	case parent != "beans" && e.name == "property":

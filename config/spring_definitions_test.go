@@ -1,0 +1,90 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+// Each refused construct makes ActiveMQ require a login or select a directory that the loader would not.
+func TestSpringConstructsFailClosed(t *testing.T) {
+	gate := func(open string) string {
+		return `<simpleAuthenticationPlugin id="gate" anonymousAccessAllowed="` + open + `"/>`
+	}
+	spring := func(class string) func(attrs, inside string) string {
+		return func(attrs, inside string) string {
+			return `<bean class="org.springframework.beans.factory.config.` + class + `" ` + attrs + `>` + inside + `</bean>`
+		}
+	}
+	placer, invoke := spring("PropertyPlaceholderConfigurer"), spring("MethodInvokingFactoryBean")
+	property := func(name, inside string) string { return `<property name="` + name + `">` + inside + `</property>` }
+	const (
+		plugin    = `<bean class="org.apache.activemq.security.SimpleAuthenticationPlugin" `
+		closeGate = ` p:targetMethod="setAnonymousAccessAllowed" p:arguments="false"`
+		layered   = `<properties id="l" location="closed.properties"><prop key="open">true</prop></properties>`
+		twice     = "also defined"
+		differs   = "another value"
+	)
+	open, byDefault := gate("true"), gate("${open:true}")
+	console := jettyBean("c", "util.security.Constraint", "roles", "user,admin") + jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/")
+	const onlyAdmins = `p:targetObject-ref="c" p:targetMethod="setRoles" p:arguments="admin"`
+	for name, c := range map[string]struct{ beans, imported, refusal string }{
+		"name":                 {open, plugin + `name="gate"/>`, twice},
+		"second name":          {open, plugin + `id="x" name="y,gate"/>`, twice},
+		"earlier alias":        {`<alias name="x" alias="${n:gate}"/>` + open, plugin + `id="x"/>`, twice},
+		"replaced broker":      {open, `<bean id="broker" class="org.apache.activemq.broker.BrokerService"/>`, twice},
+		"alias for Jetty":      {open + `<alias name="strict" alias="c"/>`, console, twice},
+		"name in Jetty":        {open, console + `<bean id="x" name="c" class="org.eclipse.jetty.util.security.Constraint"/>`, twice},
+		"unread import":        {open + `<import resource="jar:file:a.jar!/b.xml"/>`, "", "may replace"},
+		"profile expression":   {open + `<beans profile="!(dev)"/>`, "", "list the names"},
+		"inner element":        {open, `<list>` + gate("false") + `</list>`, twice},
+		"null value":           {gate("${open}"), placer(`p:location="open.properties" p:nullValue="true"`, ""), differs},
+		"variable as property": {gate("#{systemProperties['YES'] ?: 'false'}"), "", "does not see"},
+		"autowired store":      {open, `<beans default-autowire="byName"><bean id="store" class="org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter"/></beans>`, "autowire"},
+		"same id":              {open, gate("false"), ""},
+		"unused names":         {open + `<alias name="gate" alias="other"/><bean id="x"/>`, `<bean name="x"/>`, ""},
+		"call by expression":   {open + invoke(`p:targetObject="#{gate}"`+closeGate, ""), "", "overrides"},
+		"call by alias":        {open + `<alias name="gate" alias="x"/>`, `<list>` + invoke(`p:targetObject-ref="x"`+closeGate, "") + `</list>`, "overrides"},
+		"call by path":         {open, invoke(closeGate, property("targetObject", `<property-path path="broker.plugins[0]"/>`)), "overrides"},
+		"call in expression":   {open, `<list><value>#{gate.setAnonymousAccessAllowed(false)}</value></list>`, "overrides"},
+		"call on Jetty":        {open + invoke(onlyAdmins, ""), console, "overrides"},
+		"second Jetty list":    {open, console + invoke(onlyAdmins, ""), "once"},
+		"lazy Jetty call":      {open, console + invoke(`lazy-init="true" p:targetObject-ref="c" p:targetMethod="setAuthenticate" p:arguments="false"`, ""), "lazy-init"},
+		"system property":      {open + invoke(`p:staticMethod="java.lang.System.setProperty" p:arguments="jolokia.conf,file:strict.xml"`, ""), console, "ACTIVEMQ_OPTS"},
+		"harmless calls":       {open + invoke(`p:targetObject-ref="broker" p:targetMethod="start"`, ""), invoke(`depends-on="broker" p:targetObject="#{@systemProperties}" p:targetMethod="putAll" p:arguments-ref="l"`, "") + layered, ""},
+		"second configurer":    {gate("${open:false}") + placer("", ""), placer(`p:location="open.properties"`, ""), differs},
+		"without a default":    {gate("${open}") + placer("", ""), placer(`p:location="open.properties"`, ""), ""},
+		"replaced configurer":  {gate("${open:false}") + placer(`id="c" p:location="open.properties"`, ""), placer(`id="c"`, ""), differs},
+		"inherited class":      {byDefault + placer(`id="c" abstract="true"`, ""), `<bean parent="c" p:location="closed.properties"/>`, differs},
+		"referenced files":     {byDefault + placer(`p:locations-ref="l"`, ""), `<list id="l"><value>closed.properties</value></list>`, differs},
+		"inner properties":     {byDefault, placer("", property("properties", `<properties location="closed.properties"/>`)), differs},
+		"inner factory":        {byDefault, placer("", property("properties", spring("PropertiesFactoryBean")(`p:location="closed.properties"`, ""))), ""},
+		"file over inline":     {byDefault + placer(`p:properties-ref="l"`, ""), layered, differs},
+		"in an expression":     {gate("#{l.open}"), layered, differs},
+		"no variables":         {gate("${YES:false}"), `<property-placeholder system-properties-mode="NEVER"/>`, differs},
+		"unneeded configurer":  {gate("${YES}"), placer(`parent="other"`, ""), ""},
+		"not a Java property":  {gate("#{systemProperties['open'] ?: 'false'}"), placer(`p:location="open.properties"`, ""), "does not see"},
+		"directory as bean":    {open, `<bean id="store" class="org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter">` + property("directory", `<bean class="java.io.File"/>`) + `</bean>`, "selects the store"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const beans = `<beans xmlns:p="` + shortProperties + `">`
+			write(t, map[string]string{
+				"a.xml": beans + `<broker id="broker" plugins="#gate" persistenceAdapter="#store"/><kahaDB id="store" directory="${activemq.data}/db"/>` + c.beans + `<import resource="b.xml"/></beans>`,
+				"b.xml": beans + c.imported + `</beans>`, "closed.properties": "open=false", "open.properties": "open=true",
+			})
+			_, _, err := Load(Sources{File: "a.xml", Environ: []string{"YES=true"}})
+			if (err != nil) != (c.refusal != "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+				t.Errorf("got %v, want the refusal %q", err, c.refusal)
+			}
+		})
+	}
+}
+
+func TestInnerJettyBeanReplacesNothing(t *testing.T) {
+	login := func(on string) string {
+		return jettyBean("c", "util.security.Constraint", "roles", "admin", "authenticate", on)
+	}
+	cfg, _, err := loadConsole(t, login("true")+jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/")+`<list>`+login("false")+`</list>`, nil)
+	if err != nil || cfg.Console.Policy.Require("GET", "/admin/").Open {
+		t.Errorf("the console needs no login: %v", err)
+	}
+}
