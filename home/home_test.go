@@ -41,6 +41,7 @@ func TestFind(t *testing.T) {
 		"machine/activemq": "ACTIVEMQ_HOME=ROOT/other", "machine/activemq-instance-b": "ACTIVEMQ_BASE=ROOT/b\nACTIVEMQ_CONF=$ACTIVEMQ_BASE/conf\nACTIVEMQ_DATA=$ACTIVEMQ_BASE/data",
 		"b/conf/activemq.xml": "", "mq/bin/activemq-instance-b": "-> activemq",
 		"dangling/conf/activemq.xml": "-> gone", "unmounted/conf": "-> gone", "mounted/conf/activemq.xml/x": "", "usr/conf": "",
+		"moved/bin/activemq": "", "moved/bin/env": "ACTIVEMQ_CONF=ROOT/etc/xml",
 		"user/.activemqrc": "export EXTRA='two words'",
 	}
 	root := tree(t, files)
@@ -64,6 +65,7 @@ func TestFind(t *testing.T) {
 		{name: "ACTIVEMQ_DATA", program: "linked/bin/activemq", environ: "ACTIVEMQ_DATA=ROOT/big", config: "linked/conf", data: "big"},
 		{name: "the old name of ACTIVEMQ_DATA", program: "linked/bin/activemq", environ: "ACTIVEMQ_DATA_DIR=ROOT/big", config: "linked/conf", data: "big"},
 		{name: "ACTIVEMQ_OPTS", program: "linked/bin/activemq", environ: `ACTIVEMQ_OPTS=-Da="1 2" -Xmx1g`, config: "linked/conf", options: "-Da=1 2 -Xmx1g"},
+		{name: "bin/env moves conf", program: "moved/bin/activemq", config: "etc/xml", settings: "moved/bin/env"},
 		{name: "bin/setenv", program: "later/bin/activemq", config: "later/conf", data: "big", settings: "later/bin/setenv"},
 		{name: "system settings take precedence", program: "mq/bin/activemq", defaults: "machine", config: "mq/conf", settings: "machine/activemq"},
 		{name: "system settings name the installation", program: "usr/bin/quorate", defaults: "machine", config: "other/conf", settings: "machine/activemq"},

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -34,8 +35,11 @@ func settingsFile(s Search, home, user string) string {
 		defaults = "/etc/default"
 	}
 	files := []string{filepath.Join(defaults, name), filepath.Join(user, rc)}
-	if !isInstance && isFile(filepath.Join(home, "conf", Configuration)) { // outside an installation, bin/env could be the system's env program
-		files = append(files, filepath.Join(home, "bin", "env"), filepath.Join(home, "bin", "setenv"))
+	for _, script := range []string{filepath.Join(home, "bin", "env"), filepath.Join(home, "bin", "setenv")} {
+		// Outside an installation, bin/env could be the system's env program.
+		if !isInstance && (isFile(filepath.Join(home, "conf", Configuration)) || locatesConfiguration(script, s.Environ)) {
+			files = append(files, script)
+		}
 	}
 	for _, f := range files {
 		if filepath.IsAbs(f) && isFile(f) {
@@ -43,6 +47,18 @@ func settingsFile(s Search, home, user string) string {
 		}
 	}
 	return ""
+}
+
+var confAssignment = regexp.MustCompile(`(?m)^\s*(export\s+)?ACTIVEMQ_(CONF|BASE)=`)
+
+// locatesConfiguration reports whether only the script says where activemq.xml is. If a variable does, the node may
+// have a store that the script would no longer select.
+func locatesConfiguration(script string, environ []string) bool {
+	if v := variables(environ); v["ACTIVEMQ_CONF"]+v["ACTIVEMQ_CONFIG_DIR"]+v["ACTIVEMQ_BASE"] != "" || !isFile(script) {
+		return false
+	}
+	text, err := os.ReadFile(script)
+	return err == nil && bytes.IndexByte(text, 0) < 0 && confAssignment.Match(text)
 }
 
 // sourceScript evaluates a settings file. It then prints the number of JVM options, the options,
