@@ -361,6 +361,7 @@ func (k *consumer) detach(closed bool, done func(error)) {
 	if rest := k.s.partial; rest != nil && rest.consumer == k {
 		c.out.abandon(k.s, rest)
 		k.s.partial = nil
+		k.s.schedule() // other consumers may have waited behind the message
 	}
 	if k.stalled {
 		k.s.stalled = slices.DeleteFunc(k.s.stalled, func(other *consumer) bool { return other == k })

@@ -64,7 +64,12 @@ func TestWindowClosesDuringEncoding(t *testing.T) {
 }
 
 // A session continues with its other links after it has skipped a message that had to wait for memory.
-func TestSkipAfterWaitingForMemory(t *testing.T) {
+func TestSkipAfterWaitingForMemory(t *testing.T) { testWaitForMemory(t, 1, &wire.End{}) }
+
+// It also continues when the link of the waiting message ends.
+func TestDetachWhileWaitingForMemory(t *testing.T) { testWaitForMemory(t, 0, &wire.Detach{}) }
+
+func testWaitForMemory(t *testing.T, channel uint16, last wire.Composite) {
 	solo.Test(t, func(t *testing.T) {
 		_, address := serve(t, broker.Config{Limits: broker.Limits{Budget: budget.New(0)}}, withoutSASL)
 		p := open(t, address, "client")
@@ -94,7 +99,7 @@ func TestSkipAfterWaitingForMemory(t *testing.T) {
 		<-time.After(time.Second)
 		p.consume(1, "small", 1)
 		<-time.After(time.Second)
-		p.raw(wire.AppendFrame(nil, 1, &wire.End{}, nil))
+		p.raw(wire.AppendFrame(nil, channel, last, nil))
 		if _, got := p.transfer(); got != "small" {
 			t.Errorf("got %q", got)
 		}
