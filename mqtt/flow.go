@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -68,6 +69,25 @@ func (c *connection) yield() {
 	c.mu.Unlock()
 	for _, p := range waiting {
 		c.skip(p, broker.Outcome{Result: broker.Unread})
+	}
+}
+
+// dropWaiting drops the waiting messages of a subscription that has stopped, because no limit counts them any more.
+func (c *connection) dropWaiting(s *subscription) {
+	var dropped []*outbound
+	take := func(p *outbound) bool {
+		if p.sub == s {
+			dropped = append(dropped, p)
+		}
+		return p.sub == s
+	}
+	c.mu.Lock()
+	w := &c.mu.window
+	w.waiting, w.stalled, s.stalled = slices.DeleteFunc(w.waiting, take), slices.DeleteFunc(w.stalled, take), 0
+	c.admit()
+	c.mu.Unlock()
+	for _, p := range dropped {
+		c.drop(p)
 	}
 }
 

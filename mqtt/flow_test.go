@@ -152,3 +152,22 @@ func TestOfflineSessionKeepsConfirmedMessages(t *testing.T) {
 		}
 	})
 }
+
+// Messages that wait for the window give up their memory when their subscription ends.
+func TestUnsubscribeFreesWaitingMessages(t *testing.T) {
+	inCluster(t, "retained", broker.Config{}, func(c *cluster) {
+		sender, p := c.login(nil, "sender"), c.login(nil, "device", oneAtATime)
+		for topic, size := range map[string]int{"first": 1, "large": maxRetainedBytes, "last": 1} {
+			sender.send(&wire.Publish{Topic: topic, QoS: 1, ID: 1, Retain: true, Payload: make([]byte, size)})
+			sender.wantAck(wire.TypePuback)
+		}
+		p.subscribe(1, "first")
+		want[*wire.Publish](p) // fills the window
+		p.subscribe(1, "large")
+		pass(time.Second)
+		p.send(&wire.Unsubscribe{ID: 1, Filters: []string{"large"}})
+		want[*wire.Suback](p)
+		p.subscribe(0, "last")
+		p.receive("last", "\x00")
+	})
+}

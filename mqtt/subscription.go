@@ -238,6 +238,7 @@ func (c *connection) open(s *subscription, admitted bool) error {
 func (c *connection) stop(s *subscription) {
 	s.closed.Store(true)
 	c.closeConsumer(s)
+	c.dropWaiting(s)
 }
 
 func (c *connection) closeConsumer(s *subscription) {
