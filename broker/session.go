@@ -87,13 +87,9 @@ func (b *sessionBatch) prepare(change *session.Change) (refused []error, err err
 	b.repeated = len(change.Targets) > 0 && b.stored(change.Add)
 	for i := range change.Targets {
 		t, stage := &change.Targets[i], b.create
-		converted := c.r.dotted(t.From)
-		if t.Action == session.Leave || t.Action == session.Delete {
+		if t.From = withSingleTail(c.r.dottedTarget(t.From)); t.Action == session.Leave || t.Action == session.Delete {
 			stage = b.delete
-		} else if converted != t.From && converted.Kind == message.Queue {
-			stage = b.createConverted
 		}
-		t.From = withSingleTail(converted)
 		if err := stage(t); endsConnection(err) {
 			return nil, err
 		} else if err != nil {
@@ -106,6 +102,18 @@ func (b *sessionBatch) prepare(change *session.Change) (refused []error, err err
 	b.forget(client, change.Remove...)
 	b.note(client, change.Add...)
 	return refused, nil
+}
+
+// dottedTarget is dotted for the target of a session. A queue keeps its name if the conversion would split the
+// client id or the QoS, so that its topic no longer feeds it. It then works like a queue from before the plug-in.
+func (r *master) dottedTarget(d message.Destination) message.Destination {
+	converted := r.dotted(d)
+	consumer, topic, _ := cutElements(d.Name, 2)
+	feeds := func(v VirtualTopic) bool { return reaches(v.queuesOf(r.dottedTopics(topic)), converted.Name) }
+	if d.Kind == message.Queue && r.unconverted(consumer) && !slices.ContainsFunc(r.rules().virtualTopics(), feeds) {
+		return d
+	}
+	return converted
 }
 
 // lock marks the client's notes as changing. It also waits for the running changes to the members of the
@@ -221,24 +229,19 @@ func (b *sessionBatch) create(t *session.Target) error {
 	return nil
 }
 
-// createConverted is create for a queue whose name the path separator has changed. A client id that has become
-// several elements no longer fits the prefix of the virtual topic, so the queue would stay empty.
-func (b *sessionBatch) createConverted(t *session.Target) error {
-	if !slices.ContainsFunc(b.c.r.rules().virtualTopics(), func(v VirtualTopic) bool { return v.feeds(t.From.Name) }) {
-		return errorf(KindInvalidClientID, "subscribe", "destinationPathSeparatorPlugin renames the subscription's queue to %s, which no virtual topic feeds: use a client id without dots or path separators", clip(t.From.Name))
-	}
-	return b.create(t)
-}
-
 // checkStrategy refuses a member of a shared MQTT subscription whose connector maps the filter to another topic, because the
 // member would replace the subscription. A subscription without a backlog may follow a changed strategy, unless it is used.
+// It may always follow a changed path separator, which applies to all connectors.
 func (b *mailbox) checkStrategy(topic string, used bool) error {
 	const virtual = "VirtualTopic."
 	s := b.durable
-	if s == nil || !IsShared(s) || !namesMQTTSubscription(s.Name) || topic != virtual+s.Topic && s.Topic != virtual+topic || !used && b.pending() == 0 {
+	if s == nil || !IsShared(s) || !namesMQTTSubscription(s.Name) || strings.Contains(s.Topic, ",") || slices.Contains(strings.Split(b.matchedTopics(), ","), topic) {
 		return nil
 	}
-	return errorf(KindInUse, "subscribe", "the shared subscription %s reads the topic %s, but the subscription strategy of this connector needs %s: use another group or connector, or delete the subscription",
+	if otherStrategy := topic == virtual+s.Topic || s.Topic == virtual+topic; b.pending() == 0 && (!used || !otherStrategy) {
+		return nil
+	}
+	return errorf(KindInUse, "subscribe", "the shared subscription %s reads the topic %s, but the subscription strategy of this connector or the path separator needs %s: use another group or connector, or delete the subscription",
 		clip(b.name), clip(s.Topic), clip(topic))
 }
 

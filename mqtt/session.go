@@ -36,7 +36,7 @@ func (c *connection) loadSession() (*storedSession, error) {
 	}
 	old := &storedSession{Session: session.Parse(notes), notes: notes, subs: c.durableSubscriptions()}
 	if c.strategy.virtual {
-		old.subs = append(old.subs, c.queueSubscriptions()...)
+		old.subs = append(old.subs, c.withStoredFilters(c.queueSubscriptions(), &old.Session)...)
 	}
 	wanted := map[string]session.Subscription{}
 	found := map[string]bool{}
@@ -70,6 +70,34 @@ func (c *connection) loadSession() (*storedSession, error) {
 	}
 	slices.SortStableFunc(old.subs, func(a, b *subscription) int { return cmp.Compare(b.firstID, a.firstID) })
 	return old, nil
+}
+
+// withStoredFilters corrects the filters of queues whose names the broker's path separator has converted. The name
+// of such a queue spells another filter, which would become a second subscription.
+func (c *connection) withStoredFilters(queues []*subscription, stored *session.Session) []*subscription {
+	b, ok := c.broker.(interface{ PathSeparators() string })
+	if !ok || b.PathSeparators() == "" {
+		return queues
+	}
+	named := map[string]*subscription{}
+	for _, s := range queues {
+		named[virtualTopicPrefix+brokerName(s.filter)] = s
+	}
+	for _, filter := range slices.Sorted(maps.Keys(stored.Subscriptions)) {
+		name := virtualTopicPrefix + brokerName(filter)
+		parts := strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(b.PathSeparators(), r) })
+		for i := range parts {
+			parts[i] = strings.TrimSpace(parts[i])
+		}
+		s := named[strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ".")]
+		if s == nil || named[name] != nil {
+			continue
+		}
+		if _, known := stored.Subscriptions[s.filter]; !known {
+			s.filter = filter
+		}
+	}
+	return queues
 }
 
 // maxChangeOps is the store's limit on the operations of one log entry. A target takes up to three, and a new note two.
@@ -106,12 +134,10 @@ type edit struct {
 	session.Change
 	refusal error
 	rejoins bool // a stored session returns to a shared subscription
-	resumes bool // a stored session returns to any target
 }
 
-// errCannotRejoin refuses a session whose shared subscription is in use with another strategy, or whose client id cannot
-// have a queue. MQTT cannot report the failure of one resumed subscription, so a connected client would miss its messages
-// without notice.
+// errCannotRejoin refuses a session whose shared subscription is in use with another strategy. MQTT cannot report the
+// failure of one resumed subscription, so a connected client would miss its messages without notice.
 var errCannotRejoin = errors.New("cannot resume the session")
 
 // commitEdits logs all edits that are not refused as one entry.
@@ -132,8 +158,7 @@ func (c *connection) commitEdits(edits []*edit) error {
 			return err
 		}
 		for i, e := range owners {
-			e.refusal = cmp.Or(e.refusal, refused[i])
-			if kind := broker.KindOf(e.refusal); e.rejoins && kind == broker.KindInUse || e.resumes && kind == broker.KindInvalidClientID {
+			if e.refusal = cmp.Or(e.refusal, refused[i]); e.rejoins && broker.KindOf(e.refusal) == broker.KindInUse {
 				return fmt.Errorf("%w: %w", errCannotRejoin, e.refusal)
 			}
 		}
@@ -248,7 +273,7 @@ func (c *connection) continueSession(old *storedSession, next session.Session) e
 			next.Subscriptions[s.filter] = v
 		}
 		if !s.exists && !s.live() {
-			edits = append(edits, &edit{Change: session.Change{Targets: []session.Target{c.targetOf(s, session.Resume)}}, resumes: true, rejoins: s.group != ""})
+			edits = append(edits, &edit{Change: session.Change{Targets: []session.Target{c.targetOf(s, session.Resume)}}, rejoins: s.group != ""})
 		}
 	}
 	notes.Rewrite(old.notes, next.Notes())

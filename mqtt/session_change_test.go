@@ -399,23 +399,53 @@ func TestCleanStartEndsAHugeSession(t *testing.T) {
 	})
 }
 
-// The path separator splits a client id with a dot, so that no virtual topic would feed the client's queue.
+// The path separator would split the client id or the QoS in a queue's name, so that no virtual topic feeds the queue.
 func TestPathSeparatorInAClientID(t *testing.T) {
-	inCluster(t, "virtual topics", broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
-		older := c.login(c.a, "hall.2", keepSession)
-		older.subscribe(1, "door")
-		older.disconnect()
-		c.virtual = true
-		if ack := want[*wire.Connack](c.begin(c.a, "hall.2", keepSession)); ack.Code != wire.RefusedIdentifier {
-			c.t.Errorf("a session of the default strategy resumes with code %s", ack.Code)
-		}
-		for client, code := range map[string]wire.Code{"hall.1": wire.SubscribeFailed, "hall": 1} {
-			p := c.login(c.a, client, keepSession)
-			for _, filter := range []string{"door", "v1.0/door", "v2.0/#"} {
-				if got := p.subscribe(1, filter)[0]; got != code {
-					c.t.Errorf("%s subscribes to %s: code %s, want %s", client, filter, got, code)
-				}
+	for _, separator := range []string{"/", "_", ":"} {
+		inCluster(t, separator, broker.Config{Virtual: broker.Virtual{PathSeparators: separator}}, func(c *cluster) {
+			p := c.login(c.a, "hall.2", keepSession)
+			p.subscribe(1, "door")
+			p.disconnect()
+			c.login(nil, "old").publish("door", "backlog")
+			c.virtual = true
+			p = c.login(c.a, "hall.2", keepSession)
+			p.receive("door", "backlog")
+			inner := filterOf(separator)
+			p.subscribe(1, "v1"+inner+"0/door", "v2"+inner+"0/#")
+			for _, topic := range []string{"door", "v1" + inner + "0/door", "v2" + inner + "0/door"} {
+				p.disconnect()
+				c.login(nil, "new").publish(topic, "open")
+				p = c.login(c.a, "hall.2", keepSession)
+				c.Transfer()
+				p.receive(strings.ReplaceAll(topic, inner, "/"), "open")
+				p.quietFor(time.Second)
 			}
-		}
-	})
+			c.login(c.a, "hall.2")
+			if left := c.storedTargets(); len(left) > 0 {
+				c.t.Errorf("a clean start leaves %q", left)
+			}
+		})
+	}
+}
+
+// A queue whose topic the path separator has converted still belongs to its filter after a reconnect.
+func TestPathSeparatorInAFilter(t *testing.T) {
+	for filter, topic := range map[string]string{"v1.0": "v1/0", "a.. b": "a/b"} {
+		inCluster(t, filter, broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+			c.virtual = true
+			p, sender := c.login(c.a, "hall", keepSession), c.login(nil, "sender")
+			p.subscribe(1, filter)
+			p.subscribe(2, filter)
+			p.disconnect()
+			p = c.login(c.a, "hall", keepSession)
+			sender.publish(filter, "once")
+			p.receive(topic, "once")
+			p.quietFor(time.Second)
+			p.send(&wire.Unsubscribe{ID: 1, Filters: []string{filter}})
+			want[*wire.Suback](p)
+			if left := c.storedTargets(); len(left) > 0 {
+				c.t.Errorf("UNSUBSCRIBE leaves %q", left)
+			}
+		})
+	}
 }
