@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/sleep"
-	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -110,7 +109,7 @@ func (m *mover) targetSubscriptions(ctx context.Context) ([]Subscription, error)
 // hasConsumers reports whether an application consumes from a destination.
 func (a *brokerState) hasConsumers(d wire.Destination) bool {
 	for c := range a.consumers {
-		if c.Kind == d.Kind && wildcard.Overlap(c.Name, d.Name) {
+		if c.Kind == d.Kind && overlap(kindOf(&d), c.Name, d.Name) {
 			return true
 		}
 	}

@@ -1,11 +1,13 @@
 package migrate
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // For a STOMP consumer of several queues, ActiveMQ creates one queue that is named after the whole list, such as
@@ -31,13 +33,29 @@ func members(kind message.Kind, list string) (names []string) {
 	return names
 }
 
-// topicsOverlap is wildcard.Overlap for lists as ActiveMQ reports them, such as a,topic://b.
-func topicsOverlap(a, b string) bool {
+// overlap is wildcard.Overlap for lists as ActiveMQ reports them, such as a,topic://b.
+func overlap(kind message.Kind, a, b string) bool {
 	plain := func(list string) string {
 		if !isList(list) {
 			return list
 		}
-		return strings.Join(members(message.Topic, list), ",")
+		return strings.Join(members(kind, list), ",")
 	}
 	return wildcard.Overlap(plain(a), plain(b))
+}
+
+func topicsOverlap(a, b string) bool { return overlap(message.Topic, a, b) }
+
+// kindOf returns the kind of the names without a scheme in d.
+func kindOf(d *wire.Destination) message.Kind {
+	if d.Kind == wire.TypeTopic {
+		return message.Topic
+	}
+	return message.Queue
+}
+
+// hasWildcardTopic reports whether d is a topic with a wildcard, or a list that contains one.
+func hasWildcardTopic(d *wire.Destination) bool {
+	parts, _ := message.Destination{Kind: kindOf(d), Name: d.Name}.Split() // a broker has accepted the list
+	return slices.ContainsFunc(parts, func(p message.Destination) bool { return p.Kind == message.Topic && wildcard.IsPattern(p.Name) })
 }

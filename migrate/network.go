@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -38,7 +39,7 @@ func (m *mover) forwardedBack(state *brokerState, queue string) bool {
 		if f, ok := c.AdditionalPredicate.(*wire.NetworkBridgeFilter); ok { // a static bridge subscription of ActiveMQ has no broker path, so use the broker id in its filter
 			path = append(slices.Clone(path), f.NetworkBrokerID)
 		}
-		return pathContains(path, m.from) && slices.ContainsFunc(strings.Split(c.Destination.Name, ","), func(pattern string) bool {
+		return pathContains(path, m.from) && slices.ContainsFunc(members(message.Queue, c.Destination.Name), func(pattern string) bool {
 			return matches(strings.Split(pattern, "."), strings.Split(queue, "."))
 		})
 	})

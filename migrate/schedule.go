@@ -100,6 +100,8 @@ var cronRepetitions = Left{"scheduled messages", "the old broker is still repeat
 
 var unknownRepetitions = Left{"scheduled messages", "ActiveMQ does not report how many repetitions of some messages remain: let it finish them and run this again, or stop it and run quorate import"}
 
+var wildcardJobs = Left{"scheduled messages", "some are for a topic with a wildcard, and would miss their subscribers at ActiveMQ: let the old broker deliver them, or delete them there, and run this again"}
+
 // chooseJobs selects the next batch from the jobs that list yields. At ActiveMQ, several
 // jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
 // by that id removes an arbitrary one of those jobs, so they move together or not at all.
@@ -129,6 +131,8 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 			excluded[j.id] = true
 		case m.missing.mayReceive(j.listed.OriginalDestination):
 			leave(j, m.missing.left())
+		case hasWildcardTopic(j.listed.OriginalDestination) && !m.to.isQuorate():
+			leave(j, wildcardJobs)
 		case j.repeatsCronRun():
 			leave(j, cronRepetitions)
 		case j.hasUnknownCount(time.Now()):

@@ -96,7 +96,7 @@ func (s *Subscription) checkSameDefinition(existing *Subscription) error {
 	if slices.Equal(s.topics(), existing.topics()) && s.Selector == existing.Selector && s.NoLocal == existing.NoLocal {
 		return nil
 	}
-	return fmt.Errorf("%w (%s of topic://%s): consume its messages, remove it, and run this again", errRedefined, existing, existing.Topic)
+	return fmt.Errorf("%w (%s of topic://%s): consume its messages and remove it, or consume the backlog at the old broker, and run this again", errRedefined, existing, existing.Topic)
 }
 
 // topics returns the parts of s.Topic in the form in which Quorate stores them.

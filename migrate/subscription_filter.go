@@ -101,10 +101,6 @@ func (g *merger) checkRecipients(copies []*wire.MessageDispatch, receivers []*st
 // topic of a message literally.
 func (m *mover) checkTopics(d *wire.MessageDispatch, receivers []*stream) error {
 	topics := topicsOf(d)
-	wild := slices.ContainsFunc(topics, wildcard.IsPattern)
-	if !wild && len(topics) == 1 {
-		return nil
-	}
 	for _, s := range receivers {
 		patterns, n := s.sub.topics(), 0
 		for _, topic := range topics {
@@ -112,9 +108,9 @@ func (m *mover) checkTopics(d *wire.MessageDispatch, receivers []*stream) error 
 				n++
 			}
 		}
-		if n == 0 && wild {
-			return &peer.Refused{Message: fmt.Sprintf("message %s was sent to a wildcard, and would miss the subscription %s at the new broker; "+
-				"let its application consume its messages at the old broker, stop the application, and run this again", d.Message.MessageID, s.sub)}
+		if n == 0 {
+			return &peer.Refused{Message: fmt.Sprintf("message %s was sent to topic://%s, and would miss the subscription %s at the new broker; "+
+				"let its application consume its messages at the old broker, stop the application, and run this again", d.Message.MessageID, topics[0], s.sub)}
 		}
 		if n > 1 {
 			m.warnOnce("the subscription %s gets a message through several topics, so ActiveMQ 5.15 can skip its earlier messages: consume them before you restart ActiveMQ", s.sub)

@@ -138,8 +138,9 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 		}
 	}
 	for _, s := range streams {
-		if !s.exists && !s.removed && isList(s.sub.Topic) {
-			return nil, &peer.Refused{Message: fmt.Sprintf("ActiveMQ would discard the messages of the subscription %s if its client spells the list of topics differently: "+
+		// ActiveMQ keeps the spelling of a list, and ignores noLocal from MQTT and from STOMP's destination options.
+		if !s.exists && !s.removed && (isList(s.sub.Topic) || s.sub.NoLocal) {
+			return nil, &peer.Refused{Message: fmt.Sprintf("ActiveMQ would discard the messages of the subscription %s if its client defines the list of topics or noLocal differently there: "+
 				"let its application subscribe once at the new broker, stop the application, and run this again", s.sub)}
 		}
 	}

@@ -354,3 +354,64 @@ func TestBystanderWithSchemesInItsList(t *testing.T) {
 		t.Error("the second topic does not match")
 	}
 }
+
+func TestConsumerWithSchemesInItsList(t *testing.T) {
+	m := &mover{from: start(t, broker.Config{Name: "old"}).client("")}
+	state := &brokerState{consumers: map[wire.Destination]int{}}
+	for _, list := range []*wire.Destination{queue("a,queue://b"), topic("a,topic://b")} {
+		state.apply(&wire.Message{DataStructure: &wire.ConsumerInfo{Destination: list, NetworkSubscription: true, BrokerPath: m.from.brokerPath()}})
+		if !state.hasConsumers(wire.Destination{Kind: list.Kind, Name: "b"}) {
+			t.Errorf("the second member of %s has no consumer", list.Name)
+		}
+	}
+	if !m.forwardedBack(state, "b") {
+		t.Error("the second queue does not count as forwarded")
+	}
+}
+
+// At ActiveMQ, an MQTT client resumes its subscription without noLocal, which discards the backlog.
+func TestRollbackOfNoLocalWaitsForTheApplication(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.asActiveMQ = true
+	pending := func(s *testBroker) []string {
+		conn := s.client("c")
+		defer conn.disconnect()
+		return s.texts(conn, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s", NoLocal: true})
+	}
+	pending(from)
+	from.fill(topic("t"), 1)
+	if left := move(t, o).Left; len(left) != 1 || !strings.Contains(left[0].Why, "subscribe once") {
+		t.Errorf("Plan.Left = %v", left)
+	}
+	pending(to)
+	move(t, o)
+	if got := pending(to); !slices.Equal(got, numbers(1)) {
+		t.Errorf("arrived: %q", got)
+	}
+}
+
+func TestRollbackKeepsJobsForWildcardTopics(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.To = to.asActiveMQ("new")
+	for _, d := range []*wire.Destination{topic("t.*"), queue("q,topic://t.>"), topic("t.a,queue://q.*")} {
+		from.send(text(d, "1", wire.Property{Name: propDelay, Value: time.Hour.Milliseconds()}))
+	}
+	if left := move(t, o).Left; len(left) != 1 || !strings.Contains(left[0].Why, "wildcard") {
+		t.Errorf("Plan.Left = %v", left)
+	}
+	if p, err := Survey(testContext(t), o); err != nil || p.Scheduled != 2 {
+		t.Errorf("the old broker has %+v, %v, want 2 scheduled messages", p, err)
+	}
+}
+
+func TestCheckTopics(t *testing.T) {
+	for sent, want := range map[string]struct{ refused, warned bool }{
+		"t.a": {}, "t.*": {}, "t.a,u": {}, "t.a,t.b": {warned: true}, "u": {refused: true}, "u,v": {refused: true},
+	} {
+		m := &mover{opt: &Options{}}
+		err := m.checkTopics(&wire.MessageDispatch{Message: text(topic(sent), "1")}, []*stream{newStream(&Subscription{Topic: "t.*"})})
+		if (err != nil) != want.refused || (len(m.warned) > 0) != want.warned {
+			t.Errorf("%s: got %v and the warnings %q, want %+v", sent, err, m.warned, want)
+		}
+	}
+}
