@@ -20,7 +20,7 @@ func (c Connector) CutOff(next []Connector, stored []Durable) (topics []string) 
 	}
 	for _, far := range c.Brokers {
 		for _, inward := range []bool{false, true} {
-			heirs := c.successors(far, inward, next)
+			heirs := successors(far, inward, next)
 			for _, topic := range c.Terms.collected(stored, inward) {
 				if !c.Terms.passesOn(topic, heirs) {
 					topics = append(topics, topic)
@@ -32,12 +32,10 @@ func (c Connector) CutOff(next []Connector, stored []Durable) (topics []string) 
 	return slices.Compact(topics)
 }
 
-// successors returns the connectors that lead to a broker of c. If its addresses have changed, the name decides.
-func (c Connector) successors(far Far, inward bool, next []Connector) (heirs []*Terms) {
-	moved := !slices.ContainsFunc(next, func(n Connector) bool { return n.leadsTo(far) })
+// successors returns the connectors that lead to a broker. A name proves nothing, because it can pass to another broker.
+func successors(far Far, inward bool, next []Connector) (heirs []*Terms) {
 	for _, n := range next {
-		readdressed := moved && n.Terms.Name == c.Terms.Name && len(n.Brokers) >= len(c.Brokers)
-		if (n.leadsTo(far) || readdressed) && (n.Terms.Duplex || !inward) {
+		if n.leadsTo(far) && (n.Terms.Duplex || !inward) {
 			heirs = append(heirs, n.Terms)
 		}
 	}

@@ -44,7 +44,7 @@ func TestCutOff(t *testing.T) {
 	check("renamed", "t.>", to("a"), to("a", renamed, hops(1)))
 	check("renamed and moved", "t.>", to("a"), to("b", renamed, hops(1)))
 	check("only renamed", "", to("a"), to("a", renamed))
-	check("only moved", "", to("a"), to("b"))
+	check("only moved", "t.>", to("a"), to("b"))
 	check("removed broker", "t.>", Connector{to("a").Terms, append(to("a").Brokers, to("b").Brokers...)}, to("a"))
 	check("shorter than its sibling", "t.>", to("a"), to("a", hops(1)), to("a", renamed))
 	check("shorter sibling", "", to("a"), to("a", renamed, hops(1)), to("a"))
