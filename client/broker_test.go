@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -25,8 +26,10 @@ type testBroker struct {
 	urls map[string]string // by scheme
 }
 
-func open(t testing.TB) *testBroker {
-	n := solo.Start(t, broker.Config{})
+func open(t testing.TB) *testBroker { return openWith(t, broker.Config{}) }
+
+func openWith(t testing.TB, cfg broker.Config) *testBroker {
+	n := solo.Start(t, cfg)
 	h := &testBroker{Node: n}
 	h.urls = map[string]string{
 		"stomp": "stomp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, n.Broker, stomp.Options{}) }),
@@ -271,6 +274,43 @@ func TestTemporaryDestination(t *testing.T) {
 			server.send("/queue/other", "both are connected again")
 		}
 	})
+}
+
+// TestTemporaryNames checks that a queue and a topic can share a name, and that a list creates its parts.
+func TestTemporaryNames(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		for _, list := range []string{"/temp-queue/x", "/temp-topic/x", "/temp-queue/a,/temp-topic/b", "/queue/q,/temp-queue/c"} {
+			s, err := u.Subscribe(u.ctx, client.Spec{Destination: list})
+			if err != nil {
+				t.Errorf("subscribe to %s: %v", list, err)
+				continue
+			}
+			for name := range strings.SplitSeq(list, ",") {
+				u.send(name, "!")
+				u.must(u.receive(s, "!")[0].Ack(u.ctx))
+			}
+		}
+	})
+}
+
+// TestForbiddenTemporaryDestination checks that the refusal leaves an OpenWire connection open. Each
+// new connection would repeat the request.
+func TestForbiddenTemporaryDestination(t *testing.T) {
+	users, all := access.NewUsers(), []string{"all"}
+	users.AllowAnonymous("anonymous", "all")
+	guard := &access.Guard{Login: users, Permissions: &access.Permissions{Default: &access.Entry{Write: all, Admin: all}, Temp: &access.Entry{}}}
+	connected, lost := context.WithCancel(t.Context())
+	defer lost()
+	u := openWith(t, broker.Config{Access: func() *access.Guard { return guard }}).dial(t, "tcp", client.Options{Changed: func(e client.Event) {
+		if e.Err != nil {
+			lost()
+		}
+	}})
+	var refused *client.ServerError
+	if _, err := u.Subscribe(connected, client.Spec{Destination: "/temp-queue/a"}); !errors.As(err, &refused) {
+		t.Errorf("subscribe: %v", err)
+	}
+	u.must(u.Send(connected, &client.Message{Destination: "/queue/q", Headers: []frame.Header{{Name: "reply-to", Value: "/temp-queue/b"}}}))
 }
 
 // TestRefusals checks that the client keeps working after the broker refuses a request.

@@ -16,15 +16,15 @@ type openwireCodec struct {
 	conn     *connection
 	reader   *wire.Reader
 	encoder  *wire.Encoder
-	streams  map[int64]*stream   // by subscription number; used only by the reader
-	temps    map[string]struct{} // temporary destinations created on this connection
+	streams  map[int64]*stream             // by subscription number; used only by the reader
+	temps    map[wire.Destination]struct{} // temporary destinations created on this connection
 }
 
 // login negotiates the wire format, authenticates the client, and creates its session and
 // producers.
 func (p *openwire) login(l *connection) (codec, error) {
 	c := &openwireCodec{protocol: p, conn: l, reader: wire.NewReader(deadlineReader{l}), encoder: wire.NewEncoder(),
-		streams: map[int64]*stream{}, temps: map[string]struct{}{}}
+		streams: map[int64]*stream{}, temps: map[wire.Destination]struct{}{}}
 	l.codec = c // a command that arrives during the login may need a response
 	if err := c.negotiate(); err != nil {
 		return nil, fmt.Errorf("log in: %w", err)
@@ -127,16 +127,20 @@ func (c *openwireCodec) append(b []byte, p packet) (_ []byte, err error) {
 // The broker deletes them whenever a connection ends.
 func (c *openwireCodec) createTemps(b []byte, all ...*wire.Destination) ([]byte, error) {
 	for _, d := range all {
-		if d == nil || d.Kind != wire.TypeTempQueue && d.Kind != wire.TypeTempTopic || !strings.HasPrefix(d.Name, c.protocol.connection.Value+":") {
+		if d == nil || !strings.Contains(d.Name, c.protocol.connection.Value) {
 			continue
 		}
-		if _, known := c.temps[d.Name]; known {
-			continue
-		}
-		c.temps[d.Name] = struct{}{}
-		var err error
-		if b, err = c.encoder.Append(b, &wire.DestinationInfo{ConnectionID: c.protocol.connection, Destination: d}); err != nil {
-			return b, err
+		for _, one := range split(d) {
+			if _, known := c.temps[one]; known || !messageKinds[one.Kind].IsTemp() || !strings.HasPrefix(one.Name, c.protocol.connection.Value+":") {
+				continue
+			}
+			c.temps[one] = struct{}{}
+			// The response is ignored. Without one, a refusal would end each connection that repeats the request.
+			create := &wire.DestinationInfo{Head: wire.Head{ResponseRequired: true}, ConnectionID: c.protocol.connection, Destination: &one}
+			var err error
+			if b, err = c.encoder.Append(b, create); err != nil {
+				return b, err
+			}
 		}
 	}
 	return b, nil

@@ -71,19 +71,27 @@ func (p *openwire) name(d *wire.Destination) string {
 	if !strings.Contains(d.Name, ",") {
 		return p.nameOf(d.Kind, d.Name)
 	}
+	var names []string
+	for _, one := range split(d) {
+		names = append(names, p.nameOf(one.Kind, one.Name))
+	}
+	return strings.Join(names, ",")
+}
+
+// split returns the parts of a list of destinations, or d itself if it is no valid list.
+func split(d *wire.Destination) (parts []wire.Destination) {
 	all, err := message.Destination{Kind: messageKinds[d.Kind], Name: d.Name}.Split()
 	if err != nil {
-		return p.nameOf(d.Kind, d.Name)
+		return []wire.Destination{*d}
 	}
-	var names []string
 	for _, one := range all {
 		for t, k := range messageKinds {
 			if k == one.Kind {
-				names = append(names, p.nameOf(t, one.Name))
+				parts = append(parts, wire.Destination{Kind: t, Name: one.Name})
 			}
 		}
 	}
-	return strings.Join(names, ",")
+	return parts
 }
 
 func (p *openwire) nameOf(kind wire.Type, name string) string {
