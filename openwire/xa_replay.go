@@ -320,7 +320,6 @@ func (s *xaReplay) hasLocal(tx wire.TransactionID) bool {
 
 // takeLocal reports whether a local transaction was replayed, and removes it from the set. acked has the
 // consumers that have acknowledged in it since.
-	// The value is nil for a transaction that began after stallLimit, which is usually the first one of an idle client.
 func (s *xaReplay) takeLocal(id *wire.LocalTransactionID) (acked map[*consumer]bool, replayed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
