@@ -394,6 +394,24 @@ func TestWildcardBrowserAfterReload(t *testing.T) {
 	}
 }
 
+// A reload that changes nothing must not disconnect a wildcard browser that has matched no queue.
+func TestEmptyWildcardBrowserAfterReload(t *testing.T) {
+	simulate(t, "browser", func(t *testing.T) {
+		var now atomic.Pointer[access.Guard]
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			entry := access.Entry{Kind: access.Queue, Pattern: "t.*", Read: []string{"r"}}
+			now.Store(&access.Guard{Login: c.Access().Login, Permissions: &access.Permissions{Entries: []access.Entry{entry}}})
+			c.Access = now.Load
+		})
+		reader := r.login("r")
+		reader.subscribe(Spec{Destination: queueNamed("t.>"), Browser: true})
+		now.Store(new(*now.Load()))
+		r.b.AccessChanged()
+		r.must(reader.c.usable("browse"))
+	})
+}
+
 // A delayed will from a master without logins must be checked by a master that has them.
 func TestWillFromBeforeTheLogins(t *testing.T) {
 	simulate(t, "will", func(t *testing.T) {
