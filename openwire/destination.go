@@ -1,6 +1,9 @@
 package openwire
 
 import (
+	"net/url"
+	"strings"
+
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -28,6 +31,21 @@ func toDestination(d message.Destination) *wire.Destination {
 		return nil
 	}
 	return &wire.Destination{Kind: destinationTypes[d.Kind], Name: d.Name}
+}
+
+// toReplyDestination is toDestination for a name that the broker has not checked. It returns nil if the Java client
+// cannot decode the name, because that would end each connection that receives the message.
+func toReplyDestination(d message.Destination) *wire.Destination {
+	names, options, _ := strings.Cut(d.Name, "?")
+	if _, err := url.QueryUnescape(options); err != nil || strings.TrimSpace(names) == "" {
+		return nil
+	}
+	for name := range strings.SplitSeq(names, ",") {
+		if name != names && strings.HasSuffix(strings.TrimSpace(name), "://") {
+			return nil
+		}
+	}
+	return toDestination(d)
 }
 
 // addProducerWithDestination is like addProducer, but first creates the destination of a new

@@ -27,8 +27,9 @@ func (c *connection) incoming(w *wire.Message) (*message.Message, error) {
 	m := &message.Message{
 		ID: w.MessageID.String(), Identity: c.identityOf(w), Destination: fromDestination(w.Destination), Original: fromDestination(w.OriginalDestination), ReplyTo: fromDestination(w.ReplyTo),
 		CorrelationID: w.CorrelationID, Type: w.JMSType, GroupID: w.GroupID, GroupSeq: w.GroupSequence, UserID: c.user, Blank: fromBlank(w.Blank),
-		Timestamp: w.Timestamp, Expiration: w.Expiration, Priority: min(w.Priority, 9), Persistent: w.Persistent, Format: message.Format(format),
+		Timestamp: w.Timestamp, Priority: min(w.Priority, 9), Persistent: w.Persistent, Format: message.Format(format),
 	}
+	m.Expiration = max(w.Expiration, 0) // a huge time to live overflows in the client, and ActiveMQ never expires such a message
 	m.InTime = c.opt.Now().UnixMilli()
 	if err := c.wireCache.setPayload(m, w, c.provenanceOf(w)); err != nil {
 		return nil, err

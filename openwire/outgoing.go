@@ -56,7 +56,7 @@ func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.M
 	o.message = wire.Message{
 		Kind: messageTypes[m.Format], ProducerID: o.id.ProducerID, Destination: o.cachedDestination(to), OriginalDestination: toDestination(original), MessageID: &o.id,
 		GroupID: m.GroupID, GroupSequence: m.GroupSeq, CorrelationID: m.CorrelationID, Persistent: m.Persistent, Expiration: m.Expiration,
-		Priority: m.Priority, ReplyTo: toDestination(m.ReplyTo), Timestamp: m.Timestamp, JMSType: m.Type, RedeliveryCounter: o.command.RedeliveryCounter,
+		Priority: m.Priority, ReplyTo: toReplyDestination(m.ReplyTo), Timestamp: m.Timestamp, JMSType: m.Type, RedeliveryCounter: o.command.RedeliveryCounter,
 		UserID: m.UserID, FirstForConsumer: d.First, DataStructure: advisoryStructure(m), Blank: toBlank(m.Blank), BrokerPath: parsePath(stringProperty(m, message.BrokerPath)),
 	}
 	o.message.BrokerInTime, o.message.BrokerOutTime = min(cmp.Or(m.ReceivedAt(), o.now), o.now), o.now

@@ -2,7 +2,9 @@ package openwire
 
 import (
 	"testing"
+	"time"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -17,6 +19,35 @@ func TestRedeliveryDelayAfterFailover(t *testing.T) {
 		all, err := wire.DecodeMap(p.receive("1+1")[0].Message.Properties)
 		if err != nil || len(all) != 1 || all[0].Name != "redeliveryDelay" {
 			t.Errorf("got properties %v, %v, want only redeliveryDelay", all, err)
+		}
+	})
+}
+
+func TestOverflowedExpirationNeverExpires(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		m := p.message("q", "1")
+		m.Expiration = time.Now().UnixMilli() + (1<<63 - 1)
+		p.mustSucceed(m)
+		p.send("q", "2")
+		p.consume("q", 1, 10)
+		p.receive("1", "2")
+	})
+}
+
+func TestUndecodableReplyDestinationIsOmitted(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		p.consume("q", 1, 10)
+		for name, kept := range map[string]bool{"x?a=%": false, " ": false, "a,temp-queue://": false, "x?a=1": true, "100%": true, "a,topic://b": true} {
+			m := p.message("q", name)
+			m.ReplyTo = &wire.Destination{Kind: wire.TypeQueue, Name: name}
+			p.mustSucceed(m)
+			if got := p.receive(name)[0].Message.ReplyTo; (got != nil) != kept {
+				t.Errorf("%q arrives as %v", name, got)
+			}
 		}
 	})
 }

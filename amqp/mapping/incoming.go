@@ -155,7 +155,7 @@ func (i incoming) properties(p *wire.Properties) {
 		m.GroupSeq = int32(p.GroupSequence.Value)
 	}
 	m.Timestamp = int64(p.CreationTime.Or(wire.Timestamp(m.Timestamp)))
-	m.Expiration = int64(p.AbsoluteExpiryTime.Or(wire.Timestamp(m.Expiration)))
+	m.Expiration = max(int64(p.AbsoluteExpiryTime.Or(wire.Timestamp(m.Expiration))), 0) // a huge time to live overflows in the client
 	if p.ContentType.Set {
 		i.add(propContentType, string(p.ContentType.Value))
 	}

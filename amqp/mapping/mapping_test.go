@@ -169,3 +169,12 @@ func TestBodyWithTooManyValuesArrivesAsBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestOverflowedExpiryNeverExpires(t *testing.T) {
+	sent := &wire.Message{Properties: &wire.Properties{AbsoluteExpiryTime: wire.Some(wire.Timestamp(now.UnixMilli() + (1<<63 - 1)))}}
+	for _, tr := range []Transformer{JMS, Native, Raw} {
+		if m := tr.Message(wire.AppendMessage(nil, sent), 0, now); m.Expiration != 0 {
+			t.Errorf("transformer %d: the message expires at %d", tr, m.Expiration)
+		}
+	}
+}
