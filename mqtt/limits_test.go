@@ -54,6 +54,20 @@ func TestSubscriptionsOfOfflineSessionsAreLimited(t *testing.T) {
 	})
 }
 
+// MQTT 3.1 has no failure code, so a SUBACK would promise messages that never arrive.
+func TestRefusedSubscriptionEndsAnMQTT31Connection(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		address, v31 := serveLimited(t, limits.Quotas{Durables: 1}), func(c *wire.Connect) { c.Version = wire.V31 }
+		p, _ := login(t, address, "device", keepSession, v31)
+		p.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "a", QoS: 1}, {Topic: "b", QoS: 1}}})
+		p.wantEnd()
+		sender, _ := login(t, address, "sender")
+		sender.publish("a", "1")
+		p, _ = login(t, address, "device", keepSession, v31)
+		p.receive("a", "1")
+	})
+}
+
 func TestStoredSessionResumesAtTheLimit(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		address := serveLimited(t, limits.Quotas{Consumers: 2})

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -60,8 +61,10 @@ func (c *connection) subscribe(p *wire.Subscribe) error {
 			switch {
 			case c.version >= wire.V5:
 				code = codeIn(wire.TypeSuback, err)
-			case c.version > wire.V31: // MQTT 3.1 has no failure code
+			case c.version > wire.V31:
 				code = wire.SubscribeFailed
+			case broker.KindOf(err) != broker.KindSecurity: // MQTT 3.1 has no failure code, and hides only a missing permission [MQTT 3.1 SUBSCRIBE]
+				return err
 			}
 		}
 		ack.Codes = append(ack.Codes, code)
