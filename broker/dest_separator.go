@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
@@ -68,7 +69,7 @@ func (d *registry) stores(to message.Destination) bool {
 
 // warnIfUnconverted logs a queue or a durable subscription to one topic that keeps its name from being converted.
 func (r *master) warnIfUnconverted(b *mailbox) {
-	if r.unconverted(b.dest.Name) {
+	if r.unconverted(b.dest.Name) && !session.IsQueue(b.dest.Name) { // see dottedTarget
 		r.cfg.Logger.Warn("A queue or durable subscription keeps a path separator in its name, so the consumers of the converted name miss its messages: drain and delete it",
 			"destination", clip(b.dest.String()), "name", clip(b.name))
 	}

@@ -22,7 +22,7 @@ func configDiffCommand() *cobra.Command {
 reads the files with the flags and variables that it was started with. Secrets are not shown.
 
 The exit status is 1 if a reload would be refused, because a file is invalid, a change needs a
-restart, or a lower limit or narrower bridge would drop pending messages.`,
+restart, or a lower limit or changed route would drop pending messages.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
@@ -88,7 +88,7 @@ func needsRestart(d console.ConfigDiff) bool { return d.Restart }
 
 func dropsMessages(d console.ConfigDiff) bool { return len(d.Drops) > 0 }
 
-var errDrops = errors.New("lower limits or narrower bridges would drop pending messages: 'quorate config diff' lists them, and --force drops them")
+var errDrops = errors.New("lower limits or changed routes would drop pending messages: 'quorate config diff' lists them, and --force drops them")
 
 // configDiffs sends a request below /configuration to each selected node, whatever its role. It stops at
 // the first error, and also returns the earlier responses.

@@ -151,3 +151,24 @@ func TestNarrowerBridgeNeedsForce(t *testing.T) {
 	}
 	refused("would drop", append([]string{"restart", "--config", file + ".moved"}, flags[2:]...)...)
 }
+
+func TestRemovedPathSeparatorNeedsForce(t *testing.T) {
+	data, file := t.TempDir(), filepath.Join(t.TempDir(), "broker.xml")
+	write := func(plugins string) {
+		if err := os.WriteFile(file, []byte("<broker><plugins>"+plugins+"</plugins></broker>"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("<destinationPathSeparatorPlugin/>")
+	must(t, "start", "--wait", "2m", "--data", data, "--config", file, "--stomp", "127.0.0.1:0", "--console", "off")
+	defer must(t, "stop", "--data", data)
+	must(t, "message", "send", "orders/eu", "text", "--data", data)
+	must(t, "config", "diff", "--data", data)
+	write("")
+	if out, _, _ := quorate(t, "config", "diff", "--data", data); !strings.Contains(out, "of orders.eu miss") {
+		t.Errorf("the preview is %s", out)
+	}
+	if _, text, code := quorate(t, "restart", "--data", data); code != 1 || !strings.Contains(text, "would drop") {
+		t.Errorf("restart: status %d: %s", code, text)
+	}
+}

@@ -137,8 +137,8 @@ const checkDropsFlag = "check-drops"
 
 func checkDrops(ctx context.Context, cfg, next *config.Config) error {
 	if restartDrops(ctx, cfg, next) {
-		return errors.New("lower limits or narrower bridges would drop pending messages: --force drops them " +
-			"(a bridge also counts as narrower if the node's previous file cannot be read)")
+		return errors.New("lower limits or changed routes would drop pending messages: --force drops them " +
+			"(a bridge also counts as changed if the node's previous file cannot be read)")
 	}
 	return nil
 }
@@ -152,8 +152,8 @@ func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
 	var diff console.ConfigDiff
 	err := client.Ask(ctx, http.MethodGet, "/api/v1/configuration/diff", nil, &diff)
 	drops := err == nil && dropsMessages(diff)
-	narrows := func(line string) bool { return strings.HasPrefix(line, "networkConnector") }
-	if next == nil || slices.ContainsFunc(diff.Drops, narrows) { // only the node still knows its connectors
+	reroutes := func(line string) bool { return strings.HasPrefix(line, "routing: ") }
+	if next == nil || slices.ContainsFunc(diff.Drops, reroutes) { // only the node still knows its routes
 		return drops
 	}
 	var old broker.Policies
@@ -185,7 +185,7 @@ func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
 		}
 		queues = append(queues, q)
 	}
-	return len(broker.StoredDrops(queues, old, messaging.Policies)) > 0 || bridges != nil && len(node.BridgeDrops(queues, bridges, next)) > 0
+	return len(broker.StoredDrops(queues, old, messaging.Policies)) > 0 || bridges != nil && len(node.RouteDrops(queues, bridges, next)) > 0
 }
 
 // withWidestBridges stands in for a running configuration whose file can no longer be read.

@@ -12,7 +12,7 @@ type ConfigDiff struct {
 	Changes  []ConfigChange `json:"changes"`
 	Restart  bool           `json:"restart"`            // a change needs a restart, so a reload is refused
 	Warnings []string       `json:"warnings,omitempty"` // new findings of the configuration check, such as ignored attributes
-	Drops    []string       `json:"drops,omitempty"`    // pending messages that lower limits or narrower bridges would drop, so a reload must be forced
+	Drops    []string       `json:"drops,omitempty"`    // pending messages that lower limits or changed routes would drop, so a reload must be forced
 }
 
 // A ConfigChange is one difference between two configurations. It contains no secret.

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"net"
@@ -18,7 +17,6 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/openwire"
-	"github.com/quorate/quorate/store"
 )
 
 // networks holds the bridges to other brokers for one term as master. The next master creates its
@@ -87,28 +85,6 @@ func networkConnectors(cfg *config.Config) (all []bridge.Connector) {
 		all = append(all, bridge.Connector{Terms: bridgeTerms(c), Brokers: remoteBrokers(c)})
 	}
 	return all
-}
-
-// BridgeDrops describes the backlogs at other brokers that the network connectors of next would no longer relay. Each line
-// begins with "networkConnector".
-func BridgeDrops(queues []store.QueueInfo, old, next *config.Config) (lines []string) {
-	var stored []bridge.Durable
-	for _, q := range queues {
-		if s := q.Subscription; s != nil && (s.Client != "" || !strings.HasPrefix(s.Topic, "ActiveMQ.")) { // the broker keeps its own state in such subscriptions
-			stored = append(stored, bridge.Durable{Name: s.Name, Topic: s.Topic})
-		}
-	}
-	after := networkConnectors(next)
-	for _, c := range networkConnectors(old) {
-		if topics := c.CutOff(after, stored); len(topics) > 0 {
-			if len(topics) > 10 {
-				topics = append(topics[:10], "and more")
-			}
-			lines = append(lines, fmt.Sprintf("networkConnector %q would relay fewer messages of the topics %s: a backlog at an earlier broker can be dropped, "+
-				"so first check that the NC-DS_ subscriptions there are empty", c.Terms.Name, strings.Join(topics, ", ")))
-		}
-	}
-	return lines
 }
 
 // abort stops the bridges without waiting for messages in flight. It is used when the node has lost

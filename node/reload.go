@@ -70,13 +70,13 @@ func (n *Node) drops(old, next *running) []string {
 	if st := n.reload.store.Load(); st != nil {
 		queues = st.Queues()
 	}
-	relayed := BridgeDrops(queues, old.cfg, next.cfg)
+	routes := RouteDrops(queues, old.cfg, next.cfg)
 	if b, err := n.masterBroker(); err == nil {
 		if lines, err := b.ReloadDrops(next.messaging.Policies); err == nil { // otherwise the node has just been demoted
-			return append(lines, relayed...)
+			return append(lines, routes...)
 		}
 	}
-	return append(broker.StoredDrops(queues, old.messaging.Policies, next.messaging.Policies), relayed...)
+	return append(broker.StoredDrops(queues, old.messaging.Policies, next.messaging.Policies), routes...)
 }
 
 // newWarnings returns the warnings of next that old does not have.
@@ -159,7 +159,7 @@ func (n *Node) logFailedReload(err error) {
 }
 
 // errDrops has no counts, so that the file watcher reports it only once.
-var errDrops = errors.New("lower limits or narrower bridges would drop pending messages: 'quorate config diff' lists them, and 'quorate config reload --force' drops them")
+var errDrops = errors.New("lower limits or changed routes would drop pending messages: 'quorate config diff' lists them, and 'quorate config reload --force' drops them")
 
 // errFilesChanging is returned if the files changed while they were being read.
 var errFilesChanging = errors.New("the files are being changed")
