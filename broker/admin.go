@@ -208,6 +208,7 @@ func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int,
 	}
 	c := r.internalConn("")
 	defer c.Close()
+	defer context.AfterFunc(ctx, c.Close)() // a send can block on flow control
 	ended, sent := make(chan error, len(all)), 0
 	for i, m := range all {
 		if m.ID == "" {

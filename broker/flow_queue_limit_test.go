@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"log/slog"
 	"math"
@@ -797,4 +798,24 @@ func TestRefusedOverflowStaysAvailable(t *testing.T) {
 			})
 		}
 	}
+}
+
+// An operator repeats an interrupted copy, so the first one must not continue when the target has space again.
+func TestInterruptedCopyStopsWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			limitedTo3(func(p *Policy) { p.ProducerFlowControl = true })(c)
+			c.Limits.SendTimeout = time.Minute
+		})
+		r.connect("").sends(queueNamed("q"), 1, 5)
+		ctx, interrupt := context.WithCancel(t.Context())
+		go r.b.Copy(ctx, "q", Selection{}, queueNamed("small"))
+		time.Sleep(time.Second)
+		r.wantBodies("small", "1", "2", "3")
+		interrupt()
+		synctest.Wait()
+		r.must(r.b.Purge(t.Context(), "small"))
+		time.Sleep(time.Second)
+		r.wantBodies("small")
+	})
 }
