@@ -27,7 +27,7 @@ func TestParse(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", arg, err, want)
 		}
 	}
-	for _, arg := range []string{"--view", "--unknown", "--msgsel=", "--amqurl=tcp://other.example:61616", "--jmxurl=service:jmx:jmxmp://other.example:1"} {
+	for _, arg := range []string{"--view", "--unknown", "--msgsel=", "--msgsel=\r", "--msgsel=,\t,", "--amqurl=tcp://other.example:61616", "--jmxurl=service:jmx:jmxmp://other.example:1"} {
 		if _, err := Parse([]string{arg}); err == nil {
 			t.Errorf("%s was accepted", arg)
 		}

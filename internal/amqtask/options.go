@@ -106,7 +106,7 @@ func (o *Options) setPID(text string) (err error) {
 // addSelector adds a value of --msgsel. It rejects an empty value, which would select all messages.
 // An unset variable in a script produces such a value.
 func (o *Options) addSelector(text string) error {
-	if strings.Trim(text, ", ") == "" {
+	if strings.TrimSpace(strings.ReplaceAll(text, ",", "")) == "" {
 		return errors.New("--msgsel requires a condition, such as \"JMSPriority>5\"")
 	}
 	o.selectors = append(o.selectors, text)
