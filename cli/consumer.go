@@ -156,6 +156,9 @@ func (r *consumer) receive(ctx context.Context, n int) error {
 	if share > 0 && prefetch == 0 && share < 100 {
 		prefetch = share // prefetch no more messages than this thread will acknowledge
 	}
+	if prefetch == 0 && (r.ackMode == transacted || r.ackMode == clientAcknowledge) {
+		prefetch = max(r.batch, 200) // the default may be too small to complete a batch
+	}
 	sub, err := c.Subscribe(ctx, client.Spec{Destination: r.destination, Prefetch: prefetch,
 		Selector: r.selector, Durable: durable, Browse: r.browse, Headers: markText})
 	if err != nil {
