@@ -242,6 +242,9 @@ func (v *view) removeJobs(args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := v.s.May(model.Operator, "remove-job"); err != nil {
+		return nil, err
+	}
 	var ids []string // listed first, because producers can schedule messages faster than they are removed
 	if err := v.eachJob(from, to, math.MaxInt, func(j *broker.Job) { ids = append(ids, j.ID) }); err != nil {
 		return nil, err

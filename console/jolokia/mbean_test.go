@@ -320,3 +320,13 @@ func TestRemoveAllJobsLeavesLaterJobs(t *testing.T) {
 		t.Errorf("status %d and %d jobs, want 200 and the later job", status, left)
 	}
 }
+
+// The list of all jobs takes memory, so the refusal must not depend on it.
+func TestRemoveAllJobsChecksTheRoleFirst(t *testing.T) {
+	s, _ := open(t)
+	server := httptest.NewServer(s.As(model.User{Name: "monitor", Role: model.Monitor}, jolokia.Handler()))
+	defer server.Close()
+	if got := ask(t, server.URL+"/api/jolokia", "/exec/"+bean+",service=JobScheduler,name=JMS/removeAllJobs()"); !strings.Contains(string(got), `"status":403`) {
+		t.Errorf("got %s, want a refusal", got)
+	}
+}
