@@ -145,3 +145,20 @@ func consume(ctx context.Context, c *stuck.Client) {
 		}
 	}
 }
+
+func TestPagesKeepToTheSelectionAfterACopy(t *testing.T) {
+	page := openBrowser(t)
+	s := open(t, false)
+	s.Send(t, "orders", "1")
+	s.Send(t, "orders", "2")
+	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
+	page.Click("td.tick input")
+	page.Press("Copy …")
+	page.Enter("name", "copies")
+	page.See("dialog h2", "1 processed")
+	page.Confirm()
+	if got, err := s.Broker.Remove(t.Context(), "orders", broker.Selection{Most: 1}); got.Done != 1 {
+		t.Fatalf("%+v, %v", got, err)
+	}
+	page.See(".meant", "no longer available")
+}

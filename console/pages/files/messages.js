@@ -66,11 +66,12 @@ export function messages(path, query) {
       });
       if (!said) return null;
       if (there) selection.to = `${said.kind}://${said.name}`;
-      taken = !!selection.places;
+      taken = !!selection.places && what !== "copy";
       const done = await inPortions(what, selection, n, say, said.force).catch((e) => {
         taken = false;
         throw e;
       });
+      taken &&= !done.skipped;
       const result = `${count(done.done)} processed`;
       if (done.skipped) throw new Error(result + done.skipped);
       return result;
