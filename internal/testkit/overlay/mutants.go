@@ -120,7 +120,7 @@ var Mutants = []Mutant{
 	{"binless", "a purge bypasses the bin while a node is down (f21176c1)",
 		append(never("broker/admin_discard.go", "!toBin && !review.Force"), always("broker/master.go", "r.cfg.EarlyBin == nil")...)},
 	{"displacing", "a move into a full queue drops older messages (f21176c1)",
-		never("broker/flow_queue_limit.go", "noDrop || b.intake.stalled.Load()")},
+		never("broker/flow_queue_limit.go", "noDrop || b.intake.cannotDrop()")},
 	{"unreserved", "messages in flight exceed the limit of a queue (f21176c1)",
 		before("broker/flow_queue_limit.go", "if need == (volume{}) ||", "reserved = volume{}")},
 	{"uncanceled", "an edge confirms a cancellation that a crash has lost (3f1c6194)",
