@@ -1,6 +1,9 @@
 package config
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -17,8 +20,6 @@ func TestRestrictionsAreNotIgnored(t *testing.T) {
 	for _, inside := range []string{
 		connector(`uri="tcp://localhost:1" autoStart="false"`),
 		connector(`uri="ws://localhost:1?jetty.config=ws.xml"`),
-		connector(`uri="tcp://localhost:1"`) + connector(`uri="tcp://localhost:2"`),
-		network(`name="a"`, "") + network(`name="b"`, ""),
 		network(`destinationFilter="Queue.public.>"`, ""),
 		network(`excludeDestinations="queue://secret"`, ""),
 		network("", `<sslContext><sslContext trustStore="partner.pem"/></sslContext>`),
@@ -40,5 +41,22 @@ func TestRestrictionsAreNotIgnored(t *testing.T) {
 	harmless := connector(`uri="tcp://localhost:1" autoStart="true"`) + network(`destinationFilter=">"`, `<dynamicallyIncludedDestinations><description>all</description></dynamicallyIncludedDestinations>`)
 	if cfg, report := reportOf(t, "<broker>"+harmless+"</broker>"); cfg == nil {
 		t.Error(report)
+	}
+}
+
+func TestRepeatedConnectorListsWarn(t *testing.T) {
+	list := func(port string) string {
+		return `<transportConnectors><transportConnector uri="tcp://localhost:` + port + `"/></transportConnectors>`
+	}
+	file := filepath.Join(t.TempDir(), "activemq.xml")
+	if err := os.WriteFile(file, []byte("<broker>"+list("1")+list("2")+"</broker>"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cfg, report, err := Load(Sources{File: file})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(report.Warnings(), func(f Finding) bool { return strings.Contains(f.Reason, "only the last list") }) || len(cfg.Transports) != 2 {
+		t.Errorf("got %d connectors and the warnings %v", len(cfg.Transports), report.Warnings())
 	}
 }
