@@ -20,7 +20,8 @@ type singleConfigurer struct {
 	at      string
 	null    string // the text that stands for no value
 	order   int
-	unknown bool // it has a construct outside configurerSyntax, so it may supply any value
+	unknown bool              // it has a construct outside configurerSyntax, so it may supply any value
+	certain map[string]string // the values that such a construct cannot replace
 }
 
 // A difference says why a property may have another value in ActiveMQ.
@@ -58,7 +59,7 @@ func (p *placeholders) compare(name, value, fallback string, hasFallback bool) {
 		return
 	}
 	for _, c := range p.singles {
-		if c.unknown && !external {
+		if _, certain := c.certain[name]; c.unknown && !external && (!certain || c.certain[name] != value) {
 			p.differs(name, value, "the configurer on "+c.at+" is not fully supported, and may give it another value: write the value itself, or list the files in <context:property-placeholder location=…>")
 			return
 		}
@@ -119,10 +120,27 @@ func (l *loader) singleConfigurers(all []*element) (singles []singleConfigurer) 
 		if err != nil {
 			order = math.MaxInt32
 		}
-		singles = append(singles, singleConfigurer{p, l.report.line(e.line), setting(e, "nullvalue"), order, !isConfigurer(e) || !x.hasKnownSyntax(e, "")})
+		singles = append(singles, singleConfigurer{p, l.report.line(e.line), setting(e, "nullvalue"), order, !isConfigurer(e) || !x.hasKnownSyntax(e, ""), l.certainValues(e)})
 	}
 	slices.SortStableFunc(singles, func(a, b singleConfigurer) int { return cmp.Compare(a.order, b.order) })
 	return singles
+}
+
+// certainValues returns the values of a configurer's files that apply with any inline properties and in any mode.
+func (l *loader) certainValues(e *element) map[string]string {
+	x, bare := l.exactLoader(), *e
+	bare.children = slices.DeleteFunc(slices.Clone(e.children), func(c *element) bool {
+		return strings.HasPrefix(c.attr("name"), "properties") || strings.HasPrefix(c.attr("name"), "systemPropertiesMode")
+	})
+	if !isConfigurer(e) || setting(e, "localoverride") != "" || !x.hasKnownSyntax(&bare, "") {
+		return nil
+	}
+	x.configurer(&bare)
+	maps.DeleteFunc(x.props.files, func(name, _ string) bool {
+		_, isVariable := x.props.variable(name)
+		return isVariable
+	})
+	return x.props.files
 }
 
 func noVariables(string) (string, bool) { return "", false }

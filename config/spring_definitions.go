@@ -45,7 +45,7 @@ func (l *loader) checkBeans() {
 }
 
 func (d definitions) inUse(e *element) bool {
-	return e.name == pathBroker || d.l.beansUsed[e] || d.ofConsole[e] && !isConfigurer(e)
+	return e.name == pathBroker || d.l.beansUsed[e] || d.ofConsole[e] && !isConfigurer(e) && !isEncryptor(e)
 }
 
 // define registers the names of e, and refuses a name that may select another bean in ActiveMQ.

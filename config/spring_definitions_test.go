@@ -26,6 +26,8 @@ func TestSpringConstructsFailClosed(t *testing.T) {
 	)
 	open, byDefault := gate("true"), gate("${open:true}")
 	console := jettyBean("c", "util.security.Constraint", "roles", "user,admin") + jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/")
+	javaValues, javaMode := property("properties", `<bean class="java.lang.System" factory-method="getenv"/>`), property("systemPropertiesMode", `<constant/>`)
+	const encryptor = `<bean id="e" class="org.jasypt.encryption.pbe.StandardPBEStringEncryptor"/>`
 	const onlyAdmins = `p:targetObject-ref="c" p:targetMethod="setRoles" p:arguments="admin"`
 	for name, c := range map[string]struct{ beans, imported, refusal string }{
 		"name":                 {open, plugin + `name="gate"/>`, twice},
@@ -61,6 +63,11 @@ func TestSpringConstructsFailClosed(t *testing.T) {
 		"file over inline":     {byDefault + placer(`p:properties-ref="l"`, ""), layered, differs},
 		"in an expression":     {gate("#{l.open}"), layered, differs},
 		"no variables":         {gate("${YES:false}"), `<property-placeholder system-properties-mode="NEVER"/>`, differs},
+		"file over Java":       {byDefault, placer(`p:location="open.properties"`, javaValues+javaMode), ""},
+		"Java over file":       {byDefault, placer(`p:location="open.properties" p:localOverride="true"`, javaValues), differs},
+		"Java over default":    {byDefault, placer("", javaValues), differs},
+		"variable or file":     {gate("${YES}"), placer(`p:location="closed.properties"`, javaMode), differs},
+		"repeated encryptor":   {open + encryptor, console + encryptor, ""},
 		"unneeded configurer":  {gate("${YES}"), placer(`parent="other"`, ""), ""},
 		"not a Java property":  {gate("#{systemProperties['open'] ?: 'false'}"), placer(`p:location="open.properties"`, ""), "does not see"},
 		"directory as bean":    {open, `<bean id="store" class="org.apache.activemq.store.kahadb.KahaDBPersistenceAdapter">` + property("directory", `<bean class="java.io.File"/>`) + `</bean>`, "selects the store"},
@@ -69,7 +76,7 @@ func TestSpringConstructsFailClosed(t *testing.T) {
 			const beans = `<beans xmlns:p="` + shortProperties + `">`
 			write(t, map[string]string{
 				"a.xml": beans + `<broker id="broker" plugins="#gate" persistenceAdapter="#store"/><kahaDB id="store" directory="${activemq.data}/db"/>` + c.beans + `<import resource="b.xml"/></beans>`,
-				"b.xml": beans + c.imported + `</beans>`, "closed.properties": "open=false", "open.properties": "open=true",
+				"b.xml": beans + c.imported + `</beans>`, "closed.properties": "open=false\nYES=false", "open.properties": "open=true",
 			})
 			_, _, err := Load(Sources{File: "a.xml", Environ: []string{"YES=true"}})
 			if (err != nil) != (c.refusal != "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
