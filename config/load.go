@@ -62,7 +62,7 @@ func Expand(src Sources, text string) (string, error) {
 // of ${activemq.data}, and so puts the store into the root directory. Such a store stays in use.
 func readSources(src Sources) (*loader, error) {
 	l := newLoader(src)
-	if err := l.read(); err != nil || l.props == nil || !l.props.emptyData {
+	if err := l.read(); err != nil || l.props == nil || !l.props.emptyData && l.props.respelt == "" {
 		return l, err
 	}
 	former := newLoader(src)
@@ -74,7 +74,25 @@ func readSources(src Sources) (*loader, error) {
 			return former, nil
 		}
 	}
-	return l, nil
+	return l.keepStoreOfExactNames(), nil
+}
+
+// keepStoreOfExactNames returns l, unless a variable that release 0.3 ignores would replace an existing store with a new
+// one. The result then locates the existing store, but refuses a start, because the variable may also select the logins.
+func (l *loader) keepStoreOfExactNames() *loader {
+	name, dir := l.props.respelt, l.target.cfg.Store.Dir
+	if name == "" || exists(filepath.Join(dir, "IDENTITY")) {
+		return l
+	}
+	former := newLoader(l.src)
+	former.keepEmptyData, former.exactNames = true, true
+	if former.read() != nil || !exists(filepath.Join(former.target.cfg.Store.Dir, "IDENTITY")) {
+		return l
+	}
+	former.report.add(Finding{What: "${" + name + "}", Verdict: Refused,
+		Reason: fmt.Sprintf("its environment variable selects a new store in %s, but release 0.3 uses the store in %s: move that store, or select one with -D%s=…",
+			dir, former.target.cfg.Store.Dir, name)})
+	return former
 }
 
 func newLoader(src Sources) *loader {
@@ -141,6 +159,7 @@ type loader struct {
 	encrypted encryption
 
 	keepEmptyData bool // see readSources
+	exactNames    bool // see keepStoreOfExactNames
 	exact         bool // properties beans have the precedence that Spring gives them; see exactLoader
 
 	stages           int // the <virtualDestinationInterceptor> elements that were read
@@ -207,7 +226,7 @@ func (l *loader) preparePlaceholders() {
 		}
 	}
 	l.props = &placeholders{define: l.src.Define, files: map[string]string{}, local: map[string]string{}, system: l.properties, environ: l.env, builtin: builtin, used: map[string]bool{},
-		differences: map[string]difference{}, keepEmptyData: l.keepEmptyData, decrypt: func(v string) (string, error) { return l.decrypt("", v) }}
+		differences: map[string]difference{}, keepEmptyData: l.keepEmptyData, exactNames: l.exactNames, decrypt: func(v string) (string, error) { return l.decrypt("", v) }}
 }
 
 // conf returns the directory of the configuration file. If that directory is "." or "..", conf

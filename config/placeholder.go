@@ -48,6 +48,9 @@ type placeholders struct {
 	emptyData     bool // the default has replaced an empty ACTIVEMQ_DATA
 	keepEmptyData bool // see readSources
 
+	respelt    string // the last property that only the Environment has found
+	exactNames bool   // see keepStoreOfExactNames
+
 	used     map[string]bool                // names that were looked up
 	replaced int                            // placeholders replaced in the current text
 	decrypt  func(v string) (string, error) // decrypts ENC(…); may be nil
@@ -89,10 +92,14 @@ func (p *placeholders) find(name string) (string, bool) {
 	if v, ok := p.variable(name); ok {
 		return v, true
 	}
-	if v, ok := p.builtin[name]; ok || !p.inEnvironment {
+	if v, ok := p.builtin[name]; ok || !p.inEnvironment || p.exactNames {
 		return v, ok
 	}
-	return p.relaxedVariable(name)
+	v, ok := p.relaxedVariable(name)
+	if ok {
+		p.respelt = name
+	}
+	return v, ok
 }
 
 // enterEnvironment applies the rules of Spring's Environment until leave is called. The Environment resolves profiles

@@ -2,6 +2,7 @@ package config
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -39,6 +40,26 @@ func TestEmptyDataVariable(t *testing.T) {
 		}
 		if want, _ = filepath.Abs(want); cfg.Store.Dir != want {
 			t.Errorf("the store is %s, want %s", cfg.Store.Dir, want)
+		}
+	}
+}
+
+// Release 0.3 ignores APP_STAGE here, and so has its store in dev.
+func TestVariableLeavesNoStoreBehind(t *testing.T) {
+	for _, c := range []struct {
+		stores, option string
+		refused        bool
+	}{{"dev", "", true}, {"dev", "-Dapp.stage=prod", false}, {"dev prod", "", false}, {"", "", false}} {
+		files := map[string]string{"dev.properties": "dir=dev", "prod.properties": "dir=prod",
+			"a.xml": `<beans><bean class="PropertyPlaceholderConfigurer"><property name="location" value="${app.stage:dev}.properties"/></bean>` +
+				`<broker><persistenceAdapter><kahaDB directory="${dir}"/></persistenceAdapter></broker></beans>`}
+		for dir := range strings.FieldsSeq(c.stores) {
+			files[dir+"/IDENTITY"] = ""
+		}
+		write(t, files)
+		cfg, _, err := Load(Sources{File: "a.xml", Environ: []string{"APP_STAGE=prod"}, Options: strings.Fields(c.option)})
+		if (err != nil) != c.refused || err == nil && filepath.Base(cfg.Store.Dir) != "prod" {
+			t.Errorf("%+v: wrong store or verdict: %v", c, err)
 		}
 	}
 }
