@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestConfigDiffAndReload(t *testing.T) {
@@ -170,5 +171,28 @@ func TestRemovedPathSeparatorNeedsForce(t *testing.T) {
 	}
 	if _, text, code := quorate(t, "restart", "--data", data); code != 1 || !strings.Contains(text, "would drop") {
 		t.Errorf("restart: status %d: %s", code, text)
+	}
+}
+
+func TestRestartChecksBridgesWithoutAMaster(t *testing.T) {
+	address := func() string { return fmt.Sprint("127.0.0.1:", freePort(t)) }
+	data, file, self := t.TempDir(), filepath.Join(t.TempDir(), "broker.xml"), address()
+	xml := `<broker><networkConnectors><networkConnector uri="static:(tcp://` + address() + `)" networkTTL="${ttl:3}"/></networkConnectors></broker>`
+	if err := os.WriteFile(file, []byte(xml), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "start", "--wait", "1ms", "--data", data, "--config", file, "--stomp", "127.0.0.1:0", "--console", "off",
+		"--bind", self, "--peers", self+","+address()+","+address())
+	defer must(t, "stop", "--data", data)
+	answers := func() bool {
+		_, _, code := quorate(t, "config", "diff", "--data", data)
+		return code == 0
+	}
+	if !waitUntil(t.Context(), 2*time.Minute, answers) {
+		t.Fatal("the node has not opened its socket")
+	}
+	must(t, "start", "--dry-run", "--"+checkDropsFlag, "--data", data, "--config", file, "-Dttl=4")
+	if out, text, code := quorate(t, "restart", "--data", data, "-Dttl=1"); code != 1 || !strings.Contains(text, "would drop") {
+		t.Errorf("status %d: %s%s", code, out, text)
 	}
 }

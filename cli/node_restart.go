@@ -171,7 +171,10 @@ func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
 	var list []console.Destination
 	messaging, err := node.Messaging(next)
 	if err != nil || client.Ask(ctx, http.MethodGet, "/api/v1/destinations", nil, &list) != nil {
-		return drops && diff.File == next.File
+		// Only a master lists the subscriptions, so assume that the bridges relay every topic.
+		var all store.QueueInfo
+		all.Subscription = &store.Subscription{Name: "NC-DS_", Topic: ">"}
+		return drops && diff.File == next.File || launched != nil && len(node.RouteDrops([]store.QueueInfo{all}, launched, next)) > 0
 	}
 	var queues []store.QueueInfo
 	for _, d := range list {
