@@ -458,6 +458,9 @@ func (r *master) eachSelected(ctx context.Context, op string, s *Selection, z *b
 		if err != nil {
 			return err
 		}
+		if _, exists := r.cfg.Store.Queue(z.box.id); !exists { // the browser takes a deletion for the end of the queue
+			return errorf(KindInvalidDestination, op, "%s was deleted", z.box.dest)
+		}
 		s.UpTo = cmp.Or(s.UpTo, page.UpTo)
 		mark, err := s.UpTo.parse(op)
 		if err != nil {

@@ -819,3 +819,28 @@ func TestInterruptedCopyStopsWaiting(t *testing.T) {
 		r.wantBodies("small")
 	})
 }
+
+// The browser of a deleted queue ends as if it had seen all messages.
+func TestCopyReportsDeletedSource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			limitedTo3(func(p *Policy) { p.ProducerFlowControl = true })(c)
+			c.Limits.SendTimeout = time.Minute
+		})
+		c := r.connect("")
+		c.sends(queueNamed("small"), 1, 3)
+		for range 3 { // two messages fill a page
+			_, err := r.b.Post(t.Context(), &message.Message{Destination: queueNamed("q"), Persistent: true, Body: make([]byte, maxPageBytes/2)})
+			r.must(err)
+		}
+		go func() {
+			if n, err := r.b.Copy(t.Context(), "q", Selection{}, queueNamed("small")); n != 2 || KindOf(err) != KindInvalidDestination {
+				t.Errorf("copied %d of 3 messages with the error %v, want 2 and the deletion", n, err)
+			}
+		}()
+		time.Sleep(time.Second)
+		r.must(r.b.Delete(t.Context(), "q"))
+		r.must(r.b.Purge(t.Context(), "small"))
+		time.Sleep(time.Second)
+	})
+}
