@@ -39,7 +39,7 @@ func (c *connection) publish(p *wire.Publish) (err error) {
 	if err != nil {
 		return c.refuseMessage(p, done, err)
 	}
-	if strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics { // reserved for the server [MQTT-4.7.2]
+	if c.reserved(p.Topic) {
 		if c.version >= wire.V5 {
 			err = protocolErrorf(reservedTopic, "topic %.100q: names that begin with $ are reserved", p.Topic)
 		}

@@ -473,3 +473,20 @@ func TestScheduledQoS2AcrossFailover(t *testing.T) {
 		sub.receive("t", "end")
 	})
 }
+
+// Another spelling of a topic that begins with $ is reserved too, for a message and for a will.
+func TestSpellingsOfDollarTopics(t *testing.T) {
+	for topic, virtual := range map[string]bool{".$SYS/x": false, " $SYS.x": false, "VirtualTopic/$SYS/x": true} {
+		inCluster(t, topic, broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+			c.virtual = virtual
+			watcher := c.login(nil, "watcher")
+			watcher.subscribe(1, "$SYS/#", "device/#")
+			p := c.login(c.a, "device", func(p *wire.Connect) { p.Will = &wire.Publish{Topic: topic} })
+			p.publish(topic, "reserved")
+			p.publish("device/$state", "ready")
+			p.Close()
+			watcher.receive("device/$state", "ready")
+			watcher.quietFor(time.Minute)
+		})
+	}
+}

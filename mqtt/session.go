@@ -75,21 +75,13 @@ func (c *connection) loadSession() (*storedSession, error) {
 // withStoredFilters corrects the filters of queues whose names the broker's path separator has converted. The name
 // of such a queue spells another filter, which would become a second subscription.
 func (c *connection) withStoredFilters(queues []*subscription, stored *session.Session) []*subscription {
-	b, ok := c.broker.(interface{ PathSeparators() string })
-	if !ok || b.PathSeparators() == "" {
-		return queues
-	}
 	named := map[string]*subscription{}
 	for _, s := range queues {
 		named[virtualTopicPrefix+brokerName(s.filter)] = s
 	}
 	for _, filter := range slices.Sorted(maps.Keys(stored.Subscriptions)) {
 		name := virtualTopicPrefix + brokerName(filter)
-		parts := strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(b.PathSeparators(), r) })
-		for i := range parts {
-			parts[i] = strings.TrimSpace(parts[i])
-		}
-		s := named[strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ".")]
+		s := named[c.dotted(name)]
 		if s == nil || named[name] != nil {
 			continue
 		}

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"slices"
 	"strings"
 )
 
@@ -55,6 +56,30 @@ const dollar = "$"
 // the filter does not.
 func hidden(filter, topic string) bool {
 	return strings.HasPrefix(topic, dollar) && !strings.HasPrefix(filter, dollar)
+}
+
+// reserved reports whether only the server may publish to a topic [MQTT-4.7.2]. The strategy or the path separator
+// can remove what precedes the $.
+func (c *connection) reserved(topic string) bool {
+	if c.opt.DollarTopics || !strings.Contains(topic, dollar) {
+		return false
+	}
+	d := c.strategy.topic(topic)
+	d.Name = c.dotted(d.Name)
+	return strings.HasPrefix(topic, dollar) || strings.HasPrefix(c.strategy.name(d), dollar)
+}
+
+// dotted returns a name of the broker as the broker's path separator converts it.
+func (c *connection) dotted(name string) string {
+	b, ok := c.broker.(interface{ PathSeparators() string })
+	if !ok || !strings.ContainsAny(name, b.PathSeparators()) {
+		return name
+	}
+	parts := strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(b.PathSeparators(), r) })
+	for i := range parts {
+		parts[i] = strings.TrimSpace(parts[i])
+	}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ".")
 }
 
 // checkTopic returns an error if name is not a valid topic name for a PUBLISH [MQTT-4.7].

@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -12,7 +11,7 @@ import (
 // the client has no will. The broker first publishes or discards the will of the client's previous
 // connection [MQTT-3.1.3-9].
 func (c *connection) setWill(p *wire.Publish) error {
-	if p == nil || strings.HasPrefix(p.Topic, dollar) && !c.opt.DollarTopics {
+	if p == nil || c.reserved(p.Topic) {
 		return c.bc.SetWill(nil, !c.cleanStart)
 	}
 	w := &broker.Will{Message: c.message(p)}
