@@ -33,19 +33,53 @@ func toDestination(d message.Destination) *wire.Destination {
 	return &wire.Destination{Kind: destinationTypes[d.Kind], Name: d.Name}
 }
 
-// toReplyDestination is toDestination for a name that the broker has not checked. It returns nil if the Java client
-// cannot decode the name, because that would end each connection that receives the message.
-func toReplyDestination(d message.Destination) *wire.Destination {
-	names, options, _ := strings.Cut(d.Name, "?")
-	if _, err := url.QueryUnescape(options); err != nil || strings.TrimSpace(names) == "" {
-		return nil
-	}
-	for name := range strings.SplitSeq(names, ",") {
-		if name != names && strings.HasSuffix(strings.TrimSpace(name), "://") {
-			return nil
+// decodable reports whether the Java client can decode a destination name. Any other name would end each connection
+// that receives it.
+func decodable(name string) bool {
+	trim := func(s string) string { return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' }) } // as Java does
+	names, options, _ := strings.Cut(name, "?")
+	for option := range strings.SplitSeq(options, "&") {
+		if _, err := url.QueryUnescape(option); err != nil && strings.Contains(option, "=") {
+			return false
 		}
 	}
+	for part := range strings.SplitSeq(names, ",") {
+		if part != names && strings.HasSuffix(trim(part), "://") {
+			return false
+		}
+	}
+	return trim(names) != ""
+}
+
+// toReplyDestination is toDestination, but returns nil for a name that is not decodable.
+func toReplyDestination(d message.Destination) *wire.Destination {
+	if !decodable(d.Name) {
+		return nil
+	}
 	return toDestination(d)
+}
+
+// escape makes the name of d decodable, in place. Quorate's own programs need the exact name.
+func (o *outgoing) escape(d *wire.Destination) *wire.Destination {
+	if d != nil && !o.quorateClient && !decodable(d.Name) {
+		d.Name = url.QueryEscape(d.Name)
+	}
+	return d
+}
+
+// escapeAdvisory applies escape to the result of advisoryStructure.
+func (o *outgoing) escapeAdvisory(about wire.Data) wire.Data {
+	switch about := about.(type) {
+	case *wire.DestinationInfo:
+		o.escape(about.Destination)
+	case *wire.ConsumerInfo:
+		o.escape(about.Destination)
+	case *wire.ProducerInfo:
+		o.escape(about.Destination)
+	case *wire.Message:
+		o.escape(about.Destination)
+	}
+	return about
 }
 
 // addProducerWithDestination is like addProducer, but first creates the destination of a new

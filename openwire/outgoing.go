@@ -54,10 +54,10 @@ func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.M
 	o.separateFanOut(k, d)
 	to, original := d.Addresses()
 	o.message = wire.Message{
-		Kind: messageTypes[m.Format], ProducerID: o.id.ProducerID, Destination: o.cachedDestination(to), OriginalDestination: toDestination(original), MessageID: &o.id,
+		Kind: messageTypes[m.Format], ProducerID: o.id.ProducerID, Destination: o.cachedDestination(to), OriginalDestination: o.escape(toDestination(original)), MessageID: &o.id,
 		GroupID: m.GroupID, GroupSequence: m.GroupSeq, CorrelationID: m.CorrelationID, Persistent: m.Persistent, Expiration: m.Expiration,
 		Priority: m.Priority, ReplyTo: toReplyDestination(m.ReplyTo), Timestamp: m.Timestamp, JMSType: m.Type, RedeliveryCounter: o.command.RedeliveryCounter,
-		UserID: m.UserID, FirstForConsumer: d.First, DataStructure: advisoryStructure(m), Blank: toBlank(m.Blank), BrokerPath: parsePath(stringProperty(m, message.BrokerPath)),
+		UserID: m.UserID, FirstForConsumer: d.First, DataStructure: o.escapeAdvisory(advisoryStructure(m)), Blank: toBlank(m.Blank), BrokerPath: parsePath(stringProperty(m, message.BrokerPath)),
 	}
 	o.message.BrokerInTime, o.message.BrokerOutTime = min(cmp.Or(m.ReceivedAt(), o.now), o.now), o.now
 	o.setOrigin(m, d)
@@ -72,7 +72,7 @@ func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.M
 
 func (o *outgoing) cachedDestination(d message.Destination) *wire.Destination {
 	if o.destination == nil || o.destination.Name != d.Name || o.destination.Kind != destinationTypes[d.Kind] {
-		o.destination = toDestination(d)
+		o.destination = o.escape(toDestination(d))
 	}
 	return o.destination
 }

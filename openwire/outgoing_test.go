@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -41,7 +42,7 @@ func TestUndecodableReplyDestinationIsOmitted(t *testing.T) {
 		_, address := serve(t, broker.Config{}, Options{})
 		p := login(t, address, "c")
 		p.consume("q", 1, 10)
-		for name, kept := range map[string]bool{"x?a=%": false, " ": false, "a,temp-queue://": false, "x?a=1": true, "100%": true, "a,topic://b": true} {
+		for name, kept := range map[string]bool{"x?a=%": false, " ": false, "\x01": false, "a,temp-queue://": false, "x?a=1": true, "100%": true, "a,topic://b": true} {
 			m := p.message("q", name)
 			m.ReplyTo = &wire.Destination{Kind: wire.TypeQueue, Name: name}
 			p.mustSucceed(m)
@@ -50,4 +51,21 @@ func TestUndecodableReplyDestinationIsOmitted(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestUndecodableDestinationIsEscaped(t *testing.T) {
+	for name, escaped := range map[string]string{"s?a=100%": "s%3Fa%3D100%25", "\x01": "%01", "s.100%": "s.100%", "s?100%": "s?100%"} {
+		to := message.Destination{Kind: message.Topic, Name: name}
+		m := &message.Message{ID: "ID:c:1:1:1", Destination: to, Original: to, Type: "Advisory"}
+		for quorateClient, want := range map[bool]string{false: escaped, true: name} {
+			o := outgoing{quorateClient: quorateClient, embedded: true}
+			sent := o.dispatch(&consumer{}, &broker.Delivery{Message: m.With("event", "DestinationAdded").With("orignalDestination", to.String()), Destination: to}, 0)
+			about := sent.Message.DataStructure.(*wire.DestinationInfo)
+			for i, got := range []*wire.Destination{sent.Destination, sent.Message.Destination, sent.Message.OriginalDestination, about.Destination} {
+				if got.Name != want {
+					t.Errorf("destination %d is %q, want %q", i, got.Name, want)
+				}
+			}
+		}
+	}
 }
