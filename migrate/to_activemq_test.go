@@ -415,3 +415,25 @@ func TestCheckTopics(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackKeepsQueuesThatNoMQTTClientWouldRead(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.To = to.asActiveMQ("new")
+	holders := map[string]*testBroker{
+		"Consumer.a\u2024b:AT_LEAST_ONCE.VirtualTopic.t": from,
+		"Consumer.a\uFE50b:EXACTLY_ONCE.VirtualTopic.t":  from,
+		"Consumer.a:AT_LEAST_ONCE.VirtualTopic.t\uFE50u": to,
+		"Consumer.a\u2024b.VirtualTopic.t":               to,
+	}
+	for name := range holders {
+		from.fill(queue(name), 1)
+	}
+	if left := move(t, o).Left; len(left) != 2 {
+		t.Errorf("Plan.Left = %v", left)
+	}
+	for name, holder := range holders {
+		if got := holder.drain(name); len(got) != 1 {
+			t.Errorf("%s has %q", name, got)
+		}
+	}
+}
