@@ -89,10 +89,10 @@ func (s *schedule) loadJobs(due int64, c *content.Cursor) error {
 	return nil
 }
 
-// add adds a job, unless the job's journal record was already applied. Like ActiveMQ, it also
-// ignores a second job with the same id and due time.
+// add adds a job, unless the job's journal record was already applied. The jobs of a message to
+// several destinations can have the same id and due time.
 func (s *schedule) add(j content.Job) {
-	if !slices.ContainsFunc(s.jobs[j.ID], func(other content.Job) bool { return other.Message == j.Message || other.Next == j.Next }) {
+	if !slices.ContainsFunc(s.jobs[j.ID], func(other content.Job) bool { return other.Message == j.Message }) {
 		s.jobs[j.ID] = append(s.jobs[j.ID], j)
 	}
 }
@@ -105,9 +105,12 @@ const anyTime = -1
 // deletes old reschedule records. If due is anyTime, find selects the job that is due first.
 func (s *schedule) find(id string, due int64, at location) int {
 	same := s.jobs[id]
-	slices.SortFunc(same, func(a, b content.Job) int { return cmp.Compare(a.Next, b.Next) })
+	slices.SortStableFunc(same, func(a, b content.Job) int { return cmp.Compare(a.Next, b.Next) })
 	found := -1
 	for i, j := range same {
+		if found >= 0 && j.Next == same[found].Next {
+			continue // ActiveMQ takes the first of the jobs that are due together
+		}
 		if j.Message.Position < int64(at) && (j.Next <= due || due == anyTime && found < 0) {
 			found = i
 		}

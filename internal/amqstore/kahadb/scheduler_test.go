@@ -21,7 +21,8 @@ func TestJobsWithTheSameID(t *testing.T) {
 	}{
 		{cmdAddJob, number(9, 10), "[10]"},
 		{cmdAddJob, number(9, 20), "[10 20]"},
-		{cmdAddJob, number(9, 20), "[10 20]"},
+		{cmdAddJob, number(9, 20), "[10 20 20]"},
+		{cmdRemoveJob, number(3, 20), "[10 20]"},
 		{cmdAddJob, number(9, 30), "[10 20 30]"},
 		{cmdRescheduleJob, number(3, 20) + number(4, 25), "[10 25 30]"},
 		{cmdRemoveJob, number(3, 5), "[10 25 30]"},
@@ -38,5 +39,10 @@ func TestJobsWithTheSameID(t *testing.T) {
 		if got := fmt.Sprint(times); got != step.want {
 			t.Fatalf("after record %d the jobs are due at %s, want %s", i, got, step.want)
 		}
+	}
+	s.add(content.Job{ID: "id", Next: 30, Message: ref(20, 0)})
+	s.add(content.Job{ID: "id", Next: 30, Message: ref(20, 0)})
+	if i := s.find("id", 30, 21); i != 0 || len(s.jobs["id"]) != 2 {
+		t.Errorf("found job %d of %v, want the first of two", i, s.jobs["id"])
 	}
 }
