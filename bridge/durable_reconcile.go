@@ -83,6 +83,7 @@ func (f *flow) restore(stored []*wire.ConsumerInfo) {
 			d.relisted, d.unlisted, d.excluded = true, true, f.terms.excludes(topic) || len(others) == 0
 			d.replaced = d.replaced || d.excluded
 		}
+		f.warnIfNarrowed(d)
 		if !d.excluded && t.forcesPartOf(*s.Destination) {
 			f.awaitConsumers(d)
 		}

@@ -32,6 +32,19 @@ func (c Connector) CutOff(next []Connector, stored []Durable) (topics []string) 
 	return slices.Compact(topics)
 }
 
+// warnIfNarrowed reports a restored subscription that may have relayed more than the connector does now. CutOff does not see a
+// change that arrives with a start or with another master. mu is held.
+func (f *flow) warnIfNarrowed(d *demand) {
+	lists := f.mu.demands.markOfNew(*d.info.Destination).lists
+	if d.anyScope(func(s scope) bool {
+		ttl := s.messageTTL()
+		return !reachesAsFar(1, ttl) && (!reachesAsFar(f.terms.MessageTTL, ttl) || d.unlisted || lists != "" && lists != s.lists)
+	}) {
+		f.warnOnce("A bridge has other lists or a lower messageTTL than before, so it can drop the backlog of an earlier broker",
+			"the connector has changed, or differs between the nodes", "topic", d.info.Destination.Name)
+	}
+}
+
 // successors returns the connectors that lead to a broker. A name proves nothing, because it can pass to another broker.
 func successors(far Far, inward bool, next []Connector) (heirs []*Terms) {
 	for _, n := range next {

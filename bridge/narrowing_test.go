@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"log/slog"
 	"strings"
 	"testing"
 )
@@ -55,4 +56,26 @@ func TestCutOff(t *testing.T) {
 	check("duplex", "other", to("a", duplex), to("a", duplex, exclude("other")))
 	check("no longer duplex", "local other t.>", to("a", duplex), to("a"))
 	check("forceDurable", "f", to("a", duplex, forced), to("a", duplex, forced, hops(1)))
+}
+
+func TestNarrowedRelayWarns(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		sub := l.target.resume("ann", "t")
+		for i, hops := range []int{2, 2, 3, 1} {
+			var log strings.Builder
+			l.owner().network.near.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			l.up(func(t *Terms) { t.MessageTTL = hops })
+			mark := map[int]string{2: "_@h2_", 3: "_@h3_"}[hops]
+			l.source.await("the subscription", func() bool {
+				all := l.source.durables()
+				return len(all) == 1 && strings.Contains(all[0].Name, mark)
+			})
+			l.source.sendNames("t")
+			l.target.receive(sub, "t")
+			l.down()
+			if warned := strings.Contains(log.String(), "backlog of an earlier broker"); warned != (hops == 1) {
+				t.Errorf("connection %d logs:\n%s", i, &log)
+			}
+		}
+	})
 }
