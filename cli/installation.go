@@ -145,8 +145,11 @@ func (in *installation) completeNamed(src *config.Sources, h *home.Home) error {
 	full := *src
 	full.Environ, full.Options = h.Environ, h.Options
 	if before := *src; !hasStore(&full) && hasStore(&before) { // keep a store from an earlier version, which ignored the installation's settings
-		src.Options = h.Options
-		return nil
+		if src.Options = h.Options; hasStore(src) {
+			return nil
+		}
+		*src = before
+		return runningNodeError{fmt.Errorf("the -D options in ACTIVEMQ_OPTS select a new store, although %s has a store without them: correct the options, or move that store", src.File)}
 	}
 	*src, in.settings = full, h.Settings
 	return nil

@@ -115,3 +115,18 @@ func TestStoreKeepsItsLoginsWithoutItsFile(t *testing.T) {
 	runWith("")
 	must(t, append(start, "--dry-run")...)
 }
+
+func TestOptionsDoNotAbandonAStore(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const xml = `<broker><persistenceAdapter><replicatedLevelDB replicas="1" directory="${db:old}"/></persistenceAdapter></broker>`
+	if err := errors.Join(os.Mkdir("old", 0o700), os.WriteFile("old/IDENTITY", nil, 0o600), os.WriteFile("a.xml", []byte(xml), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for option, refused := range map[string]bool{"-Ddb=new": true, "-Dother=new": false} {
+		src := config.Sources{File: "a.xml"}
+		_, err := completeSources(&src, &home.Home{Config: "a.xml", Options: []string{option}}, nil)
+		if (err != nil) != refused || !locatesNode(err) || !hasStore(&src) {
+			t.Errorf("%s: got %v", option, err)
+		}
+	}
+}

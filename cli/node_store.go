@@ -42,7 +42,7 @@ func recordStart(cfg *config.Config) error {
 // checkLoginsKept returns an error if a store would lose its logins because no configuration file is read. The file may be
 // missing, or a flag or variable may have ended the search for it.
 func checkLoginsKept(cfg *config.Config) error {
-	if cfg.File != "" {
+	if cfg.File != "" || cfg.Access != nil { // variables can define a login too
 		return nil
 	}
 	name := filepath.Join(cfg.DataDir, guardedStoreFile)
