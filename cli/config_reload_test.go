@@ -146,11 +146,16 @@ func TestNarrowerBridgeNeedsForce(t *testing.T) {
 	must(t, "config", "reload", "--force", "--data", data)
 	write("3")
 	must(t, "config", "reload", "--data", data)
-	write("2")
+	write("${ttl:2}")
 	if err := os.Rename(file, file+".moved"); err != nil {
 		t.Fatal(err)
 	}
 	refused("would drop", append([]string{"restart", "--config", file + ".moved"}, flags[2:]...)...)
+	must(t, append([]string{"start", "--dry-run", "--" + checkDropsFlag, "--data", data, "--config", file + ".moved", "-Dttl=3"}, flags[2:]...)...)
+	if err := os.WriteFile(file+".moved", []byte(`<broker><plugins><discardingDLQBrokerPlugin dropOnly="a.*"/></plugins></broker>`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	refused(`"east" would relay fewer`, append([]string{"restart", "--config", file + ".moved"}, flags[2:]...)...)
 }
 
 func TestRemovedPathSeparatorNeedsForce(t *testing.T) {
@@ -177,7 +182,8 @@ func TestRemovedPathSeparatorNeedsForce(t *testing.T) {
 func TestRestartChecksBridgesWithoutAMaster(t *testing.T) {
 	address := func() string { return fmt.Sprint("127.0.0.1:", freePort(t)) }
 	data, file, self := t.TempDir(), filepath.Join(t.TempDir(), "broker.xml"), address()
-	xml := `<broker><networkConnectors><networkConnector uri="static:(tcp://` + address() + `)" networkTTL="${ttl:3}"/></networkConnectors></broker>`
+	xml := `<broker><networkConnectors><networkConnector uri="static:(tcp://` + address() + `)" networkTTL="${ttl:3}">
+		<staticallyIncludedDestinations><topic physicalName="t?forceDurable=true"/></staticallyIncludedDestinations></networkConnector></networkConnectors></broker>`
 	if err := os.WriteFile(file, []byte(xml), 0o600); err != nil {
 		t.Fatal(err)
 	}

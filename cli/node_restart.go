@@ -17,13 +17,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/node"
-	"github.com/quorate/quorate/store"
 )
 
 func restartCommand() *cobra.Command {
@@ -135,92 +133,26 @@ func checkNewPorts(next []config.Connector, held []console.Connector) error {
 // checkDropsFlag is the hidden flag that adds checkDrops to "quorate start --dry-run".
 const checkDropsFlag = "check-drops"
 
+// checkDrops returns an error if the node would drop pending messages with next, or with its changed files if next is nil.
 func checkDrops(ctx context.Context, cfg, next *config.Config) error {
-	if restartDrops(ctx, cfg, next) {
-		return errors.New("lower limits or changed routes would drop pending messages: --force drops them " +
-			"(a bridge also counts as changed if the node's previous file cannot be read)")
-	}
-	return nil
-}
-
-// restartDrops reports whether the node would drop pending messages with next, or with its changed
-// files if next is nil. A node that cannot answer must still be restartable.
-func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
 	defer cancel()
 	client := console.NewClient(cfg.AdminSocket)
 	var diff console.ConfigDiff
-	err := client.Ask(ctx, http.MethodGet, "/api/v1/configuration/diff", nil, &diff)
-	drops := err == nil && dropsMessages(diff)
-	reroutes := func(line string) bool { return strings.HasPrefix(line, "routing: ") }
-	if next == nil || slices.ContainsFunc(diff.Drops, reroutes) { // only the node still knows its routes
-		return drops
+	var err error
+	if next == nil {
+		err = client.Ask(ctx, http.MethodGet, "/api/v1/configuration/diff", nil, &diff)
+	} else {
+		diff.Drops, err = node.AskDrops(ctx, client, next)
 	}
-	var old broker.Policies
-	launched := launchedConfig(ctx, cfg, diff.File)
-	bridges := launched
-	if err != nil || launched == nil && diff.File != next.File {
-		bridges = withWidestBridges(next)
-	}
-	if launched != nil && err == nil && !drops { // a busy queue can exceed its present limit for a moment, which must not prevent a restart
-		if messaging, err := node.Messaging(launched); err == nil {
-			old = messaging.Policies
-		}
-	}
-	// The node compares only its own files and placeholders, so apply the limits of next to its list of destinations.
-	var list []console.Destination
-	messaging, err := node.Messaging(next)
-	if err != nil || client.Ask(ctx, http.MethodGet, "/api/v1/destinations", nil, &list) != nil {
-		// Only a master lists the subscriptions, so assume that the bridges relay every topic.
-		var all store.QueueInfo
-		all.Subscription = &store.Subscription{Name: "NC-DS_", Topic: ">"}
-		return drops && diff.File == next.File || launched != nil && len(node.RouteDrops([]store.QueueInfo{all}, launched, next)) > 0
-	}
-	var queues []store.QueueInfo
-	for _, d := range list {
-		var q store.QueueInfo
-		kind, name, _ := strings.Cut(d.Name, "://")
-		q.Name, q.Depth, q.Bytes = name, d.Pending, d.Bytes
-		if d.Client != "" || d.Subscription != "" {
-			q.Subscription = &store.Subscription{Client: d.Client, Name: d.Subscription, Topic: name}
-		} else if kind != "queue" {
-			continue
-		}
-		queues = append(queues, q)
-	}
-	return len(broker.StoredDrops(queues, old, messaging.Policies)) > 0 || bridges != nil && len(node.RouteDrops(queues, bridges, next)) > 0
-}
-
-// withWidestBridges stands in for a running configuration whose file can no longer be read.
-func withWidestBridges(next *config.Config) *config.Config {
-	var widest config.Config
-	for _, n := range next.Networks {
-		n.MessageTTL, n.ConsumerTTL, n.StaticOnly, n.Excluded, n.Included = -1, -1, false, nil, nil
-		widest.Networks = append(widest.Networks, n)
-	}
-	return &widest
-}
-
-// launchedConfig loads a file with the placeholders of the running node. It returns nil if that fails.
-func launchedConfig(ctx context.Context, cfg *config.Config, file string) *config.Config {
-	pid, err := daemon.FindProcess(ctx, cfg)
-	if err != nil {
+	if err != nil || !dropsMessages(diff) { // a node that cannot answer must still be restartable
 		return nil
 	}
-	l, err := launchOf(pid)
-	if err != nil {
-		return nil
+	text := "the changes would drop pending messages, so the restart needs --force:"
+	for _, line := range diff.Drops {
+		text += "\n" + printable(line)
 	}
-	src := config.Sources{File: file, Environ: l.environ, Flags: l.flags.changed(), Define: map[string]string{}}
-	for _, d := range l.flags.define {
-		name, value, _ := strings.Cut(d, "=")
-		src.Define[name] = value
-	}
-	launched, _, err := config.Load(src)
-	if err != nil {
-		return nil
-	}
-	return launched
+	return errors.New(text)
 }
 
 // A launch describes how a running node was started.

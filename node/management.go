@@ -64,7 +64,7 @@ func (n *Node) socketServer() *console.Server {
 	s := console.New(n, n.log)
 	s.Mount("/members", http.HandlerFunc(n.handleMembers))
 	s.Mount("/api/", web.Local(n.model))
-	s.Wrap(func(h http.Handler) http.Handler { return web.Forwarding(n.model, h) })
+	s.Wrap(func(h http.Handler) http.Handler { return n.withDrops(web.Forwarding(n.model, h)) })
 	return s
 }
 

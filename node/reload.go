@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
-	"github.com/quorate/quorate/store"
 )
 
 var _ model.Reloader = (*Node)(nil)
@@ -60,23 +59,8 @@ func (n *Node) readCandidate() (*candidate, error) {
 	if removed := n.jolokiaChanges(cfg, config.Restart); removed != nil {
 		c.diff.Changes, c.diff.Restart = append(c.diff.Changes, removed...), true
 	}
-	c.diff.Drops = n.drops(old, c.running)
+	c.diff.Drops = n.drops(c.dropSettings())
 	return c, nil
-}
-
-// drops describes the pending messages that another configuration would drop.
-func (n *Node) drops(old, next *running) []string {
-	var queues []store.QueueInfo
-	if st := n.reload.store.Load(); st != nil {
-		queues = st.Queues()
-	}
-	routes := RouteDrops(queues, old.cfg, next.cfg)
-	if b, err := n.masterBroker(); err == nil {
-		if lines, err := b.ReloadDrops(next.messaging.Policies); err == nil { // otherwise the node has just been demoted
-			return append(lines, routes...)
-		}
-	}
-	return append(broker.StoredDrops(queues, old.messaging.Policies, next.messaging.Policies), routes...)
 }
 
 // newWarnings returns the warnings of next that old does not have.
@@ -205,7 +189,7 @@ func (n *Node) reloadIf(force bool, unchanged func() bool) (console.ConfigDiff, 
 func (n *Node) apply(c *candidate, force bool) error {
 	n.reload.promotion.Lock()
 	defer n.reload.promotion.Unlock()
-	c.diff.Drops = n.drops(n.running.Load(), c.running) // a promotion may have imported messages
+	c.diff.Drops = n.drops(c.dropSettings()) // a promotion may have imported messages
 	if len(c.diff.Drops) > 0 && !c.diff.Restart && !force {
 		return errDrops
 	}

@@ -1,0 +1,136 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/bridge"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/store"
+)
+
+// dropSettings holds the settings whose change can drop pending messages. It has no secrets.
+type dropSettings struct {
+	Policies       broker.Policies
+	PathSeparators string
+	Connectors     []connectorRoute
+}
+
+type connectorRoute struct {
+	Terms   bridge.Terms
+	Brokers [][]string // the addresses of each remote broker
+}
+
+func (r *running) dropSettings() *dropSettings {
+	out := &dropSettings{Policies: r.messaging.Policies, PathSeparators: r.cfg.Messaging.PathSeparators}
+	for _, network := range r.cfg.Networks {
+		network.Password, network.RemotePassword = "", ""
+		c := connectorRoute{Terms: *bridgeTerms(&network)}
+		for _, b := range network.Brokers {
+			c.Brokers = append(c.Brokers, b.Addresses)
+		}
+		out.Connectors = append(out.Connectors, c)
+	}
+	return out
+}
+
+func (r *dropSettings) connectors() (all []bridge.Connector) {
+	for _, route := range r.Connectors {
+		c := bridge.Connector{Terms: &route.Terms}
+		for _, addresses := range route.Brokers {
+			c.Brokers = append(c.Brokers, bridge.Far{Target: client.Target{Addresses: addresses}})
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// dropsPath is served only on the local socket.
+const dropsPath = "/drops"
+
+// AskDrops asks a running node which pending messages it would drop with another configuration. The node answers in every
+// role, and without reading its files.
+func AskDrops(ctx context.Context, socket *console.Client, next *config.Config) (lines []string, err error) {
+	messaging, err := Messaging(next)
+	if err == nil {
+		err = socket.Ask(ctx, http.MethodPost, dropsPath, (&running{cfg: next, messaging: messaging}).dropSettings(), &lines)
+	}
+	return lines, err
+}
+
+// withDrops adds the route of AskDrops to a handler.
+func (n *Node) withDrops(other http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != dropsPath {
+			other.ServeHTTP(w, r)
+			return
+		}
+		var next dropSettings
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<20)).Decode(&next); err != nil || slices.Contains(next.Policies.Drop.Only, nil) {
+			http.Error(w, "the body must be the settings that quorate restart sends", http.StatusBadRequest)
+			return
+		}
+		_ = json.NewEncoder(w).Encode(n.drops(&next)) // an error means that the client has disconnected
+	})
+}
+
+// drops describes the pending messages that the node would drop if next replaced its running settings.
+func (n *Node) drops(next *dropSettings) []string {
+	var queues []store.QueueInfo
+	if st := n.reload.store.Load(); st != nil {
+		queues = st.Queues()
+	}
+	old := n.running.Load().dropSettings()
+	routes := routeDrops(queues, old, next)
+	if b, err := n.masterBroker(); err == nil {
+		if lines, err := b.ReloadDrops(next.Policies); err == nil { // otherwise the node has just been demoted
+			return append(lines, routes...)
+		}
+	}
+	return append(broker.StoredDrops(queues, old.Policies, next.Policies), routes...)
+}
+
+// routeDrops describes the messages that would no longer reach the stored queues and subscriptions.
+func routeDrops(queues []store.QueueInfo, old, next *dropSettings) (lines []string) {
+	var stored []bridge.Durable
+	var converted []string // the names that a path separator may have produced
+	for _, q := range queues {
+		name := q.Name
+		if s := q.Subscription; s != nil {
+			name = s.Topic
+			if s.Client != "" || !strings.HasPrefix(name, "ActiveMQ.") { // the broker keeps its own state in such subscriptions
+				stored = append(stored, bridge.Durable{Name: s.Name, Topic: name})
+			}
+		}
+		if strings.Contains(name, ".") && !strings.HasPrefix(name, "ActiveMQ.") {
+			converted = append(converted, name)
+		}
+	}
+	if len(converted) > 0 && strings.Trim(old.PathSeparators, next.PathSeparators) != "" {
+		lines = append(lines, fmt.Sprintf("without the path separator %q, the queues and subscriptions of %s miss the messages that are sent with it: "+
+			"first drain and delete those whose clients use the separator", old.PathSeparators, firstNames(converted)))
+	}
+	after := next.connectors()
+	for _, c := range old.connectors() {
+		if topics := c.CutOff(after, stored); len(topics) > 0 {
+			lines = append(lines, fmt.Sprintf("networkConnector %q would relay fewer messages of the topics %s: a backlog at an earlier broker can be dropped, "+
+				"so first check that the NC-DS_ subscriptions there are empty", c.Terms.Name, firstNames(topics)))
+		}
+	}
+	return lines
+}
+
+func firstNames(names []string) string {
+	const most = 10
+	if names = slices.Compact(slices.Sorted(slices.Values(names))); len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
