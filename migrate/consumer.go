@@ -14,6 +14,10 @@ type consumer struct {
 	info  *wire.ConsumerInfo
 	inbox []*wire.MessageDispatch // deliveries that have not been read yet; guarded by conn.mu
 
+	// pulled is set if the last pull has returned a message. A busy ActiveMQ can answer one pull with a message and then
+	// with "no message", so the first such answer after a message proves nothing.
+	pulled bool
+
 	batchLimit    int // see batch.limit
 	prefetchLimit int // in bytes; 0 means prefetchBytes
 }
@@ -48,8 +52,17 @@ func (r *consumer) close(ctx context.Context) error {
 	return r.conn.Ask(ctx, &wire.RemoveInfo{ObjectID: r.info.ConsumerID, LastDeliveredSequenceID: wire.NothingDelivered})
 }
 
-// poll returns the next delivery that has already arrived, or nil.
+// poll returns the next message that has already arrived, or nil.
 func (r *consumer) poll() *wire.MessageDispatch {
+	for {
+		if d := r.take(); d == nil || d.Message != nil {
+			return d
+		}
+	}
+}
+
+// take is like poll, but also returns the deliveries that report "no message".
+func (r *consumer) take() *wire.MessageDispatch {
 	r.conn.mu.Lock()
 	defer r.conn.mu.Unlock()
 	if len(r.inbox) == 0 {
@@ -64,7 +77,7 @@ func (r *consumer) poll() *wire.MessageDispatch {
 // next waits for a delivery.
 func (r *consumer) next(ctx context.Context) (*wire.MessageDispatch, error) {
 	for {
-		if d := r.poll(); d != nil {
+		if d := r.take(); d != nil {
 			return d, nil
 		}
 		select {
@@ -100,8 +113,11 @@ func (r *consumer) pullOne(ctx context.Context) (*wire.MessageDispatch, error) {
 			return nil, err
 		}
 		d, err := r.next(ctx)
-		if err != nil || d.Message == nil {
+		if err != nil || d.Message == nil && !r.pulled {
 			return nil, err
+		}
+		if r.pulled = d.Message != nil; !r.pulled {
+			continue
 		}
 		if r.info.Destination.Kind != wire.TypeTopic || !isEcho(d.Message) {
 			return d, nil
@@ -153,7 +169,7 @@ func (r *consumer) reopen(ctx context.Context) error {
 	info.PrefetchSize = 0
 	next, err := r.conn.subscribe(ctx, &info)
 	if err == nil {
-		r.info = next.info
+		r.info, r.pulled = next.info, false
 		r.conn.mu.Lock()
 		r.inbox = nil
 		r.conn.mu.consumers[info.ConsumerID.Value] = r

@@ -127,7 +127,7 @@ func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, propertie
 		return nil, err
 	}
 	for d := p.advisories.poll(); d != nil; d = p.advisories.poll() {
-		if d.Message == nil || d.Message.Destination == nil {
+		if d.Message.Destination == nil {
 			continue
 		}
 		if expired, ok := d.Message.DataStructure.(*wire.Message); !ok || expired.MessageID == nil || expired.MessageID.Identity() != p.id.Identity() {
