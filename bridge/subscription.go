@@ -264,7 +264,7 @@ func (f *flow) onSubscribed(d *demand, err error) {
 			return
 		}
 		if isWitness(&d.info) && !d.exists {
-			err = fmt.Errorf("the wider list or messageTTL is not in force yet, so undoing it drops the added messages: %w", err)
+			err = fmt.Errorf("the wider list or messageTTL is not recorded yet, so undoing it drops the added messages: %w", err)
 		}
 		f.pause(d, err)
 	} else {
