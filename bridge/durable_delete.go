@@ -132,7 +132,8 @@ func (f *flow) onEmpty(id *wire.ConsumerID) {
 	if d.wanted() && !keepsUp {
 		return
 	}
-	d.drained = !d.wanted()
+	// ActiveMQ also gives this answer if another of its threads serves the pull, so a second probe must agree.
+	d.drained = !d.wanted() && (d.round > 1 || f.mu.demands.scoped)
 	if d.drained && (d.unlisted || !d.accountedFor()) && !isWitness(&d.info) && f.mu.demands.scoped && !contains(d.path, vanished.Value) {
 		// The new path reopens the subscription, which collects the messages in flight upstream until the next probe.
 		d.drained, d.path = false, append(slices.Clone(d.path), vanished)

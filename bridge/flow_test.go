@@ -71,22 +71,37 @@ func TestCut(t *testing.T) {
 	})
 }
 
+// probingFlow returns a flow without connections, which probes an unneeded subscription at ActiveMQ.
+func probingFlow() (*flow, *demand, *wire.ConsumerID) {
+	f := newFlow(&Near{}, &Terms{}, true)
+	f.mu.demands = newTable(f.terms, "near", "near-id", nil)
+	d := f.mu.demands.new(&wire.ConsumerInfo{}, protocolDestination(topics("t")[0]), true)
+	d.phase, d.exists, d.probing = open, true, true
+	d.inFlight, d.scheduled = 1, true // these keep the flow from using its connections
+	f.mu.byNumber[firstDemand] = d
+	return f, d, &wire.ConsumerID{Value: firstDemand}
+}
+
 // A stopping flow skips a delivery. The source then answers an earlier probe, because the subscription has no
 // undelivered message.
 func TestProbeBesideSkippedMessage(t *testing.T) {
-	dest := protocolDestination(topics("t")[0])
-	f := newFlow(&Near{}, &Terms{}, false)
-	f.mu.demands = newTable(f.terms, "near", "near-id", nil)
-	d := f.mu.demands.new(&wire.ConsumerInfo{}, dest, true)
-	d.phase, d.exists, d.probing = open, true, true
-	id := &wire.ConsumerID{Value: firstDemand}
-	f.mu.byNumber[id.Value], f.mu.ending = d, true
-	if p, _ := f.track(&wire.MessageDispatch{ConsumerID: id, Destination: &dest}, false); p != nil {
+	f, d, id := probingFlow()
+	f.mu.ending, d.round = true, 1
+	if p, _ := f.track(&wire.MessageDispatch{ConsumerID: id, Destination: d.info.Destination}, false); p != nil {
 		t.Fatal("the stopping flow forwards the message")
 	}
-	d.inFlight = 1 // keeps the flow from using its connections
 	if f.onEmpty(id); d.drained {
 		t.Error("the flow deletes the subscription with the skipped message")
+	}
+}
+
+func TestActiveMQIsProbedTwice(t *testing.T) {
+	f, d, id := probingFlow()
+	for i, want := range []bool{false, true} {
+		d.probing = true
+		if f.onEmpty(id); d.drained != want {
+			t.Fatalf("after answer %d, drained is %t", i+1, d.drained)
+		}
 	}
 }
 
