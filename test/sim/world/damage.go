@@ -39,7 +39,20 @@ func (w *World) damageFiles(master *host) {
 
 // mayLoseData reports whether every host has recovered from its last loss of data.
 func (w *World) mayLoseData() bool {
-	return (w.wiped == nil || w.isVoter(w.wiped)) && !slices.ContainsFunc(w.hosts, func(h *host) bool { return !h.repaired() })
+	return (w.wiped == nil || w.isVoter(w.wiped)) && !slices.ContainsFunc(w.hosts, func(h *host) bool { return !h.repaired() || h.hasBadPage() })
+}
+
+// hasBadPage reports whether a file of the log has an unreadable page. No check reads a segment that waits for its
+// reuse, so the host can count as repaired, and be damaged again at its next start.
+func (h *host) hasBadPage() bool {
+	return slices.ContainsFunc(filesOf(h.mem, storeDir+"/log"), func(name string) bool {
+		f, err := h.mem.Open(name)
+		if err != nil {
+			return false // the node has just removed it
+		}
+		_, err = io.Copy(io.Discard, f)
+		return err != nil
+	})
 }
 
 // damageHost damages one file of a host, while its node runs or after a crash. The caller starts the node.
@@ -149,6 +162,10 @@ func (w *World) flushStores() bool {
 // damageSecondCopy lets a bare majority confirm messages, and then damages the logs of its slaves. All
 // slaves start before the master, which has the only intact copy.
 func (w *World) damageSecondCopy(master *host) {
+	if i := slices.IndexFunc(w.hosts, (*host).hasBadPage); i >= 0 {
+		w.story.logf(w.hosts[i].name, "still has an unreadable page, so a further fault could damage a majority")
+		return
+	}
 	slaves := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return h == master })
 	w.rng.Shuffle(len(slaves), func(i, j int) { slaves[i], slaves[j] = slaves[j], slaves[i] })
 	for _, h := range slaves[w.nodes/2:] {
