@@ -11,9 +11,9 @@ import (
 // CutOff returns the topics of which the connector would relay fewer messages to durable subscribers if next replaced
 // the running connectors. stored lists the durable subscriptions of this broker.
 //
-// A bridge dead-letters its own backlog after such a change. It cannot tell the backlog of an earlier broker from new
+// A bridge dead-letters its own backlog after such a change. It cannot distinguish the backlog of an earlier broker from new
 // messages, so the operator must confirm that this backlog has arrived. That includes a removal, because no later
-// check could tell that a new connector is narrower.
+// check could detect that a new connector is narrower.
 func (c Connector) CutOff(next []Connector, stored []Durable) (topics []string) {
 	if c.Terms.MessageTTL == 0 || c.Terms.MessageTTL == 1 {
 		return nil
