@@ -18,7 +18,7 @@ import (
 type singleConfigurer struct {
 	props   *placeholders
 	at      string
-	null    string // the text that stands for no value
+	null    string // the text that Spring replaces with null
 	order   int
 	unknown bool              // it has a construct outside configurerSyntax, so it may supply any value
 	certain map[string]string // the values that such a construct cannot replace

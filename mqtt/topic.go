@@ -59,7 +59,7 @@ func hidden(filter, topic string) bool {
 }
 
 // reserved reports whether only the server may publish to a topic [MQTT-4.7.2]. The strategy or the path separator
-// can remove what precedes the $.
+// can remove the characters before the $.
 func (c *connection) reserved(topic string) bool {
 	if c.opt.DollarTopics || !strings.Contains(topic, dollar) {
 		return false
