@@ -50,6 +50,9 @@ func applyInstallation(src *config.Sources) (*installation, error) {
 // completeSources selects the configuration file and its environment. missing is the error for an
 // installation that is named, but has no activemq.xml.
 func completeSources(src *config.Sources, h *home.Home, missing error) (*installation, error) {
+	if h.Former != nil && h.Former.Settings != h.Settings {
+		return completeWithScript(src, *h, missing)
+	}
 	in := &installation{}
 	if src.File != "" {
 		given := *src
@@ -88,6 +91,19 @@ func completeSources(src *config.Sources, h *home.Home, missing error) (*install
 	}
 	*src, in.settings = full, h.Settings
 	return in, nil
+}
+
+// completeWithScript is completeSources for a settings file that release 0.3 skips, and that must not replace its store.
+func completeWithScript(src *config.Sources, h home.Home, missing error) (*installation, error) {
+	former := *src
+	_, errFormer := completeSources(&former, h.Former, nil)
+	h.Former = nil
+	in, err := completeSources(src, &h, missing)
+	if errFormer != nil || !hasStore(&former) || hasStore(src) && (src.File != "" || former.File == "") {
+		return in, err
+	}
+	*src = former
+	return nil, runningNodeError{fmt.Errorf("%s selects another store, although the node has a store without this script: correct the script, or move that store", h.Settings)}
 }
 
 // A runningNodeError reports a missing activemq.xml of a node that is running, usually with a named file.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -127,6 +128,27 @@ func TestOptionsDoNotAbandonAStore(t *testing.T) {
 		_, err := completeSources(&src, &home.Home{Config: "a.xml", Options: []string{option}}, nil)
 		if (err != nil) != refused || !locatesNode(err) || !hasStore(&src) {
 			t.Errorf("%s: got %v", option, err)
+		}
+	}
+}
+
+// Release 0.3 skips the bin/env of a home without activemq.xml.
+func TestScriptAppliesWithExportedConf(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("bin/env is a shell script")
+	}
+	for script, refused := range map[string]bool{"ACTIVEMQ_OPTS=-Dopen=false": false, "ACTIVEMQ_DATA=big": true} {
+		root := t.TempDir()
+		t.Chdir(root)
+		for name, text := range map[string]string{"mq/bin/env": script, "mq/data/store/IDENTITY": "", "etc/activemq.xml": "<broker/>"} {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(text), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		src := config.Sources{Environ: []string{"ACTIVEMQ_HOME=" + root + "/mq", "ACTIVEMQ_CONF=" + root + "/etc"}}
+		_, err := applyInstallation(&src)
+		if (err != nil) != refused || !locatesNode(err) || !hasStore(&src) || !refused && len(src.Options) != 1 {
+			t.Errorf("%s: got the options %q and %v", script, src.Options, err)
 		}
 	}
 }

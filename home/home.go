@@ -40,7 +40,7 @@ type Home struct {
 	Environ  []string // the given environment plus the derived variables
 	Options  []string // JVM options, one per element
 	User     string   // ACTIVEMQ_USER, from the settings file or the environment
-	Former   *Home    // the installation that release 0.3 uses in place of a missing Config; otherwise nil
+	Former   *Home    // the installation that release 0.3 uses in place of a missing Config, or without Settings; otherwise nil
 }
 
 // ErrNoConfiguration means that the environment names an installation that has no activemq.xml.
@@ -48,7 +48,9 @@ var ErrNoConfiguration = errors.New("there is no " + Configuration)
 
 // Find locates the installation. If there is none and no variable names one, Find returns a Home
 // with an empty Config.
-func Find(s Search) (*Home, error) {
+func Find(s Search) (*Home, error) { return find(s, true) }
+
+func find(s Search, anyHome bool) (*Home, error) {
 	given := variables(s.Environ)
 	home := strings.TrimSuffix(given["ACTIVEMQ_HOME"], "/")
 	if home == "" {
@@ -61,13 +63,16 @@ func Find(s Search) (*Home, error) {
 		"ACTIVEMQ_CONF": cmp.Or(given["ACTIVEMQ_CONF"], given["ACTIVEMQ_CONFIG_DIR"], filepath.Join(base, "conf")),
 		"ACTIVEMQ_DATA": cmp.Or(given["ACTIVEMQ_DATA"], given["ACTIVEMQ_DATA_DIR"], filepath.Join(base, "data")),
 	}
-	settings := settingsFile(s, home, given["HOME"])
+	settings := settingsFile(s, home, given["HOME"], anyHome)
 	environ, options, err := source(settings, withVariables(s.Environ, preset))
 	if err != nil {
 		return nil, err
 	}
 	v := variables(environ)
 	h := &Home{Settings: settings, Environ: environ, Options: options, User: v["ACTIVEMQ_USER"]}
+	if settings != settingsFile(s, home, given["HOME"], false) && hasConfiguration(preset["ACTIVEMQ_CONF"]) {
+		h.Former, _ = find(s, false) // release 0.3 does not start after an error
+	}
 	if file := filepath.Join(v["ACTIVEMQ_CONF"], Configuration); hasConfiguration(v["ACTIVEMQ_CONF"]) {
 		h.Config = file
 	}

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -19,8 +18,8 @@ import (
 const sourceTimeout = 10 * time.Second
 
 // settingsFile returns the settings file that ActiveMQ's start script would read, or "" if there is
-// none.
-func settingsFile(s Search, home, user string) string {
+// none. Without anyHome, it skips the scripts of a home that has no activemq.xml.
+func settingsFile(s Search, home, user string, anyHome bool) string {
 	if runtime.GOOS == "windows" { // the files are shell scripts
 		return ""
 	}
@@ -37,7 +36,7 @@ func settingsFile(s Search, home, user string) string {
 	files := []string{filepath.Join(defaults, name), filepath.Join(user, rc)}
 	for _, script := range []string{filepath.Join(home, "bin", "env"), filepath.Join(home, "bin", "setenv")} {
 		// Outside an installation, bin/env could be the system's env program.
-		if !isInstance && (isFile(filepath.Join(home, "conf", Configuration)) || locatesConfiguration(script, s.Environ)) {
+		if !isInstance && (isFile(filepath.Join(home, "conf", Configuration)) || anyHome && isSettingsScript(script)) {
 			files = append(files, script)
 		}
 	}
@@ -49,16 +48,12 @@ func settingsFile(s Search, home, user string) string {
 	return ""
 }
 
-var confAssignment = regexp.MustCompile(`(?m)^\s*(export\s+)?ACTIVEMQ_(CONF|BASE)=`)
-
-// locatesConfiguration reports whether only the script says where activemq.xml is. If a variable does, the node may
-// have a store that the script would no longer select.
-func locatesConfiguration(script string, environ []string) bool {
-	if v := variables(environ); v["ACTIVEMQ_CONF"]+v["ACTIVEMQ_CONFIG_DIR"]+v["ACTIVEMQ_BASE"] != "" || !isFile(script) {
+func isSettingsScript(path string) bool {
+	if !isFile(path) {
 		return false
 	}
-	text, err := os.ReadFile(script)
-	return err == nil && bytes.IndexByte(text, 0) < 0 && confAssignment.Match(text)
+	text, err := os.ReadFile(path)
+	return err == nil && bytes.IndexByte(text, 0) < 0 && bytes.Contains(text, []byte("ACTIVEMQ_"))
 }
 
 // sourceScript evaluates a settings file. It then prints the number of JVM options, the options,
