@@ -22,6 +22,9 @@ const (
 	builtInServer = "the built-in web server replaces it"
 	ownLimits     = "the console port has its own limits: see docs/reference/limits.md"
 	handlerCalls  = "handler handlers addHandler insertHandler server "
+	contextCalls  = "logUrlOnStart attribute tempDirectory persistTempDirectory parentLoaderPriority extractWAR displayName configurationDiscovered throwUnavailableOnStartupException " +
+		"maxFormContentSize maxFormKeys welcomeFiles copyWebDir copyWebInf extraClasspath distributable compactPath allowNullPathInfo errorHandler mimeTypes " +
+		"defaultRequestCharacterEncoding defaultResponseCharacterEncoding stopTimeout server"
 )
 
 var jettyClasses = []jettyClass{
@@ -43,10 +46,7 @@ var jettyClasses = []jettyClass{
 	{"SecuredRedirectHandler", Mapped, "requests over plain HTTP are refused instead of redirected", handlerCalls},
 	{"ForwardedRequestCustomizer", Mapped, "the addresses in X-Forwarded-For must be allowed as well as the proxy; logs show the proxy", "*"},
 	{"SecureRequestCustomizer", Ignored, "the Host header is not compared with the certificate, and only a HeaderPatternRule sends Strict-Transport-Security", "sniHostCheck stsMaxAge stsIncludeSubDomains"},
-	{"WebAppContext", Mapped, "the built-in console replaces the web application",
-		"logUrlOnStart attribute tempDirectory persistTempDirectory parentLoaderPriority extractWAR displayName configurationDiscovered throwUnavailableOnStartupException " +
-			"maxFormContentSize maxFormKeys welcomeFiles copyWebDir copyWebInf extraClasspath distributable compactPath allowNullPathInfo errorHandler mimeTypes " +
-			"defaultRequestCharacterEncoding defaultResponseCharacterEncoding stopTimeout server"},
+	{"WebAppContext", Mapped, "the built-in console replaces the web application", contextCalls},
 	{"MethodInvokingFactoryBean MethodInvokingBean", Honoured, "", "singleton"},
 
 	{"Server", Mapped, builtInServer, handlerCalls + "start defaultHandler connectors addConnector addBean threadPool requestLog sendServerVersion sendDateHeader " +
@@ -102,16 +102,23 @@ func (j *jetty) interpret() {
 // reportObjects adds a finding for each object. It refuses objects that were not interpreted and
 // may restrict access.
 func (j *jetty) reportObjects() {
+	unused := map[*jettyObject]bool{} // objects that belong to web applications that Quorate does not run
+	contexts := j.ofClass("WebAppContext", "ServletContextHandler", "ContextHandler")
+	runs := func(o *jettyObject) bool { return o.ignored == "" && slices.Contains(contexts, o) }
+	for _, o := range contexts {
+		if parts := j.reachable(o, maxDepth); !slices.ContainsFunc(parts, runs) {
+			for _, part := range parts {
+				unused[part] = true
+			}
+			o.args, o.calls = nil, nil // the server now reaches only the parts that the console shares
+		} else if !runs(o) { // it wraps the console
+			j.refuseUnknownCalls(o, &jettyClass{harmless: handlerCalls + contextCalls + " resourceBase war securityHandler"})
+		}
+	}
 	inServer := map[*jettyObject]bool{}
 	for _, server := range j.ofClass("Server") {
 		for _, o := range j.reachable(server, maxDepth) {
 			inServer[o] = true
-		}
-	}
-	unused := map[*jettyObject]bool{} // objects that belong to web applications that Quorate does not run
-	for _, o := range j.ofClass("WebAppContext", "ServletContextHandler", "ContextHandler") {
-		for _, part := range j.reachable(o, maxDepth)[1:] {
-			unused[part] = unused[part] || o.ignored != ""
 		}
 	}
 	for _, o := range j.objects {
@@ -120,7 +127,7 @@ func (j *jetty) reportObjects() {
 		case o.class == springList, o.class == "java.lang.Object" && len(o.calls) == 0, o.class == "org.apache.tomcat.SimpleInstanceManager":
 			continue
 		case o.ignored != "":
-		case class == nil && !unused[o] && (o.class == "" || inServer[o] || protectingClass.MatchString(o.class)):
+		case class == nil && (inServer[o] || !unused[o] && (o.class == "" || protectingClass.MatchString(o.class))):
 			j.refuse(o, "the class "+clip(cmp.Or(o.class, "of this bean"))+" is "+notSupported)
 		case class == nil:
 			f.Reason = "Java beans cannot be loaded"

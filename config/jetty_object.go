@@ -145,6 +145,10 @@ func (j *jetty) list(o *jettyObject, names ...string) (list []string) {
 		if !c.inList {
 			texts = parseList(strings.Join(texts, ","))
 		}
+		adds := c.name == "include" || c.name == "black" || strings.HasPrefix(c.name, "add") || strings.HasPrefix(c.name, "exclude") // or the sum only restricts
+		if !adds && slices.ContainsFunc(list, func(s string) bool { return !slices.Contains(texts, s) }) {
+			j.refuseCall(o, c, "it replaces an earlier list: set the property once")
+		}
 		list = append(list, slices.DeleteFunc(texts, func(s string) bool { return s == "" })...)
 	}
 	return list

@@ -86,6 +86,8 @@ func TestUnknownProtectionIsRefused(t *testing.T) {
 		{beans: jettyBean("f", "server.ForwardedRequestCustomizer", "forwardedHeader", "X-Via") + jettyBean("l", "server.handler.IPAccessHandler", "white", "10.1."), want: "forwardedHeader"},
 		{beans: jettyBean("w", "webapp.WebAppContext", "contextPath", "/api", "resourceBase", "api"), want: "parameter destination",
 			files: map[string]string{"api/WEB-INF/web.xml": "<web-app><init-param><param-name>destination</param-name><param-value>in</param-value></init-param></web-app>"}},
+		{files: serverFiles("", `<New class="org.eclipse.jetty.server.ServerConnector"><Arg><New class="org.eclipse.jetty.`+factory+`">`+
+			`<Set name="IncludeProtocols">TLSv1.2</Set><Set name="IncludeProtocols">TLSv1.3</Set></New></Arg></New>`), want: "once"},
 		{files: serverFiles("", `<Get name="handler"/>`), want: "<Get>"},
 		{files: jolokia(`<restrict><filter/></restrict>`), want: "jolokia-access.xml:1: refused: <filter>"},
 		{files: jolokia(`<restrict><deny><mbean><name>a:b=c</name><method>x</method></mbean></deny></restrict>`), want: "<method>"},
@@ -295,6 +297,22 @@ func TestUnclearJettyProfileIsRefused(t *testing.T) {
 		})
 		if err == nil || !strings.Contains(err.Error(), "-Dspring.profiles.active") {
 			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestOtherApplicationHidesNoRestriction(t *testing.T) {
+	admin := jettyBean("server", "server.Server", "handler", "@top") + jettyBean("admin", "webapp.WebAppContext", "contextPath", "/admin")
+	other := jettyBean("other", "webapp.WebAppContext", "contextPath", "/other", "securityHandler", "@own") +
+		jettyBean("own", "security.ConstraintSecurityHandler", "authenticator", "@cert") + jettyBean("cert", "security.authentication.ClientCertAuthenticator")
+	for beans, refused := range map[string]bool{
+		other + jettyBean("top", "security.ConstraintSecurityHandler", "handler", "@admin", "authenticator", "@cert"):           true,
+		other + jettyBean("top", "server.handler.HandlerList", "handler", "@admin", "addHandler", "@other"):                     false,
+		jettyBean("top", "server.handler.ContextHandler", "contextPath", "/", "handler", "@admin", "virtualHosts", "localhost"): true,
+		jettyBean("top", "server.handler.ContextHandler", "contextPath", "/", "handler", "@admin"):                              false,
+	} {
+		if _, _, err := loadConsole(t, admin+beans, nil); (err != nil) != refused {
+			t.Errorf("%s: got %v", beans, err)
 		}
 	}
 }
