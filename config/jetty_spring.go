@@ -286,7 +286,9 @@ func (j *jetty) resolveSystemProperties() {
 			for i, v := range c.args {
 				if m := systemProperty.FindStringSubmatch(v.text); m != nil {
 					given, _ := j.l.props.lookupOr(m[1], defaults[m[1]])
-					c.args[i].text = cmp.Or(given, defaults[m[1]])
+					if c.args[i].text = cmp.Or(given, defaults[m[1]]); c.args[i].text == "" && c.name != "port" {
+						j.l.props.unset = append(j.l.props.unset, m[1])
+					}
 				}
 			}
 		}

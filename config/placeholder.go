@@ -39,6 +39,7 @@ type placeholders struct {
 
 	tunes    bool          // the current attribute neither grants access nor keeps messages
 	decisive []propertyUse // the lookups outside such attributes
+	unset    []string      // the undefined system properties that expressions read there
 
 	environFirst bool // the newer configurers check the environment before the files
 	localFirst   bool // localOverride

@@ -96,8 +96,10 @@ var foreignConfigurer = regexp.MustCompile(`(?i)property-placeholder$|(placehold
 // singleConfigurers returns the configurers that Spring runs, in its order.
 func (l *loader) singleConfigurers(all []*element) (singles []singleConfigurer) {
 	for i, e := range all {
-		parent := l.beansByID[e.attr("parent")]
-		if !isConfigurer(e) && !foreignConfigurer.MatchString(e.name+e.attr("class")) && (parent == nil || !isConfigurer(parent)) {
+		inherits := e.attr("parent") != ""
+		e = l.withParents(e)
+		unknownClass := e.attr("parent") != "" && e.attr("class") == "" && slices.ContainsFunc(e.children, func(c *element) bool { return propertySource.MatchString(c.attr("name")) })
+		if !isConfigurer(e) && !foreignConfigurer.MatchString(e.name+e.attr("class")) && !unknownClass {
 			continue
 		}
 		if id := beanID(e); e.attr("abstract") == "true" || id != "" && slices.ContainsFunc(all[i+1:], func(o *element) bool { return beanID(o) == id }) {
@@ -120,15 +122,36 @@ func (l *loader) singleConfigurers(all []*element) (singles []singleConfigurer) 
 		if err != nil {
 			order = math.MaxInt32
 		}
-		singles = append(singles, singleConfigurer{p, l.report.line(e.line), setting(e, "nullvalue"), order, !isConfigurer(e) || !x.hasKnownSyntax(e, ""), l.certainValues(e)})
+		c := singleConfigurer{p, l.report.line(e.line), setting(e, "nullvalue"), order, !isConfigurer(e) || !x.hasKnownSyntax(e, ""), l.certainValues(e)}
+		if inherits && p.unread+p.credentials != "" { // l itself reads no inherited source
+			c.unknown, c.certain = true, nil
+		}
+		singles = append(singles, c)
 	}
 	slices.SortStableFunc(singles, func(a, b singleConfigurer) int { return cmp.Compare(a.order, b.order) })
 	return singles
 }
 
-// certainValues returns the values of a configurer's files that apply with any inline properties and in any mode.
+// withParents returns e with the class and the properties that it inherits. The result has a parent only if that bean is unknown.
+func (l *loader) withParents(e *element) *element {
+	for i := 0; i < maxDepth && l.beansByID[e.attr("parent")] != nil; i++ { // parents may form a cycle
+		parent := l.beansByID[e.attr("parent")]
+		own := slices.DeleteFunc(slices.Clone(e.attrs), func(a attribute) bool { return a.name == "parent" })
+		attrs := slices.DeleteFunc(slices.Clone(parent.attrs), func(a attribute) bool { return a.name == "id" || a.name == "name" || a.name == "abstract" })
+		children := slices.DeleteFunc(slices.Clone(parent.children), func(p *element) bool {
+			return slices.ContainsFunc(e.children, func(c *element) bool { // location also replaces locations
+				return c.name == p.name && strings.TrimSuffix(c.attr("name"), "s") == strings.TrimSuffix(p.attr("name"), "s")
+			})
+		})
+		e = &element{name: e.name, line: e.line, attrs: append(own, attrs...), children: append(children, e.children...)}
+	}
+	return e
+}
+
+// certainValues returns the values of a configurer's files that apply with any inline properties, mode and separator.
 func (l *loader) certainValues(e *element) map[string]string {
 	x, bare := l.exactLoader(), *e
+	bare.attrs = slices.DeleteFunc(slices.Clone(e.attrs), func(a attribute) bool { return a.name == "value-separator" })
 	bare.children = slices.DeleteFunc(slices.Clone(e.children), func(c *element) bool {
 		return strings.HasPrefix(c.attr("name"), "properties") || strings.HasPrefix(c.attr("name"), "systemPropertiesMode")
 	})
@@ -218,7 +241,8 @@ func takesEncryptor(e *element) bool { return strings.Contains(e.attr("class"), 
 func isKnownPart(e *element, property string) bool {
 	attrs, known := configurerSyntax[e.name]
 	for _, a := range e.attrs {
-		known = known && (slices.Contains(append(strings.Fields(attrs), annotations...), a.name) || takesEncryptor(e) && strings.HasSuffix(a.name, "-ref"))
+		known = known && (slices.Contains(append(strings.Fields(attrs), annotations...), a.name) || a.name == "value-separator" && a.value == ":" ||
+			takesEncryptor(e) && strings.HasSuffix(a.name, "-ref"))
 	}
 	text := strings.TrimSpace(e.attr("value") + string(e.text))
 	switch {

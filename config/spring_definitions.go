@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,11 +36,15 @@ func (l *loader) checkBeans() {
 			}
 		})
 	}
-	for i, e := range l.topLevel {
+	for i, e := range all {
 		if e.name == "import" {
-			d.checkImport(e, l.topLevel[:i])
+			d.checkImport(e, all[:i])
 		} else if e.name != "beans" { // an inactive profile
-			walk(e, d.checkCall)
+			walk(e, func(c *element) {
+				if !d.ofConsole[e] || !strings.Contains(c.attr("class"), ".MethodInvoking") { // see applyInvocations
+					d.checkJava(c, c == e)
+				}
+			})
 		}
 	}
 }
@@ -104,38 +109,74 @@ func (d definitions) checkImport(e *element, earlier []*element) {
 }
 
 var (
-	changingMethod     = regexp.MustCompile(`(^|\.)(set|add|put|remove|clear|include|exclude)\w*$|\{|^$`) // or an unknown one
+	changingMethod     = regexp.MustCompile(`(^|\.)(set|add|put|remove|retain|replace|clear|include|exclude)([A-Z]\w*)?$|\{|^$`) // or an unknown one
 	changingExpression = regexp.MustCompile(`(?s)#\{(.*\.(set|add|put|remove|clear)\w*\(|[^'"}]*[\w\]]\s*=[^=])`)
+	propertyName       = regexp.MustCompile(`[\w.-]+`)
 	beanName           = regexp.MustCompile(`[\w-]+`)
 )
 
 // protectingProperties are the system properties that restrict access, and that Java reads after it has created the beans.
 var protectingProperties = []string{"java.security.auth.login.config", "javax.net.ssl.trustStore", "jetty.host", "jolokia.conf", zkPrefix + "client.secure"}
 
-// checkCall refuses e if it calls a Java method that may change a bean in use, or one of the protectingProperties.
-func (d definitions) checkCall(e *element) {
-	invokes := e.name == "bean" && slices.ContainsFunc(e.children, func(p *element) bool {
-		return slices.Contains([]string{"targetobject", "targetmethod", "staticmethod"}, plainName(p.attr("name")))
-	})
-	changes := invokes && changingMethod.MatchString(beanProperty(e, "targetMethod")+beanProperty(e, "staticMethod"))
-	if !changes && !changingExpression.MatchString(e.attr("value")+string(e.text)) {
-		return
+// changedBy returns the element that selects the object which e changes, or nil if e shows no change.
+func changedBy(e *element) *element {
+	var nested []*element
+	target, calls, sets := e, e.attr("factory-method") != "", changingExpression.MatchString(e.attr("value")+string(e.text))
+	for _, p := range e.children {
+		name := plainName(p.attr("name"))
+		if name == "targetobject" {
+			target = p
+		}
+		calls = calls || target == p || name == "targetmethod" || name == "staticmethod"
+		sets = sets || p.name == "property" && e.attr("factory-bean") != ""
+		if first, _, dotted := strings.Cut(p.attr("name"), "."); dotted && e.name == "bean" { // a.b is a property of the object in a
+			nested = append(nested, slices.DeleteFunc(slices.Clone(e.children), func(c *element) bool { return c.name == "property" && c.attr("name") != first })...)
+		}
 	}
-	var text strings.Builder
-	for _, part := range d.reachable(e) {
-		if isPropertiesBean(part) {
-			for name := range d.l.exactProperties(part) {
-				text.WriteString(name + " ")
-			}
-		} else if d.inUse(part) {
+	method := e.attr("factory-method") + setting(e, "targetmethod") + setting(e, "staticmethod")
+	harmless := isHarmless(pathBroker, vocabulary()[pathBroker].attrs[plainName(strings.TrimPrefix(method, "set"))]) || method == "addShutdownHook"
+	if sets || e.name == "bean" && calls && !harmless && changingMethod.MatchString(method) {
+		return target
+	}
+	if nested != nil {
+		return &element{children: nested}
+	}
+	return nil
+}
+
+// checkJava refuses e if it changes a bean in use or a system property that matters. The effect of other Java code is
+// unknown, so a skipped bean that can reach a bean in use causes a warning.
+func (d definitions) checkJava(e *element, topLevel bool) {
+	p := d.l.props
+	used := func(part *element) bool { return part != e && d.inUse(part) && !isPropertiesBean(part) }
+	if target := changedBy(e); target != nil {
+		if slices.ContainsFunc(d.reachable(target), used) {
 			d.l.finding(e, Refused, overridesBroker)
 			return
 		}
-		text.WriteString(part.attr("key") + " " + part.attr("value") + " " + string(part.text) + " ")
+		d.checkProperties(e)
 	}
-	for _, name := range protectingProperties {
-		if d.l.props.used[name] && strings.Contains(text.String(), name) {
-			d.l.finding(e, Refused, "Java methods cannot be called, and this one may set "+name+": remove the call, and set the property in ACTIVEMQ_OPTS")
+	p.tunes = true // the placeholders of a skipped bean decide nothing
+	if topLevel && e.name == "bean" && !d.inUse(e) && !isConfigurer(e) && slices.ContainsFunc(d.reachable(e), used) {
+		d.l.report.add(Finding{Line: e.line, What: "<bean> " + clip(e.attr("class")), Warning: true,
+			Reason: "it refers to the broker's or the console's beans, but Java code does not run: check that it restricts nothing"})
+	}
+	p.tunes = false
+}
+
+// checkProperties refuses a call that may set one of the protectingProperties, or a property that an expression lacks.
+func (d definitions) checkProperties(call *element) {
+	var words []string
+	for _, part := range d.reachable(call) {
+		if isPropertiesBean(part) {
+			words = slices.AppendSeq(words, maps.Keys(d.l.exactProperties(part)))
+		}
+		words = append(words, propertyName.FindAllString(part.attr("key")+" "+part.attr("value")+" "+string(part.text), -1)...)
+	}
+	for _, name := range slices.Concat(protectingProperties, d.l.props.unset) {
+		if d.l.props.used[name] && slices.Contains(words, name) {
+			d.l.finding(call, Refused, "Java methods cannot be called, and this one may set "+name+": remove the call, and set the property in ACTIVEMQ_OPTS")
+			return
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -28,6 +29,9 @@ func TestSpringConstructsFailClosed(t *testing.T) {
 	console := jettyBean("c", "util.security.Constraint", "roles", "user,admin") + jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/")
 	javaValues, javaMode := property("properties", `<bean class="java.lang.System" factory-method="getenv"/>`), property("systemPropertiesMode", `<constant/>`)
 	const encryptor = `<bean id="e" class="org.jasypt.encryption.pbe.StandardPBEStringEncryptor"/>`
+	setProperty := func(name string) string {
+		return `<bean class="java.lang.System" factory-method="setProperty"><constructor-arg value="` + name + `"/><constructor-arg value="false"/></bean>`
+	}
 	const onlyAdmins = `p:targetObject-ref="c" p:targetMethod="setRoles" p:arguments="admin"`
 	for name, c := range map[string]struct{ beans, imported, refusal string }{
 		"name":                 {open, plugin + `name="gate"/>`, twice},
@@ -53,6 +57,27 @@ func TestSpringConstructsFailClosed(t *testing.T) {
 		"lazy Jetty call":      {open, console + invoke(`lazy-init="true" p:targetObject-ref="c" p:targetMethod="setAuthenticate" p:arguments="false"`, ""), "lazy-init"},
 		"system property":      {open + invoke(`p:staticMethod="java.lang.System.setProperty" p:arguments="jolokia.conf,file:strict.xml"`, ""), console, "ACTIVEMQ_OPTS"},
 		"harmless calls":       {open + invoke(`p:targetObject-ref="broker" p:targetMethod="start"`, ""), invoke(`depends-on="broker" p:targetObject="#{@systemProperties}" p:targetMethod="putAll" p:arguments-ref="l"`, "") + layered, ""},
+		"factory method":       {open + `<bean factory-bean="broker" factory-method="removeConnector"/>`, "", "overrides"},
+		"property of a result": {open + `<list id="l"><ref bean="gate"/></list><bean factory-bean="l" factory-method="get" p:anonymousAccessAllowed="false"/>`, "", "overrides"},
+		"nested property":      {open + `<bean class="x.Holder" p:gate-ref="gate" p:gate.anonymousAccessAllowed="false"/>`, "", "overrides"},
+		"nested elsewhere":     {open + `<bean class="x.Holder" p:gate-ref="gate" p:pool.size="1"/>`, "", ""},
+		"call from Jetty":      {open, console + `<list><value>#{gate.setAnonymousAccessAllowed(false)}</value></list>`, "overrides"},
+		"property by factory":  {open + setProperty("jolokia.conf"), console, "ACTIVEMQ_OPTS"},
+		"late property":        {setProperty("open") + gate("#{systemProperties['open'] ?: 'true'}"), "", "ACTIVEMQ_OPTS"},
+		"late console host":    {open + setProperty("h"), jettyBean("p", "server.ServerConnector", "host", "#{systemProperties['h']}"), "ACTIVEMQ_OPTS"},
+		"other property":       {gate("#{systemProperties['open'] ?: 'true'}"), console + setProperty("opened"), ""},
+		"broker as argument":   {open + invoke(`p:targetObject="#{@systemProperties}" p:targetMethod="put" p:arguments="n,#{broker.brokerName}"`, ""), "", ""},
+		"not a setter":         {open + invoke(`p:targetObject-ref="x" p:targetMethod="setup"`, ""), `<bean id="x" class="x.Monitor" p:broker-ref="broker"/>`, ""},
+		"ignored setting":      {open + invoke(`p:targetObject-ref="broker" p:targetMethod="setUseJmx" p:arguments="false"`, ""), "", ""},
+		"harmless parent":      {byDefault + placer(`id="c" abstract="true" p:order="1"`, ""), placer(`parent="c" dependency-check="none" p:location="open.properties"`, ""), ""},
+		"inherited file":       {byDefault + `<bean id="c" abstract="true" p:location="closed.properties"/>`, placer(`parent="c"`, ""), differs},
+		"inherited syntax":     {byDefault + `<bean id="c" abstract="true" p:valueSeparator="?"/>`, placer(`parent="c"`, ""), differs},
+		"grandparent":          {byDefault + placer(`id="c" abstract="true"`, ""), `<bean id="d" parent="c" abstract="true"/><bean parent="d" p:location="closed.properties"/>`, differs},
+		"parent by name":       {byDefault + placer(`name="c" abstract="true"`, ""), `<bean parent="c" p:location="closed.properties"/>`, differs},
+		"own parent":           {byDefault, placer(`id="c" parent="c"`, ""), differs},
+		"standard separator":   {byDefault, `<property-placeholder value-separator=":"/>`, ""},
+		"unused separator":     {gate("${open}"), `<property-placeholder location="open.properties" value-separator="?"/>`, ""},
+		"other separator":      {byDefault, `<property-placeholder value-separator="?"/>`, differs},
 		"second configurer":    {gate("${open:false}") + placer("", ""), placer(`p:location="open.properties"`, ""), differs},
 		"without a default":    {gate("${open}") + placer("", ""), placer(`p:location="open.properties"`, ""), ""},
 		"replaced configurer":  {gate("${open:false}") + placer(`id="c" p:location="open.properties"`, ""), placer(`id="c"`, ""), differs},
@@ -93,5 +118,15 @@ func TestInnerJettyBeanReplacesNothing(t *testing.T) {
 	cfg, _, err := loadConsole(t, login("true")+jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/")+`<list>`+login("false")+`</list>`, nil)
 	if err != nil || cfg.Console.Policy.Require("GET", "/admin/").Open {
 		t.Errorf("the console needs no login: %v", err)
+	}
+}
+
+func TestJavaBeanWithTheBrokerIsReported(t *testing.T) {
+	for inside, want := range map[string]bool{`<constructor-arg ref="broker"/>`: true, "": false} {
+		write(t, map[string]string{"a.xml": `<beans><broker id="broker"/><import resource="b.xml"/></beans>`, "b.xml": `<bean class="x.Setup" depends-on="broker">` + inside + `</bean>`})
+		_, report, err := Load(Sources{File: "a.xml"})
+		if got := slices.ContainsFunc(report.Findings, func(f Finding) bool { return f.Warning && strings.Contains(f.What, "x.Setup") }); err != nil || got != want {
+			t.Errorf("%q: warning %v, error %v", inside, got, err)
+		}
 	}
 }

@@ -173,6 +173,9 @@ func (x *expression) operand() (*string, error) {
 func (x *expression) systemProperty(name string) (string, bool) {
 	p := x.l.props
 	ours, ok := p.lookup(name)
+	if !ok && !p.tunes {
+		p.unset = append(p.unset, name)
+	}
 	java := *p
 	java.files, java.local = nil, nil
 	if !p.inEnvironment && p.builtin[name] == "" {

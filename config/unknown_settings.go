@@ -21,7 +21,7 @@ var harmlessNames = regexp.MustCompile(`^(advisory.*|window.*|slowConsumerStrate
 	`gcInactiveDestinations|prioritizedMessages|useConsumerPriority|decreaseNetworkConsumerPriority|enableAudit|runtimeConfigurationPlugin|statisticsBrokerPlugin)$`)
 
 // annotations are the attributes and elements that describe a bean or its life cycle, and set none of its properties.
-var annotations = strings.Fields("id description comment note meta qualifier primary scope singleton lazy-init depends-on init-method destroy-method autowire-candidate")
+var annotations = strings.Fields("id description comment note meta qualifier primary scope singleton lazy-init depends-on dependency-check init-method destroy-method autowire-candidate")
 
 // isStrict reports whether the element at path is in a strict part.
 func isStrict(path string) bool {
