@@ -158,17 +158,27 @@ func TestStalledReplayWithoutAcknowledgements(t *testing.T) {
 	testReplayWithoutAcks(t, stallLimit-time.Second)
 }
 
+// skipCommand uses up the ID of a command that does not arrive on this connection, such as a lost acknowledgement.
+func (p *peer) skipCommand() { p.command++ }
+
 func TestIdleClientCommitsAfterReconnect(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		p, _ := reconnected(t, "1")
-		p.consume("replies", 1, 10)
-		time.Sleep(stallLimit + time.Second)
-		p.finish(1, wire.Begin)
-		m := p.message("requests", "2")
-		m.TransactionID = p.transaction(1)
-		p.mustSucceed(m)
-		p.finish(1, wire.CommitOnePhase)
-	})
+	for _, idle := range []time.Duration{0, replayWindow + time.Second, stallLimit + time.Second} {
+		solo.Run(t, idle.String(), func(t *testing.T) {
+			p, _ := reconnected(t, "1")
+			p.consume("replies", 1, 10)
+			time.Sleep(idle)
+			p.skipCommand()
+			p.finish(1, wire.Begin)
+			m := p.message("requests", "2")
+			m.TransactionID = p.transaction(1)
+			p.mustSucceed(m)
+			p.write(&wire.KeepAliveInfo{})
+			if idle > stallLimit {
+				p.skipCommand() // the commit overtakes a command of another thread
+			}
+			p.finish(1, wire.CommitOnePhase)
+		})
+	}
 }
 
 func testReplayWithoutAcks(t *testing.T, stall time.Duration) {
@@ -187,6 +197,7 @@ func testReplayWithoutAcks(t *testing.T, stall time.Duration) {
 			m.TransactionID = p.transaction(n)
 			p.mustSucceed(m)
 		}
+		p.skipCommand()
 		p.mustSucceed(ack(wire.AckDelivered, p.receive("1+")...))
 
 		got := p.mustFail(&wire.TransactionInfo{TransactionID: p.transaction(1), Step: wire.CommitOnePhase})
@@ -220,6 +231,7 @@ func TestEmptyTransactionAfterReconnect(t *testing.T) {
 			p.id = c.id
 			p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: c.id}, ClientID: c.id, FaultTolerant: true, FailoverReconnect: c.reconnect})
 			p.finish(1, wire.Begin)
+			p.skipCommand()
 			if c.refused {
 				p.mustFail(&wire.TransactionInfo{TransactionID: p.transaction(1), Step: wire.CommitOnePhase})
 			} else {
@@ -257,6 +269,7 @@ func TestReplayWithOneOfTwoAcknowledgements(t *testing.T) {
 		consume("+")
 		p.finish(1, wire.Begin)
 		p.finish(2, wire.Begin) // also counts as replayed
+		p.skipCommand()
 		acknowledge(1, old[1])
 		p.mustFail(&wire.TransactionInfo{TransactionID: p.transaction(1), Step: wire.CommitOnePhase})
 		acknowledge(2, old...)

@@ -46,9 +46,11 @@ type xaReplay struct {
 	stallEnd       time.Time            // the end of stallLimit; zero once a command has ended the replay
 	inTransactions bool                 // the replay has reached the transactions
 	unfinished     wire.XATransactionID // the last branch begun, until this connection commits it or rolls it back
+	lastCommand    int32                // the ID of the previous command
 
-	usesXA atomic.Bool // the client has named an XA branch on this connection
-	active atomic.Bool // the replay was not over at the last command
+	gaps   atomic.Int64 // the commands whose ID did not follow that of the previous one
+	usesXA atomic.Bool  // the client has named an XA branch on this connection
+	active atomic.Bool  // the replay was not over at the last command
 
 	mu            sync.Mutex
 	replayed      map[wire.XATransactionID]replayedBranch // until each replayed Begin is handled
@@ -56,10 +58,13 @@ type xaReplay struct {
 	failedPrepare wire.XATransactionID                    // the last branch whose prepare failed
 	holding       *time.Timer                             // calls release at the end of the window; nil unless responses are held
 	held          []func()                                // the held responses, oldest first
+	local         map[wire.LocalTransactionID]replayedLocal
+}
 
-	// local has the replayed local transactions, each with the consumers that have acknowledged in it since.
-	// The value is nil for a transaction that began after stallLimit, which is usually the first one of an idle client.
-	local map[wire.LocalTransactionID]map[*consumer]bool
+// A replayedLocal is a local transaction that may have been replayed.
+type replayedLocal struct {
+	gaps  int64              // xaReplay.gaps at its Begin
+	acked map[*consumer]bool // the consumers that have acknowledged in it; nil if it began after stallLimit
 }
 
 type replayedBranch struct {
@@ -95,6 +100,13 @@ func (s *xaReplay) read(r *wire.Reader) (wire.Data, error) {
 
 // note inspects a command. The reading goroutine calls it for every command except a replayed acknowledgement.
 func (s *xaReplay) note(d wire.Data) {
+	if command, ok := d.(wire.Command); ok && d.Type() != wire.TypeKeepAliveInfo { // a KeepAliveInfo has no ID
+		id := command.Header().CommandID
+		if id != s.lastCommand+1 {
+			s.gaps.Add(1)
+		}
+		s.lastCommand = id
+	}
 	if s.left > 0 && s.endsReplay(d) {
 		s.left, s.stallEnd = 0, time.Time{}
 		s.release()
@@ -159,10 +171,10 @@ func (s *xaReplay) noteStalled(d wire.Data) {
 // addLocal records the Begin of a local transaction. mu is held.
 func (s *xaReplay) addLocal(id *wire.LocalTransactionID, acked map[*consumer]bool) {
 	if s.local == nil {
-		s.local = make(map[wire.LocalTransactionID]map[*consumer]bool)
+		s.local = make(map[wire.LocalTransactionID]replayedLocal)
 	}
 	if len(s.local) < maxTracked {
-		s.local[*id] = acked
+		s.local[*id] = replayedLocal{s.gaps.Load(), acked}
 	}
 }
 
@@ -302,7 +314,7 @@ func (s *xaReplay) takeBegin(id *wire.XATransactionID) bool {
 func (s *xaReplay) noteLocalAck(id *wire.LocalTransactionID, k *consumer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if acked := s.local[*id]; acked != nil {
+	if acked := s.local[*id].acked; acked != nil {
 		acked[k] = true
 	}
 }
@@ -318,12 +330,12 @@ func (s *xaReplay) hasLocal(tx wire.TransactionID) bool {
 	return ok
 }
 
-// takeLocal reports whether a local transaction was replayed, and removes it from the set. acked has the
-// consumers that have acknowledged in it since.
+// takeLocal reports whether a local transaction may lack commands after a replay, and removes it from the set. acked has
+// the consumers that have acknowledged in it since. A replayed command keeps its ID, so a lost one leaves a gap.
 func (s *xaReplay) takeLocal(id *wire.LocalTransactionID) (acked map[*consumer]bool, replayed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	acked = s.local[*id]
+	tx := s.local[*id]
 	delete(s.local, *id)
-	return acked, acked != nil
+	return tx.acked, tx.acked != nil && tx.gaps != s.gaps.Load()
 }

@@ -213,6 +213,7 @@ func TestReplayedTransactionMayLackAcksOfAConnectionConsumer(t *testing.T) {
 			m.TransactionID = tx
 			p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
 			p.mustSucceed(m)
+			p.skipCommand()
 			if _, refused := p.request(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}).(*wire.ExceptionResponse); refused != wantRefusal {
 				t.Errorf("the commit was refused: %v, want %v", refused, wantRefusal)
 			}
