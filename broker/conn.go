@@ -480,7 +480,7 @@ func (c *Conn) RefuseSession(cause error) error { return c.impl.RefuseSession(ca
 // SendOnce is like Send, but uses the note identified by owner and name to detect duplicates. It
 // stores the note and the message in one log entry. While the note exists, a repeated message is
 // confirmed and otherwise ignored. If the message has no stored target, the note is kept only in
-// memory.
+// memory until a planned transfer.
 func (c *Conn) SendOnce(owner, name string, m *message.Message, done func(error)) error {
 	return c.impl.SendOnce(owner, name, m, done)
 }

@@ -210,6 +210,8 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 	if err != nil {
 		report = HandoverReport{Discarded: b.VolatileMessages()}
 		report.Excess = report.Discarded
+	} else {
+		r.retained.logVolatileNotes(ctx)
 	}
 	r.handover.passed.Store(report.Messages)
 	report.Discarded += int64(r.totals.balance(0).Count(ReasonNotHandedOver))

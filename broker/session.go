@@ -624,6 +624,26 @@ func (ret *retainedStore) logNote(b *store.Batch, owner, name string) *message.M
 	return m
 }
 
+// logVolatileNotes stores the notes that are only in memory, for the next master. This master is fenced.
+func (ret *retainedStore) logVolatileNotes(ctx context.Context) {
+	var batches []*store.Batch
+	ret.mu.Lock()
+	for owner, notes := range ret.notes {
+		for name, e := range notes {
+			if e.pos == (store.Pos{}) {
+				batches = append(batches, new(store.Batch))
+				ret.logNote(batches[len(batches)-1], owner, name)
+			}
+		}
+	}
+	ret.mu.Unlock()
+	for i, b := range batches {
+		if p := ret.r.proposeBatch(b); (i%1024 == 1023 || i == len(batches)-1) && p.wait(ctx) != nil {
+			return // the other notes end as in a failover
+		}
+	}
+}
+
 // noted adds a note to the index after the log has applied it.
 func (ret *retainedStore) noted(m *message.Message, out *store.Outcome) {
 	if len(out.Seqs) > 0 {
@@ -682,7 +702,7 @@ func (c *localConn) Forget(owner string, names []string, done func(error)) {
 	var b store.Batch
 	forget := ret.logForget(&b, owner, names)
 	if b.Len() == 0 {
-		c.submit(&op{name: "forget", done: done, local: forget})
+		c.submitSends(&op{name: "forget", done: done, local: forget}, requestTag{}) // fenced, because of logVolatileNotes
 		return
 	}
 	ret.begin(owner) // the client's next connection must not find a note whose deletion is in flight

@@ -43,6 +43,33 @@ func TestQoS2FromClientAcrossFailover(t *testing.T) {
 	})
 }
 
+// A message without a stored subscription has no log entry, but a transfer keeps its subscribers.
+func TestUnstoredQoS2AcrossTransfer(t *testing.T) {
+	inCluster(t, "transfer", broker.Config{}, func(c *cluster) {
+		sub := c.login(c.a, "sub")
+		sub.subscribe(0, "t")
+		pub := c.login(nil, "pub", keepSession)
+		publish := func(id uint16, payload string) {
+			pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: id, Payload: []byte(payload)})
+			pub.wantAck(wire.TypePubrec)
+		}
+		publish(5, "one")
+		sub.receive("t", "one")
+		synctest.Wait()
+		c.Transfer()
+		pub = c.login(c.b, "pub", keepSession)
+		publish(5, "one") // the PUBREC was lost
+		publish(6, "two")
+		sub.receive("t", "two")
+		synctest.Wait()
+		c.Transfer()
+		pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 6})
+		pub.wantAck(wire.TypePubcomp)
+		publish(6, "two") // a new message
+		sub.receive("t", "two")
+	})
+}
+
 // TestRestartedClient checks a client that loses its state during a QoS 2 exchange and reuses the
 // packet identifier. Its next message must not be dropped as a duplicate.
 func TestRestartedClient(t *testing.T) {
