@@ -256,6 +256,7 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 	if err := im.checkDefinition(s); err != nil {
 		return nil, err
 	}
+	s = im.atQuorate(s)
 	im.defined[[2]string{s.Client, s.Name}] = s
 	target, err := s.open(ctx, conn)
 	// Copies in several backlogs of a bridge get different identities, so its target cannot drop a duplicate.

@@ -159,3 +159,33 @@ func TestDeliveryOfAnImportedJobIsFlagged(t *testing.T) {
 		t.Errorf("the redelivered flags are %v, want %v", flags, want)
 	}
 }
+
+// ActiveMQ subscribes to the topic t.a for each of these filters.
+func TestMQTTSubscriptionGetsItsWholeFilter(t *testing.T) {
+	t.Parallel()
+	for filter, want := range map[string]string{"t/a?/+": "t.a,t.a?.*", "t/a ": "t.a", "t/a": "t.a"} {
+		from, to, o := startBrokers(t)
+		name := "EXACTLY_ONCE:" + filter
+		from.pending("moved", name, "t.a")
+		from.fill(topic("t.a"), 1)
+		if left := move(t, o).Left; len(left) > 0 {
+			t.Errorf("Plan.Left = %v", left)
+		}
+		to.expectPending("moved", name, want, "0")
+		if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{{Reader: listStore{text(topic("t.a"), "1")},
+			Backlogs: []*content.Backlog{{Target: content.Target{Client: "imported", Name: name, Topic: "t.a"}, Messages: []content.Ref{{}}}}}}}); err != nil {
+			t.Fatal(err)
+		}
+		to.expectPending("imported", name, want, "1")
+	}
+}
+
+func TestTopicThatActiveMQWouldTrimIsNotOpened(t *testing.T) {
+	t.Parallel()
+	from, _, o := startBrokers(t)
+	o.From = from.asActiveMQ("old")
+	from.pending("c", "s", "t ")
+	if left := move(t, o).Left; len(left) != 1 || !strings.Contains(left[0].Why, "ends with a space") {
+		t.Errorf("Plan.Left = %v", left)
+	}
+}

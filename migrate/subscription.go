@@ -11,12 +11,16 @@ import (
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
 // open starts a consumer of the durable subscription. It passes the complete definition, because a
 // broker discards the messages of a subscription whose topic, selector or noLocal flag changes.
 func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, error) {
+	if !conn.isQuorate() && trimName(s.Topic) != s.Topic { // the client has subscribed to "a ?b", and ActiveMQ would now trim "a "
+		return nil, &peer.Refused{Message: "its topic ends with a space, so ActiveMQ would discard its messages: let its application consume them and unsubscribe, and run this again"}
+	}
 	return conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, SubscriptionName: s.Name,
 		BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: true})
 }
@@ -41,7 +45,7 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	if err := m.opt.checkUnchanged(ctx, s); err != nil {
 		return err
 	}
-	target, err := s.open(ctx, to)
+	target, err := m.atQuorate(s).open(ctx, to)
 	if err != nil {
 		return fmt.Errorf("at the new broker: %w", err)
 	}
@@ -93,21 +97,47 @@ var errRedefined = errors.New("the new broker has a subscription of this name wi
 // checkSameDefinition returns errRedefined unless the existing subscription at the new broker has
 // the same definition.
 func (s *Subscription) checkSameDefinition(existing *Subscription) error {
-	if slices.Equal(s.topics(), existing.topics()) && s.Selector == existing.Selector && s.NoLocal == existing.NoLocal {
+	if slices.Equal(s.topics(), existing.topics()) && s.Selector == existing.Selector && (s.NoLocal == existing.NoLocal || s.isMQTT()) {
 		return nil
 	}
 	return fmt.Errorf("%w (%s of topic://%s): consume its messages and remove it, or consume the backlog at the old broker, and run this again", errRedefined, existing, existing.Topic)
 }
 
-// topics returns the parts of s.Topic in the form in which Quorate stores them.
+// topics returns the parts of s.Topic in a form that is the same for both brokers.
 func (s *Subscription) topics() []string {
 	parts, _ := message.Destination{Kind: message.Topic, Name: s.Topic}.Split() // a broker has accepted the list
 	var names []string
 	for _, d := range parts {
-		names = append(names, wildcard.SingleTail(d.Name))
+		names = append(names, wildcard.SingleTail(activeMQName(d.Name)))
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// isMQTT reports whether an MQTT client owns the subscription. Such a client resumes any definition at Quorate, and never
+// has noLocal at ActiveMQ.
+func (s *Subscription) isMQTT() bool {
+	return strings.HasPrefix(s.Name, "AT_LEAST_ONCE:") || strings.HasPrefix(s.Name, "EXACTLY_ONCE:")
+}
+
+var filterToTopic = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#")
+
+// atQuorate returns the definition of s for a new Quorate broker, after checkDefinition has accepted s. ActiveMQ shortens
+// MQTT filters and published topics alike. Quorate shortens neither, so the subscription also needs its whole filter.
+func (m *mover) atQuorate(s *Subscription) *Subscription {
+	if existing := m.defined[[2]string{s.Client, s.Name}]; existing != nil && s.isMQTT() {
+		return existing
+	}
+	whole := *s
+	_, filter, _ := strings.Cut(s.Name, ":")
+	switch topic := filterToTopic.Replace(filter); {
+	case !s.isMQTT() || isList(topic) || topic == s.Topic || activeMQName(topic) != trimName(s.Topic):
+	case topic == strings.TrimSpace(topic) && s.Topic == strings.TrimSpace(s.Topic):
+		whole.Topic += "," + topic
+	default: // a list cannot hold this name
+		m.warnOnce("ActiveMQ has trimmed the filter of %q, which will miss new messages to the untrimmed topic: let its client consume the backlog, unsubscribe and subscribe again", s)
+	}
+	return &whole
 }
 
 // checkDefinition returns errRedefined if the new broker has s with another definition. Its application would discard

@@ -138,10 +138,14 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 		}
 	}
 	for _, s := range streams {
-		// ActiveMQ keeps the spelling of a list, and ignores noLocal from MQTT and from STOMP's destination options.
-		if !s.exists && !s.removed && (isList(s.sub.Topic) || s.sub.NoLocal) {
+		switch {
+		case s.exists || s.removed:
+		case isList(s.sub.Topic) || s.sub.NoLocal && !s.sub.isMQTT(): // ActiveMQ keeps the spelling of a list, and ignores STOMP's destination options
 			return nil, &peer.Refused{Message: fmt.Sprintf("ActiveMQ would discard the messages of the subscription %s if its client defines the list of topics or noLocal differently there: "+
 				"let its application subscribe once at the new broker, stop the application, and run this again", s.sub)}
+		case !s.sub.isMQTT(): // Quorate stores these spellings like the usual ones
+			m.warnOnce("ActiveMQ discards the backlog of a new subscription if its client repeats a part of the topic, as in a,a or a.>.>, " +
+				"or sets a STOMP selector without the header \"selector\": correct such a client before it connects")
 		}
 	}
 	return w, nil

@@ -90,7 +90,7 @@ func (s *stream) create(ctx context.Context) error {
 		return nil
 	}
 	sub := *s.sub
-	sub.Topic = cmp.Or(s.spelling, sub.Topic)
+	sub.Topic, sub.NoLocal = cmp.Or(s.spelling, trimName(sub.Topic)), sub.NoLocal && !sub.isMQTT()
 	r, err := sub.open(ctx, s.to)
 	if err != nil {
 		return err

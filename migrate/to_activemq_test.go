@@ -437,3 +437,26 @@ func TestRollbackKeepsQueuesThatNoMQTTClientWouldRead(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackOfMQTTSubscriptionDropsNoLocal(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.asActiveMQ = true
+	conn := from.client("c")
+	from.texts(conn, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "AT_LEAST_ONCE:t", NoLocal: true})
+	conn.disconnect()
+	from.fill(topic("t"), 1)
+	if left := move(t, o).Left; len(left) > 0 {
+		t.Errorf("Plan.Left = %v", left)
+	}
+	to.expectPending("c", "AT_LEAST_ONCE:t", "t", "0")
+}
+
+func TestRollbackWarnsOfUnknownDefinitions(t *testing.T) {
+	from, _, o := startBrokers(t)
+	warnings := 0
+	o.asActiveMQ, o.Say = true, func(line string) { warnings += strings.Count(line, "a.>.>") }
+	from.pending("c", "s", "t.>.>")
+	if move(t, o); warnings != 1 {
+		t.Errorf("%d warnings", warnings)
+	}
+}
