@@ -137,7 +137,7 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 	switch empty := len(b.Messages) == 0; {
 	case empty && ofMigration:
 		return nil
-	case ofMigration && !im.options.Merge:
+	case ofMigration && !im.options.Merge && im.store.Format != "Quorate": // a salvage returns the records to their own cluster
 		return &peer.Refused{Message: "a migration to this ActiveMQ was interrupted, so its last batch may also be at the broker that it came from: " +
 			"check that broker, and pass --merge to import this queue as it is"}
 	}

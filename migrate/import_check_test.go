@@ -189,3 +189,16 @@ func TestTopicThatActiveMQWouldTrimIsNotOpened(t *testing.T) {
 		t.Errorf("Plan.Left = %v", left)
 	}
 }
+
+func TestMessagesOfApplicationsAreNoRecords(t *testing.T) {
+	t.Parallel()
+	to := start(t, broker.Config{})
+	for _, d := range []*wire.Destination{recordQueue, ledgerQueue} {
+		to.send(&wire.Message{Kind: wire.TypeBytesMessage, Destination: d, Persistent: true, Content: []byte("stray")})
+	}
+	staged := &content.Store{Format: "Quorate", Reader: listStore{text(stagingQueue, "1")},
+		Backlogs: []*content.Backlog{{Target: content.Target{Queue: Waiting}, Messages: []content.Ref{{}}}}}
+	if results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{staged}}); err != nil || !results[0].Complete() {
+		t.Errorf("%v, %+v", err, results)
+	}
+}

@@ -84,7 +84,7 @@ func checkOrigin(ctx context.Context, conn *connection) error {
 var ErrLedgerLost = errors.New("another run would import messages a second time")
 
 func (g *ledger) browse(ctx context.Context, conn *connection, last string) error {
-	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: ledgerQueue, PrefetchSize: 20, Browser: true})
+	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: ledgerQueue, Selector: onlyRecords, PrefetchSize: 20, Browser: true})
 	if err != nil {
 		return err
 	}

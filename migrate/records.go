@@ -19,6 +19,9 @@ const Records = "Quorate.Migration"
 
 var recordQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Records}
 
+// onlyRecords is a selector that skips the messages that applications have sent to a queue of records.
+const onlyRecords = "place IS NOT NULL"
+
 // A record is a message at the new broker that proves the arrival of a batch. The import's ledger
 // uses the same format.
 type record struct {
@@ -120,7 +123,7 @@ type records struct {
 
 // openRecords starts a consumer of the queue Records and reads all records.
 func openRecords(ctx context.Context, conn *connection) (*records, error) {
-	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: recordQueue, DispatchAsync: true})
+	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: recordQueue, Selector: onlyRecords, DispatchAsync: true})
 	if err != nil {
 		return nil, fmt.Errorf("read the queue %s of %s: %w", Records, conn, err)
 	}
