@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -70,10 +69,10 @@ drop pending messages. The exit status is that of 'quorate start'.`,
 		case errors.As(err, new(exit)): // the check has printed the reason
 			err = errors.New("the configuration is invalid")
 		case err != nil || *force:
-		case before != nil && len(s.define) > 0: // the new values apply in the node's directory and environment
+		case before != nil: // the files are read in the node's directory and environment
 			err = before.start(ctx, c.ErrOrStderr(), "--dry-run", "--"+checkDropsFlag)
 		default:
-			err = checkDrops(ctx, cfg, next)
+			err = checkDrops(ctx, c.ErrOrStderr(), next)
 		}
 		if err != nil {
 			fmt.Fprintln(out, "the node keeps running")
@@ -133,23 +132,19 @@ func checkNewPorts(next []config.Connector, held []console.Connector) error {
 // checkDropsFlag is the hidden flag that adds checkDrops to "quorate start --dry-run".
 const checkDropsFlag = "check-drops"
 
-// checkDrops returns an error if the node would drop pending messages with next, or with its changed files if next is nil.
-func checkDrops(ctx context.Context, cfg, next *config.Config) error {
+// checkDrops returns an error if the running node would drop pending messages with next.
+func checkDrops(ctx context.Context, warnings io.Writer, next *config.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
 	defer cancel()
-	client := console.NewClient(cfg.AdminSocket)
-	var diff console.ConfigDiff
-	var err error
-	if next == nil {
-		err = client.Ask(ctx, http.MethodGet, "/api/v1/configuration/diff", nil, &diff)
-	} else {
-		diff.Drops, err = node.AskDrops(ctx, client, next)
+	lines, err := node.AskDrops(ctx, console.NewClient(next.AdminSocket), next)
+	if err != nil { // a node that cannot answer must still be restartable
+		fmt.Fprintln(warnings, "warning: cannot fully check whether the restart drops pending messages: "+printable(err.Error()))
 	}
-	if err != nil || !dropsMessages(diff) { // a node that cannot answer must still be restartable
+	if len(lines) == 0 {
 		return nil
 	}
 	text := "the changes would drop pending messages, so the restart needs --force:"
-	for _, line := range diff.Drops {
+	for _, line := range lines {
 		text += "\n" + printable(line)
 	}
 	return errors.New(text)

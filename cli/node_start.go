@@ -63,7 +63,7 @@ an unreachable ZooKeeper; the node then keeps running and retries. In a systemd 
 			if err := checkStart(c.Context(), cfg); err != nil || !*drops {
 				return err
 			}
-			return checkDrops(c.Context(), cfg, cfg)
+			return checkDrops(c.Context(), c.ErrOrStderr(), cfg)
 		}
 		cfg, report, err := s.load(args)
 		if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -56,13 +57,40 @@ func (r *dropSettings) connectors() (all []bridge.Connector) {
 const dropsPath = "/drops"
 
 // AskDrops asks a running node which pending messages it would drop with another configuration. The node answers in every
-// role, and without reading its files.
+// role, and without reading its files. With an error, the lines may be incomplete.
 func AskDrops(ctx context.Context, socket *console.Client, next *config.Config) (lines []string, err error) {
 	messaging, err := Messaging(next)
-	if err == nil {
-		err = socket.Ask(ctx, http.MethodPost, dropsPath, (&running{cfg: next, messaging: messaging}).dropSettings(), &lines)
+	if err != nil {
+		return nil, err
 	}
-	return lines, err
+	if err = socket.Ask(ctx, http.MethodPost, dropsPath, (&running{cfg: next, messaging: messaging}).dropSettings(), &lines); err == nil {
+		return lines, nil
+	}
+	// Release 0.3 lacks the route, so apply the limits to its backlogs. Those can exceed an unchanged limit, which must not prevent an upgrade.
+	var diff console.ConfigDiff
+	var list []console.Destination
+	unchanged := socket.Ask(ctx, http.MethodGet, "/api/v1/configuration/diff", nil, &diff) == nil && diff.File == next.File && len(diff.Changes) == 0
+	if unchanged || socket.Ask(ctx, http.MethodGet, "/api/v1/destinations", nil, &list) != nil {
+		return nil, err
+	}
+	var queues []store.QueueInfo
+	for _, d := range list {
+		var q store.QueueInfo
+		kind, name, _ := strings.Cut(d.Name, "://")
+		q.Name, q.Depth, q.Bytes = name, d.Pending, d.Bytes
+		if d.Client != "" || d.Subscription != "" {
+			q.Subscription = &store.Subscription{Client: d.Client, Name: d.Subscription, Topic: name}
+		} else if kind != "queue" {
+			continue
+		}
+		queues = append(queues, q)
+	}
+	return broker.StoredDrops(queues, broker.Policies{}, messaging.Policies), err
+}
+
+func readDropSettings(r io.Reader) (s dropSettings, ok bool) {
+	err := json.NewDecoder(io.LimitReader(r, 64<<20)).Decode(&s)
+	return s, err == nil && !slices.Contains(s.Policies.Drop.Only, nil)
 }
 
 // withDrops adds the route of AskDrops to a handler.
@@ -72,8 +100,8 @@ func (n *Node) withDrops(other http.Handler) http.Handler {
 			other.ServeHTTP(w, r)
 			return
 		}
-		var next dropSettings
-		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 64<<20)).Decode(&next); err != nil || slices.Contains(next.Policies.Drop.Only, nil) {
+		next, ok := readDropSettings(r.Body)
+		if !ok {
 			http.Error(w, "the body must be the settings that quorate restart sends", http.StatusBadRequest)
 			return
 		}

@@ -79,6 +79,7 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 	wg.Go(func() {
 		s := console.New(f, n.log)
 		s.Mount("/api/", web.Local(n.model))
+		s.Wrap(n.withDrops)
 		if err := s.Run(ctx, endpoint); err != nil {
 			n.log.Warn("The management socket is closed", "error", err)
 		}
