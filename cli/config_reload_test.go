@@ -236,3 +236,20 @@ func TestRestartChecksANodeOfRelease03(t *testing.T) {
 	server.Close()
 	expect(other, 1, 0, "cannot fully check")
 }
+
+func TestRestartKeepsTheStore(t *testing.T) {
+	data, dir, file := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "broker.xml")
+	if err := os.WriteFile(file, []byte("<broker/>"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "start", "--wait", "2m", "--data", data, "--config", file, "--console", "off", "--store", dir)
+	defer must(t, "stop", "--data", data)
+	must(t, "start", "--dry-run", "--"+checkDropsFlag, "--data", data, "--config", file) // nothing is stored yet
+	must(t, "message", "send", "q", "text", "--data", data)
+	for _, flag := range []string{"--config=" + file, "--store=" + filepath.Join(data, "new")} {
+		if _, text, code := quorate(t, "restart", "--data", data, "--console", "off", flag); code != 1 || !strings.Contains(text, "empty store") {
+			t.Errorf("restart %s: status %d: %s", flag, code, text)
+		}
+	}
+	must(t, "restart", "--wait", "2m", "--data", data, "--config", file, "--console", "off", "--force")
+}

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/node"
 )
 
@@ -132,11 +133,18 @@ func checkNewPorts(next []config.Connector, held []console.Connector) error {
 // checkDropsFlag is the hidden flag that adds checkDrops to "quorate start --dry-run".
 const checkDropsFlag = "check-drops"
 
-// checkDrops returns an error if the running node would drop pending messages with next.
+// checkDrops returns an error if the running node would drop or abandon pending messages with next.
 func checkDrops(ctx context.Context, warnings io.Writer, next *config.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
 	defer cancel()
-	lines, err := node.AskDrops(ctx, console.NewClient(next.AdminSocket), next)
+	socket, dir := console.NewClient(next.AdminSocket), next.Store.Dir
+	if next.Store.Replicas == 1 && !exists(filepath.Join(dir, storedir.Log)) { // the empty store of a cluster member receives a snapshot
+		if st, err := socket.Status(ctx); err == nil && st.Store.Directory != dir && st.Store.Queues > 0 {
+			return fmt.Errorf("the node would leave its queues and subscriptions in %s, and create an empty store in %s: "+
+				"specify the --config and the flags that it runs with, or add --force", st.Store.Directory, dir)
+		}
+	}
+	lines, err := node.AskDrops(ctx, socket, next)
 	if err != nil { // a node that cannot answer must still be restartable
 		fmt.Fprintln(warnings, "warning: cannot fully check whether the restart drops pending messages: "+printable(err.Error()))
 	}
