@@ -33,14 +33,15 @@ func (c Connector) CutOff(next []Connector, stored []Durable) (topics []string) 
 }
 
 // warnIfNarrowed reports a restored subscription that may have relayed more than the connector does now. CutOff does not see a
-// change that arrives with a start or with another master. mu is held.
+// change that arrives with a start or with another master. No subscription records the earlier consumerTTL. mu is held.
 func (f *flow) warnIfNarrowed(d *demand) {
 	lists := f.mu.demands.markOfNew(*d.info.Destination).lists
+	dropped := d.unlisted || !f.terms.coversOutages(d.info.Destination.Name)
 	if d.anyScope(func(s scope) bool {
 		ttl := s.messageTTL()
-		return !reachesAsFar(1, ttl) && (!reachesAsFar(f.terms.MessageTTL, ttl) || d.unlisted || lists != "" && lists != s.lists)
+		return !reachesAsFar(1, ttl) && (!reachesAsFar(f.terms.MessageTTL, ttl) || dropped || lists != "" && lists != s.lists)
 	}) {
-		f.warnOnce("A bridge has other lists or a lower messageTTL than before, so it can drop the backlog of an earlier broker",
+		f.warnOnce("A bridge has other lists or a lower messageTTL than before, or has become static, so it can drop the backlog of an earlier broker",
 			"the connector has changed, or differs between the nodes", "topic", d.info.Destination.Name)
 	}
 }

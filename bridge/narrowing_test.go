@@ -79,3 +79,20 @@ func TestNarrowedRelayWarns(t *testing.T) {
 		}
 	})
 }
+
+func TestRelayThatBecomesStaticWarns(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		sub := l.target.resume("ann", "t")
+		l.up(twoHops)
+		l.source.await("the subscription", func() bool { return len(l.source.durables()) == 1 })
+		l.down()
+		var log strings.Builder
+		l.owner().network.near.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		l.source.sendNames("t")
+		l.up(twoHops, func(t *Terms) { t.StaticOnly, t.Static = true, topics("t") })
+		l.target.receive(sub, "t")
+		if l.down(); !strings.Contains(log.String(), "backlog of an earlier broker") {
+			t.Errorf("the bridge logs:\n%s", &log)
+		}
+	})
+}
