@@ -279,7 +279,13 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 		Match: func(e *queue.Entry) bool {
 			return !e.Since(z.mark) && match(e) && (z.filter == nil || z.filter(e.Value.(*message.Message)))
 		}}
+	var stops int32
+	defer box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.discarding.Add(-stops) }})
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+		if now := box.shard.now(); slices.ContainsFunc(box.held.entries, func(e *queue.Entry) bool { return e.Expires != 0 && e.Expires <= now }) {
+			stops = 1 // a dispatch would dead-letter the released messages again before a step can take them
+			box.discarding.Add(stops)
+		}
 		box.shard.releaseHeld(box)
 		if s.UpTo == "" { // exclude messages that the operation itself sends to this queue
 			z.mark = box.mark()

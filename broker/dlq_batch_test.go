@@ -175,3 +175,31 @@ func TestBinKeepsADeadLetterThatBridgesMaySkip(t *testing.T) {
 		}
 	}
 }
+
+// The dispatch to a waiting consumer must not expire the messages again before the operator has taken them.
+func TestOperatorTakesExpiredMessagesThatTheirDLQRefuses(t *testing.T) {
+	q, n := queueNamed("q"), bulkStepSize+1
+	for mode, compose := range map[string]func(message.Destination, string) *message.Message{"persistent": persistent, "non-persistent": volatileMessage} {
+		simulate(t, mode, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{
+					{Pattern: "q", Policy: policyWith(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true })},
+					{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueBytes = 1 })},
+				}
+			})
+			c := r.connect("")
+			c.subscribe(Spec{Destination: q})
+			for range n {
+				m := compose(q, "expired")
+				m.Expiration = 2
+				c.send(m, nil)
+			}
+			advance(time.Second)
+			if got, err := r.b.Remove(t.Context(), "q", Selection{}); err != nil || got != (Change{Done: n}) {
+				t.Fatalf("got %+v, %v", got, err)
+			}
+			c.sends(q, 1, 1)
+			c.expect("1")
+		})
+	}
+}

@@ -48,7 +48,7 @@ type mailbox struct {
 	deletion atomic.Pointer[chan struct{}] // set while the queue is being deleted; the channel is closed when the outcome is known
 
 	spared     atomic.Bool  // sharedCleanupLoop skips the subscription once, because its consumer has only just been disconnected
-	discarding atomic.Int32 // number of running calls of discardQueue that stop the dispatch
+	discarding atomic.Int32 // number of running calls of discardQueue and runBulkOp that stop the dispatch
 	unlogged   atomic.Int64 // see maxUnlogged
 	released   atomic.Int64 // number of idle machines that were released; see place
 
