@@ -351,10 +351,10 @@ func (reg *registry) hasOwner(d message.Destination) bool {
 }
 
 // lostBacklog reports whether a destination that a connection has resumed is a temporary queue that
-// may lack messages of the previous master.
-func (reg *registry) lostBacklog(d message.Destination) bool {
+// may lack messages of an earlier master. uninformed is savedConn.Uninformed.
+func (reg *registry) lostBacklog(d message.Destination, uninformed bool) bool {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	box, ok := reg.temps[d].(*mailbox)
-	return ok && !box.owner.carriedOver.Load()
+	return ok && (uninformed || !box.owner.carriedOver.Load())
 }

@@ -34,6 +34,7 @@ type Edge struct {
 	session    uint64 // changes when the edge closes all its clients
 	log        edgeLog
 	lastMaster uint64          // MasterID of the last master that received this session's state
+	informedBy uint64          // MasterID of the last master whose FrameAdmitted has arrived, and thus the notices of its resume
 	stream     net.Conn        // the current relay stream, or nil
 	out        *framing.Writer // nil while requests are held
 	storesAll  bool            // the master may store non-persistent messages, or has not answered a ping yet
@@ -103,6 +104,9 @@ func (e *Edge) Attach(ctx context.Context, stream net.Conn, attached func()) err
 		typ, payload, err := in.Next()
 		if err == nil && typ == relaywire.FrameAdmitted {
 			in.Silence = liveness.Timeout(relaySilence)
+			e.mu.Lock()
+			e.informedBy = hello.MasterID
+			e.mu.Unlock()
 			attached()
 		} else if err == nil {
 			err = e.receive(typ, payload, in.Keep)

@@ -620,3 +620,31 @@ func TestDrainSuspendsThePendingLimit(t *testing.T) {
 		c.expect("1", "2", "3")
 	})
 }
+
+// The master after a crash reports the lost backlogs, but passes on its own state before the edge has read that report.
+func TestTransferDoesNotHideAFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		requester, subscriber, unexposed := k.connect(k.a, ""), k.connect(k.a, ""), k.connect(k.a, "")
+		replies, err := requester.TempDestination(message.TempQueue, "")
+		check(t, err)
+		subscriber.subscribe(broker.Spec{Destination: topic("t"), Pull: true})
+		later := unexposed.subscribe(broker.Spec{Destination: topic("later"), Pull: true})
+		k.connect(k.b, "").send(nil, stored(replies, "lost"), stored(topic("t"), "lost"))
+		k.EndTerm()
+		k.BeginTerm()
+		synctest.Wait()
+		k.a.LoseAnswers()
+		k.OpenGate()
+		k.Transfer()
+		requester.closedBecause("were lost")
+		subscriber.closedBecause("were lost")
+
+		synctest.Wait()
+		unexposed.send(nil, stored(topic("later"), "kept"))
+		k.Transfer()
+		later.SetPrefetch(1)
+		unexposed.expect("kept")
+		unexposed.alive()
+	})
+}

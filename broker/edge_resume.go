@@ -248,6 +248,7 @@ const termRecordTimeout = gateTimeout + time.Second
 type edgeLog struct {
 	master   uint64 // MasterID in the latest term record; 0 if it has none or is unknown
 	admitted bool   // that master has admitted the session
+	heldBy   uint64 // MasterID of the last master that has admitted the edge
 	started  bool   // a term record or a snapshot was applied since the node started
 	// resumable means that every master that has served since the session's admission has held the
 	// session's connections. No other consumer has then received their deliveries.
@@ -298,7 +299,7 @@ func (e *Edge) Observe(o store.Observation) {
 		case t.Owner == tagGated, t.Owner == tagUngated:
 			l.master = t.Number
 		case t.Owner == tagAdmitted && own:
-			l.admitted, l.resumable = true, !l.dropped
+			l.admitted, l.resumable, l.heldBy = true, !l.dropped, e.lastMaster
 		case t.Owner == tagOpened:
 			l.resumable = l.resumable && l.admitted
 		case t.Owner == tagDropped && own:
@@ -384,7 +385,7 @@ func (e *Edge) awaitTermRecord(ctx context.Context, master uint64) error {
 func (ec *edgeConn) save(requests []*edgeRequest) savedConn {
 	saved := savedConn{
 		Number: ec.number, Login: ec.login, Departing: ec.departing, LastDelivery: ec.lastDelivery, LastSub: ec.lastMasterSub,
-		Temps: slices.Collect(maps.Keys(ec.temps)), Producers: ec.producers,
+		Temps: slices.Collect(maps.Keys(ec.temps)), Producers: ec.producers, Uninformed: ec.e.informedBy != ec.e.log.heldBy,
 	}
 	if ec.released {
 		saved.Login.ClientID, saved.Login.FormerClientID = "", ec.login.ClientID

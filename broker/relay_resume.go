@@ -127,7 +127,7 @@ func (c *resumingConn) restore() error {
 			return err
 		}
 	}
-	if slices.ContainsFunc(c.Temps, conn.r.registry.lostBacklog) {
+	if slices.ContainsFunc(c.Temps, func(d message.Destination) bool { return conn.r.registry.lostBacklog(d, c.Uninformed) }) {
 		c.rc.rl.notify(relaywire.Notice{Kind: relaywire.NoticeTempLost, Conn: c.Number})
 	}
 	for id, to := range c.Producers {
@@ -172,7 +172,7 @@ func (s *resumingSub) restore() error {
 	if s.NoLocal != nil {
 		s.sub.SetNoLocal(*s.NoLocal)
 	}
-	if l := s.sub.liveSource(); l != nil && !s.sub.carriedOver {
+	if l := s.sub.liveSource(); l != nil && (!s.sub.carriedOver || s.owner.Uninformed) {
 		l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: l.box.expectCredit})
 		rc.rl.notify(relaywire.Notice{Kind: relaywire.NoticeBacklogLost, Conn: rc.number, Sub: s.Number})
 	}

@@ -25,6 +25,7 @@ type SavedConn[Spec any] struct {
 	Login        Login
 	Weak         bool // the previous master may have closed the connection at the edge's request
 	Departing    bool // see Conn.PrepareDisconnect
+	Uninformed   bool `cbor:",omitempty"` // the edge may have missed an earlier master's report of lost backlogs
 	LastDelivery uint64
 	LastSub      uint64
 	Unwritten    int64 // bytes of deliveries that count against the connection's budget
