@@ -162,7 +162,7 @@ func TestNarrowerBridgeNeedsForce(t *testing.T) {
 	refused(`"east" would relay fewer`, append([]string{"restart", "--config", file + ".moved"}, flags[2:]...)...)
 }
 
-func TestRemovedPathSeparatorNeedsForce(t *testing.T) {
+func TestRemovedPathSeparatorIsRefused(t *testing.T) {
 	data, file := t.TempDir(), filepath.Join(t.TempDir(), "broker.xml")
 	write := func(plugins string) {
 		if err := os.WriteFile(file, []byte("<broker><plugins>"+plugins+"</plugins></broker>"), 0o600); err != nil {
@@ -170,17 +170,24 @@ func TestRemovedPathSeparatorNeedsForce(t *testing.T) {
 		}
 	}
 	write("<destinationPathSeparatorPlugin/>")
-	must(t, "start", "--wait", "2m", "--data", data, "--config", file, "--stomp", "127.0.0.1:0", "--console", "off")
+	start := []string{"start", "--wait", "2m", "--data", data, "--config", file, "--stomp", "127.0.0.1:0", "--console", "off"}
+	must(t, start...)
 	defer must(t, "stop", "--data", data)
-	must(t, "message", "send", "orders/eu", "text", "--data", data)
-	must(t, "config", "diff", "--data", data)
+	refused := func(args ...string) {
+		t.Helper()
+		if out, text, code := quorate(t, args...); code == 0 || !strings.Contains(out+text, `the path separator "/"`) {
+			t.Fatalf("%s: status %d: %s%s", args[0], code, out, text)
+		}
+	}
 	write("")
-	if out, _, _ := quorate(t, "config", "diff", "--data", data); !strings.Contains(out, "of orders.eu miss") {
-		t.Errorf("the preview is %s", out)
+	refused("restart", "--data", data)
+	must(t, "message", "send", "orders/eu", "the node keeps running", "--data", data)
+	must(t, "stop", "--data", data)
+	refused(start...)
+	if err := os.Remove(filepath.Join(data, "path-separator")); err != nil {
+		t.Fatal(err)
 	}
-	if _, text, code := quorate(t, "restart", "--data", data); code != 1 || !strings.Contains(text, "would drop") {
-		t.Errorf("restart: status %d: %s", code, text)
-	}
+	must(t, start...)
 }
 
 func TestRestartChecksBridgesWithoutAMaster(t *testing.T) {

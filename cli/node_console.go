@@ -101,7 +101,7 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 		return fmt.Errorf("log: %w", err)
 	}
 	defer closeLog()
-	if err := errors.Join(checkStoreKept(cfg), checkLoginsKept(cfg)); err != nil {
+	if err := checkAgainstLastStart(cfg); err != nil {
 		return err
 	}
 	if err := recordStart(cfg); err != nil { // a node must start on a full disk

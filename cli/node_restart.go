@@ -95,7 +95,7 @@ func checkStart(ctx context.Context, cfg *config.Config) error {
 	if _, err := node.Messaging(cfg); err != nil {
 		return err
 	}
-	if err := errors.Join(checkStoreKept(cfg), checkLoginsKept(cfg)); err != nil {
+	if err := checkAgainstLastStart(cfg); err != nil {
 		return err
 	}
 	if dir := filepath.Dir(cfg.Log.File); dir != cfg.DataDir { // a start creates the data directory

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -14,29 +15,48 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// These files in the data directory have the store directory of the last start.
+// These files in the data directory describe the last start.
 const (
-	singleStoreFile  = "single-store"      // if the node ran alone
-	guardedStoreFile = "store-with-logins" // if a configuration file required logins
+	singleStoreFile  = "single-store"      // the store directory, if the node ran alone
+	guardedStoreFile = "store-with-logins" // the store directory, if a configuration file required logins
+	separatorFile    = "path-separator"    // the path separators, if there were any
 )
 
 // recordStart writes the files that the next start checks, and removes those that no longer apply.
 func recordStart(cfg *config.Config) error {
-	record := func(file string, applies bool) error {
+	record := func(file, value string, applies bool) error {
 		name := filepath.Join(cfg.DataDir, file)
 		if !applies {
 			return os.RemoveAll(name)
 		}
-		if recorded, _ := os.ReadFile(name); string(recorded) == cfg.Store.Dir {
+		if recorded, _ := os.ReadFile(name); string(recorded) == value {
 			return nil
 		}
-		return os.WriteFile(name, []byte(cfg.Store.Dir), 0o640)
+		return os.WriteFile(name, []byte(value), 0o640)
 	}
-	err := record(singleStoreFile, cfg.Store.Replicas <= 1)
+	separators := cfg.Messaging.PathSeparators
+	err := errors.Join(record(singleStoreFile, cfg.Store.Dir, cfg.Store.Replicas <= 1), record(separatorFile, separators, separators != ""))
 	if cfg.File == "" {
 		return err
 	}
-	return errors.Join(err, record(guardedStoreFile, cfg.Access != nil))
+	return errors.Join(err, record(guardedStoreFile, cfg.Store.Dir, cfg.Access != nil))
+}
+
+// checkAgainstLastStart returns an error if the configuration lacks something on which the stored data depends.
+func checkAgainstLastStart(cfg *config.Config) error {
+	return errors.Join(checkStoreKept(cfg), checkLoginsKept(cfg), checkSeparatorsKept(cfg))
+}
+
+// checkSeparatorsKept returns an error if a path separator was removed. The store has only the converted names, so it
+// cannot show which clients use the separator.
+func checkSeparatorsKept(cfg *config.Config) error {
+	name := filepath.Join(cfg.DataDir, separatorFile)
+	recorded, _ := os.ReadFile(name) // most nodes have no such file
+	if strings.Trim(string(recorded), cfg.Messaging.PathSeparators) == "" || !exists(filepath.Join(cfg.Store.Dir, storedir.Log)) {
+		return nil
+	}
+	return fmt.Errorf("the node last ran with the path separator %.20q, so its queues and subscriptions would miss the messages that are sent with it. "+
+		"Restore destinationPathSeparatorPlugin. To remove it, drain and delete those whose clients use the separator, and then delete %s", recorded, name)
 }
 
 // checkLoginsKept returns an error if a store would lose its logins because no configuration file is read. The file may be

@@ -19,9 +19,8 @@ import (
 
 // dropSettings holds the settings whose change can drop pending messages. It has no secrets.
 type dropSettings struct {
-	Policies       broker.Policies
-	PathSeparators string
-	Connectors     []connectorRoute
+	Policies   broker.Policies
+	Connectors []connectorRoute
 }
 
 type connectorRoute struct {
@@ -30,7 +29,7 @@ type connectorRoute struct {
 }
 
 func (r *running) dropSettings() *dropSettings {
-	out := &dropSettings{Policies: r.messaging.Policies, PathSeparators: r.cfg.Messaging.PathSeparators}
+	out := &dropSettings{Policies: r.messaging.Policies}
 	for _, network := range r.cfg.Networks {
 		network.Password, network.RemotePassword = "", ""
 		c := connectorRoute{Terms: *bridgeTerms(&network)}
@@ -125,25 +124,14 @@ func (n *Node) drops(next *dropSettings) []string {
 	return append(broker.StoredDrops(queues, old.Policies, next.Policies), routes...)
 }
 
-// routeDrops describes the messages that would no longer reach the stored queues and subscriptions.
+// routeDrops describes the messages that the bridges would no longer relay.
 func routeDrops(queues []store.QueueInfo, old, next *dropSettings) (lines []string) {
 	var stored []bridge.Durable
-	var converted []string // the names that a path separator may have produced
 	for _, q := range queues {
-		name := q.Name
-		if s := q.Subscription; s != nil {
-			name = s.Topic
-			if s.Client != "" || !strings.HasPrefix(name, "ActiveMQ.") { // the broker keeps its own state in such subscriptions
-				stored = append(stored, bridge.Durable{Name: s.Name, Topic: name})
-			}
+		// The broker keeps its own state in subscriptions without a client.
+		if s := q.Subscription; s != nil && (s.Client != "" || !strings.HasPrefix(s.Topic, "ActiveMQ.")) {
+			stored = append(stored, bridge.Durable{Name: s.Name, Topic: s.Topic})
 		}
-		if strings.Contains(name, ".") && !strings.HasPrefix(name, "ActiveMQ.") {
-			converted = append(converted, name)
-		}
-	}
-	if len(converted) > 0 && strings.Trim(old.PathSeparators, next.PathSeparators) != "" {
-		lines = append(lines, fmt.Sprintf("without the path separator %q, the queues and subscriptions of %s miss the messages that are sent with it: "+
-			"first drain and delete those whose clients use the separator", old.PathSeparators, firstNames(converted)))
 	}
 	after := next.connectors()
 	for _, c := range old.connectors() {

@@ -11,7 +11,7 @@ import (
 // The settings have not passed the configuration's checks, so the comparison must accept any values.
 func FuzzDropSettings(f *testing.F) {
 	f.Add([]byte(`{"Policies":{"Entries":[{"Pattern":"a.>","Policy":{"QueueMessages":1,"Overflow":"dropOldest","DeadLetter":{"Kind":"individual","ProcessFailed":true}}}]}}`))
-	f.Add([]byte(`{"PathSeparators":"/","Connectors":[{"Terms":{"MessageTTL":3,"Duplex":true,"Included":[{"Name":"a.*"}]},"Brokers":[["east:61616"]]}]}`))
+	f.Add([]byte(`{"Connectors":[{"Terms":{"MessageTTL":3,"Duplex":true,"Included":[{"Name":"a.*"}]},"Brokers":[["east:61616"]]}]}`))
 	f.Add([]byte(`{"Policies":{"Drop":{"Only":["b.*",null]}}}`))
 	var queue store.QueueInfo
 	queue.Name, queue.Depth, queue.Bytes = "a.b", 3, 300
