@@ -42,6 +42,7 @@ type durableState struct {
 	held      bool // see awaitsConnector
 	probing   bool // a probe, which checks whether the subscription is empty, was sent
 	round     int  // how many probes have found the subscription empty since it was opened
+	idle      bool // the last probe found the subscription empty and without consumers
 	overdue   int  // messages of earlier rounds that are still in flight
 	replaced  bool // consumers no longer join the demand
 	drained   bool // the subscription was empty after its successors had subscribed
@@ -254,7 +255,7 @@ func (t *table) review(d *demand) {
 	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected && !t.masked(d) ||
 		d.adopted && !t.passive && !d.unlisted && !d.replaced && !d.wanted() && !t.covered(d)
 	if d.needed {
-		d.probing, d.replaced, d.drained = false, false, false
+		d.probing, d.idle, d.replaced, d.drained = false, false, false, false
 	}
 	for _, w := range t.byName[*d.info.Destination] {
 		if isWitness(&w.info) {

@@ -37,7 +37,7 @@ func (f *flow) stepDurable(d *demand) {
 	case d.drained:
 		f.delete(d)
 	case read:
-		d.info.BrokerPath, d.round = d.path, 0
+		d.info.BrokerPath, d.round, d.idle = d.path, 0, false
 		f.subscribe(d)
 	}
 }
@@ -133,7 +133,7 @@ func (f *flow) onEmpty(id *wire.ConsumerID) {
 		return
 	}
 	// ActiveMQ also gives this answer if another of its threads serves the pull, so a second probe must agree.
-	d.drained = !d.wanted() && (d.round > 1 || f.mu.demands.scoped)
+	d.drained, d.idle = !d.wanted() && (d.idle || f.mu.demands.scoped), !d.wanted()
 	if d.drained && (d.unlisted || !d.accountedFor()) && !isWitness(&d.info) && f.mu.demands.scoped && !contains(d.path, vanished.Value) {
 		// The new path reopens the subscription, which collects the messages in flight upstream until the next probe.
 		d.drained, d.path = false, append(slices.Clone(d.path), vanished)

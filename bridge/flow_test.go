@@ -86,7 +86,7 @@ func probingFlow() (*flow, *demand, *wire.ConsumerID) {
 // undelivered message.
 func TestProbeBesideSkippedMessage(t *testing.T) {
 	f, d, id := probingFlow()
-	f.mu.ending, d.round = true, 1
+	f.mu.ending, d.idle = true, true
 	if p, _ := f.track(&wire.MessageDispatch{ConsumerID: id, Destination: d.info.Destination}, false); p != nil {
 		t.Fatal("the stopping flow forwards the message")
 	}
@@ -97,6 +97,7 @@ func TestProbeBesideSkippedMessage(t *testing.T) {
 
 func TestActiveMQIsProbedTwice(t *testing.T) {
 	f, d, id := probingFlow()
+	d.round = 3 // those probes date from before the consumers left
 	for i, want := range []bool{false, true} {
 		d.probing = true
 		if f.onEmpty(id); d.drained != want {
