@@ -1,6 +1,7 @@
 package stomp
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
 	"strconv"
@@ -113,8 +114,24 @@ func (s *session) parseSubscribe(f *frame.Frame) (*subscription, broker.Spec, er
 	if err := readOptions(&subscribeOptions{f: f, query: options}, &spec); err != nil {
 		return nil, spec, err
 	}
+	s.keepMovedDefinition(f, &spec)
 	sub.durable = spec.DurableName
 	return sub, spec, s.checkSubscription(sub, &spec)
+}
+
+// keepMovedDefinition resumes a durable subscription as ActiveMQ has stored it for this frame, because a replacement
+// would remove its backlog. ActiveMQ ignores the options of a destination, and takes activemq.selector literally.
+func (s *session) keepMovedDefinition(f *frame.Frame, spec *broker.Spec) {
+	headers := &subscribeOptions{f: f}
+	selector, noLocal := cmp.Or(headers.text("selector"), withStringConversion(f.Value("selector"))), headers.flag("noLocal")
+	if spec.DurableName == "" || selector == spec.Selector && noLocal == spec.NoLocal {
+		return
+	}
+	for _, d := range s.bc.OwnDurables() {
+		if d.Name == spec.DurableName && d.Selector == selector && d.NoLocal == noLocal {
+			spec.Selector, spec.NoLocal = selector, noLocal
+		}
+	}
 }
 
 // readOptions reads the activemq.* headers and consumer.* options. Options that the broker does not
