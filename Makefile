@@ -186,10 +186,11 @@ test-orders: ## run the package tests, or those of PACKAGES, with ORDERS (5) unu
 	$(gotest) $$flags -count=$(ORDERS) -cpu 1 -parallel 4 -timeout 0 $(PACKAGES)
 
 EFFORT ?= 40
-test-store: ## run the store's large tests and Pebble's assertions; use EFFORT (40) times the seeds, also for the log, queues, selectors and migration
-	QUORATE_EFFORT=$(EFFORT) QUORATE_STORE_TESTS=1 $(gotest) -timeout 0 ./store -faults $(EFFORT)0
+test-store: ## run the large package tests and Pebble's assertions; use EFFORT (40) times the seeds, also for the log, queues, selectors and migration
+	QUORATE_EFFORT=$(EFFORT) $(gotest) -timeout 0 ./store -faults $(EFFORT)0
 	$(gotest) -tags invariants -timeout 60m ./store
 	QUORATE_EFFORT=$(EFFORT) $(gotest) -timeout 0 ./wal ./broker/queue ./selector ./migrate
+	QUORATE_EFFORT=1 $(gotest) -timeout 60m ./broker ./mqtt
 
 SEARCH ?= 200
 test-replica: ## run each randomized replication test with SEARCH (200) seeds

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
 // resumeAfterHandover transfers to a new master whose gate is still closed, and holds its log.
@@ -60,6 +61,7 @@ func TestEdgeThatGivesUpAtTheGateLeavesTheBacklogs(t *testing.T) {
 }
 
 func TestLongTransactionIsReplayedBehindASlowSend(t *testing.T) {
+	seed.SkipUnlessLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, broker.Config{})
 		k.connect(k.b, "reader").subscribe(broker.Spec{Destination: topic("t"), Pull: true})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -562,6 +563,7 @@ func TestRepeatingJobForATopicLeavesSpaceForQueues(t *testing.T) {
 }
 
 func TestJobsUseTheReserveEachTimeADiskIsFull(t *testing.T) {
+	seed.SkipUnlessLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
 		free.Store(1 << 30)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -639,6 +640,9 @@ func TestUnloggedAcknowledgementsAreBounded(t *testing.T) {
 		"note": func(_ *client, d *Delivery) { d.Sub.Settle(0, d.ID, Outcome{Note: "n"}, nil, nil) },
 	} {
 		simulate(t, name, func(t *testing.T) {
+			if name != "acknowledgement" {
+				seed.SkipUnlessLong(t)
+			}
 			r := newRig(t, nil)
 			deep, light := queueNamed("deep"), queueNamed("light")
 			c, other := r.connect("c"), r.connect("")
@@ -680,6 +684,7 @@ func TestUnloggedAcknowledgementsAreBounded(t *testing.T) {
 
 // A consumer fails on one message again and again while the log stands still.
 func TestUnloggedDeliveryCountsAreBounded(t *testing.T) {
+	seed.SkipUnlessLong(t)
 	simulate(t, "failed", func(t *testing.T) {
 		r, q := newRig(t, withPolicy(func(p *Policy) { p.MaxRedeliveries = -1 })), queueNamed("q")
 		c := r.connect("")
@@ -703,6 +708,7 @@ func TestUnloggedDeliveryCountsAreBounded(t *testing.T) {
 
 // The acknowledgements of non-persistent messages wait behind a logged request of their connection.
 func TestAcknowledgementsBehindTheLogAreBounded(t *testing.T) {
+	seed.SkipUnlessLong(t)
 	simulate(t, "topic", func(t *testing.T) {
 		const total = maxUnlogged + 1000
 		r, q, topic := newRig(t, nil), queueNamed("q"), topicNamed("t")

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/session"
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
@@ -381,6 +382,7 @@ func TestCleanTakeoverDuringSubscribe(t *testing.T) {
 
 // The subscriptions and exchanges of a session can outnumber the operations of one log entry.
 func TestCleanStartEndsAHugeSession(t *testing.T) {
+	seed.SkipUnlessLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		n, address := serve(t, broker.Config{}, Options{})
 		asClient(t.Context(), n.Broker, Options{}.withDefaults(), "a", asOwner, func(c *connection) {

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"reflect"
 	"slices"
 	"sync"
@@ -14,13 +13,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/wal"
 )
 
-// large returns its first argument, or its second if QUORATE_STORE_TESTS is set. It selects sizes
+// large returns its first argument, or its second in the long suite. It selects sizes
 // and case counts that are too slow for every run.
 func large(everyTime, sometimes int) int {
-	if os.Getenv("QUORATE_STORE_TESTS") != "" {
+	if seed.Long() {
 		return sometimes
 	}
 	return everyTime

@@ -24,6 +24,7 @@ import (
 	"github.com/quorate/quorate/internal/scrub"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
+	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
 // A member is a store that repairs itself from the other members, which apply the same operations.
@@ -64,8 +65,8 @@ const memberMessages = 60
 
 // eachLayout runs f with all layouts in the long suite, and otherwise with the first ones.
 func eachLayout(t *testing.T, first int, f func(*testing.T, layout)) {
-	if large(first, 1) == 0 {
-		t.Skip("QUORATE_STORE_TESTS is not set")
+	if first == 0 {
+		seed.SkipUnlessLong(t)
 	}
 	for _, l := range layouts[:large(first, len(layouts))] {
 		t.Run(l.name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { f(t, l) }) })
