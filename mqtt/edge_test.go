@@ -264,6 +264,33 @@ func TestBlockedQoS2IsNotStoredAfterItsResend(t *testing.T) {
 	}
 }
 
+// An MQTT 3 client may repeat a PUBLISH on the same connection. Its PUBREL must not overtake the repetition.
+func TestRepeatedQoS2BehindBlockedPublish(t *testing.T) {
+	for name, change := range map[string]func(*cluster){"edge": func(*cluster) {}, "crash": (*cluster).Crash, "transfer": (*cluster).Transfer} {
+		inCluster(t, name, blocking(), func(c *cluster) {
+			watcher, device := c.watcher(), c.login(c.a, "device", keepSession)
+			device.publish(fullTopic, "fits")
+			synctest.Wait()
+			on := &wire.Publish{Topic: "status", QoS: 2, ID: 1, Payload: []byte("on")}
+			device.send(on, &wire.Publish{Topic: fullTopic, QoS: 1, ID: 2}, on)
+			device.ack(wire.TypePubrel, device.wantAck(wire.TypePubrec))
+			watcher.receive("status", "on")
+			pass(time.Second)
+			change(c)
+			pass(time.Second)
+			if err := c.Broker.Purge(c.t.Context(), fullQueue.Name); err != nil {
+				c.t.Fatal(err)
+			}
+			watcher.quietFor(time.Second)
+			device.wantAck(wire.TypePuback)
+			device.wantAck(wire.TypePubrec)
+			device.wantAck(wire.TypePubcomp)
+			device.send(on) // a new message
+			watcher.receive("status", "on")
+		})
+	}
+}
+
 // The blocked messages of a client that does not return are stored.
 func TestBlockedQoS2OutlivesItsConnection(t *testing.T) {
 	inCluster(t, "edge", blocking(), func(c *cluster) {

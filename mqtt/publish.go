@@ -101,11 +101,14 @@ func (c *connection) send(p *wire.Publish, done func(error)) error {
 	}
 	note := receivedNoteFor(p)
 	old := c.received[p.ID]
-	if c.takeRefusal(p.ID) && old == note {
-		old = "" // the previous message with this identifier was refused, so this is a new message [MQTT-4.3.3-9]
+	if old == note { // on an edge, the PUBREL would overtake a duplicate that waits behind a blocked message
+		if err := c.awaitResult(c.bc.After); err != nil {
+			return err
+		}
 	}
-	if old == note && !c.stored() {
-		return c.answerInOrder(done, nil)
+	if !c.takeRefusal(p.ID) && old == note { // after a refusal, this is a new message [MQTT-4.3.3-9]
+		done(nil)
+		return nil
 	}
 	if c.received == nil {
 		c.received = make(map[uint16]string)
