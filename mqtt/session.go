@@ -75,18 +75,21 @@ func (c *connection) loadSession() (*storedSession, error) {
 // withStoredFilters corrects the filters of queues whose names the broker's path separator has converted. The name
 // of such a queue spells another filter, which would become a second subscription.
 func (c *connection) withStoredFilters(queues []*subscription, stored *session.Session) []*subscription {
-	named := map[string]*subscription{}
+	named := map[string][]*subscription{} // two spellings with different QoS have a queue each
 	for _, s := range queues {
-		named[virtualTopicPrefix+brokerName(s.filter)] = s
+		name := virtualTopicPrefix + brokerName(s.filter)
+		named[name] = append(named[name], s)
 	}
 	for _, filter := range slices.Sorted(maps.Keys(stored.Subscriptions)) {
 		name := virtualTopicPrefix + brokerName(filter)
-		s := named[c.dotted(name)]
-		if s == nil || named[name] != nil {
+		free := named[c.dotted(name)]
+		if len(free) == 0 || named[name] != nil {
 			continue
 		}
-		if _, known := stored.Subscriptions[s.filter]; !known {
-			s.filter = filter
+		if _, known := stored.Subscriptions[free[0].filter]; !known || len(free) > 1 {
+			i := max(slices.IndexFunc(free, func(s *subscription) bool { return s.qos == stored.Subscriptions[filter].QoS }), 0)
+			free[i].filter = filter
+			named[c.dotted(name)] = slices.Delete(free, i, i+1)
 		}
 	}
 	return queues

@@ -451,3 +451,25 @@ func TestPathSeparatorInAFilter(t *testing.T) {
 		})
 	}
 }
+
+// Two filters that the path separator converts to one topic keep their own queues.
+func TestTwoSpellingsOfAFilter(t *testing.T) {
+	for _, filters := range [][]string{{"a.b", "a/b"}, {"a/b", "a.b"}, {"a.b", "a..b"}} {
+		inCluster(t, strings.Join(filters, " "), broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+			c.virtual = true
+			p := c.login(c.a, "hall", keepSession)
+			p.subscribe(1, filters[0])
+			p.subscribe(2, filters[1])
+			queues := c.storedTargets()
+			for i, filter := range filters {
+				p.disconnect()
+				p = c.login(c.a, "hall", keepSession)
+				p.send(&wire.Unsubscribe{ID: 1, Filters: []string{filter}})
+				want[*wire.Suback](p)
+				if left := c.storedTargets(); !slices.Equal(left, queues[i+1:]) {
+					c.t.Errorf("UNSUBSCRIBE of %s leaves %q", filter, left)
+				}
+			}
+		})
+	}
+}
