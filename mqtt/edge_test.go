@@ -216,6 +216,29 @@ func TestSessionEndOvertakesBlockedPublish(t *testing.T) {
 	}
 }
 
+// The note of a message that is stored after the end of its session must not drop a message of the next session.
+func TestBlockedQoS2DoesNotReviveItsSession(t *testing.T) {
+	inCluster(t, "edge", blocking(), func(c *cluster) {
+		watcher, device := c.watcher(), c.login(c.a, "device", mqtt5(60))
+		device.publish(fullTopic, "fits")
+		device.publish("status", "first")
+		watcher.receive("status", "first")
+		synctest.Wait()
+		on := &wire.Publish{Topic: "status", QoS: 2, ID: 1, Payload: []byte("on")}
+		device.send(&wire.Publish{Topic: fullTopic}, on, &wire.Disconnect{Kind: wire.TypeDisconnect, Properties: new(wire.Properties).Set(wire.SessionExpiry)})
+		pass(time.Second)
+		if err := c.Broker.Purge(c.t.Context(), fullQueue.Name); err != nil {
+			c.t.Fatal(err)
+		}
+		watcher.receive("status", "on")
+		if device = c.begin(c.a, "device", mqtt5(60)); want[*wire.Connack](device).Present {
+			c.t.Error("the session is present")
+		}
+		device.send(on)
+		watcher.receive("status", "on")
+	})
+}
+
 // A QoS 2 message waits behind a blocked PUBLISH when its connection ends. The client completes the
 // exchange on its next connection, which deletes the note.
 func TestBlockedQoS2IsNotStoredAfterItsResend(t *testing.T) {

@@ -22,8 +22,9 @@ type storedSession struct {
 	subs  []*subscription // not started; those that own a range of packet identifiers come first
 }
 
-// exists reports whether there is a session. An imported session has subscriptions, but no notes.
-func (s *storedSession) exists() bool { return len(s.notes)+len(s.subs) > 0 }
+// exists reports whether there is a session. An imported session has subscriptions, but no notes. A blocked QoS 2
+// message can leave its note after the end of its session.
+func (s *storedSession) exists() bool { return len(s.notes)+len(s.subs) > len(s.Received) }
 
 // loadSession reads the client's session, after the changes of its earlier connections.
 func (c *connection) loadSession() (*storedSession, error) {
