@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/faultfs"
 )
 
@@ -73,5 +75,31 @@ func TestProbeDiskWithUnknownUsage(t *testing.T) {
 	n := &Node{cfg: &config.Config{Store: config.Store{Dir: t.TempDir()}}, env: World{FS: faultfs.Failing(vfs.Default, errorfs.OpGetDiskUsage, "", syscall.EPERM)}}
 	if err := n.probeDisk(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestUnopenedNodeNamesItsDisk(t *testing.T) {
+	t.Parallel()
+	cfg, report, err := config.Load(config.Sources{Flags: map[string]string{"data": t.TempDir(), "stomp": "127.0.0.1:0"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := New(World{FS: faultfs.Failing(vfs.Default, errorfs.OpCreate, "TRY", syscall.ENOSPC)}, cfg, report, slog.New(slog.DiscardHandler), "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	endpoint, err := console.Listen(cfg.AdminSocket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	running.Go(func() { _ = n.awaitDisk(t.Context(), endpoint, syscall.ENOSPC) })
+	socket := console.NewClient(cfg.AdminSocket)
+	if st, err := socket.Status(t.Context()); err != nil || st.Store.Directory != cfg.Store.Dir {
+		t.Errorf("the status has the store %q: %v", st.Store.Directory, err)
+	}
+	if _, err := AskDrops(t.Context(), socket, cfg); err == nil || !strings.Contains(err.Error(), syscall.ENOSPC.Error()) {
+		t.Errorf("got %v, want the error of the disk", err)
 	}
 }

@@ -2,12 +2,15 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"time"
 
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/console/api"
 	"github.com/quorate/quorate/console/model"
 )
 
@@ -27,7 +30,12 @@ func (n *Node) awaitDisk(ctx context.Context, endpoint net.Listener, why error) 
 	served := make(chan error, 1)
 	u := &unopenedNode{n, why}
 	n.model = model.New(u, n.env.Now) // the node itself has no replica
-	go func() { served <- console.New(u, n.log).Run(ctx, endpoint) }()
+	s := console.New(u, n.log)
+	s.Mount("/", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { // commands take a missing route for an earlier version
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_ = json.NewEncoder(w).Encode(api.Problem{Error: u.refusal().Error()}) // an error means that the client has disconnected
+	}))
+	go func() { served <- s.Run(ctx, endpoint) }()
 	tick := time.NewTicker(diskRetryInterval)
 	defer tick.Stop()
 	for {
@@ -57,7 +65,7 @@ func (u *unopenedNode) Status() console.Status {
 	return console.Status{
 		Broker: u.cfg.BrokerName, Version: u.version, PID: os.Getpid(), Started: u.started, Node: s.MemberName(),
 		Election: string(s.Election), Replicas: s.Replicas, Quorum: s.Quorum(), Guarantee: s.Guarantee(),
-		Role: console.Failed, Reason: u.cause.Error(),
+		Role: console.Failed, Reason: u.cause.Error(), Store: console.Store{Directory: s.Dir},
 	}
 }
 
