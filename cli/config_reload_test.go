@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 )
 
@@ -259,4 +262,43 @@ func TestRestartKeepsTheStore(t *testing.T) {
 		}
 	}
 	must(t, "restart", "--wait", "2m", "--data", data, "--config", file, "--console", "off", "--force")
+}
+
+func TestRestartKeepsScheduledMessages(t *testing.T) {
+	data, earlier, address := t.TempDir(), t.TempDir(), fmt.Sprint("127.0.0.1:", freePort(t))
+	link := filepath.Join(data, "link")
+	if err := errors.Join(os.Mkdir(filepath.Join(earlier, "log"), 0o700), os.Symlink("store", link)); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "start", "--wait", "2m", "--data", data, "--stomp", address, "--console", "off")
+	defer must(t, "stop", "--data", data)
+	must(t, "producer", "--broker-url", "stomp://"+address, "--count", "1", "--destination", "/topic/t", "--header", "AMQ_SCHEDULED_DELAY:86400000")
+	for dir, want := range map[string]int{filepath.Join(data, "new"): 1, earlier: 1, link: 0} {
+		if _, text, code := quorate(t, "start", "--dry-run", "--"+checkDropsFlag, "--data", data, "--stomp", address, "--store", dir); code != want {
+			t.Errorf("%s: status %d: %s", dir, code, text)
+		}
+	}
+}
+
+// A node that waits for its disk cannot count its messages. A recovered node has their only copy.
+func TestRestartKeepsAStoreOfUnknownContents(t *testing.T) {
+	data := t.TempDir()
+	next := &config.Config{AdminSocket: filepath.Join(data, "quorate.sock")}
+	next.Store.Dir = filepath.Join(data, "new")
+	socket, err := console.Listen(next.AdminSocket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	routes := http.NewServeMux()
+	routes.HandleFunc("/status", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"replicas":1,"store":{"directory":%q}}`, data)
+	})
+	server := &httptest.Server{Listener: socket, Config: &http.Server{Handler: routes}}
+	server.Start()
+	defer server.Close()
+	for _, next.Store.Replicas = range []int{1, 3} {
+		if err := checkDrops(t.Context(), io.Discard, next); err == nil {
+			t.Errorf("replicas=%d: the restart may abandon the store", next.Store.Replicas)
+		}
+	}
 }

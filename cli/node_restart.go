@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/console/api"
 	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/storedir"
@@ -137,12 +138,10 @@ const checkDropsFlag = "check-drops"
 func checkDrops(ctx context.Context, warnings io.Writer, next *config.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
 	defer cancel()
-	socket, dir := console.NewClient(next.AdminSocket), next.Store.Dir
-	if next.Store.Replicas == 1 && !exists(filepath.Join(dir, storedir.Log)) { // the empty store of a cluster member receives a snapshot
-		if st, err := socket.Status(ctx); err == nil && st.Store.Directory != dir && st.Store.Queues > 0 {
-			return fmt.Errorf("the node would leave its queues and subscriptions in %s, and create an empty store in %s: "+
-				"specify the --config and the flags that it runs with, or add --force", st.Store.Directory, dir)
-		}
+	socket := console.NewClient(next.AdminSocket)
+	if dir := abandonedStore(ctx, socket, next.Store); dir != "" {
+		return fmt.Errorf("the node would leave its messages in %s, and use an older or empty store in %s: "+
+			"specify the --config and the flags that it runs with, or add --force", dir, next.Store.Dir)
 	}
 	lines, err := node.AskDrops(ctx, socket, next)
 	if err != nil { // a node that cannot answer must still be restartable
@@ -156,6 +155,23 @@ func checkDrops(ctx context.Context, warnings io.Writer, next *config.Config) er
 		text += "\n" + printable(line)
 	}
 	return errors.New(text)
+}
+
+// abandonedStore returns the running node's store directory if next replaces it, unless the store is known to be empty.
+func abandonedStore(ctx context.Context, socket *console.Client, next config.Store) string {
+	st, err := socket.Status(ctx)
+	if err != nil || st.Store.Directory == next.Dir || st.Replicas > 1 && next.Replicas > 1 { // a cluster member receives a snapshot
+		return ""
+	}
+	old, err := os.Stat(filepath.Join(st.Store.Directory, storedir.Log))
+	if log, _ := os.Stat(filepath.Join(next.Dir, storedir.Log)); log != nil && (err != nil || os.SameFile(old, log)) {
+		return "" // the store was moved, or has two names
+	}
+	var o api.Overview
+	if st.Store.Queues == 0 && socket.Ask(ctx, "GET", "/api/v1/overview", nil, &o) == nil && o.Scheduled == 0 && o.Bin.Used == 0 {
+		return ""
+	}
+	return st.Store.Directory
 }
 
 // A launch describes how a running node was started.
