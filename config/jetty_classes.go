@@ -124,6 +124,8 @@ func (j *jetty) reportObjects() {
 	for _, o := range j.objects {
 		f := Finding{Line: o.line, What: o.String(), Verdict: Ignored, Reason: o.ignored}
 		switch class := classOf(o); {
+		case inServer[o] && slices.ContainsFunc(o.values(), j.hidesBean):
+			j.refuse(o, "an expression or an unknown placeholder selects a bean, which may restrict access to the console: write the bean's name")
 		case o.class == springList, o.class == "java.lang.Object" && len(o.calls) == 0, o.class == "org.apache.tomcat.SimpleInstanceManager":
 			continue
 		case o.ignored != "":

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -178,17 +179,17 @@ func (j *jetty) argument(o *jettyObject, i int) string {
 var beanExpression = regexp.MustCompile(`^#\{\s*@?(\w+)\s*\}$`)
 
 // resolve returns the object that a value is or refers to, or nil.
-func (j *jetty) resolve(v jettyValue) *jettyObject {
+func (j *jetty) resolve(v jettyValue) *jettyObject { return cmp.Or(v.object, j.byID[j.nameIn(v)]) }
+
+// nameIn returns the id that a value refers to, or "".
+func (j *jetty) nameIn(v jettyValue) string {
 	if m := beanExpression.FindStringSubmatch(v.text); m != nil {
 		v.ref = m[1]
 	}
-	if v.ref == "" {
-		return v.object
-	}
-	for i := 0; i < maxDepth && j.aliases[v.ref] != ""; i++ { // aliases may form a cycle
+	for i := 0; i < maxDepth && v.ref != "" && j.aliases[v.ref] != ""; i++ { // aliases may form a cycle
 		v.ref = j.aliases[v.ref]
 	}
-	return j.byID[v.ref]
+	return v.ref
 }
 
 // linked returns the objects of all calls with one of the names. It refuses an undefined reference.
@@ -208,6 +209,15 @@ func (j *jetty) linked(o *jettyObject, names ...string) (objects []*jettyObject)
 	return objects
 }
 
+// values returns the arguments of the constructor and of all calls.
+func (o *jettyObject) values() []jettyValue {
+	values := slices.Clone(o.args)
+	for _, c := range o.calls {
+		values = append(values, c.args...)
+	}
+	return values
+}
+
 // reachable returns an object and the objects that it refers to within depth steps.
 // It does not follow a reference to the server, which leads to every object.
 func (j *jetty) reachable(from *jettyObject, depth int) []*jettyObject {
@@ -216,11 +226,7 @@ func (j *jetty) reachable(from *jettyObject, depth int) []*jettyObject {
 		level := all[next:]
 		next = len(all)
 		for _, o := range level {
-			values := slices.Clone(o.args)
-			for _, c := range o.calls {
-				values = append(values, c.args...)
-			}
-			for _, v := range values {
+			for _, v := range o.values() {
 				if target := j.resolve(v); target != nil && !seen[target] && target.simpleClass() != "Server" {
 					seen[target] = true
 					all = append(all, target)

@@ -91,6 +91,9 @@ func (j *jetty) loginService() {
 			}
 		default:
 			j.login = cmp.Or(j.text(o, "loginModuleName"), j.text(o, "name"), j.argument(o, 0))
+			if j.login == "" {
+				j.refuse(o, "the property loginModuleName must name an entry of login.config")
+			}
 			if classes := j.list(o, "roleClassNames"); len(classes) > 0 && !slices.Contains(classes, "org.apache.activemq.jaas.GroupPrincipal") {
 				j.refuse(o, "roleClassNames: expected org.apache.activemq.jaas.GroupPrincipal, since the groups of a user are the roles")
 			}
@@ -175,7 +178,7 @@ func (j *jetty) constraint(o *jettyObject, paths []webaccess.PathSpec) webaccess
 	switch o.factory {
 	case "":
 		c.Roles = j.list(o, "roles")
-		if role := j.argument(o, 1); role != "" && c.Roles == nil {
+		if role := j.argument(o, 1); role != "" && o.take("roles") == nil {
 			c.Roles = []string{role}
 		}
 		// Jetty's default for authenticate is false, but Quorate disables the login only for an
@@ -210,7 +213,7 @@ func (j *jetty) addressList(o *jettyObject) (list webaccess.AddressList) {
 		parse, include, exclude = webaccess.ParseOctets, []string{"white", "addWhite"}, []string{"black", "addBlack"}
 		list.IncludeByPath = j.flag(o, "whiteListByPath")
 	}
-	if slices.ContainsFunc(o.args, func(v jettyValue) bool { return j.resolve(v) == nil }) {
+	if slices.ContainsFunc(o.args, func(v jettyValue) bool { return v != jettyValue{} && (old || j.resolve(v) == nil) }) {
 		j.refuse(o, "addresses in the constructor are not supported: write them as properties")
 	}
 	rules := func(subject string, names []string) (rules []webaccess.AddressRule) {

@@ -179,15 +179,18 @@ func (j *jetty) springBeans(all []*element) {
 			}
 		case "list", "set":
 			j.newObject(springList, e.attr("id"), e.line).args = j.springValues(e)
-		case "alias":
-			j.aliases[e.attr("alias")] = e.attr("name")
 		case "import":
 			j.l.finding(e, Refused, "not read, and it may restrict access to the console: "+j.l.importErrors[e].Error())
-		case "description":
+		case "alias", "description":
 		case "property-placeholder":
 			j.l.finding(e, Ignored, "placeholders are read from the broker's file only")
 		default:
 			j.refuseElement(e)
+		}
+	}
+	for _, e := range slices.Concat(j.l.topLevel, all) {
+		if e.name == "alias" {
+			j.aliases[j.springName(e.attr("alias"))] = j.springName(e.attr("name"))
 		}
 	}
 }
@@ -212,18 +215,31 @@ func (j *jetty) springBean(e *element) *jettyObject {
 			o.addCall(a.name, a.line, []jettyValue{{text: a.value}}, false)
 		}
 	}
+	var later []jettyValue
 	for _, c := range e.children {
 		switch c.name {
 		case "property":
 			inList := slices.ContainsFunc(c.children, func(v *element) bool { return v.name != "value" })
 			o.addCall(c.attr("name"), c.line, j.springValues(c), inList)
 		case "constructor-arg":
-			o.args = append(o.args, j.springValues(c)...)
+			values := j.springValues(c)
+			if values == nil { // a null keeps its position
+				values = []jettyValue{{}}
+			}
+			switch cmp.Or(c.attr("index"), c.attr("name")) { // the order matters only for (name, role) and (name, config)
+			case "0", "name":
+				o.args = append(values, o.args...)
+			case "":
+				o.args = append(o.args, values...)
+			default:
+				later = append(later, values...)
+			}
 		case "description":
 		default:
 			o.addCall(c.name, c.line, j.springValues(c), true)
 		}
 	}
+	o.args = append(o.args, later...)
 	return o
 }
 
@@ -234,7 +250,7 @@ func (j *jetty) springValues(e *element) (values []jettyValue) {
 		case "value":
 			values = append(values, j.springText(a.value))
 		case "ref", "value-ref":
-			values = append(values, jettyValue{ref: a.value})
+			values = append(values, jettyValue{ref: j.springName(a.value)})
 		}
 	}
 	for _, c := range e.children {
@@ -242,7 +258,7 @@ func (j *jetty) springValues(e *element) (values []jettyValue) {
 		case "value":
 			values = append(values, j.springText(string(c.text)))
 		case "ref":
-			values = append(values, jettyValue{ref: cmp.Or(c.attr("bean"), c.attr("local"), c.attr("parent"))})
+			values = append(values, jettyValue{ref: j.springName(cmp.Or(c.attr("bean"), c.attr("local"), c.attr("parent")))})
 		case "bean":
 			outer := j.byID[beanID(c)]
 			values = append(values, jettyValue{object: j.springBean(c)})
@@ -261,8 +277,30 @@ func (j *jetty) springValues(e *element) (values []jettyValue) {
 
 func (j *jetty) springText(text string) jettyValue {
 	doubtful := j.l.inDoubt(text)
-	text, err := j.l.props.expand(strings.TrimSpace(text))
+	expanded, err := j.l.props.expand(strings.TrimSpace(text))
+	if err == nil {
+		text = expanded
+	}
 	return jettyValue{text: text, doubtful: doubtful, err: withoutQuotedText(err)}
+}
+
+// springName replaces the placeholders in the name of a bean, if their values are certain.
+func (j *jetty) springName(name string) string {
+	if v := j.springText(name); !v.doubtful {
+		return v.text
+	}
+	return name
+}
+
+// hidesBean reports whether an unknown placeholder or an expression may select a bean that restricts access.
+func (j *jetty) hidesBean(v jettyValue) bool {
+	if name := j.nameIn(v); name != "" {
+		return strings.Contains(name, "{")
+	}
+	return strings.Contains(v.text, "#{") && slices.ContainsFunc(propertyName.FindAllString(v.text, -1), func(word string) bool {
+		o := j.resolve(jettyValue{ref: word})
+		return o != nil && (o.class == springList || protectingClass.MatchString(o.class))
+	})
 }
 
 // systemProperty matches the expression by which a connector refers to the values of WebConsolePort.

@@ -58,6 +58,8 @@ func TestUnknownProtectionIsRefused(t *testing.T) {
 		want  string
 	}{
 		{beans: jettyBean("s", "security.JDBCLoginService"), want: "JDBCLoginService"},
+		{beans: `<list id="w"><value>10.1.</value></list><bean class="org.eclipse.jetty.server.handler.IPAccessHandler"><constructor-arg ref="w"/><constructor-arg><list/></constructor-arg></bean>`, want: "constructor"},
+		{beans: `<bean xmlns:c="http://www.springframework.org/schema/c" class="org.eclipse.jetty.jaas.JAASLoginService" c:name="web"/>`, want: "loginModuleName"},
 		{beans: jettyBean("a", "security.authentication.ClientCertAuthenticator"), want: "ClientCertAuthenticator"},
 		{beans: jettyBean("h", handler, "authMethod", "DIGEST"), want: "DIGEST"},
 		{beans: jettyBean("h", handler, "newSetting", "x"), want: "newSetting"},
@@ -313,6 +315,46 @@ func TestOtherApplicationHidesNoRestriction(t *testing.T) {
 	} {
 		if _, _, err := loadConsole(t, admin+beans, nil); (err != nil) != refused {
 			t.Errorf("%s: got %v", beans, err)
+		}
+	}
+}
+
+// The expected values of the following tests are those of Spring 4.3 with Jetty 9.4.
+func TestJettyConstructorArguments(t *testing.T) {
+	arg := func(attrs, value string) string { return `<constructor-arg ` + attrs + ` value="` + value + `"/>` }
+	for inside, want := range map[string]string{
+		arg("", "user") + arg("", "admin"):                                   "admin",
+		arg(`index="1"`, "admin") + arg(`index="0"`, "user"):                 "admin",
+		arg("", "admin") + arg(`name="name"`, "user"):                        "admin",
+		arg(`name="role"`, "admin") + arg("", "user"):                        "admin",
+		`<constructor-arg><null/></constructor-arg>` + arg("", "admin"):      "admin",
+		arg("", "n") + arg("", "user") + `<property name="roles" value=""/>`: "",
+	} {
+		cfg, _, err := loadConsole(t, `<bean id="c" class="org.eclipse.jetty.util.security.Constraint">`+inside+`<property name="authenticate" value="true"/></bean>`+
+			jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/"), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(cfg.Console.Policy.Constraints[0][0].Roles, ","); got != want {
+			t.Errorf("%s: got the roles %q, want %q", inside, got, want)
+		}
+	}
+}
+
+func TestComputedJettyReference(t *testing.T) {
+	beans := jettyBean("wide", "server.ServerConnector", "port", "1") + jettyBean("narrow", "server.ServerConnector", "host", "127.0.0.1", "port", "2") +
+		`<alias name="${x:narrow}" alias="chosen"/><alias name="${x}" alias="unknown"/>` + jettyBean("pool", "util.thread.QueuedThreadPool")
+	for connector, refused := range map[string]bool{
+		"@${x:narrow}": false, "@chosen": false, "#{narrow}": false,
+		"@ofBroker": false, "@indirect": true, "#{${x} ? narrow : wide}": true,
+		"@${x}": true, "@unknown": true, "#{true ? narrow : wide}": true, "@#{true ? 'narrow' : 'wide'}": true,
+	} {
+		cfg, _, err := loadConsole(t, beans+jettyBean("s", "server.Server", "connectors", connector, "threadPool", "#{true ? pool : null}", "stopTimeout", "#{narrow.idleTimeout}"),
+			map[string]string{"conf/activemq.xml": `<beans><broker/><import resource="jetty.xml"/><alias name="narrow" alias="ofBroker"/><alias name="unknown" alias="indirect"/></beans>`})
+		if (err != nil) != refused {
+			t.Errorf("%s: got %v", connector, err)
+		} else if err == nil && (len(cfg.Console.Ports) != 1 || cfg.Console.Ports[0].Bind != "127.0.0.1:2") {
+			t.Errorf("%s: got the ports %v", connector, cfg.Console.Ports)
 		}
 	}
 }
