@@ -36,8 +36,8 @@ func (c *Cache) Use(remotes []*Remote) {
 	old, sets := c.sets, map[string]*keySet{}
 	for _, r := range remotes {
 		name := fileName(&r.source)
-		s := sets[name]
-		if s == nil {
+		s, shared := sets[name]
+		if !shared {
 			if s = old[name]; s == nil {
 				s = c.open(r.source, filepath.Join(c.dir, name))
 			}
@@ -45,7 +45,10 @@ func (c *Cache) Use(remotes []*Remote) {
 			sets[name] = s
 		}
 		s.mu.Lock()
-		s.mu.source = r.source
+		other := s.mu.source
+		if s.mu.source = r.source; shared { // no module may accept a withdrawn key for longer than its own interval
+			s.mu.source.Refresh, s.mu.source.Retry = min(r.source.Refresh, other.Refresh), min(r.source.Retry, other.Retry)
+		}
 		s.mu.Unlock()
 		r.set.Store(s)
 	}

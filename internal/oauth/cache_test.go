@@ -124,3 +124,15 @@ func TestBadResponsesOfAnIssuer(t *testing.T) {
 		expect(t, source.Location(), &Verifier{Issuer: i.URL, Remote: NewRemote(source)}, Login{Token: i.Token("ann", nil)}, want)
 	}
 }
+
+func TestShortestIntervalOfAnIssuerApplies(t *testing.T) {
+	i, cache := issuer.New(t), NewCache(t.TempDir(), slog.New(slog.DiscardHandler))
+	v, login := discovering(i, cache), Login{Token: i.Token("ann", nil)}
+	rarely := v.Remote.source
+	rarely.Refresh = 100 * time.Hour
+	cache.Use([]*Remote{v.Remote, NewRemote(rarely)})
+	expect(t, "while the key is published", v, login, "")
+	i.Empty.Store(true)
+	refresh(v, 2)
+	expect(t, "after the shorter interval", v, login, "no key")
+}
