@@ -83,7 +83,7 @@ func (s *search) find(dir string, depth int) (all []Location, err error) {
 	}
 	for _, sub := range subdirectories {
 		name := filepath.Base(sub)
-		if depth == 0 || name == "tmp_storage" || name == "lost+found" || format != None && slices.Contains([]string{"stash", "stash.tmp", kahadb.TransactionDirectory}, name) {
+		if depth == 0 || name == "tmp_storage" || name == "lost+found" || format != None && slices.Contains([]string{"stash", "stash.tmp", "legacySchedulerStore", kahadb.TransactionDirectory}, name) {
 			continue
 		}
 		below, err := s.find(sub, depth-1)

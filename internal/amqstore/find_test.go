@@ -94,3 +94,15 @@ func TestSchedulerWithoutItsIndex(t *testing.T) {
 		t.Errorf("%d of %d jobs; damage: %v", got, want, mustRead(t, data).damage)
 	}
 }
+
+// ActiveMQ keeps the files of version 5.10 after it has converted them.
+func TestArchiveOfAConvertedSchedulerIsNoStore(t *testing.T) {
+	dir := t.TempDir()
+	for _, d := range []string{dir, filepath.Join(dir, "legacySchedulerStore")} {
+		check(t, os.MkdirAll(d, 0o700))
+		check(t, os.WriteFile(filepath.Join(d, "scheduleDB.data"), nil, 0o600))
+	}
+	if found, err := amqstore.Find(dir); err != nil || len(found) != 1 || found[0].Dir != dir {
+		t.Errorf("%v, %v", found, err)
+	}
+}

@@ -67,6 +67,8 @@ func (c *collector) identify(keys []int64) {
 		seen[string(coll.meta)] = true
 		if scheme, name, _ := strings.Cut(string(coll.meta), "://"); scheme == "queue" || scheme == "topic" {
 			c.names[key] = name
+		} else if coll.kind == typeQueue && strings.Contains(scheme, ",") { // ActiveMQ puts no scheme before a list
+			c.names[key] = string(coll.meta)
 		}
 		if coll.kind == typeTopic {
 			c.reader.topics = append(c.reader.topics, c.names[key])

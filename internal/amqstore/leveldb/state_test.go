@@ -153,3 +153,15 @@ func TestPreparedSendToSeveralDestinations(t *testing.T) {
 		t.Errorf("got %d messages and the damage %v, want one message and a report of the other copy", o.Messages(), o.Damage)
 	}
 }
+
+// ActiveMQ 5.15.3 stores the queue of a STOMP consumer's list without a leading scheme.
+func TestQueueThatIsNamedAfterAList(t *testing.T) {
+	const list = "Consumer.A.VirtualTopic.t,queue://b"
+	s := newState()
+	if err := errors.Join(s.load([]byte("c"+long(1)), proto(1, typeQueue, list)), s.load([]byte("e"+long(1)+long(1)), proto(nil, nil, 100, 50))); err != nil {
+		t.Fatal(err)
+	}
+	if got := collected(s); got.Messages() != 1 || got.Backlogs[0].Queue != list {
+		t.Errorf("%d messages in %v", got.Messages(), got.Backlogs)
+	}
+}
