@@ -256,6 +256,9 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 	if err := im.checkDefinition(s); err != nil {
 		return nil, err
 	}
+	if im.store.Format == "LevelDB" {
+		im.warnOfNoLocal(s)
+	}
 	s = im.atQuorate(s)
 	im.defined[[2]string{s.Client, s.Name}] = s
 	target, err := s.open(ctx, conn)

@@ -202,3 +202,30 @@ func TestMessagesOfApplicationsAreNoRecords(t *testing.T) {
 		t.Errorf("%v, %+v", err, results)
 	}
 }
+
+func TestMessagesOfApplicationsAreNoInterruptedMigration(t *testing.T) {
+	t.Parallel()
+	from, to, o := startBrokers(t)
+	stray := text(stagingQueue, "stray")
+	to.send(stray, text(recordQueue, "stray"))
+	from.send(text(recordQueue, "stray"), text(stagingQueue, "stray"), text(queue("a"), "1"))
+	if _, err := Import(testContext(t), ImportOptions{To: to.Broker}); err != nil {
+		t.Error(err)
+	}
+	if left := move(t, o).Left; len(left) != 1 || !strings.Contains(left[0].Why, stray.MessageID.String()) || len(to.drain("a")) != 1 {
+		t.Errorf("Plan.Left = %v", left)
+	}
+}
+
+func TestImportWarnsThatLevelDBLacksNoLocal(t *testing.T) {
+	t.Parallel()
+	for format, want := range map[string]bool{"LevelDB": true, "KahaDB": false} {
+		s := &content.Store{Format: format, Reader: listStore{text(topic("t"), "1")},
+			Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}}}}}
+		said := ""
+		_, err := Import(testContext(t), ImportOptions{To: start(t, broker.Config{}).Broker, Stores: []*content.Store{s}, Say: func(text string) { said += text }})
+		if err != nil || strings.Contains(said, "noLocal") != want {
+			t.Errorf("%s: %v, warnings %q", format, err, said)
+		}
+	}
+}

@@ -64,7 +64,7 @@ func (im *importer) openMigration(ctx context.Context) error {
 		return nil // a browser would create the queue Records, which affects a rollback; see taggedQueue
 	}
 	both := &wire.Destination{Kind: wire.TypeQueue, Name: Records + "," + Waiting}
-	if n, err := im.to.countSelected(ctx, both, ""); err != nil || n == 0 {
+	if n, err := im.to.countSelected(ctx, both, unfinishedWork); err != nil || n == 0 {
 		return err
 	}
 	conn, err := im.connectAs(ctx, &im.opt.To, clientID)

@@ -22,6 +22,9 @@ var recordQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Records}
 // onlyRecords is a selector that skips the messages that applications have sent to a queue of records.
 const onlyRecords = "place IS NOT NULL"
 
+// unfinishedWork selects the records and staged jobs that an interrupted migration has left.
+const unfinishedWork = onlyRecords + " OR " + propFrom + " IS NOT NULL"
+
 // A record is a message at the new broker that proves the arrival of a batch. The import's ledger
 // uses the same format.
 type record struct {
@@ -195,7 +198,7 @@ func (rs *records) deleteNew(ctx context.Context, name string) error {
 			err = sleep.For(ctx, 10*time.Millisecond) // the broker may deliver the record with a short delay
 		}
 		if err == nil && time.Since(began) > responseTimeout {
-			err = fmt.Errorf("a record that was written to the queue %s was not delivered: check that no other consumer reads that queue", Records)
+			err = fmt.Errorf("a record that was written to the queue %s was not delivered: check that no other consumer reads that queue, and remove its messages that lack the property \"place\"", Records)
 		}
 		if err != nil {
 			return err

@@ -338,6 +338,9 @@ func (m *mover) nextStaged(ctx context.Context, r *consumer) (b *batch, jobs []*
 		if jobs[i], err = readJob(d.Message); err != nil {
 			return nil, nil, err
 		}
+		if jobs[i].from == "" { // with a selector, a page of such messages would make ActiveMQ report an empty queue
+			return nil, nil, &peer.Refused{Message: fmt.Sprintf("an application has sent message %s to the queue %s of the new broker: remove only that message, and run this again", d.Message.MessageID, Waiting)}
+		}
 		if staged := d.Message.BrokerInTime; staged > 0 {
 			jobs[i].held = time.UnixMilli(staged)
 		}

@@ -45,6 +45,9 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	if err := m.opt.checkUnchanged(ctx, s); err != nil {
 		return err
 	}
+	if v := from.Offered().ProviderVersion; !from.isQuorate() && v < "5.17" { // later versions have no LevelDB
+		m.warnOfNoLocal(s)
+	}
 	target, err := m.atQuorate(s).open(ctx, to)
 	if err != nil {
 		return fmt.Errorf("at the new broker: %w", err)
@@ -89,6 +92,13 @@ func (m *mover) hasMoved(ctx context.Context, s *Subscription) (bool, error) {
 
 func (m *mover) warnOfDefinition(s *Subscription) {
 	m.warnOnce("the subscription %s has another topic, selector or noLocal at the new broker, and is left unchanged: if that definition is outdated, delete it there, and run this again", s)
+}
+
+// warnOfNoLocal warns of a definition that may be incomplete. With LevelDB, ActiveMQ neither stores nor compares noLocal.
+func (m *mover) warnOfNoLocal(s *Subscription) {
+	if !s.NoLocal && !s.isMQTT() && !s.isBridge() {
+		m.warnOnce("LevelDB does not store noLocal, so a durable subscriber from such a store loses its backlog if it connects with noLocal: let it first consume the backlog without that flag")
+	}
 }
 
 // errRedefined is returned for a subscription that the new broker would empty when it is opened.

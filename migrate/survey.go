@@ -144,11 +144,9 @@ func (conn *connection) checkNotInterrupted(ctx context.Context, seen *brokerSta
 		if !seen.destinations[*d] {
 			continue
 		}
-		q := Queue{Name: d.Name}
-		if err := conn.countQueue(ctx, &q); err != nil {
+		if n, err := conn.countSelected(ctx, d, unfinishedWork); err != nil {
 			return err
-		}
-		if q.Messages > 0 {
+		} else if n > 0 {
 			return fmt.Errorf("a migration to %s was interrupted, and its queue %s is not empty: finish that migration first", conn, d.Name)
 		}
 	}
