@@ -307,9 +307,14 @@ func (t *topic) hasReceiver(m *message.Message, from *localConn) bool {
 	return t.owner == nil && slices.ContainsFunc(t.r.registry.durablesOf(t.dest.Name), func(b *mailbox) bool { return b.accepts(m, from) })
 }
 
-// adviseFailure emits the events for an undeliverable message, and counts it for its topic. As in
-// ActiveMQ, the message also counts as consumed.
-func (b *mailbox) adviseFailure(m *message.Message, cause queue.Cause, deadLettered bool) {
+// adviseFailure emits the events for an undeliverable message, and counts it. As in ActiveMQ, the message also counts
+// as consumed. The targets must have accepted the move, because a refused message stays and fails again.
+func (move *dlqMove) adviseFailure() {
+	if move.unreported == nil {
+		return
+	}
+	b, m, cause := move.box, move.msg, *move.unreported
+	move.unreported = nil // the move may be retried
 	r, from := b.shard.r, b.destination(m)
 	emit := func(kind EventKind) { r.observe(Event{Kind: kind, Destination: from, Message: m}) }
 	if c := b.topicCounters(from); c != nil {
@@ -321,10 +326,11 @@ func (b *mailbox) adviseFailure(m *message.Message, cause queue.Cause, deadLette
 		}
 	}
 	if cause == queue.Expired {
+		b.stats.expired.Add(1)
 		emit(MessageExpired)
 	}
 	switch {
-	case deadLettered:
+	case !move.fate.to.IsZero():
 		emit(MessageDead)
 	case cause == queue.Expired:
 	case b.policy().Advise.Discarding:

@@ -44,9 +44,6 @@ func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
 			e.Expires = m.Expiration // the message may stay in its queue
 		}
 	}
-	if cause == queue.Expired {
-		box.stats.expired.Add(1)
-	}
 	box.pendingMoves++
 	put(&box.dying, e, nil)
 	// A move to a queue reuses the stored body. A topic or a composite destination needs the body
@@ -85,8 +82,7 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 		s.hold(box, e, "A consumer rejected a message that has no further dead letter queue: the message stays in its queue")
 		return
 	}
-	box.adviseFailure(m, cause, !to.IsZero())
-	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause), fate: fate}
+	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause), fate: fate, unreported: &cause}
 	if to.IsZero() {
 		b.reason = deadLetterReasons[cause].discarded
 		if cause == queue.Overflow && box.binsOverflow(e, m) {

@@ -48,7 +48,8 @@ type dlqMove struct {
 	bin    store.QueueID    // bin entry for a removed message, or for the original of a letter that bridges may skip; 0: none
 	to     dlqTarget
 
-	startExcess bool // the message exceeded the limit of box when this term began
+	unreported  *queue.Cause // see adviseFailure; nil for an operator's move
+	startExcess bool         // the message exceeded the limit of box when this term began
 
 	bulk *bulkOp // the operator's request; nil for a dead letter
 	then func()  // called on the shard after the move; may be nil
@@ -137,6 +138,7 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 		s.keepInMailbox(&b, full.explain())
 		return
 	}
+	b.adviseFailure()
 	b.publish()
 	b.room.releaseAfterArrival()
 	s.finishMove(&b)
@@ -236,6 +238,7 @@ func (s *shard) abandonMove(b *dlqMove) {
 		s.keepInMailbox(b, "the header is too long")
 	case b.entry.Volatile:
 		b.reason = ReasonFailedDiscarded
+		b.adviseFailure()
 		s.finishMove(b)
 	default:
 		b.entry.Value = nil
@@ -341,6 +344,7 @@ func (g *dlqMoves) proposeBatch(s *shard) (more bool) {
 		for _, t := range b.to.topics() {
 			exposed.addSubscribers(t)
 		}
+		b.adviseFailure()
 		moved += size
 		list = append(list, b)
 	}

@@ -203,3 +203,30 @@ func TestOperatorTakesExpiredMessagesThatTheirDLQRefuses(t *testing.T) {
 		})
 	}
 }
+
+func TestRefusedDeadLetterIsReportedOnce(t *testing.T) {
+	for name, spec := range map[string]Spec{"queue": {Destination: queueNamed("x")}, "durable": {Destination: topicNamed("x"), DurableName: "d"}} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueBytes = 1 })}}
+			})
+			c, w := r.connect("c"), r.watch("Expired.>", "MessageDLQd.>")
+			want := func(n uint64) {
+				t.Helper()
+				advance(3 * holdTime)
+				for _, d := range r.b.Destinations() {
+					if d.Destination == spec.Destination && (d.Expired != n || len(w.got) != 2*int(n)) {
+						t.Fatalf("%d expired messages and %d advisories, want %d and %d", d.Expired, len(w.got), n, 2*n)
+					}
+				}
+			}
+			c.subscribe(spec)
+			m := persistent(spec.Destination, "expired")
+			m.Expiration = 2
+			c.send(m, nil)
+			want(0)
+			r.reload(Rules{})
+			want(1)
+		})
+	}
+}
