@@ -48,7 +48,7 @@ type backfill struct {
 	read    map[sourceLane]store.Seq // the last message that was read
 	cursors cursors
 
-	// copied holds a digest of the header of each copied message. The log index alone cannot detect
+	// copied holds the headerDigest of each copied message. The log index alone cannot detect
 	// duplicates, because an earlier backfill may have stored the same message under another index.
 	// copied is nil if there is only one source.
 	copied  map[[16]byte]struct{}
@@ -459,7 +459,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 		return nil
 	}
 	m, header := f.flaggedIfDoubtful(from, m, st.Header)
-	digest := backfillDigest(header)
+	digest := headerDigest(m)
 	if _, again := f.copied[digest]; again {
 		return nil
 	}
@@ -562,6 +562,15 @@ func keyDigest(m *message.Message) [16]byte {
 		return backfillDigest(append(m.AppendHeader(nil), m.Body...))
 	}
 	return backfillDigest([]byte(m.Key()))
+}
+
+// headerDigest omits the fields in which a copy from a retroactiveBuffer differs from the stored message.
+func headerDigest(m *message.Message) [16]byte {
+	w := wireOf(m)
+	w.Resent = true
+	c := withWire(m, w).WithIdentity(m.Key())
+	c.Destination, c.Original = message.Destination{}, message.Destination{}
+	return backfillDigest(c.AppendHeader(nil))
 }
 
 func backfillDigest(b []byte) [16]byte {

@@ -143,3 +143,18 @@ func TestBackfillLeavesATenthOfTheStore(t *testing.T) {
 		}
 	})
 }
+
+// One source has the message as it was sent, and the other has the copy from the topic's retroactive buffer.
+func TestBackfillRecognizesABufferedCopy(t *testing.T) {
+	for name, tc := range map[string]struct{ to, via string }{"list": {to: "t,u"}, "bridge": {to: "t", via: "[far]"}} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, withPolicy(func(p *broker.Policy) { p.Recovery, p.AlwaysRetroactive = broker.RecoverCount, true }))
+			c := k.connect(k.a, "id")
+			c.subscribe(broker.Spec{Destination: topic("t"), DurableName: "sent", Pull: true})
+			c.send(nil, stored(topic(tc.to), "1"))
+			c.subscribe(broker.Spec{Destination: topic("t"), DurableName: "buffered", Pull: true, Via: tc.via})
+			c.subscribe(broker.Spec{Destination: topic("t"), DurableName: "new", Retroactive: true, Backfill: true})
+			c.expectOnly(topic("t"), "1")
+		})
+	}
+}
