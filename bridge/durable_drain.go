@@ -57,6 +57,7 @@ func (b *Bridge) drainLeftovers(ctx context.Context, flows []*flow) {
 		}
 		if due && d.lists != [2]int{} { // an ActiveMQ may send no list
 			if list, err := b.readList(ctx, flows[0].address); err == nil { // otherwise the next connection finds the rest
+				d.takeLists() // an older list of a flow must not replace this one
 				d.remote = list.SubscriptionInfos
 			}
 		}

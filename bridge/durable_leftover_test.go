@@ -315,3 +315,21 @@ func TestInheritedSubscriptionFollowsTheNewCluster(t *testing.T) {
 	a.network.Update([]Connector{moved})
 	b.receive(sub, "3")
 }
+
+// A flow has received a list just before the removed connector created its subscription.
+func TestOlderListHidesNoLeftover(t *testing.T) {
+	t.Parallel()
+	l := link{start(t, "source"), start(t, "target"), true}
+	named := func(name, topic string) Connector {
+		return connector(l.source, duplex, func(t *Terms) { t.Name, t.Included = name, topics(topic) })
+	}
+	l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+	l.target.network.Update([]Connector{named("stays", "t"), named("removed", "u")})
+	l.source.awaitBridgeTopics("t")
+	b := l.target.network.near.registry.all()[0]
+	l.target.subscribe("bob", "u", wire.ConsumerInfo{})
+	l.source.awaitBridgeTopics("t", "u")
+	b.lastFlow().onDurableList(new(wire.BrokerSubscriptionInfo))
+	l.target.network.Update([]Connector{named("stays", "t")})
+	l.target.awaitTrouble("removed_target_inbound")
+}
