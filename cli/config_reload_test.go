@@ -187,10 +187,10 @@ func TestRemovedPathSeparatorIsRefused(t *testing.T) {
 	must(t, "message", "send", "orders/eu", "the node keeps running", "--data", data)
 	must(t, "stop", "--data", data)
 	refused(start...)
-	if err := os.Remove(filepath.Join(data, "path-separator")); err != nil {
-		t.Fatal(err)
-	}
+	write(`<destinationPathSeparatorPlugin pathSeparator="none"/>`)
 	must(t, start...)
+	write("")
+	must(t, "restart", "--wait", "2m", "--data", data)
 }
 
 func TestRestartChecksBridgesWithoutAMaster(t *testing.T) {

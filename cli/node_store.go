@@ -50,13 +50,13 @@ func checkAgainstLastStart(cfg *config.Config) error {
 // checkSeparatorsKept returns an error if a path separator was removed. The store has only the converted names, so it
 // cannot show which clients use the separator.
 func checkSeparatorsKept(cfg *config.Config) error {
-	name := filepath.Join(cfg.DataDir, separatorFile)
-	recorded, _ := os.ReadFile(name) // most nodes have no such file
-	if strings.Trim(string(recorded), cfg.Messaging.PathSeparators) == "" || !exists(filepath.Join(cfg.Store.Dir, storedir.Log)) {
+	recorded, _ := os.ReadFile(filepath.Join(cfg.DataDir, separatorFile)) // most nodes have no such file
+	if strings.Trim(string(recorded), cfg.Messaging.PathSeparators) == "" || cfg.Messaging.SeparatorOff() ||
+		!exists(filepath.Join(cfg.Store.Dir, storedir.Log)) {
 		return nil
 	}
 	return fmt.Errorf("the node last ran with the path separator %.20q, so its queues and subscriptions would miss the messages that are sent with it. "+
-		"Restore destinationPathSeparatorPlugin. To remove it, drain and delete those whose clients use the separator, and then delete %s", recorded, name)
+		"Restore destinationPathSeparatorPlugin. To remove it, drain and delete those whose clients use the separator, and start once with pathSeparator=\"none\"", recorded)
 }
 
 // checkLoginsKept returns an error if a store would lose its logins because no configuration file is read. The file may be

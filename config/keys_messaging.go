@@ -104,7 +104,7 @@ var messagingKeys = []Key{
 		Doc: "Whether the timestamps of messages from other brokers are also corrected."},
 	{Name: "messaging.pathSeparator", XML: []string{pathSeparator, pathSeparator + "@pathSeparator"},
 		Type: "text", Without: "`/` with the plugin", Since: version03, set: setPathSeparator,
-		Doc: "The character that becomes a dot in the destination names of clients. A queue or durable subscription that already exists under the unconverted name keeps that name."},
+		Doc: "The character that becomes a dot in the destination names of clients. A queue or durable subscription that already exists under the unconverted name keeps that name. To remove or change the separator, first start each node once with `none`."},
 	{Name: "messaging.persistenceFlag", XML: []string{pathForce, pathForce + "@persistenceFlag"},
 		Type: "true or false", Without: "producers choose the delivery mode", Since: version01, set: setForce,
 		Doc: "`true` makes every message persistent, and `false` makes every message non-persistent. The plugin without this attribute means `false`."},
@@ -202,8 +202,10 @@ func setPathSeparator(t *target, s string) (string, error) {
 	if s == "destinationPathSeparatorPlugin" {
 		s = "/"
 	}
-	if utf8.RuneCountInString(s) != 1 || strings.ContainsAny(s, ",*>") {
-		return "", fmt.Errorf("%q is not a path separator: expected one character other than a comma, * and >", clip(s))
+	if t.cfg.Messaging.separatorOff = s == "none"; t.cfg.Messaging.separatorOff {
+		s = ""
+	} else if utf8.RuneCountInString(s) != 1 || strings.ContainsAny(s, ",*>") {
+		return "", fmt.Errorf("%q is not a path separator: expected one character other than a comma, * and >, or none", clip(s))
 	}
 	t.cfg.Messaging.PathSeparators = s
 	return "", nil

@@ -21,6 +21,7 @@ type Messaging struct {
 
 	SelectorCache  SelectorCache
 	PathSeparators string // each of these characters in a destination's name becomes a dot
+	separatorOff   bool
 
 	Scheduler  bool
 	NoDurables bool // durable subscriptions are refused
@@ -63,3 +64,6 @@ type Stamp struct {
 	MaxTTL     time.Duration // 0 means no limit
 	Network    bool          // messages from other brokers are stamped, too
 }
+
+// SeparatorOff reports whether pathSeparator is "none", with which an operator confirms the removal of a path separator.
+func (m *Messaging) SeparatorOff() bool { return m.separatorOff }
