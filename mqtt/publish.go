@@ -174,14 +174,14 @@ func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 	}
 	return func(err error) {
 		defer c.Answered()
+		if err != nil && kind == wire.TypePubrec {
+			c.recordRefusal(id)
+		}
 		switch {
 		case err == nil:
 			c.push(item{ack: kind, id: id, answer: true})
 		case isFailover(err):
 		case c.version >= wire.V5 || broker.KindOf(err) == broker.KindSecurity: // see refuseMessage; a slave can learn of a revocation late
-			if kind == wire.TypePubrec {
-				c.recordRefusal(id)
-			}
 			answer := item{ack: kind, id: id, answer: true}
 			if c.version >= wire.V5 {
 				answer.code = codeIn(kind, err)
@@ -196,7 +196,7 @@ func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 	}
 }
 
-// recordRefusal records that the message with a packet identifier got a PUBREC with an error.
+// recordRefusal records that the message with a packet identifier was not confirmed, so that a repetition is not confirmed in its place.
 func (c *connection) recordRefusal(id uint16) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
