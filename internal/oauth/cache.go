@@ -2,14 +2,19 @@ package oauth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -34,8 +39,13 @@ func NewCache(dir string, log *slog.Logger) *Cache { return &Cache{dir: dir, log
 func (c *Cache) Use(remotes []*Remote) {
 	c.mu.Lock()
 	old, sets := c.sets, map[string]*keySet{}
-	for _, r := range remotes {
-		name := fileName(&r.source)
+	roots := map[string]*x509.CertPool{}
+	for _, r := range slices.Backward(remotes) { // release 0.3 fills an issuer's file with the CAs of the last module
+		name, own := fileName(&r.source), cmp.Or(r.source.TLS, &tls.Config{}).RootCAs
+		for n := 2; sets[name] != nil && !roots[name].Equal(own); n++ { // a module accepts keys only from a server that it trusts
+			name = fmt.Sprintf("%s-%d.json", strings.TrimSuffix(fileName(&r.source), ".json"), n)
+		}
+		roots[name] = own
 		s, shared := sets[name]
 		if !shared {
 			if s = old[name]; s == nil {

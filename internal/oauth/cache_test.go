@@ -136,3 +136,17 @@ func TestShortestIntervalOfAnIssuerApplies(t *testing.T) {
 	refresh(v, 2)
 	expect(t, "after the shorter interval", v, login, "no key")
 }
+
+func TestEachModuleUsesItsOwnCA(t *testing.T) {
+	i := issuer.New(t)
+	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, i.KeySet()) }))
+	defer s.Close()
+	module := func() *Verifier {
+		return &Verifier{Issuer: i.URL, Remote: NewRemote(Source{URL: s.URL, TLS: &tls.Config{RootCAs: x509.NewCertPool()}, Timeout: time.Minute, Refresh: time.Hour, Retry: time.Hour})}
+	}
+	other, trusting, login := module(), module(), Login{Token: i.Token("ann", nil)}
+	trusting.Remote.source.TLS.RootCAs.AddCert(s.Certificate())
+	NewCache(t.TempDir(), slog.New(slog.DiscardHandler)).Use([]*Remote{other.Remote, trusting.Remote})
+	expect(t, "with the server's CA", trusting, login, "")
+	expect(t, "without the server's CA", other, login, "certificate")
+}
