@@ -2,6 +2,8 @@ package access
 
 import (
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -219,7 +221,7 @@ func (s *scanner) skip() error {
 			s.line += strings.Count(s.text[:n+4], "\n")
 			s.text = s.text[n+4:]
 		case s.text[0] == '/': // in Java, a single slash also starts a comment
-			n := strings.IndexByte(s.text, '\n')
+			n := strings.IndexAny(s.text, "\r\n")
 			if n < 0 {
 				n = len(s.text)
 			}
@@ -232,7 +234,7 @@ func (s *scanner) skip() error {
 }
 
 // quoted reads a quoted string, which must end on the same line. A backslash escapes the next
-// character or forms a control character.
+// character or forms a control character or an octal code.
 func (s *scanner) quoted(quote byte) (token, error) {
 	var b strings.Builder
 	for i := 1; i < len(s.text); i++ {
@@ -243,7 +245,11 @@ func (s *scanner) quoted(quote byte) (token, error) {
 		case '\n', '\r':
 			return token{}, fmt.Errorf("line %d: the quoted string is not closed before the end of the line", s.line)
 		case '\\':
-			if i++; i < len(s.text) {
+			if digits := octal.FindString(s.text[i+1:]); digits != "" {
+				code, _ := strconv.ParseUint(digits, 8, 8) // the pattern allows at most 377
+				b.WriteRune(rune(code))
+				i += len(digits)
+			} else if i++; i < len(s.text) {
 				b.WriteByte(control(s.text[i]))
 			}
 		default:
@@ -252,6 +258,8 @@ func (s *scanner) quoted(quote byte) (token, error) {
 	}
 	return token{}, fmt.Errorf("line %d: the quoted string is not closed", s.line)
 }
+
+var octal = regexp.MustCompile(`^[0-3]?[0-7]{1,2}`)
 
 // control returns the character that the escape sequence of a backslash and c denotes.
 func control(c byte) byte {
