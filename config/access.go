@@ -140,6 +140,7 @@ func (l *loader) realm(e *element, name string, certificates bool) access.Module
 
 // modules reads an entry of login.config and the files that its login modules need.
 func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) {
+	defer l.props.enterJava()()
 	file, given := l.props.lookupOr("java.security.auth.login.config", filepath.Join(l.props.builtin["activemq.conf"], "login.config"))
 	if given {
 		file = FilePath(strings.TrimPrefix(file, "=")) // in Java, a second = means that this is the only login configuration
@@ -177,6 +178,7 @@ func (l *loader) modules(realm string) (access.Modules, []access.Remark, error) 
 // applyJavaTrust configures an outgoing TLS connection with the stores that the javax.net.ssl
 // properties name.
 func (l *loader) applyJavaTrust(cfg *tls.Config) error {
+	defer l.props.enterJava()()
 	var options []string
 	for _, name := range []string{"trustStore", "trustStorePassword", "keyStore", "keyStorePassword"} {
 		if v, ok := l.props.lookup(sslcontext.JavaPrefix + name); ok {

@@ -97,7 +97,7 @@ func (l *loader) keepStoreOfExactNames() *loader {
 
 func newLoader(src Sources) *loader {
 	src.File = FilePath(src.File)
-	l := &loader{src: src, report: &Report{File: src.File}, variables: map[string]string{}, securityLines: map[string]int{}, beansUsed: map[*element]bool{}, beanProperties: map[*element]map[string]string{}}
+	l := &loader{src: src, report: &Report{File: src.File}, variables: map[string]string{}, beansUsed: map[*element]bool{}, beanProperties: map[*element]map[string]string{}}
 	for _, v := range src.Environ {
 		name, value, _ := strings.Cut(v, "=")
 		l.variables[name] = value
@@ -153,8 +153,7 @@ type loader struct {
 	importErrors  map[*element]error    // why an <import> was not read
 	unreadImports map[*element]bool     // those of them that may configure the broker
 
-	securityLines map[string]int // by path; see refuseRepeated
-	isDefault     bool           // the current element is a default entry
+	isDefault bool // the current element is a default entry
 
 	encrypted encryption
 

@@ -455,6 +455,7 @@ func (n *Network) secure() bool {
 func (l *loader) clientStores() sslcontext.Client {
 	s := l.target.ssl
 	if s.line == 0 {
+		defer l.props.enterJava()()
 		for _, o := range []struct {
 			name  string
 			field *string

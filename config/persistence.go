@@ -2,12 +2,15 @@ package config
 
 // persistence reads the content of <persistenceAdapter>.
 func (l *loader) persistence(e *element, path string) {
+	if refers(trimmedText(e)) {
+		l.finding(e, Refused, errReference.Error())
+	}
 	for _, c := range e.children {
 		if l.adapters++; l.adapters > 1 {
 			l.finding(c, Refused, "a second persistence adapter: a broker can have only one")
 			continue
 		}
-		l.childrenOf(&element{name: e.name, line: e.line, children: []*element{c}}, path)
+		l.childrenOf(&element{name: e.name, line: e.line, namespace: e.namespace, children: []*element{c}}, path)
 	}
 }
 

@@ -46,6 +46,7 @@ type placeholders struct {
 	relaxed      bool // the newer configurers also find a.b-c as A_B_C in the environment
 
 	inEnvironment bool // see enterEnvironment
+	inJava        bool // see enterJava
 	emptyData     bool // the default has replaced an empty ACTIVEMQ_DATA
 	keepEmptyData bool // see readSources
 
@@ -76,6 +77,9 @@ func (p *placeholders) lookupOr(name, fallback string) (string, bool) {
 
 func (p *placeholders) find(name string) (string, bool) {
 	if v, ok := p.define[name]; ok {
+		return v, true
+	}
+	if v, ok := p.system[name]; ok && p.inJava {
 		return v, true
 	}
 	if v, ok := p.variable(name); ok && p.environFirst && !(p.relaxed && p.localFirst) { // the newer configurers also override the environment
@@ -109,6 +113,13 @@ func (p *placeholders) enterEnvironment() (leave func()) {
 	before := p.inEnvironment
 	p.inEnvironment = true
 	return func() { p.inEnvironment = before }
+}
+
+// enterJava gives the system properties precedence until leave is called. JAAS and Java's TLS do not see Spring's configurers.
+func (p *placeholders) enterJava() (leave func()) {
+	before := p.inJava
+	p.inJava = true
+	return func() { p.inJava = before }
 }
 
 func (p *placeholders) variable(name string) (string, bool) {
@@ -204,6 +215,9 @@ func (p *placeholders) one(body string, depth int) (string, error) {
 	v, ok := p.lookupOr(strings.TrimSpace(name), def)
 	if ok || hasDefault {
 		p.compare(strings.TrimSpace(name), v, def, hasDefault)
+	}
+	if hasDefault && v != def && name != strings.TrimSpace(name) {
+		p.differs(name, v, "ActiveMQ uses the default, because the spaces are part of the name: remove them")
 	}
 	if ok {
 		if old, ok := p.replaceable[strings.TrimSpace(name)]; ok && old == v {

@@ -215,6 +215,7 @@ func (l *loader) entryDestinations(e *element) ([]Destination, error) {
 		if kind != Queue && kind != Topic {
 			return nil, fmt.Errorf("<%s> is neither queue nor topic", clip(c.name))
 		}
+		l.checkAssignments(c, pathDestinations+"/"+c.name)
 		if l.needsUnread(c.attr("physicalName")) {
 			return nil, errors.New(l.props.doubt())
 		}

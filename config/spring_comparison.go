@@ -55,7 +55,7 @@ func (p *placeholders) compare(name, value, fallback string, hasFallback bool) {
 	_, found := p.find(name)
 	_, defined := p.define[name]
 	external := defined || found && !inFile && !inline
-	if p.inEnvironment || external && p.builtin[name] != "" {
+	if p.inEnvironment || p.inJava || external && p.builtin[name] != "" {
 		return
 	}
 	for _, c := range p.singles {
@@ -246,7 +246,7 @@ func isKnownPart(e *element, property string) bool {
 	}
 	text := strings.TrimSpace(e.attr("value") + string(e.text))
 	switch {
-	case !known, strings.Contains(e.attr("location"), "#{"):
+	case !known, e.name == "property" && !propertySource.MatchString(e.attr("name")) && propertySource.MatchString(property), strings.Contains(e.attr("location"), "#{"):
 		return false
 	case e.name == "bean":
 		return isConfigurer(e) || sourceClass.MatchString(e.attr("class"))

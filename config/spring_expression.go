@@ -26,6 +26,9 @@ type expression struct {
 	hasFallback bool // the expression may have a value although a property is not defined
 }
 
+// appendedNull marks the place in a sum where Spring writes "null". The sum may be in a branch that is not selected.
+const appendedNull = "\x00"
+
 // expand replaces ${…} in text, and then #{…} in the result, as Spring does. An unsupported
 // expression is left unchanged, because a password may look like an expression. checkValue later
 // refuses such an expression in values other than secrets.
@@ -48,10 +51,10 @@ func (l *loader) expand(text string) (string, error) {
 		case err != nil || !x.take("}"):
 			out.WriteString("#{")
 			text = inside
-		case value == nil:
+		case value == nil, strings.Contains(*value, appendedNull) && !l.props.tunes:
 			return "", fmt.Errorf("an expression in #{…} has no value, because %q is not defined", clip(x.undefined))
 		default:
-			out.WriteString(*value)
+			out.WriteString(strings.ReplaceAll(*value, appendedNull, ""))
 			text = x.rest
 		}
 	}
@@ -106,6 +109,9 @@ func (x *expression) comparison() (*string, error) {
 		return left, err
 	}
 	right, err := x.sum()
+	if left != nil && right != nil && *left == *right && slices.Contains(x.numbers, left) != slices.Contains(x.numbers, right) {
+		return nil, errExpression // in Spring, a text never equals a number
+	}
 	same := left == nil && right == nil || left != nil && right != nil && *left == *right
 	answer := strconv.FormatBool(same == equal)
 	return &answer, err
@@ -121,6 +127,9 @@ func (x *expression) sum() (*string, error) {
 			}
 			both := *value + *more
 			value = &both
+		} else if err == nil && value != nil {
+			partial := *value + appendedNull
+			value = &partial
 		}
 	}
 	return value, err
@@ -150,7 +159,7 @@ func (x *expression) operand() (*string, error) {
 	case "T":
 		return x.javaCall()
 	default:
-		if _, err := strconv.Atoi(name); err == nil {
+		if n, err := strconv.Atoi(name); err == nil && name == strconv.Itoa(n) {
 			x.numbers = append(x.numbers, &name)
 			return &name, nil
 		}

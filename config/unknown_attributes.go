@@ -67,6 +67,12 @@ func unknownAttributeRisk(e *element, name, path string) string {
 			reason = "it may set the location of the store or the identity of the broker"
 		}
 	}
+	if reason == "" && name == "parent" {
+		return "inherited settings are not supported: write them in this element"
+	}
+	if reason == "" && isEssential(path, name) {
+		return "ActiveMQ may read it as " + propertyOf(path, name) + ": use exactly that name"
+	}
 	if reason == "" && securityName.MatchString(name) {
 		reason = "it may be a security setting"
 	}

@@ -2,7 +2,6 @@ package config
 
 import (
 	"cmp"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -47,27 +46,5 @@ func isHarmless(path, name string) bool {
 	return r.leaf && (r.verdict == Ignored || r.verdict == Mapped) || slices.Contains(tuning, name) || harmlessNames.MatchString(name)
 }
 
-// needsAttribute reports whether an element below path has the name of an attribute that must not be ignored.
-func needsAttribute(path, name string) bool {
-	return slices.Contains(knownUnder(path, "@"), name) && (matters(path, name) || restricts.MatchString(name))
-}
-
 // restricts matches the settings outside the strict parts that restrict access.
 var restricts = regexp.MustCompile(`(?i)ClientAuth|allowedOrigins|auto\.protocols|transport\.enabled|populateJMSXUserID|rejectDurableConsumers|autoStart|securityToken|zkPassword|zkSecure`)
-
-// refuseRepeated refuses the second occurrence of a part of a login or authorization plugin.
-// ActiveMQ uses only one occurrence, so their sum would grant more access. A second list of connectors
-// only causes a warning, because clients of release 0.3 may use both lists.
-func (l *loader) refuseRepeated(e *element, path string) {
-	connectors := (path == pathConnectors || path == pathNetworks) && len(e.children) > 0
-	if !connectors && !isSecurityPath(strings.TrimSuffix(path, "/"+e.name)) || path == pathUser || path == pathPermission && !l.isDefault {
-		return
-	}
-	if line, seen := l.securityLines[path]; seen && connectors {
-		l.report.add(Finding{Line: e.line, What: "<" + e.name + ">", Warning: true,
-			Reason: fmt.Sprintf("the connectors on %s apply too, although ActiveMQ uses only the last list: merge the lists or remove one", l.report.line(line))})
-	} else if seen {
-		l.finding(e, Refused, fmt.Sprintf("this element is already on %s, and ActiveMQ uses only one of them: merge them or remove one", l.report.line(line)))
-	}
-	l.securityLines[path] = e.line
-}

@@ -26,6 +26,7 @@ func firstInvisible(s string) rune {
 // Placeholder syntax that other programs replace and Quorate does not.
 var (
 	wholeExpression    = regexp.MustCompile(`^\s*#\{.*\}\s*$`)
+	innerExpression    = regexp.MustCompile(`#\{[^}]*\}`)
 	foreignPlaceholder = regexp.MustCompile(`(?:^|[^A-Za-z0-9_])(\$\([^)]*\)|\$[A-Za-z_][A-Za-z0-9_]*|\$ ?\[[^\]]*\]|\$ +\{[^}]*\}|%[A-Za-z_][A-Za-z0-9_.]*%|#\{[^}]*\}|\{\{[^}]*\}\}|` +
 		"`[^`]+`" + `|@[A-Za-z_][A-Za-z0-9_.-]*@|__[A-Z][A-Z0-9_]*__|<%[^%]*%>)`)
 )
@@ -39,7 +40,11 @@ func checkValue(k *Key, value string) error {
 	switch {
 	case wholeExpression.MatchString(value):
 		return errExpression
-	case k.Secret || k.Type == "path" || k.Name == "forward.selector" || k.Name == "messaging.dropOnly":
+	case k.Secret || k.Name == "forward.selector" || k.Name == "messaging.dropOnly":
+		return nil
+	case innerExpression.MatchString(value):
+		return errExpression
+	case k.Type == "path":
 		return nil // cleanPath checks paths
 	}
 	return checkLiteral(value, k.Type != "text" || strings.HasPrefix(k.Name, "broker.") || strings.HasPrefix(k.Name, "store."))

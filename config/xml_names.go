@@ -156,19 +156,18 @@ func byClass(e *element, path string) *element {
 		return e
 	}
 	out := &element{name: known, line: e.line}
-	for _, p := range e.children {
-		switch {
+	for _, p := range content(e) {
+		switch value := content(p); {
 		case p.name == "constructor-arg": // unnamed arguments cannot be mapped to attributes
 			return e
-		case slices.Contains(annotations, p.name):
 		case p.name != "property":
 			out.children = append(out.children, p)
-		case len(p.children) == 0:
+		case len(value) == 0:
 			out.attrs = append(out.attrs, attribute{name: p.attr("name"), value: p.attr("value") + reference(p.attr("ref")), line: p.line})
-		case p.children[0].name == "value":
-			out.attrs = append(out.attrs, attribute{name: p.attr("name"), value: string(p.children[0].text), line: p.line})
+		case value[0].name == "value":
+			out.attrs = append(out.attrs, attribute{name: p.attr("name"), value: string(value[0].text), line: p.line})
 		default:
-			out.children = append(out.children, &element{name: p.attr("name"), line: p.line, children: listed(p.children)})
+			out.children = append(out.children, &element{name: p.attr("name"), line: p.line, children: listed(value)})
 		}
 	}
 	return out

@@ -24,6 +24,9 @@ type element struct {
 	attrs    []attribute
 	children []*element
 	text     []byte // character data of the element itself
+
+	namespace string
+	prefixed  []string // the attributes that have another namespace
 }
 
 // An attribute has its own line number, because files often put each attribute on a separate line.
@@ -120,7 +123,7 @@ func (r *treeReader) start(t xml.StartElement, offset int) error {
 	if len(r.open) >= maxDepth {
 		return fmt.Errorf("elements are nested more than %d deep", maxDepth)
 	}
-	e := &element{name: t.Name.Local, line: r.line(offset)}
+	e := &element{name: t.Name.Local, namespace: t.Name.Space, line: r.line(offset)}
 	lines := r.attributeLines(offset, int(r.dec.InputOffset()))
 	for _, a := range t.Attr {
 		if a.Name.Space == "xmlns" || a.Name.Local == "xmlns" || strings.Contains(a.Name.Space, "XMLSchema-instance") {
@@ -129,6 +132,9 @@ func (r *treeReader) start(t xml.StartElement, offset int) error {
 		line, ok := lines[a.Name.Local]
 		if !ok {
 			line = e.line
+		}
+		if a.Name.Space != "" && a.Name.Space != e.namespace {
+			e.prefixed = append(e.prefixed, strings.TrimSuffix(a.Name.Local, "-ref"))
 		}
 		if a.Name.Space == shortProperties {
 			e.children = append(e.children, shortProperty(a, line))

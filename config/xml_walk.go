@@ -99,7 +99,9 @@ func beanProperty(bean *element, name string) (text string) {
 // known reads an element whose path is in the elements table.
 func (l *loader) known(e *element, path string) {
 	r := elements[path]
-	l.refuseRepeated(e, path)
+	if r.verdict != Ignored {
+		l.checkAssignments(e, path)
+	}
 	if why := misplacedSecurity(e); r.leaf && r.verdict == Ignored && why != "" {
 		l.finding(e, Refused, why)
 		return
@@ -122,7 +124,7 @@ func (l *loader) known(e *element, path string) {
 func (l *loader) attributesAndChildren(e *element, path string) {
 	if text := strings.TrimSpace(string(e.text)); text != "" {
 		verdict := Ignored
-		if isStrict(path) && len(e.children)+len(e.attrs) == 0 && strings.ContainsFunc(text, unicode.IsLetter) {
+		if isStrict(path) && len(content(e))+len(e.attrs) == 0 && strings.ContainsFunc(text, unicode.IsLetter) {
 			verdict = Refused // the user probably meant the text as the element's value
 		}
 		l.report.add(Finding{Line: e.line, What: fmt.Sprintf("<%s> %q", clip(e.name), clip(text)), Verdict: verdict, Reason: "text between elements has no effect: check for a missing < or an extra >"})
@@ -139,7 +141,7 @@ func (l *loader) childrenOf(e *element, path string) {
 			c = bean
 			l.normalizeCase(&element{name: e.name, children: []*element{c}}, path)
 		}
-		if isList(c) && (strings.HasSuffix(e.name, "s") || e.name == "forwardTo") { // the other collections have plural names
+		if isList(c) && isCollection(e.name) {
 			items := &element{name: e.name, children: c.children}
 			l.normalizeCase(items, path)
 			l.childrenOf(items, path)
@@ -151,6 +153,9 @@ func (l *loader) childrenOf(e *element, path string) {
 				if a.name == "parent" || important && a.name != "class" && a.name != "name" && !slices.Contains([]string{"no", "default"}, a.value) {
 					l.finding(c, Refused, "the attribute "+clip(a.name)+" is not supported: remove it, and write each setting as a <property> of this bean")
 				}
+			}
+			if e.namespace != "" && !isCollection(e.name) && slices.Contains(e.children, c) { // XBean skips the p: attributes of such a bean
+				converted.prefixed = c.prefixed
 			}
 			c = converted
 		}
@@ -182,6 +187,10 @@ func (l *loader) use(bean *element) bool {
 func (l *loader) attribute(e *element, a attribute, path string) {
 	if a.name == "id" {
 		return // only used for references between Spring beans
+	}
+	if physical := e.attr("physicalName"); a.name == "name" && physical != "" && physical != a.value {
+		l.report.add(Finding{Line: a.line, What: e.name + " name", Verdict: Ignored, Reason: "physicalName replaces it, as in ActiveMQ"})
+		return
 	}
 	p := l.props
 	p.tunes = !restricts.MatchString(a.name) && (isHarmless(path, a.name) || strings.HasPrefix(path, pathUsage) || a.name == "brokerName")
@@ -272,7 +281,7 @@ func (l *loader) set(f *Finding, k *Key, path, value string) {
 	switch {
 	case errors.Is(err, errEncrypted) && k.Env != "":
 		err = fmt.Errorf("%w, or %s", err, k.Env)
-	case refers(value) && (!k.Secret || l.referredBean(value) != nil): // a password may begin with #
+	case refers(value) && (!k.Secret || value == "#null" || l.referredBean(value) != nil): // a password may begin with #
 		err = errReference
 	case err == nil:
 		err = cmp.Or(checkValue(k, expanded), checkDirectoryLogin(k, expanded))
@@ -355,7 +364,7 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 		f.Reason = "unknown element in <" + within + ">; " + selectsForwarded + hint
 	case byXML[parent+"@"+e.name] != nil && slices.Contains(placingKeys, byXML[parent+"@"+e.name].Name):
 		f.Reason = "it selects the store or the cluster, and must be an attribute of <" + within + ">. If this node already has a store, remove the element to keep that store"
-	case misplaced(e.name) == "" && needsAttribute(parent, e.name):
+	case misplaced(e.name) == "" && isEssential(parent, e.name):
 		f.Reason = "it may restrict access or prevent the loss of messages, and must be an attribute of <" + within + ">"
 	case parent != "beans" && e.name == "property":
 		f.Reason = fmt.Sprintf("a Spring <property> in <%s> is not supported and may be a security setting: write it as an attribute, or as an element that has the name of the property", within)
