@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -75,7 +76,7 @@ func (l *loader) console() {
 		}
 	}
 	switch {
-	case to.off, to.bind == "" && c.Ports == nil && l.jetty != nil && l.jetty.noPorts:
+	case to.off, to.bind == "" && l.jetty != nil && l.jetty.noPorts:
 		c.Ports = nil
 	case to.bind != "":
 		p := ConsolePort{Bind: to.bind}
@@ -112,7 +113,14 @@ func (l *loader) consoleUsers(j *jetty) error {
 		return err
 	}
 	users := access.NewUsers()
-	for _, p := range properties.Parse(data) {
+	entries, last := properties.Parse(data), map[string]int{}
+	for i, p := range entries {
+		last[p.Name] = i
+	}
+	for i, p := range entries {
+		if last[p.Name] != i { // also if the later entry admits nobody
+			continue
+		}
 		secret, roles, _ := strings.Cut(p.Value, ",")
 		password, err := l.decrypt("", strings.TrimSpace(secret))
 		if err != nil {
@@ -129,7 +137,9 @@ func (l *loader) consoleUsers(j *jetty) error {
 // addConsoleUser adds a user whose password is plain, obfuscated or hashed. It returns a warning, or "".
 func addConsoleUser(users *access.Users, name, password, roles string) string {
 	var err error
-	if access.IsJettyHash(password) {
+	if password == "" {
+		err = errors.New("the password is empty")
+	} else if access.IsJettyHash(password) {
 		if err = users.AddJettyHash(name, password, roles); err == nil {
 			return fmt.Sprintf("the password hash of %q is fast to crack: replace it with the output of `quorate password hash`", clip(name))
 		}

@@ -13,54 +13,61 @@ type jettyClass struct {
 	verdict Verdict
 	reason  string
 
-	// harmless lists the properties and methods that cannot restrict access to the console; "*"
-	// means all. Any other property or method is refused, unless jetty.interpret has applied it.
+	// wraps is the link that receives the objects among the constructor's arguments. The other arguments are harmless.
+	wraps string
+
+	// harmless lists the properties and methods that cannot restrict access to the console; "*" means all that set
+	// or add a value. Anything else is refused, unless jetty.run or jetty.interpret has consumed it.
 	harmless string
 }
 
 const (
 	builtInServer = "the built-in web server replaces it"
 	ownLimits     = "the console port has its own limits: see docs/reference/limits.md"
-	handlerCalls  = "handler handlers addHandler insertHandler server "
+	noFeature     = "the built-in web server does not have this feature"
 	contextCalls  = "logUrlOnStart attribute tempDirectory persistTempDirectory parentLoaderPriority extractWAR displayName configurationDiscovered throwUnavailableOnStartupException " +
 		"maxFormContentSize maxFormKeys welcomeFiles copyWebDir copyWebInf extraClasspath distributable compactPath allowNullPathInfo errorHandler mimeTypes " +
 		"defaultRequestCharacterEncoding defaultResponseCharacterEncoding stopTimeout server"
 )
 
 var jettyClasses = []jettyClass{
-	{"JettyServerBean", Honoured, "", "jettyPropertiesFile"},
-	{"WebConsolePort", Honoured, "", ""},
-	{"ServerConnector SelectChannelConnector SocketConnector SslSelectChannelConnector SslSocketConnector", Honoured, "",
+	{"JettyServerBean", Honoured, "", "", "jettyPropertiesFile afterPropertiesSet"},
+	{"WebConsolePort ConstraintMapping", Honoured, "", "", ""},
+	{connectorClasses, Honoured, "", "part",
 		"name idleTimeout maxIdleTime acceptors acceptorPriorityDelta acceptQueueSize reuseAddress reusePort soLingerTime stopTimeout acceptedTcpNoDelay " +
 			"acceptedReceiveBufferSize acceptedSendBufferSize requestHeaderSize responseHeaderSize requestBufferSize responseBufferSize headerBufferSize " +
-			"lowResourcesConnections lowResourcesMaxIdleTime statsOn useDirectBuffers shutdownIdleTimeout threadPool confidentialPort connectionFactories addConnectionFactory addIfAbsentConnectionFactory defaultProtocol " + tlsHarmless},
-	{"SslContextFactory SslContextFactory$Server", Honoured, "", tlsHarmless},
-	{"HashLoginService", Honoured, "", "name hotReload refreshInterval identityService"},
-	{"JAASLoginService", Honoured, "", "identityService"},
-	{"BasicAuthenticator", Honoured, "", "charset"},
-	{"ConstraintSecurityHandler SecurityHandler$PathMapped", Honoured, "", handlerCalls + "identityService authenticator realmName strict checkWelcomeFiles sessionRenewedOnAuthentication"},
-	{"Constraint", Honoured, "", "name"},
-	{"ConstraintMapping", Honoured, "", ""},
-	{"InetAccessHandler IPAccessHandler", Honoured, "", handlerCalls},
-	{"HeaderPatternRule", Honoured, "", "add"},
-	{"SecuredRedirectHandler", Mapped, "requests over plain HTTP are refused instead of redirected", handlerCalls},
-	{"ForwardedRequestCustomizer", Mapped, "the addresses in X-Forwarded-For must be allowed as well as the proxy; logs show the proxy", "*"},
-	{"SecureRequestCustomizer", Ignored, "the Host header is not compared with the certificate, and only a HeaderPatternRule sends Strict-Transport-Security", "sniHostCheck stsMaxAge stsIncludeSubDomains"},
-	{"WebAppContext", Mapped, "the built-in console replaces the web application", contextCalls},
-	{"MethodInvokingFactoryBean MethodInvokingBean", Honoured, "", "singleton"},
+			"lowResourcesConnections lowResourcesMaxIdleTime statsOn useDirectBuffers shutdownIdleTimeout threadPool confidentialPort defaultProtocol " + tlsHarmless},
+	{"SslContextFactory SslContextFactory$Server", Honoured, "", "", tlsHarmless},
+	{"HashLoginService", Honoured, "", "", "name hotReload refreshInterval"},
+	{"JAASLoginService", Honoured, "", "", ""},
+	{"BasicAuthenticator", Honoured, "", "", "charset"},
+	{"ConstraintSecurityHandler SecurityHandler$PathMapped", Honoured, "", "handler", "server realmName strict checkWelcomeFiles sessionRenewedOnAuthentication"},
+	{"Constraint", Honoured, "", "", "name"},
+	{"InetAccessHandler", Honoured, "", "handler", "server"},
+	{"IPAccessHandler", Honoured, "", "", "server"},
+	{"HeaderPatternRule", Honoured, "", "", "add"},
+	{"SecuredRedirectHandler", Mapped, "requests over plain HTTP are refused instead of redirected", "handler", "server"},
+	{"ForwardedRequestCustomizer", Mapped, "the addresses in X-Forwarded-For must be allowed as well as the proxy; logs show the proxy", "", "*"},
+	{"SecureRequestCustomizer", Ignored, "the Host header is not compared with the certificate, and only a HeaderPatternRule sends Strict-Transport-Security", "",
+		"sniHostCheck stsMaxAge stsMaxAgeSeconds stsIncludeSubDomains"},
+	{"WebAppContext", Mapped, "the built-in console replaces the web application", "", contextCalls},
+	{"MethodInvokingFactoryBean MethodInvokingBean", Honoured, "", "", ""},
 
-	{"Server", Mapped, builtInServer, handlerCalls + "start defaultHandler connectors addConnector addBean threadPool requestLog sendServerVersion sendDateHeader " +
+	{"Server", Mapped, builtInServer, "", "constructor server threadPool requestLog sendServerVersion sendDateHeader " +
 		"stopAtShutdown stopTimeout gracefulShutdown dumpAfterStart dumpBeforeStop tempDirectory attribute errorHandler"},
-	{"HandlerCollection HandlerList ContextHandlerCollection Handler$Sequence", Mapped, builtInServer, handlerCalls + "dynamic"},
-	{"RewriteHandler", Mapped, builtInServer, handlerCalls + "rules addRule rewriteRequestURI rewritePathInfo originalPathAttribute"},
-	{"HttpConfiguration HttpConnectionFactory SslConnectionFactory ResourceHandler DefaultHandler DefaultIdentityService QueuedThreadPool ScheduledExecutorScheduler " +
-		"ArrayByteBufferPool HttpCompliance UriCompliance CookieCompliance MultiPartCompliance", Mapped, builtInServer, "*"},
-	{"ConnectionLimit NetworkConnectionLimit AcceptRateLimit LowResourceMonitor DoSHandler DoSHandler$LeakingBucketTrackerFactory ThreadLimitHandler " +
-		"SizeLimitHandler MinimumDataRateHandler QoSHandler", Ignored, ownLimits, "*"},
+	{"HandlerCollection HandlerList ContextHandlerCollection Handler$Sequence", Mapped, builtInServer, "handler", "server dynamic"},
+	{"RewriteHandler", Mapped, builtInServer, "handler", "server rewriteRequestURI rewritePathInfo originalPathAttribute"},
+	{"HttpConfiguration HttpConnectionFactory SslConnectionFactory", Mapped, builtInServer, "part", "*"},
+	{"ResourceHandler", Mapped, builtInServer, "handler", "*"},
+	{"DefaultHandler DefaultIdentityService QueuedThreadPool ScheduledExecutorScheduler ArrayByteBufferPool HttpCompliance UriCompliance CookieCompliance MultiPartCompliance",
+		Mapped, builtInServer, "", "*"},
+	{"ConnectionLimit NetworkConnectionLimit AcceptRateLimit LowResourceMonitor DoSHandler$LeakingBucketTrackerFactory", Ignored, ownLimits, "", "*"},
+	{"DoSHandler ThreadLimitHandler SizeLimitHandler MinimumDataRateHandler QoSHandler", Ignored, ownLimits, "handler", "*"},
 	{"RequestLogHandler NCSARequestLog AsyncNCSARequestLog CustomRequestLog Slf4jRequestLog RequestLogWriter AsyncRequestLogWriter Slf4jRequestLogWriter",
-		Ignored, "there is no request log; the audit log records logins and changes", "*"},
-	{"GzipHandler StatisticsHandler GracefulHandler ErrorHandler MBeanContainer ALPNServerConnectionFactory HTTP2ServerConnectionFactory HTTP2CServerConnectionFactory",
-		Ignored, "the built-in web server does not have this feature", "*"},
+		Ignored, "there is no request log; the audit log records logins and changes", "", "*"},
+	{"GzipHandler StatisticsHandler GracefulHandler", Ignored, noFeature, "handler", "*"},
+	{"ALPNServerConnectionFactory HTTP2ServerConnectionFactory HTTP2CServerConnectionFactory", Ignored, noFeature, "part", "*"},
+	{"ErrorHandler MBeanContainer", Ignored, noFeature, "", "*"},
 }
 
 // protectingClass matches the names of unknown Java classes that may restrict access to the
@@ -89,11 +96,10 @@ func (j *jetty) interpret() {
 	}
 	j.interpreted = true
 	j.springFiles()
-	j.resolveSystemProperties()
-	j.applyInvocations()
 	for _, o := range j.ofClass("JettyServerBean") {
 		j.serverBean(o)
 	}
+	j.findServer()
 	j.connectors()
 	j.restrictions()
 	j.reportObjects()
@@ -102,34 +108,38 @@ func (j *jetty) interpret() {
 // reportObjects adds a finding for each object. It refuses objects that were not interpreted and
 // may restrict access.
 func (j *jetty) reportObjects() {
+	for _, o := range j.objects {
+		if slices.ContainsFunc(o.values(), j.changesObject) {
+			j.refuse(o, "an expression that calls or changes a Jetty object is "+notSupported)
+		}
+	}
 	unused := map[*jettyObject]bool{} // objects that belong to web applications that Quorate does not run
-	contexts := j.ofClass("WebAppContext", "ServletContextHandler", "ContextHandler")
+	contexts := j.ofClass(contextClasses...)
 	runs := func(o *jettyObject) bool { return o.ignored == "" && slices.Contains(contexts, o) }
 	for _, o := range contexts {
-		if parts := j.reachable(o, maxDepth); !slices.ContainsFunc(parts, runs) {
+		passesOn := o.is("ContextHandler") && slices.Contains(j.handlers, o) && strings.Trim(j.text(o, "contextPath"), "/*") == "" // it sees the console's requests
+		if parts := j.reachable(o); !passesOn && !slices.ContainsFunc(parts, runs) {
 			for _, part := range parts {
 				unused[part] = true
 			}
 			o.args, o.calls = nil, nil // the server now reaches only the parts that the console shares
 		} else if !runs(o) { // it wraps the console
-			j.refuseUnknownCalls(o, &jettyClass{harmless: handlerCalls + contextCalls + " resourceBase war securityHandler"})
+			j.refuseUnknownCalls(o, &jettyClass{harmless: contextCalls + " resourceBase war"})
 		}
 	}
 	inServer := map[*jettyObject]bool{}
-	for _, server := range j.ofClass("Server") {
-		for _, o := range j.reachable(server, maxDepth) {
-			inServer[o] = true
+	for _, root := range append(j.ofClass(strings.Fields(connectorClasses)...), j.server) {
+		for _, o := range j.reachable(root) {
+			inServer[o] = inServer[o] || root.ignored == ""
 		}
 	}
 	for _, o := range j.objects {
 		f := Finding{Line: o.line, What: o.String(), Verdict: Ignored, Reason: o.ignored}
 		switch class := classOf(o); {
-		case inServer[o] && slices.ContainsFunc(o.values(), j.hidesBean):
-			j.refuse(o, "an expression or an unknown placeholder selects a bean, which may restrict access to the console: write the bean's name")
-		case o.class == springList, o.class == "java.lang.Object" && len(o.calls) == 0, o.class == "org.apache.tomcat.SimpleInstanceManager":
+		case (o.class == springList || o.class == "java.lang.Object") && len(o.calls) == 0, o.class == "org.apache.tomcat.SimpleInstanceManager":
 			continue
 		case o.ignored != "":
-		case class == nil && (inServer[o] || !unused[o] && (o.class == "" || protectingClass.MatchString(o.class))):
+		case class == nil && (inServer[o] || !unused[o] && (o.class == "" || protectingClass.MatchString(o.class) || j.holdsJettyObject(o))):
 			j.refuse(o, "the class "+clip(cmp.Or(o.class, "of this bean"))+" is "+notSupported)
 		case class == nil:
 			f.Reason = "Java beans cannot be loaded"
@@ -146,16 +156,41 @@ func (j *jetty) reportObjects() {
 	}
 }
 
-func (j *jetty) refuseUnknownCalls(o *jettyObject, class *jettyClass) {
+func isKnown(o *jettyObject) bool { return classOf(o) != nil }
+
+// holdsJettyObject reports whether the Java code of o receives an object of the console, which it could change.
+func (j *jetty) holdsJettyObject(o *jettyObject) bool {
+	return slices.ContainsFunc(j.reachable(o), func(part *jettyObject) bool { return slices.ContainsFunc(j.mentioned(part.values()...), isKnown) })
+}
+
+var (
+	readingOperation = regexp.MustCompile(`\.(get|is)\w+\(\)|[=!<>]=`)
+	foreignCall      = regexp.MustCompile(`[.[]|Listener|^beans$|Managed`) // it changes or installs another object
+	addingCall       = regexp.MustCompile(`^(add|include|exclude|constructor$)`)
+)
+
+// changesObject reports whether an expression does more than read the Jetty objects that it names.
+func (j *jetty) changesObject(v jettyValue) bool {
+	return strings.ContainsAny(readingOperation.ReplaceAllString(v.text+v.ref, ""), "(=") && slices.ContainsFunc(j.mentioned(v), isKnown)
+}
+
+func (class *jettyClass) isHarmless(c *jettyCall) bool {
 	if class.harmless == "*" {
-		return
+		return (c.setter || addingCall.MatchString(c.name)) && linkCalls[c.name] == "" && !foreignCall.MatchString(c.name)
 	}
+	return slices.ContainsFunc(strings.Fields(class.harmless), func(name string) bool { return strings.EqualFold(name, c.name) })
+}
+
+// refuseUnknownCalls refuses every call that is neither consumed nor harmless.
+func (j *jetty) refuseUnknownCalls(o *jettyObject, class *jettyClass) {
 	var skipped []string
 	for _, c := range o.calls {
 		switch {
-		case c.used:
-		case !slices.ContainsFunc(strings.Fields(class.harmless), func(name string) bool { return strings.EqualFold(name, c.name) }):
-			j.refuseCall(o, c, "this property or method is "+notSupported)
+		case c.refusal != "":
+			j.refuseCall(o, c, c.refusal)
+		case c.used && c.doubt == "":
+		case !class.isHarmless(c):
+			j.refuseCall(o, c, cmp.Or(c.doubt, "this property or method is "+notSupported))
 		case class.verdict == Honoured && !slices.ContainsFunc(c.args, func(v jettyValue) bool { return v.text == "" }) && len(c.args) > 0:
 			skipped = append(skipped, c.name)
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -16,9 +15,12 @@ type jettyObject struct {
 	class, id string
 	factory   string // the static method or field that returns the object; empty: a constructor
 	line      int
-	args      []jettyValue // of the constructor or factory
-	calls     []*jettyCall
-	started   bool // Spring calls its start method
+	args      []jettyValue              // of the factory, or the items of a list
+	calls     []*jettyCall              // including the arguments of the constructor
+	links     map[string][]*jettyObject // see linkCalls
+	started   bool
+	bean      *element // nil in Jetty's format
+	created   bool     // see jetty.create
 
 	notes    []string // for the report
 	replaced string   // describes the built-in replacement of the object
@@ -33,12 +35,18 @@ type jettyCall struct {
 	args   []jettyValue // lists are flattened
 	inList bool         // the values were written as a list, so a comma does not separate them
 	used   bool         // the call has been interpreted
+
+	setter, inConstructor bool
+	late                  bool   // it changes an object after the start
+	doubt                 string // why the call is refused, unless it is harmless
+	refusal               string // why the call is refused, unless its object has no effect
 }
 
 // A jettyValue is a text, an object, or a reference to an object.
 type jettyValue struct {
 	text, ref string
 	object    *jettyObject
+	null      bool
 	doubtful  bool  // see loader.inDoubt
 	err       error // why the value is unknown; reported only if the value is needed
 }
@@ -61,13 +69,19 @@ type jetty struct {
 	properties     map[string]string // of jetty-spring.properties
 	propertiesUsed map[string]bool
 
+	server   *jettyObject      // an empty object if the files have none
+	handlers []*jettyObject    // of the server
+	complete bool              // the files describe a whole server, so what they omit is closed
+	address  map[string]string // the system properties that WebConsolePort sets
+
 	ports       []ConsolePort
-	noPorts     bool   // the files disable HTTP and HTTPS
+	noPorts     bool   // Jetty would open no port
 	realm       string // path of the users file
 	login       string // name of the login.config entry, which replaces the users file from ActiveMQ 6.0 on
 	interpreted bool
 
 	jolokiaLocation string // the policyLocation of web.xml
+	apiClasses      string // the class path of the web application /api
 }
 
 // A jettyFile is a Spring file with Jetty's beans.
@@ -80,8 +94,10 @@ type jettyFile struct {
 // simpleClass returns the class name without its package.
 func (o *jettyObject) simpleClass() string { return o.class[strings.LastIndexByte(o.class, '.')+1:] }
 
+func (o *jettyObject) is(classes ...string) bool { return slices.Contains(classes, o.simpleClass()) }
+
 func (j *jetty) newObject(class, id string, line int) *jettyObject {
-	o := &jettyObject{class: class, id: id, line: line}
+	o := &jettyObject{class: class, id: id, line: line, links: map[string][]*jettyObject{}}
 	j.objects = append(j.objects, o)
 	if id != "" {
 		j.byID[id] = o
@@ -89,15 +105,33 @@ func (j *jetty) newObject(class, id string, line int) *jettyObject {
 	return o
 }
 
-// addCall records a property or a method call.
-func (o *jettyObject) addCall(name string, line int, args []jettyValue, inList bool) {
-	if rest, ok := strings.CutPrefix(name, "set"); ok && rest != "" && rest[0] <= 'Z' {
-		name = rest
-	}
+func newCall(method string, line int, args ...jettyValue) *jettyCall {
+	name, setter := strings.CutPrefix(method, "set")
 	if name != "" {
 		name = strings.ToLower(name[:1]) + name[1:]
 	}
-	o.calls = append(o.calls, &jettyCall{name: name, line: line, args: args, inList: inList})
+	return &jettyCall{name: name, line: line, args: args, inList: true, setter: setter}
+}
+
+// A jettySyntax lists the elements of a format, each with the attributes and <children> that its reader understands.
+type jettySyntax map[string]string
+
+// check returns what the syntax does not list in e, as calls that cannot be consumed. It skips inner Spring beans.
+func (s jettySyntax) check(e *element) (unknown []*jettyCall) {
+	known := strings.Fields(s[e.name])
+	for _, a := range e.attrs {
+		if !slices.Contains(known, a.name) && !slices.Contains(known, a.name+"="+a.value) {
+			unknown = append(unknown, &jettyCall{name: "<" + e.name + "> " + a.name, line: a.line, refusal: "this attribute is " + notSupported})
+		}
+	}
+	for _, c := range e.children {
+		if name := "<" + c.name + ">"; !slices.Contains(known, name) {
+			unknown = append(unknown, &jettyCall{name: name, line: c.line, refusal: "this element is " + notSupported})
+		} else if _, listed := s[c.name]; listed && c.name != "bean" {
+			unknown = append(unknown, s.check(c)...)
+		}
+	}
+	return unknown
 }
 
 // take returns the calls with one of the names, and marks them as interpreted.
@@ -116,6 +150,7 @@ func (o *jettyObject) take(names ...string) (calls []*jettyCall) {
 func (j *jetty) texts(o *jettyObject, c *jettyCall) (texts []string) {
 	for _, v := range c.args {
 		switch {
+		case v.null:
 		case v.err != nil:
 			j.refuseCall(o, c, v.err.Error())
 		case v.doubtful && c.name != "port" && (c.name != "host" || j.l.props.unread != "" && !isLoopback(v.text+":0")):
@@ -150,6 +185,9 @@ func (j *jetty) list(o *jettyObject, names ...string) (list []string) {
 		if !adds && slices.ContainsFunc(list, func(s string) bool { return !slices.Contains(texts, s) }) {
 			j.refuseCall(o, c, "it replaces an earlier list: set the property once")
 		}
+		if (c.name == "include" || c.name == "exclude") && slices.ContainsFunc(c.args, func(v jettyValue) bool { return v == jettyValue{null: v.null} }) {
+			j.refuseCall(o, c, "the address is empty, which versions of Jetty read differently")
+		}
 		list = append(list, slices.DeleteFunc(texts, func(s string) bool { return s == "" })...)
 	}
 	return list
@@ -167,12 +205,9 @@ func (j *jetty) flag(o *jettyObject, name string) bool {
 	return false
 }
 
-// argument returns a constructor argument as a text, or "".
-func (j *jetty) argument(o *jettyObject, i int) string {
-	if i >= len(o.args) {
-		return ""
-	}
-	return strings.Join(j.texts(o, &jettyCall{name: "argument " + strconv.Itoa(i+1), line: o.line, args: o.args[i : i+1]}), "")
+// isText reports whether a value is certainly a text or a number.
+func (j *jetty) isText(v jettyValue) bool {
+	return !v.null && v.err == nil && v.object == nil && v.ref == "" && !strings.Contains(v.text, "#{")
 }
 
 // beanExpression matches an expression that only names a bean.
@@ -192,55 +227,48 @@ func (j *jetty) nameIn(v jettyValue) string {
 	return v.ref
 }
 
-// linked returns the objects of all calls with one of the names. It refuses an undefined reference.
-func (j *jetty) linked(o *jettyObject, names ...string) (objects []*jettyObject) {
-	for _, c := range o.take(names...) {
-		for _, v := range c.args {
-			switch target := j.resolve(v); {
-			case target == nil:
-				j.refuseCall(o, c, fmt.Sprintf("the bean %q is not defined in the console's files", clip(v.ref)))
-			case target.class == springList:
-				objects = append(objects, j.reachable(target, 1)[1:]...)
-			default:
-				objects = append(objects, target)
-			}
-		}
-	}
-	return objects
-}
+// values returns the arguments of the factory and of all calls.
+func (o *jettyObject) values() []jettyValue { return append(argumentsOf(o.calls), o.args...) }
 
-// values returns the arguments of the constructor and of all calls.
-func (o *jettyObject) values() []jettyValue {
-	values := slices.Clone(o.args)
-	for _, c := range o.calls {
+func argumentsOf(calls []*jettyCall) (values []jettyValue) {
+	for _, c := range calls {
 		values = append(values, c.args...)
 	}
 	return values
 }
 
-// reachable returns an object and the objects that it refers to within depth steps.
-// It does not follow a reference to the server, which leads to every object.
-func (j *jetty) reachable(from *jettyObject, depth int) []*jettyObject {
-	all, seen := []*jettyObject{from}, map[*jettyObject]bool{from: true}
-	for next := 0; depth > 0 && next < len(all); depth-- {
-		level := all[next:]
-		next = len(all)
-		for _, o := range level {
-			for _, v := range o.values() {
-				if target := j.resolve(v); target != nil && !seen[target] && target.simpleClass() != "Server" {
-					seen[target] = true
-					all = append(all, target)
-				}
+// mentioned returns the objects that the values contain, refer to, or name in an expression.
+func (j *jetty) mentioned(values ...jettyValue) (objects []*jettyObject) {
+	for _, v := range values {
+		objects = append(objects, j.resolve(v))
+		if text := v.text + v.ref; strings.Contains(text, "#{") {
+			for _, word := range beanName.FindAllString(propertyKey.ReplaceAllString(text, ""), -1) {
+				objects = append(objects, j.resolve(jettyValue{ref: word}))
 			}
 		}
 	}
-	return all
+	return slices.DeleteFunc(objects, func(o *jettyObject) bool { return o == nil })
+}
+
+// propertyKey matches the key in systemProperties['key'] and similar expressions.
+var propertyKey = regexp.MustCompile(`\['[^']*'\]`)
+
+// reachable returns an object and all objects that it refers to in any way.
+func (j *jetty) reachable(from *jettyObject) []*jettyObject {
+	return closure(from, func(o *jettyObject) (next []*jettyObject) {
+		for _, v := range o.values() {
+			if target := j.resolve(v); target != nil {
+				next = append(next, target)
+			}
+		}
+		return next
+	})
 }
 
 // ofClass returns the objects with one of the simple class names.
 func (j *jetty) ofClass(names ...string) (objects []*jettyObject) {
 	for _, o := range j.objects {
-		if slices.Contains(names, o.simpleClass()) {
+		if o.is(names...) {
 			objects = append(objects, o)
 		}
 	}
@@ -267,8 +295,12 @@ func (j *jetty) refuse(o *jettyObject, reason string) {
 // refuseCall adds a refusal for a property or method call. It omits the call's values from the
 // report, because they may be passwords.
 func (j *jetty) refuseCall(o *jettyObject, c *jettyCall, reason string) {
+	name := c.name
+	if c.inConstructor && name != constructorCall {
+		name += " in the constructor"
+	}
 	o.failed, c.used = true, true
-	j.l.report.add(Finding{Line: c.line, What: o.String() + " " + clip(c.name), Verdict: Refused, Reason: j.l.redactDecrypted(reason)})
+	j.l.report.add(Finding{Line: c.line, What: o.String() + " " + clip(name), Verdict: Refused, Reason: j.l.redactDecrypted(reason)})
 }
 
 func (j *jetty) refuseElement(e *element) {

@@ -18,12 +18,17 @@ import (
 const tlsHarmless = "provider protocol keyStoreType keyStoreProvider trustStoreType trustStoreProvider certAlias useCipherSuitesOrder sslSessionCacheSize sslSessionTimeout " +
 	"sessionCachingEnabled renegotiationAllowed renegotiationLimit secureRandomAlgorithm keyManagerFactoryAlgorithm trustManagerFactoryAlgorithm"
 
+const connectorClasses = "ServerConnector SelectChannelConnector SocketConnector SslSelectChannelConnector SslSocketConnector"
+
 // connectors adds a console port for each Jetty connector. If there is no connector, it takes the
 // address from the WebConsolePort bean.
 func (j *jetty) connectors() {
-	connectors := j.ofClass("ServerConnector", "SelectChannelConnector", "SocketConnector", "SslSelectChannelConnector", "SslSocketConnector")
-	connectors = j.withoutUnused(connectors)
-	if len(connectors) == 0 {
+	connectors := slices.DeleteFunc(j.ofClass(strings.Fields(connectorClasses)...), j.isClosed)
+	j.noPorts = j.noPorts && len(connectors) == 0
+	if j.complete && (len(connectors) == 0 || !j.server.started) {
+		j.noPorts = true
+		j.l.report.add(Finding{Line: j.server.line, What: j.server.String(), Warning: true, Reason: "it is not started or has no connector, so the console port stays closed"})
+	} else if len(connectors) == 0 {
 		connectors = j.ofClass("WebConsolePort")
 	}
 	for _, o := range j.ofClass("SslContextFactory", "SslContextFactory$Server") {
@@ -35,6 +40,9 @@ func (j *jetty) connectors() {
 			givenHost, _ := j.l.props.lookupOr("jetty.host", host)
 			givenPort, _ := j.l.props.lookup("jetty.port")
 			host, port = cmp.Or(givenHost, host), cmp.Or(givenPort, port)
+		}
+		if calls := o.take("host"); host == "" && calls != nil && slices.ContainsFunc(calls[len(calls)-1].args, j.isText) {
+			host = "127.0.0.1" // Java's address for the empty name
 		}
 		port = cmp.Or(port, consolePort)
 		if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
@@ -52,36 +60,30 @@ func (j *jetty) connectors() {
 	}
 }
 
-// withoutUnused removes the named connectors that the server does not have, unless it has none.
-func (j *jetty) withoutUnused(connectors []*jettyObject) []*jettyObject {
-	var parts []*jettyObject
-	for _, server := range j.ofClass("Server") {
-		parts = append(parts, j.reachable(server, maxDepth)...)
+// isClosed reports whether Jetty would not open a connector, and marks the connector as ignored if so.
+func (j *jetty) isClosed(o *jettyObject) bool {
+	used := j.server.links["connector"]
+	if (j.complete || len(used) > 0) && !o.started && !slices.Contains(used, o) {
+		o.ignored = "the server does not use this connector, so the port stays closed"
 	}
-	used := func(o *jettyObject) bool { return slices.Contains(parts, o) }
-	if !slices.ContainsFunc(connectors, used) {
-		return connectors
-	}
-	return slices.DeleteFunc(connectors, func(o *jettyObject) bool {
-		if o.id != "" && !o.started && !used(o) { // a standardConnector has no id
-			o.ignored = "the server does not use this connector, so the port stays closed"
-		}
-		return o.ignored != ""
-	})
+	return o.ignored != ""
 }
 
 // tlsSettings returns the object that has the TLS settings of a connector, or nil for plain HTTP.
 // Old versions of Jetty have the settings in the connector itself.
 func (j *jetty) tlsSettings(connector *jettyObject) (settings *jettyObject) {
-	for _, o := range j.reachable(connector, maxDepth) {
+	var factory *jettyObject
+	for _, o := range linkedFrom(connector, "part") {
 		switch class := o.simpleClass(); {
 		case strings.HasPrefix(class, "SslContextFactory"):
-			return o
+			if factory = cmp.Or(factory, o); factory != o {
+				j.refuse(connector, "a second SslContextFactory is not supported")
+			}
 		case strings.HasPrefix(class, "Ssl"):
 			settings = cmp.Or(settings, o)
 		}
 	}
-	return settings
+	return cmp.Or(factory, settings)
 }
 
 func (j *jetty) refuseFlags(o *jettyObject, names ...string) {
@@ -105,7 +107,7 @@ func (j *jetty) openTLS(o *jettyObject) (*sslcontext.Context, *sslcontext.Terms)
 		return text
 	}
 	s := sslcontext.Settings{
-		KeyStore:    sslcontext.File{Path: cmp.Or(path("keyStorePath", "keyStore", "keyStoreResource"), j.l.resource(FilePath(j.constructorPath(o)))), Password: password("keyStorePassword", "password")},
+		KeyStore:    sslcontext.File{Path: path("keyStorePath", "keyStore", "keyStoreResource"), Password: password("keyStorePassword", "password")},
 		KeyPassword: password("keyManagerPassword", "keyPassword"),
 		TrustStore:  sslcontext.File{Path: path("trustStorePath", "trustStore", "trustStoreResource"), Password: password("trustStorePassword", "trustPassword")},
 		Revoked:     path("crlPath"),
@@ -141,14 +143,6 @@ func (j *jetty) openTLS(o *jettyObject) (*sslcontext.Context, *sslcontext.Terms)
 		o.note("clients need a certificate")
 	}
 	return context, terms
-}
-
-// constructorPath returns the key store that is given to the constructor of a SslContextFactory.
-func (j *jetty) constructorPath(o *jettyObject) string {
-	if !strings.HasPrefix(o.simpleClass(), "SslContextFactory") {
-		return ""
-	}
-	return j.argument(o, 0)
 }
 
 // narrowTLS applies the lists of included and excluded protocols and cipher suites to the defaults.

@@ -2,12 +2,8 @@ package config
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -19,19 +15,18 @@ import (
 // among the server's handlers.
 func (j *jetty) restrictions() {
 	p := j.l.consolePolicy()
-	attached := j.attachedHandlers()
-	j.loginService()
 	j.securityHandlers(p)
+	j.loginService(j.complete && slices.ContainsFunc(p.Constraints, namesRoles))
 	for _, o := range j.ofClass("InetAccessHandler", "IPAccessHandler") {
-		if attached(o) {
+		if j.attached(o) {
 			p.AddressLists = append(p.AddressLists, j.addressList(o))
 		}
 	}
-	j.webApplications(p, attached)
+	j.webApplications(p)
 	for _, o := range j.ofClass("HeaderPatternRule") {
 		j.header(p, o)
 	}
-	p.RequireTLS = slices.ContainsFunc(j.ofClass("SecuredRedirectHandler"), attached)
+	p.RequireTLS = slices.ContainsFunc(j.ofClass("SecuredRedirectHandler"), j.attached)
 	p.Forwarded = len(j.ofClass("ForwardedRequestCustomizer")) > 0
 	if len(p.AddressLists) > 0 {
 		j.refuseOtherForwardingHeaders()
@@ -49,31 +44,18 @@ func (j *jetty) refuseOtherForwardingHeaders() {
 	}
 }
 
-// attachedHandlers returns a function that reports whether the server uses a handler, and marks the
-// handler as ignored if it does not.
-func (j *jetty) attachedHandlers() func(*jettyObject) bool {
-	var used []*jettyObject
-	for _, server := range j.ofClass("Server") {
-		for _, handler := range j.linked(server, "handler", "insertHandler") {
-			used = append(used, j.reachable(handler, maxDepth)...)
-		}
-	}
-	return func(o *jettyObject) bool {
-		if used != nil && !slices.Contains(used, o) {
-			o.ignored = "the server does not use this handler"
-		}
-		return o.ignored == ""
-	}
-}
-
 var securityHandlerClasses = []string{"ConstraintSecurityHandler", "SecurityHandler$PathMapped"}
 
 // loginService finds the users of the console.
-func (j *jetty) loginService() {
+func (j *jetty) loginService(needsRoles bool) {
 	all := j.ofClass("HashLoginService", "JAASLoginService")
 	var chosen *jettyObject
 	for _, handler := range j.ofClass(securityHandlerClasses...) {
-		for _, service := range j.linked(handler, "loginService") {
+		services := handler.links["login"]
+		if len(services) == 0 && slices.Contains(j.handlers, handler) { // Jetty looks among the server's beans
+			services = slices.DeleteFunc(slices.Clone(all), func(o *jettyObject) bool { return !slices.Contains(j.server.links["bean"], o) })
+		}
+		for _, service := range services {
 			if chosen != nil && chosen != service {
 				j.refuse(handler, "a second login service is not supported")
 			}
@@ -85,16 +67,16 @@ func (j *jetty) loginService() {
 		case o != chosen:
 			o.ignored = "the security handler uses another login service"
 		case o.simpleClass() == "HashLoginService":
-			j.realm = cmp.Or(j.text(o, "config"), j.argument(o, 1))
+			j.realm = j.text(o, "config")
 			if j.realm == "" {
 				j.refuse(o, "the property config must name the file with the users")
 			}
 		default:
-			j.login = cmp.Or(j.text(o, "loginModuleName"), j.text(o, "name"), j.argument(o, 0))
+			j.login = cmp.Or(j.text(o, "loginModuleName"), j.text(o, "name"))
 			if j.login == "" {
 				j.refuse(o, "the property loginModuleName must name an entry of login.config")
 			}
-			if classes := j.list(o, "roleClassNames"); len(classes) > 0 && !slices.Contains(classes, "org.apache.activemq.jaas.GroupPrincipal") {
+			if classes := j.list(o, "roleClassNames"); (needsRoles || len(classes) > 0) && !slices.Contains(classes, "org.apache.activemq.jaas.GroupPrincipal") {
 				j.refuse(o, "roleClassNames: expected org.apache.activemq.jaas.GroupPrincipal, since the groups of a user are the roles")
 			}
 		}
@@ -116,9 +98,9 @@ func (j *jetty) securityHandlers(p *webaccess.Policy) {
 			j.refuse(o, fmt.Sprintf("the login method %q is not supported: expected BASIC", clip(method)))
 		}
 		j.refuseFlags(o, "denyUncoveredHttpMethods")
-		set := j.mappings(j.linked(o, "constraintMappings", "addConstraintMapping"))
+		set := j.mappings(o.links["mapping"])
 		for _, c := range o.take("put") {
-			if len(c.args) != 2 || j.resolve(c.args[1]) == nil {
+			if len(c.args) != 2 || j.resolve(c.args[1]) == nil || strings.ContainsAny(c.args[0].text, ",:") {
 				j.refuseCall(o, c, "expected a path and a Constraint")
 				continue
 			}
@@ -128,14 +110,41 @@ func (j *jetty) securityHandlers(p *webaccess.Policy) {
 			j.resolve(c.args[1]).note("%s: %s", clip(c.args[0].text), describeConstraint(&constraint))
 		}
 		p.Constraints = append(p.Constraints, set)
+		if o.is("SecurityHandler$PathMapped") {
+			j.pathMapped(p, o, set)
+		}
 	}
+}
+
+// pathMapped applies the rules in which the security handler of Jetty 12 differs from the servlet specification.
+func (j *jetty) pathMapped(p *webaccess.Policy, o *jettyObject, set webaccess.Constraints) {
+	if j.complete && namesRoles(set) && len(o.links["authenticator"]) == 0 && j.text(o, "authenticationType") == "" {
+		j.refuse(o, "without an authenticator, Jetty admits no user: add a BasicAuthenticator")
+	}
+	// A suffix takes precedence over a prefix, so the suffixes also apply as a set of their own.
+	own, suffixes := webaccess.Constraints{{Paths: []webaccess.PathSpec{"/"}}}, false
+	for _, c := range set {
+		own[0].Roles = append(own[0].Roles, c.Roles...) // for KNOWN_ROLE
+		if len(c.Paths) == 1 && c.Paths[0] != "/" && !strings.HasSuffix(string(c.Paths[0]), "*") {
+			own, suffixes = append(own, c), suffixes || c.Paths[0].IsSuffix()
+		}
+	}
+	if suffixes {
+		p.Constraints = append(p.Constraints, own)
+	}
+}
+
+func namesRoles(set webaccess.Constraints) bool {
+	return slices.ContainsFunc(set, func(c webaccess.Constraint) bool {
+		return c.Authenticate && len(c.Roles) > 0 && !slices.Contains(c.Roles, "**")
+	})
 }
 
 func (j *jetty) mappings(objects []*jettyObject) (set webaccess.Constraints) {
 	for _, o := range objects {
 		o.ignored = ""
 		paths := j.text(o, "pathSpec")
-		constraints := j.linked(o, "constraint")
+		constraints := o.links["constraint"]
 		if len(constraints) != 1 {
 			j.refuse(o, "expected a ConstraintMapping with one constraint")
 			continue
@@ -143,9 +152,59 @@ func (j *jetty) mappings(objects []*jettyObject) (set webaccess.Constraints) {
 		c := j.constraint(constraints[0], j.pathSpecs(o, paths))
 		c.Method, c.Omitted = j.text(o, "method"), j.list(o, "methodOmissions")
 		o.note("%s: %s", clip(strings.TrimSpace(c.Method+" "+paths)), describeConstraint(&c))
+		if methods := c.Method + strings.Join(c.Omitted, ""); methods != strings.ToUpper(methods) || c.Method == "*" {
+			j.refuse(o, "expected the names of HTTP methods in upper case")
+		}
+		if slices.ContainsFunc(set, func(earlier webaccess.Constraint) bool { return !combinable(&earlier, &c) }) {
+			j.refuse(o, "this overlap with an earlier mapping is not supported: write one mapping for each path and method")
+		}
 		set = append(set, c)
 	}
-	return set
+	return separateMethods(set)
+}
+
+// separateMethods exempts a method with roles of its own from the other mappings of its path. In Jetty, the first
+// mapping for a method inherits only the named roles of earlier mappings for all methods.
+func separateMethods(set webaccess.Constraints) webaccess.Constraints {
+	result := slices.Clone(set)
+	for i, one := range set {
+		if one.Method == "" || !one.Authenticate {
+			continue
+		}
+		first := slices.IndexFunc(set, func(c webaccess.Constraint) bool { return c.Method == one.Method && slices.Equal(c.Paths, one.Paths) })
+		inherits := set[first].Authenticate && len(one.Paths) == 1 && !slices.ContainsFunc(set[:first], func(c webaccess.Constraint) bool {
+			return slices.Equal(c.Paths, one.Paths) && slices.Contains(c.Roles, "*")
+		})
+		for k, all := range set {
+			inherited := inherits && k < first && all.Omitted == nil
+			if !inherited && all.Method == "" && len(all.Roles) > 0 && slices.Equal(all.Paths, one.Paths) && !slices.Contains(all.Omitted, one.Method) {
+				result[k].Omitted = append(result[k].Omitted, one.Method)
+				result[i].RequireTLS = result[i].RequireTLS || all.RequireTLS
+			}
+		}
+	}
+	return result
+}
+
+// combinable lists the pairs of mappings for which webaccess admits no more users than Jetty.
+func combinable(earlier, later *webaccess.Constraint) bool {
+	plain := func(c *webaccess.Constraint) bool {
+		return c.Method == "" && c.Omitted == nil && (len(c.Roles) > 0 || !c.Authenticate)
+	}
+	switch {
+	case !slices.Equal(earlier.Paths, later.Paths): // Jetty applies a mapping for one path of an earlier list to the whole list
+		if len(later.Paths) != 1 || !slices.Contains(earlier.Paths, later.Paths[0]) {
+			return true
+		}
+		return plain(earlier) && plain(later) && earlier.RequireTLS == later.RequireTLS && (earlier.Authenticate || !later.Authenticate)
+	case earlier.Method != later.Method && (len(later.Paths) == 1 || later.Method != "" || slices.Contains(later.Omitted, earlier.Method)):
+		return true
+	case len(later.Paths) > 1, earlier.Omitted != nil && later.Omitted != nil: // the later mapping may replace the earlier one
+		return earlier.Authenticate && later.Authenticate && slices.Equal(earlier.Roles, later.Roles) && !slices.Contains(later.Roles, "*")
+	case earlier.Omitted != nil || later.Omitted != nil:
+		return (earlier.Authenticate || later.Authenticate) && !slices.Contains(slices.Concat(earlier.Roles, later.Roles), "*")
+	}
+	return later.Authenticate || !earlier.Authenticate // otherwise Jetty discards the earlier roles
 }
 
 func describeConstraint(c *webaccess.Constraint) string {
@@ -178,8 +237,11 @@ func (j *jetty) constraint(o *jettyObject, paths []webaccess.PathSpec) webaccess
 	switch o.factory {
 	case "":
 		c.Roles = j.list(o, "roles")
-		if role := j.argument(o, 1); role != "" && o.take("roles") == nil {
+		if role := j.text(o, "role"); role != "" && o.take("roles") == nil {
 			c.Roles = []string{role}
+		}
+		if slices.Contains(c.Roles, "*") { // it takes precedence
+			c.Roles = slices.DeleteFunc(c.Roles, func(role string) bool { return role == "**" })
 		}
 		// Jetty's default for authenticate is false, but Quorate disables the login only for an
 		// explicit false.
@@ -190,6 +252,9 @@ func (j *jetty) constraint(o *jettyObject, paths []webaccess.PathSpec) webaccess
 		c.RequireTLS = !slices.Contains([]string{"", "-1", "0"}, j.text(o, "dataConstraint"))
 	case "from":
 		c.Roles = j.texts(o, &jettyCall{name: "from", line: o.line, args: o.args})
+		if slices.Contains(c.Roles, "*") || slices.Contains(c.Roles, "**") {
+			j.refuse(o, "Constraint.from has no wildcards: use Constraint.ANY_USER or Constraint.KNOWN_ROLE")
+		}
 	case "ALLOWED":
 		c.Authenticate = false
 	case "FORBIDDEN":
@@ -213,13 +278,10 @@ func (j *jetty) addressList(o *jettyObject) (list webaccess.AddressList) {
 		parse, include, exclude = webaccess.ParseOctets, []string{"white", "addWhite"}, []string{"black", "addBlack"}
 		list.IncludeByPath = j.flag(o, "whiteListByPath")
 	}
-	if slices.ContainsFunc(o.args, func(v jettyValue) bool { return v != jettyValue{} && (old || j.resolve(v) == nil) }) {
-		j.refuse(o, "addresses in the constructor are not supported: write them as properties")
-	}
 	rules := func(subject string, names []string) (rules []webaccess.AddressRule) {
 		entries := j.list(o, names...)
 		for _, entry := range entries {
-			addresses, path, _ := strings.Cut(entry, "|")
+			addresses, path, hasPath := strings.Cut(entry, "|")
 			if i := strings.IndexByte(entry, '/'); old && path == "" && i >= 0 { // an entry without "|", in which the path starts at the first slash
 				addresses, path = entry[:i], entry[i:]
 			}
@@ -228,7 +290,8 @@ func (j *jetty) addressList(o *jettyObject) (list webaccess.AddressList) {
 			}
 			set, err := parse(addresses)
 			j.l.report.written.addresses = append(j.l.report.written.addresses, addresses)
-			if err == nil && path != "" && !webaccess.PathSpec(path).Valid() {
+			narrower := names[0] == "white" && path == "/" || names[0] == "include" && hasPath && path == "" // Jetty matches only the root
+			if err == nil && (narrower || path != "" && !webaccess.PathSpec(path).Valid()) {
 				err = fmt.Errorf("the path %q is not supported", clip(path))
 			}
 			if err != nil {
@@ -243,80 +306,6 @@ func (j *jetty) addressList(o *jettyObject) (list webaccess.AddressList) {
 	}
 	list.Include, list.Exclude = rules("allows only", include), rules("refuses", exclude)
 	return list
-}
-
-// webApplications disables the console routes below /admin or /api if the Jetty files define web
-// applications but omit that one.
-func (j *jetty) webApplications(p *webaccess.Policy, attached func(*jettyObject) bool) {
-	contexts := j.ofClass("WebAppContext", "ServletContextHandler", "ContextHandler")
-	missing := []string{"/admin", "/api"}
-	for _, o := range contexts {
-		switch path := strings.TrimSuffix(j.text(o, "contextPath"), "/"); {
-		case path != "/admin" && path != "/api":
-			o.ignored = fmt.Sprintf("the web application at %q cannot run here", clip(path))
-		case attached(o):
-			missing = slices.DeleteFunc(missing, func(m string) bool { return m == path })
-			if dir := j.text(o, "resourceBase", "baseResourceAsString", "war"); dir != "" {
-				j.deploymentDescriptor(p, o, path, filepath.Join(FilePath(dir), "WEB-INF", "web.xml"))
-			}
-		}
-	}
-	for _, path := range missing {
-		if len(contexts) > 0 {
-			p.Disabled = append(p.Disabled, webaccess.PathSpec(path+"/*"))
-			j.l.report.add(Finding{Line: contexts[0].line, What: path, Warning: true, Reason: "no WebAppContext has this path, so the console refuses the routes that belong to it"})
-		}
-	}
-}
-
-// stockFilter matches the servlet filters of ActiveMQ's own console, which do not restrict access.
-var stockFilter = regexp.MustCompile(`^(org\.apache\.activemq\.web\.|com\.opensymphony\.|org\.springframework\.web\.filter\.(RequestContext|CharacterEncoding)Filter$)`)
-
-// deploymentDescriptor reads the web.xml of /admin or /api, if the installation has one.
-func (j *jetty) deploymentDescriptor(p *webaccess.Policy, o *jettyObject, context, path string) {
-	root, err := j.l.readXML(path)
-	if err != nil {
-		if !errors.Is(err, fs.ErrNotExist) && !strings.HasSuffix(filepath.Dir(filepath.Dir(path)), ".war") {
-			j.refuse(o, err.Error())
-		}
-		return
-	}
-	each(root, "security-constraint", func(e *element) {
-		j.l.finding(e, Refused, "constraints in web.xml are not supported: write them as a ConstraintMapping in jetty.xml")
-	})
-	each(root, "filter", func(e *element) {
-		if context == "/api" || !stockFilter.MatchString(childText(e, "filter-class")) {
-			j.refuseElement(e)
-		}
-	})
-	if context != "/api" {
-		return
-	}
-	each(root, "init-param", func(e *element) {
-		switch name, value := childText(e, "param-name"), childText(e, "param-value"); {
-		case name == "restrictorClass":
-			j.refuseElement(e)
-		case name == "topic" && !strings.EqualFold(value, "true"):
-			j.l.finding(e, Refused, "the parameter topic is not supported, so a message without a type would go to a topic: add type=queue to the requests, and remove the parameter")
-		case name == "destination":
-			j.l.finding(e, Refused, "the parameter destination is not supported, so a message would go to the destination in its path: name the destination in the requests, and remove the parameter")
-		case name == "policyLocation" && !strings.Contains(value, "jolokia.conf}"):
-			j.jolokiaLocation = strings.NewReplacer("${prop:", "${", "${env:", "${").Replace(value)
-		}
-	})
-	for _, servlet := range []string{"/message/*", "/jolokia/*"} {
-		mapped := false
-		each(root, "url-pattern", func(e *element) { mapped = mapped || strings.TrimSpace(string(e.text)) == servlet })
-		if !mapped {
-			p.Disabled = append(p.Disabled, webaccess.PathSpec(context+servlet))
-			o.note("%s%s is refused, because %s does not map it", context, servlet, path)
-		}
-	}
-}
-
-func childText(e *element, name string) (text string) {
-	each(e, name, func(c *element) { text = strings.TrimSpace(string(c.text)) })
-	return text
 }
 
 // header reads a HeaderPatternRule.

@@ -6,12 +6,14 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 )
 
 // serverBean reads the Jetty configuration of ActiveMQ 6.3. In that layout, jetty-spring.properties
 // lists files in Jetty's own XML format, and also holds the values for their <Property> elements.
 func (j *jetty) serverBean(o *jettyObject) {
+	defer j.l.props.enterJava()()
 	builtin := j.l.props.builtin
 	conf := cmp.Or(j.text(o, "jettyConfDirectory"), builtin["activemq.conf"])
 	dir := cmp.Or(j.text(o, "jettyXmlDirectory"), filepath.Join(conf, "jetty"))
@@ -23,22 +25,30 @@ func (j *jetty) serverBean(o *jettyObject) {
 	j.l.markRead(path)
 	j.propertiesUsed = map[string]bool{}
 	j.properties = map[string]string{
-		"httpEnabled": cmp.Or(j.text(o, "httpEnabled"), "true"), "httpsEnabled": j.text(o, "httpsEnabled"),
+		"httpEnabled": strconv.FormatBool(o.take("httpEnabled") == nil || j.flag(o, "httpEnabled")), "httpsEnabled": strconv.FormatBool(j.flag(o, "httpsEnabled")),
 		"activemq.home": builtin["activemq.home"], "activemq.base": builtin["activemq.base"],
 		"jetty.home": builtin["activemq.home"], "jetty.base": builtin["activemq.base"],
 	}
 	maps.Copy(j.properties, given)
 	if host, _ := j.l.props.lookup("jetty.host"); host != "" {
-		j.properties["jetty.http.host"], j.properties["jetty.ssl.host"] = host, host
+		for _, name := range []string{"jetty.http.host", "jetty.ssl.host"} {
+			if j.overridesHost(host) || given[name] == "" || given[name] == "0.0.0.0" {
+				j.properties[name] = host
+			}
+		}
 	}
 
+	defer func(beans map[string]*jettyObject) { j.byID = beans }(j.byID)
+	j.byID = map[string]*jettyObject{} // these files do not share Spring's ids
 	j.xmlFiles(o, dir, j.property("jettyXmlFiles"))
 	j.noPorts = true
 	for _, p := range []struct{ enabled, files, standard string }{
 		{"httpEnabled", "jettyHttpXmlFiles", standardHTTP}, {"httpsEnabled", "jettyHttpsXmlFiles", standardHTTPS},
 	} {
 		files := j.property(p.files)
-		if !strings.EqualFold(j.property(p.enabled), "true") {
+		if value := j.property(p.enabled); value != j.properties[p.enabled] && strings.EqualFold(value, "true") {
+			j.refuse(o, p.enabled+" ends with a space, so ActiveMQ reads it as false: remove the space")
+		} else if !strings.EqualFold(value, "true") {
 			continue
 		}
 		j.noPorts = false
@@ -47,6 +57,9 @@ func (j *jetty) serverBean(o *jettyObject) {
 		}
 	}
 	j.xmlFiles(o, dir, j.property("jettyExtraXmlFiles")+","+j.text(o, "webAppsContext"))
+	if server := j.byID["Server"]; server != nil {
+		server.started = true
+	}
 
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		isTLS := strings.HasPrefix(name, "jetty.ssl") && !strings.EqualFold(j.properties["httpsEnabled"], "true")
@@ -72,14 +85,14 @@ func (j *jetty) standardConnector(bean *jettyObject, text string) {
 		panic(err) // the text is a constant
 	}
 	root.shiftLines(bean.line - 1)
-	for _, factory := range j.xmlObject(root).args {
+	for _, factory := range j.xmlObject(root).links["part"] {
 		for _, name := range slices.Sorted(maps.Keys(j.properties)) {
 			if setting, ok := strings.CutPrefix(name, "jetty.sslContext."); ok {
 				value := j.property(name)
 				if strings.HasSuffix(setting, "Path") {
 					value = resolvePath(j.properties["jetty.base"], value)
 				}
-				factory.object.addCall(setting, bean.line, []jettyValue{{text: value}}, false)
+				j.run(factory, &jettyCall{name: setting, line: bean.line, args: []jettyValue{{text: value}}})
 			}
 		}
 	}
@@ -105,12 +118,35 @@ func (j *jetty) xmlFiles(bean *jettyObject, dir, list string) {
 			j.refuse(bean, err.Error())
 			continue
 		}
-		o := j.byID[root.attr("id")]
-		if o == nil {
-			o = j.newObject(cmp.Or(root.attr("class"), "java.lang.Object"), root.attr("id"), root.line)
+		bean.calls = append(bean.calls, xmlSyntax.check(root)...)
+		if o := j.byID[root.attr("id")]; o != nil {
+			j.configure(o, root)
+		} else {
+			j.xmlObject(root)
 		}
-		j.configure(o, root)
 	}
+}
+
+const (
+	xmlStatements = " <Set> <Call> <New> <Ref>"
+	xmlItems      = " <New> <Ref> <Array> <Property> <SystemProperty> <Env> <Call> <Get> <Map>"
+	xmlLookup     = "name deprecated default <Default>"
+)
+
+var xmlSyntax = jettySyntax{
+	"Configure": "id class <Arg>" + xmlStatements,
+	"New":       "id class arg <Arg>" + xmlStatements,
+	"Ref":       "id refid" + xmlStatements,
+	"Set":       "name type property" + xmlItems,
+	"Call":      "id class name arg <Arg>",
+	"Get":       "id class name",
+	"Arg":       "name type" + xmlItems,
+	"Array":     "type <Item>",
+	"Map":       "<Entry>",
+	"Entry":     "<Item>",
+	"Item":      "type" + xmlItems,
+	"Default":   "type" + xmlItems,
+	"Property":  xmlLookup, "SystemProperty": xmlLookup, "Env": xmlLookup,
 }
 
 // readXML reads and parses an additional XML file. It registers the file in the report, so that
@@ -133,7 +169,9 @@ func (l *loader) readXML(path string) (*element, error) {
 }
 
 func (j *jetty) xmlObject(e *element) *jettyObject {
-	o := j.newObject(e.attr("class"), e.attr("id"), e.line)
+	args := j.xmlArguments(e) // they may refer to an earlier object with the same id
+	o := j.newObject(cmp.Or(e.attr("class"), "java.lang.Object"), e.attr("id"), e.line)
+	j.construct(o, args)
 	j.configure(o, e)
 	return o
 }
@@ -141,109 +179,115 @@ func (j *jetty) xmlObject(e *element) *jettyObject {
 // configure applies the children of <Configure>, <New> or <Ref> to an object.
 func (j *jetty) configure(o *jettyObject, e *element) {
 	for _, c := range e.children {
-		switch name := c.attr("name"); {
-		case c.name == "Arg":
-			values := j.xmlValues(c)
-			if o.args = append(o.args, values...); name == "sniRequired" {
-				o.addCall(name, c.line, values, false)
+		switch name, property := c.attr("name"), c.attr("property"); {
+		case c.name == "Set":
+			if _, defined := j.properties[property]; property != "" && !defined {
+				continue
 			}
-		case c.name == "Set" && c.attr("property") != "" && c.attr("class") == "":
-			if value := j.property(c.attr("property")); value != "" {
-				o.addCall(name, c.line, []jettyValue{{text: value}}, false)
+			call := newCall("set"+name, c.line, j.xmlValues(c)...)
+			if value := j.property(property); property != "" && (len(call.args) == 0 || call.args[0].null) {
+				call.args, call.inList = []jettyValue{{text: value}}, false
 			}
-		case c.name == "Set" && c.attr("class") == "":
-			o.addCall(name, c.line, j.xmlValues(c), true)
-		case c.name == "Call" && c.attr("class") == "":
-			o.addCall(name, c.line, j.xmlArguments(c), true)
-		case c.name == "New":
-			j.xmlObject(c)
-		case c.name == "Ref" && j.byID[cmp.Or(c.attr("refid"), c.attr("id"))] != nil:
-			j.configure(j.byID[cmp.Or(c.attr("refid"), c.attr("id"))], c)
-		default:
+			j.run(o, call)
+		case c.name == "Call" && (c.attr("class") != "" || j.byID[c.attr("id")] != nil || name == "start"):
 			j.refuseElement(c)
+		case c.name == "Call":
+			j.run(o, newCall(name, c.line, argumentsOf(j.xmlArguments(c))...))
+		case c.name == "New", c.name == "Ref":
+			j.xmlValue(c)
 		}
 	}
 }
 
-// xmlArguments returns the arguments of a <Call>.
-func (j *jetty) xmlArguments(call *element) (values []jettyValue) {
-	for _, text := range parseList(call.attr("arg")) {
-		values = append(values, jettyValue{text: text})
+// xmlArguments returns the arguments of a <Call> or a constructor.
+func (j *jetty) xmlArguments(e *element) (args []*jettyCall) {
+	for _, text := range parseList(e.attr("arg")) {
+		args = append(args, newCall("", e.line, jettyValue{text: text}))
 	}
-	for _, c := range call.children {
-		if c.name != "Arg" { // a chained call on the result is not supported
-			j.refuseElement(c)
-			continue
-		}
-		values = append(values, j.xmlValues(c)...)
-	}
-	return values
-}
-
-// xmlValues returns the values inside <Set>, <Arg> or <Item>. If the element has both child
-// elements and text, the text is appended to the last value.
-func (j *jetty) xmlValues(e *element) (values []jettyValue) {
 	for _, c := range e.children {
-		switch c.name {
-		case "New":
-			values = append(values, jettyValue{object: j.xmlObject(c)})
-		case "Ref":
-			ref := cmp.Or(c.attr("refid"), c.attr("id"))
-			if values = append(values, jettyValue{ref: ref}); len(c.children) > 0 {
-				j.refuseElement(c.children[0])
-			}
-		case "Array", "Item":
-			values = append(values, j.xmlValues(c)...)
-		case "Property", "SystemProperty", "Env":
-			values = append(values, j.xmlProperty(c))
-		case "Call", "Get":
-			values = append(values, j.xmlStatic(c)...)
-		default:
-			values = append(values, jettyValue{err: fmt.Errorf("<%s> is not supported as a value", clip(c.name))})
+		if c.name == "Arg" {
+			args = append(args, newCall(c.attr("name"), c.line, j.xmlValues(c)...))
 		}
 	}
-	text := strings.TrimSpace(string(e.text))
-	switch {
-	case text == "":
-	case len(values) == 0:
-		values = []jettyValue{{text: text}}
-	default:
-		values[len(values)-1].text += text
+	return args
+}
+
+// xmlValues returns the values inside <Set>, <Arg> or <Item>. Several parts are joined to one text.
+func (j *jetty) xmlValues(e *element) []jettyValue {
+	switch blank := trimmedText(e) == ""; {
+	case blank && len(e.children) == 0:
+		return []jettyValue{{null: !strings.HasSuffix(e.attr("type"), "String")}}
+	case blank && len(e.children) == 1:
+		return j.xmlValue(e.children[0])
+	}
+	var text strings.Builder
+	var err error
+	from := 0
+	for _, c := range e.children {
+		if part := j.xmlValue(c); len(part) == 1 && (part[0].null || j.isText(part[0])) {
+			text.WriteString(string(e.text[from:c.offset]) + part[0].text)
+		} else {
+			err = fmt.Errorf("<%s> is not supported as a part of a text", clip(c.name))
+		}
+		from = c.offset
+	}
+	return []jettyValue{{text: strings.TrimSpace(text.String() + string(e.text[from:])), err: err}}
+}
+
+func (j *jetty) xmlValue(e *element) (values []jettyValue) {
+	switch e.name {
+	case "New":
+		return []jettyValue{{object: j.xmlObject(e)}}
+	case "Ref": // the id may name another object later
+		id := cmp.Or(e.attr("refid"), e.attr("id"))
+		if o := j.byID[id]; o != nil {
+			j.configure(o, e)
+			return []jettyValue{{object: o}}
+		}
+		if len(e.children) > 0 {
+			j.refuseElement(e)
+		}
+		return []jettyValue{{err: fmt.Errorf("the object %q is not defined before this line", clip(id))}}
+	case "Property", "SystemProperty", "Env":
+		return j.xmlProperty(e)
+	case "Call", "Get":
+		return j.xmlStatic(e)
+	case "Item":
+		return j.xmlValues(e)
+	}
+	for _, c := range e.children { // of a collection
+		values = append(values, j.xmlValue(c)...)
 	}
 	return values
 }
 
-func (j *jetty) xmlProperty(e *element) jettyValue {
+func (j *jetty) xmlProperty(e *element) []jettyValue {
 	for _, name := range parseList(e.attr("name") + "," + e.attr("deprecated")) {
-		var value string
+		value, defined := j.properties[name]
 		switch e.name {
 		case "Property":
-			value = j.property(name)
+			j.propertiesUsed[name] = true
 		case "SystemProperty":
-			value, _ = j.l.props.lookup(name)
+			value, defined = j.l.props.lookup(name)
 		default:
-			value, _ = j.l.env(name)
+			value, defined = j.l.env(name)
 		}
-		if value != "" {
-			return jettyValue{text: value}
+		if defined {
+			return []jettyValue{{text: strings.TrimSpace(value)}}
 		}
 	}
 	if len(e.children) > 0 {
-		c := e.children[0]
-		if values := j.xmlValues(c); c.name == "Default" && len(values) == 1 {
-			return values[0]
-		}
-		return jettyValue{err: fmt.Errorf("<%s> is not supported in <%s>", clip(c.name), e.name)}
+		return j.xmlValues(e.children[0])
 	}
-	return jettyValue{text: e.attr("default")}
+	return []jettyValue{{text: e.attr("default"), null: !slices.ContainsFunc(e.attrs, func(a attribute) bool { return a.name == "default" })}}
 }
 
 // xmlStatic evaluates a static <Call> or <Get>. It implements csvSplit and resolvePath, which
 // ActiveMQ's default files use. Any other static method or field becomes a jettyObject, which
 // jettyClasses then accepts or refuses.
 func (j *jetty) xmlStatic(e *element) (values []jettyValue) {
-	args := j.xmlArguments(e)
-	known := !slices.ContainsFunc(args, func(v jettyValue) bool { return v.err != nil || v.object != nil || v.ref != "" })
+	args := argumentsOf(j.xmlArguments(e))
+	known := strings.HasPrefix(e.attr("class"), "org.eclipse.jetty.") && !slices.ContainsFunc(args, func(v jettyValue) bool { return v.err != nil || v.object != nil || v.ref != "" })
 	switch name := e.attr("name"); {
 	case known && name == "csvSplit" && len(args) == 1:
 		for _, text := range parseList(args[0].text) {

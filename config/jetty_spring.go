@@ -57,6 +57,9 @@ func (l *loader) addJettyFile(by, root *element, dir string) {
 // flattenJettyFile returns the children of root, with the contents of imports and active profiles in their place.
 // An import that an inactive profile excludes is saved as a file of that profile: springFiles decides whether it applies.
 func (l *loader) flattenJettyFile(root *element, dir string) (all []*element) {
+	if unknown := springSyntax.check(&element{name: "beans", attrs: root.attrs}); unknown != nil && l.active(root.attr("profile")) {
+		l.report.add(Finding{Line: unknown[0].line, What: unknown[0].name, Verdict: Refused, Reason: unknown[0].refusal})
+	}
 	for _, e := range root.children {
 		from := dir
 		if e.name == "beans" && l.active(e.attr("profile")) {
@@ -160,7 +163,7 @@ func restrictsConsoleHost(bean *element) bool {
 
 // springBeans reads the top-level elements. A bean replaces one of an earlier <beans> that has the same id.
 func (j *jetty) springBeans(all []*element) {
-	last := map[string]*element{}
+	last, objects := map[string]*element{}, map[*element]*jettyObject{}
 	for _, e := range all {
 		last[beanID(e)] = e
 	}
@@ -170,15 +173,16 @@ func (j *jetty) springBeans(all []*element) {
 			continue
 		}
 		switch e.name {
-		case "bean":
+		case "bean", "list", "set":
 			o := j.springBean(e)
+			if objects[e] = o; o.id != "" {
+				j.byID[o.id] = o
+			}
 			for _, name := range springNames(e.attr("name")) {
 				if last[name] == nil {
 					j.aliases[name] = o.id
 				}
 			}
-		case "list", "set":
-			j.newObject(springList, e.attr("id"), e.line).args = j.springValues(e)
 		case "import":
 			j.l.finding(e, Refused, "not read, and it may restrict access to the console: "+j.l.importErrors[e].Error())
 		case "alias", "description":
@@ -193,6 +197,19 @@ func (j *jetty) springBeans(all []*element) {
 			j.aliases[j.springName(e.attr("alias"))] = j.springName(e.attr("name"))
 		}
 	}
+	j.consoleAddress()
+	for _, e := range all { // a replacement is created at the position of the bean that it replaces
+		if o := cmp.Or(objects[e], j.byID[beanID(e)]); o != nil && o.bean.attr("lazy-init") != "true" && isSingleton(o) {
+			j.create(o, true)
+		}
+	}
+	for _, o := range j.objects {
+		j.create(o, false)
+	}
+}
+
+func isSingleton(o *jettyObject) bool {
+	return cmp.Or(o.bean.attr("scope"), "singleton") == "singleton"
 }
 
 // beanID returns the name under which Spring registers an element, or "".
@@ -203,44 +220,73 @@ func beanID(e *element) string {
 	return cmp.Or(e.attr("id"), cmp.Or(springNames(e.attr("name"))...))
 }
 
-// lifecycleAttributes are the attributes of a <bean> that do not change its settings.
-var lifecycleAttributes = []string{"id", "name", "class", "init-method", "destroy-method", "depends-on", "lazy-init", "scope"}
+const springItems = " <description> <meta> <bean> <ref> <value> <null> <list> <set> <array> <map> <props> <constant> <idref>"
 
+var springSyntax = jettySyntax{
+	"beans": "profile default-destroy-method default-merge default-autowire-candidates default-lazy-init=false default-lazy-init=default default-autowire=no default-autowire=default",
+	"bean": "id name class init-method destroy-method depends-on lazy-init scope primary autowire-candidate abstract=false autowire=no autowire=default " +
+		"<description> <meta> <property> <constructor-arg>",
+	"property":        "name value ref" + springItems,
+	"constructor-arg": "index name type value ref" + springItems,
+	"list":            "id value-type merge list-class=java.util.ArrayList list-class=java.util.LinkedList" + springItems,
+	"set":             "id value-type merge" + springItems,
+	"array":           "value-type merge" + springItems,
+	"ref":             "bean local parent",
+	"value":           "type",
+}
+
+// springBean declares a bean. It does not register the id, because no reference finds an inner bean.
 func (j *jetty) springBean(e *element) *jettyObject {
-	o := j.newObject(e.attr("class"), beanID(e), e.line)
-	o.started = e.attr("init-method") == "start"
-	for _, a := range e.attrs {
-		mayNotRun := strings.Contains(o.class, ".MethodInvoking") && (a.name == "lazy-init" && a.value == "true" || a.name == "scope" && a.value != "singleton")
-		if mayNotRun || !slices.Contains(lifecycleAttributes, a.name) {
-			o.addCall(a.name, a.line, []jettyValue{{text: a.value}}, false)
-		}
+	o := j.newObject(e.attr("class"), "", e.line)
+	if o.id, o.bean = beanID(e), e; e.name != "bean" {
+		o.class = springList
 	}
-	var later []jettyValue
-	for _, c := range e.children {
-		switch c.name {
-		case "property":
-			inList := slices.ContainsFunc(c.children, func(v *element) bool { return v.name != "value" })
-			o.addCall(c.attr("name"), c.line, j.springValues(c), inList)
-		case "constructor-arg":
-			values := j.springValues(c)
-			if values == nil { // a null keeps its position
-				values = []jettyValue{{}}
-			}
-			switch cmp.Or(c.attr("index"), c.attr("name")) { // the order matters only for (name, role) and (name, config)
-			case "0", "name":
-				o.args = append(values, o.args...)
-			case "":
-				o.args = append(o.args, values...)
-			default:
-				later = append(later, values...)
-			}
-		case "description":
-		default:
-			o.addCall(c.name, c.line, j.springValues(c), true)
-		}
-	}
-	o.args = append(o.args, later...)
 	return o
+}
+
+// create reads a bean after the beans that it needs, as Spring does. runs is false if Spring never creates the bean.
+func (j *jetty) create(o *jettyObject, runs bool) {
+	if o == nil || o.bean == nil || o.created {
+		return
+	}
+	e := o.bean
+	o.created, o.calls = true, springSyntax.check(e)
+	for _, name := range springNames(e.attr("depends-on")) {
+		j.create(j.resolve(jettyValue{ref: name}), runs)
+	}
+	read := func(name string, c *element) *jettyCall {
+		call := newCall(name, c.line, j.springValues(c)...)
+		call.inList = slices.ContainsFunc(c.children, func(v *element) bool { return v.name != "value" && v.name != "description" })
+		j.resolveSystemProperties(call)
+		for _, needed := range j.mentioned(call.args...) {
+			j.create(needed, runs)
+		}
+		return call
+	}
+	if e.name != "bean" {
+		o.args = read("", e).args
+	}
+	var args []*jettyCall
+	for _, c := range e.children {
+		if c.name == "constructor-arg" {
+			args = append(args, read(cmp.Or(c.attr("index"), c.attr("name")), c))
+		}
+	}
+	j.construct(o, args)
+	for _, c := range e.children {
+		if c.name == "property" {
+			j.run(o, read("set"+c.attr("name"), c))
+		}
+	}
+	switch {
+	case !runs && (o.is(invokerClasses...) || o.is("JettyServerBean")):
+		j.refuse(o, "Spring may never run it: remove lazy-init or scope")
+	case o.is(invokerClasses...):
+		j.invoke(o)
+	}
+	if method := e.attr("init-method"); method != "" && runs {
+		j.run(o, newCall(method, e.line))
+	}
 }
 
 // springValues returns the values in a property, an argument or a collection.
@@ -260,14 +306,10 @@ func (j *jetty) springValues(e *element) (values []jettyValue) {
 		case "ref":
 			values = append(values, jettyValue{ref: j.springName(cmp.Or(c.attr("bean"), c.attr("local"), c.attr("parent")))})
 		case "bean":
-			outer := j.byID[beanID(c)]
 			values = append(values, jettyValue{object: j.springBean(c)})
-			if outer != nil { // an inner bean replaces no other bean
-				j.byID[outer.id] = outer
-			}
 		case "list", "set", "array", "map", "entry":
 			values = append(values, j.springValues(c)...)
-		case "null", "description":
+		case "null", "description", "meta":
 		default:
 			values = append(values, jettyValue{err: fmt.Errorf("<%s> is not supported as a value", clip(c.name))})
 		}
@@ -292,64 +334,65 @@ func (j *jetty) springName(name string) string {
 	return name
 }
 
-// hidesBean reports whether an unknown placeholder or an expression may select a bean that restricts access.
-func (j *jetty) hidesBean(v jettyValue) bool {
-	if name := j.nameIn(v); name != "" {
-		return strings.Contains(name, "{")
-	}
-	return strings.Contains(v.text, "#{") && slices.ContainsFunc(propertyName.FindAllString(v.text, -1), func(word string) bool {
-		o := j.resolve(jettyValue{ref: word})
-		return o != nil && (o.class == springList || protectingClass.MatchString(o.class))
-	})
-}
-
 // systemProperty matches the expression by which a connector refers to the values of WebConsolePort.
 var systemProperty = regexp.MustCompile(`^#\{\s*systemProperties\[\s*['"]([^'"]+)['"]\s*\]\s*\}$`)
 
-// resolveSystemProperties replaces #{systemProperties['name']} with the property's value.
-// jetty.host and jetty.port default to the values of the WebConsolePort bean if the command line
-// does not set them.
-func (j *jetty) resolveSystemProperties() {
-	defaults := map[string]string{}
+// consoleAddress reads the defaults of jetty.host and jetty.port from the WebConsolePort bean.
+func (j *jetty) consoleAddress() {
+	j.address = map[string]string{}
 	for _, o := range j.ofClass("WebConsolePort") {
+		j.create(o, true)
 		for _, name := range []string{"host", "port"} {
-			if given, _ := j.l.props.find("jetty." + name); given == "" {
-				defaults["jetty."+name] = j.text(o, name)
+			property := "jetty." + name
+			given, _ := j.l.props.find(property)
+			if o.take(name) == nil || given != "" && (name == "port" || j.overridesHost(given)) {
+				continue
 			}
-			o.take(name)
+			value := j.text(o, name)
+			if other := cmp.Or(j.address[property], given, value); other != value && (given == "" || value != "0.0.0.0") {
+				j.refuse(o, "another WebConsolePort, a property file or a variable has a different "+property+": keep one value")
+			}
+			j.address[property] = value
 		}
 	}
-	for _, o := range j.objects {
-		for _, c := range o.calls {
-			for i, v := range c.args {
-				if m := systemProperty.FindStringSubmatch(v.text); m != nil {
-					given, _ := j.l.props.lookupOr(m[1], defaults[m[1]])
-					if c.args[i].text = cmp.Or(given, defaults[m[1]]); c.args[i].text == "" && c.name != "port" {
-						j.l.props.unset = append(j.l.props.unset, m[1])
-					}
-				}
+}
+
+// overridesHost reports whether the value of jetty.host may replace a configured address. ActiveMQ takes no system
+// property from a property file or a variable, so such a value must not open the port further.
+func (j *jetty) overridesHost(host string) bool {
+	return host == j.l.props.define["jetty.host"] || host == j.l.props.system["jetty.host"] || isLoopback(host+":0")
+}
+
+// resolveSystemProperties replaces #{systemProperties['name']} with the property's value.
+func (j *jetty) resolveSystemProperties(c *jettyCall) {
+	defer j.l.props.enterJava()()
+	for i, v := range c.args {
+		if m := systemProperty.FindStringSubmatch(v.text); m != nil {
+			fallback, set := j.address[m[1]]
+			given, found := j.l.props.lookupOr(m[1], fallback)
+			if c.args[i].text, c.args[i].null = cmp.Or(given, fallback), !set && !found; c.args[i].text == "" && c.name != "port" {
+				j.l.props.unset = append(j.l.props.unset, m[1])
 			}
 		}
 	}
 }
 
-// applyInvocations converts each MethodInvokingFactoryBean to a method call on its target object.
-func (j *jetty) applyInvocations() {
-	for _, o := range j.ofClass("MethodInvokingFactoryBean", "MethodInvokingBean") {
-		var args []jettyValue
-		for _, c := range o.take("arguments") {
-			args = append(args, c.args...)
+var invokerClasses = []string{"MethodInvokingFactoryBean", "MethodInvokingBean"}
+
+// invoke runs the call of a MethodInvokingFactoryBean on its target object.
+func (j *jetty) invoke(o *jettyObject) {
+	call := newCall(j.text(o, "targetMethod"), o.line)
+	for _, c := range o.take("arguments") {
+		call.args = c.args
+	}
+	if static := j.text(o, "staticMethod"); static != "" && (static != "org.apache.activemq.web.config.JspConfigurer.configureJetty" || call.name != "") {
+		j.refuse(o, fmt.Sprintf("the Java method %s cannot be called, and it may restrict access to the console", clip(static)))
+	}
+	for _, target := range o.links["target"] {
+		if !isSingleton(target) || o.take("singleton") != nil && !j.flag(o, "singleton") {
+			j.refuse(o, "the call may not reach the object that the server uses: remove scope or singleton")
 		}
-		if static := j.text(o, "staticMethod"); static != "" && !strings.HasSuffix(static, ".JspConfigurer.configureJetty") {
-			j.refuse(o, fmt.Sprintf("the Java method %s cannot be called, and it may restrict access to the console", clip(static)))
-		}
-		method := j.text(o, "targetMethod")
-		for _, target := range j.linked(o, "targetObject") {
-			repeats := func(c *jettyCall) bool { return strings.EqualFold("set"+c.name, method) }
-			if target.simpleClass() != "Server" && slices.ContainsFunc(target.calls, repeats) { // two lists would add up
-				j.refuse(o, fmt.Sprintf("%s replaces an earlier value of %s: set the property once", clip(method), target))
-			}
-			target.addCall(method, o.line, args, true)
-		}
+		call.late = slices.ContainsFunc(j.objects, func(s *jettyObject) bool { return s.started && slices.Contains(j.reachable(s), target) })
+		j.run(target, call)
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -19,18 +20,25 @@ func (l *loader) jolokiaPolicy() {
 	if l.props == nil || l.src.document != nil {
 		return
 	}
+	defer l.props.enterJava()()
 	named, _ := l.props.lookup("jolokia.conf")
 	variable, _ := l.env("JOLOKIA_CONF")
 	named = cmp.Or(named, variable)
-	if l.jetty != nil {
-		named = cmp.Or(l.jetty.jolokiaLocation, named)
-	}
 	conf := l.props.builtin["activemq.conf"]
 	classes := filepath.Join(l.props.builtin["activemq.home"], "webapps", "api", "WEB-INF", "classes") // the location up to ActiveMQ 5.16
-	candidates := []string{filepath.Join(conf, jolokiaFile), filepath.Join(classes, jolokiaFile)}
+	ownFirst := false                                                                                  // Jolokia searches the class path, which begins with the web application
+	if j := l.jetty; j != nil && j.apiClasses != "" {
+		classes, ownFirst = j.apiClasses, j.jolokiaLocation == "" || strings.HasPrefix(j.jolokiaLocation, classPath)
+		if strings.TrimPrefix(j.jolokiaLocation, "file:") != "${jolokia.conf}" {
+			named = cmp.Or(j.jolokiaLocation, named)
+		}
+	}
+	own := filepath.Join(classes, jolokiaFile)
+	candidates := []string{filepath.Join(conf, jolokiaFile), own}
 	named, err := l.props.expand(named)
 	if rest, onClassPath := strings.CutPrefix(named, classPath); onClassPath {
-		candidates = []string{filepath.Join(conf, rest), filepath.Join(classes, rest)}
+		own = filepath.Join(classes, rest)
+		candidates = []string{filepath.Join(conf, rest), own}
 	} else if named != "" {
 		candidates = []string{FilePath(named)}
 	}
@@ -38,6 +46,10 @@ func (l *loader) jolokiaPolicy() {
 		var root *element
 		l.target.access.files = append(l.target.access.files, candidates[i]) // even if it does not exist yet
 		if root, err = l.readXML(candidates[i]); err == nil {
+			ours, _ := readFile(candidates[i]) // it has just been read
+			if theirs, err := readFile(own); ownFirst && err == nil && !bytes.Equal(ours, theirs) {
+				l.finding(root, Refused, "ActiveMQ would use the policy in "+own+": remove one of the two files")
+			}
 			p := l.consolePolicy()
 			p.Jolokia = l.jolokiaSections(root)
 			if p.Forwarded && p.Jolokia.Hosts != nil && len(p.AddressLists) == 0 {
@@ -92,6 +104,9 @@ func (l *loader) childrenNamed(e *element, names ...string) (children []*element
 		if !slices.Contains(names, c.name) {
 			l.finding(c, Refused, fmt.Sprintf("not supported in <%s>: expected %s", e.name, strings.Join(names, ", ")))
 			continue
+		}
+		if c.name != "mbean" && len(c.children) > 0 {
+			l.finding(c.children[0], Refused, fmt.Sprintf("not supported in <%s>: expected text", c.name))
 		}
 		children = append(children, c)
 	}

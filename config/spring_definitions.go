@@ -41,7 +41,7 @@ func (l *loader) checkBeans() {
 			d.checkImport(e, all[:i])
 		} else if e.name != "beans" { // an inactive profile
 			walk(e, func(c *element) {
-				if !d.ofConsole[e] || !strings.Contains(c.attr("class"), ".MethodInvoking") { // see applyInvocations
+				if !d.ofConsole[e] || !strings.Contains(c.attr("class"), ".MethodInvoking") { // see jetty.invoke
 					d.checkJava(c, c == e)
 				}
 			})
@@ -109,8 +109,8 @@ func (d definitions) checkImport(e *element, earlier []*element) {
 }
 
 var (
-	changingMethod     = regexp.MustCompile(`(^|\.)(set|add|put|remove|retain|replace|clear|include|exclude)([A-Z]\w*)?$|\{|^$`) // or an unknown one
-	changingExpression = regexp.MustCompile(`(?s)#\{(.*\.(set|add|put|remove|clear)\w*\(|[^'"}]*[\w\]]\s*=[^=])`)
+	changingMethod     = regexp.MustCompile(`(^|\.)(set|add|put|remove|retain|replace|clear|insert|include|exclude)([A-Z]\w*)?$|\{|^$`) // or an unknown one
+	changingExpression = regexp.MustCompile(`(?s)#\{(.*\.(set|add|put|remove|clear|insert|include|exclude)\w*\(|[^'"}]*[\w\]]\s*=[^=])`)
 	propertyName       = regexp.MustCompile(`[\w.-]+`)
 	beanName           = regexp.MustCompile(`[\w-]+`)
 )

@@ -24,6 +24,7 @@ type element struct {
 	attrs    []attribute
 	children []*element
 	text     []byte // character data of the element itself
+	offset   int    // the length of the parent's text before this element
 
 	namespace string
 	prefixed  []string // the attributes that have another namespace
@@ -145,7 +146,7 @@ func (r *treeReader) start(t xml.StartElement, offset int) error {
 	switch {
 	case len(r.open) > 0:
 		parent := r.open[len(r.open)-1]
-		parent.children = append(parent.children, e)
+		parent.children, e.offset = append(parent.children, e), len(parent.text)
 	case r.root == nil:
 		r.root = e
 	default:
