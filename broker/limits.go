@@ -235,7 +235,7 @@ func (rs *resources) memory() int64 {
 // checkMemory returns an error if a new object of the given size would exceed the memory limit.
 func (rs *resources) checkMemory(op string, bytes int) error {
 	if maximum := rs.quotas.ObjectBytes; rs.memory()+int64(bytes) > maximum {
-		return errorf(KindResourceLimit, op, "connections, destinations, subscriptions, producers and sessions have together reached the limit of %d MiB of memory (broker.memory)", maximum>>20)
+		return errorf(KindResourceLimit, op, "connections, destinations, subscriptions, producers, sessions, retained messages and message groups have together reached the limit of %d MiB of memory (broker.memory)", maximum>>20)
 	}
 	return nil
 }
