@@ -7,7 +7,7 @@ import "github.com/quorate/quorate/openwire/wire"
 const (
 	riskResend   = "the connection ended with unconfirmed messages, and ActiveMQ may not detect their resend"
 	riskReturn   = "ActiveMQ can drop a message that returns to it while a connection fails"
-	riskSequence = `the messages of one producer arrive out of order, so ActiveMQ drops some if it has auditNetworkProducers="true"`
+	riskSequence = `the messages of one producer arrive out of order, so ActiveMQ can drop some if it has auditNetworkProducers="true"`
 )
 
 // maxWatchedProducers limits risks.highest.
