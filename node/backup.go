@@ -53,10 +53,14 @@ func (n *Node) backupInfo() backup.Shot {
 	return s
 }
 
-// caughtUp reports whether this node receives committed entries without delay.
+// caughtUp reports whether this node receives committed entries without delay. A standby site replaces its
+// data once a restored node does, so that node must serve, and its checkpoints must name the new cluster.
 func (n *Node) caughtUp() bool {
 	st := n.replica.Status()
-	return st.Leader != 0 && st.Behind == "" && st.Failed == nil
+	_, _, membership := n.store.Applied()
+	cluster, _ := replica.ClusterOf(membership) // an empty state matches no cluster
+	restoring := st.Alone && st.Chosen || st.Table != nil && cluster != st.Table.Cluster
+	return st.Leader != 0 && st.Behind == "" && st.Failed == nil && !restoring
 }
 
 // Copies implements model.Copied.

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
 )
@@ -57,17 +58,51 @@ func TestClusterStoreIsNotStartedAlone(t *testing.T) {
 	if err := alone.Run(t.Context()); !errors.Is(err, errNoPeers) {
 		t.Errorf("Run returned %v, want errNoPeers", err)
 	}
-	identity, err := seat.LoadIdentity(vfs.Default, cfg.Store.Dir)
+	refound(t, cfg.Store.Dir)
+	runNode(t, World{}, config.Sources{Flags: flags}).awaitReady()
+}
+
+// refound makes a stopped store the start of a new cluster, as a restore does.
+func refound(t *testing.T, dir string) {
+	t.Helper()
+	identity, err := seat.LoadIdentity(vfs.Default, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(filepath.Join(cfg.Store.Dir, "IDENTITY")); err != nil {
+	if err := os.Remove(filepath.Join(dir, "IDENTITY")); err != nil {
 		t.Fatal(err)
 	}
-	if err := replica.Refound(vfs.Default, cfg.Store.Dir, identity.Cluster); err != nil {
+	if err := replica.Refound(vfs.Default, dir, identity.Cluster); err != nil {
 		t.Fatal(err)
 	}
-	runNode(t, World{}, config.Sources{Flags: flags}).awaitReady()
+}
+
+// A standby site replaces its data when a restored node offers a log that is not stale.
+func TestLogOfRestoredNodeIsStale(t *testing.T) {
+	t.Parallel()
+	n := runPeers(t, 3, World{}, nil)[1]
+	restore := func() {
+		n.Stop()
+		<-n.Done()
+		refound(t, n.cfg.Store.Dir)
+		n.start()
+	}
+	stateIsRestored := func(console.Status) bool {
+		_, _, membership := n.store.Applied()
+		cluster, err := replica.ClusterOf(membership)
+		return err == nil && cluster == n.replica.Table().Cluster
+	}
+	restore()
+	n.await("its state names the new cluster", stateIsRestored)
+	if n.caughtUp() {
+		t.Error("the log is current, although the former cluster serves the clients")
+	}
+
+	n.sources.Flags = map[string]string{"data": n.cfg.DataDir, "stomp": "127.0.0.1:0", "console": "off"}
+	restore()
+	if st := n.await("its log is current", func(console.Status) bool { return n.caughtUp() }); !stateIsRestored(st) {
+		t.Error("the log is current, although a checkpoint would belong to the former cluster")
+	}
 }
 
 // After a data loss, nodes that started empty may have elected a master. In that case the advice
