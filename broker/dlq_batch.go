@@ -87,8 +87,11 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 		b.to.boxes = slices.DeleteFunc(slices.Clone(b.to.boxes), func(box *mailbox) bool { return !box.accepts(b.letter, nil) })
 		if len(b.to.boxes) == 0 && b.bulk == nil {
 			b.reason = ReasonDeadLetterTopic
-			if !b.entry.Volatile && !b.hasSubscriber() {
-				s.binDeadLetter(b)
+			if b.bin != 0 { // only now, because a message that the bin refuses fails again
+				b.publish() // the topic may keep it for retroactive subscriptions
+				b.letter, b.to = nil, dlqTarget{}
+			} else if s.r.cfg.Bin.Keep > 0 && !b.entry.Volatile && !b.hasSubscriber() {
+				s.moveToBin(b)
 				return
 			}
 		}
@@ -191,14 +194,6 @@ func (b *dlqMove) claimSpace(r *master) error {
 		return nil
 	}
 	return new(storeClaim).take(r.ctx, r, len(b.header)+len(b.letter.Body), len(b.stored()))
-}
-
-// binDeadLetter moves a dead letter to the bin because no subscription of its topic selects it.
-func (s *shard) binDeadLetter(b dlqMove) {
-	b.count()
-	b.publishToTopics() // the topic may keep it for retroactive subscriptions
-	b.letter, b.to = nil, dlqTarget{}
-	s.moveToBin(b)
 }
 
 // moveToBin finds a bin entry for a move. The message stays in its mailbox if the bin is unavailable.
