@@ -48,7 +48,7 @@ type backfill struct {
 	read    map[sourceLane]store.Seq // the last message that was read
 	cursors cursors
 
-	// copied holds the headerDigest of each copied message. The log index alone cannot detect
+	// copied holds the contentDigest of each copied message. The log index alone cannot detect
 	// duplicates, because an earlier backfill may have stored the same message under another index.
 	// copied is nil if there is only one source.
 	copied  map[[16]byte]struct{}
@@ -459,18 +459,20 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 		return nil
 	}
 	m, header := f.flaggedIfDoubtful(from, m, st.Header)
-	digest := headerDigest(m)
-	if _, again := f.copied[digest]; again {
-		return nil
-	}
 	if st.BodySize > 0 {
 		if m.Body, err = r.cfg.Store.Body(from.id, st); err != nil {
 			return ignoreMissing(err) // a missing message was acknowledged in the meantime
 		}
 	}
 	seen[key] = true
-	if f.copied != nil && m.Key() != "" && len(f.copied) < backfillDigests { // different messages without an id may have equal headers
-		f.copied[digest] = struct{}{}
+	if f.copied != nil && m.Key() != "" { // different messages without an id may be equal
+		digest := contentDigest(m)
+		if _, again := f.copied[digest]; again {
+			return nil
+		}
+		if len(f.copied) < backfillDigests {
+			f.copied[digest] = struct{}{}
+		}
 	}
 	f.rememberCopy(m)
 	f.add(m, header)
@@ -564,13 +566,14 @@ func keyDigest(m *message.Message) [16]byte {
 	return backfillDigest([]byte(m.Key()))
 }
 
-// headerDigest omits the fields in which a copy from a retroactiveBuffer differs from the stored message.
-func headerDigest(m *message.Message) [16]byte {
+// contentDigest omits the fields in which a copy from a retroactiveBuffer differs from the stored message.
+func contentDigest(m *message.Message) [16]byte {
 	w := wireOf(m)
 	w.Resent = true
 	c := withWire(m, w).WithIdentity(m.Key())
 	c.Destination, c.Original = message.Destination{}, message.Destination{}
-	return backfillDigest(c.AppendHeader(nil))
+	body := backfillDigest(m.Body) // the sender may have reused its id
+	return backfillDigest(c.AppendHeader(body[:]))
 }
 
 func backfillDigest(b []byte) [16]byte {

@@ -158,3 +158,25 @@ func TestBackfillRecognizesABufferedCopy(t *testing.T) {
 		})
 	}
 }
+
+func TestBackfillKeepsMessagesWithAReusedID(t *testing.T) {
+	for _, second := range []string{"t", "u"} {
+		simulate(t, second, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			c := k.connect(k.a, "id")
+			for _, name := range []string{"t", "u"} {
+				c.subscribe(broker.Spec{Destination: topic(name), DurableName: name, Pull: true})
+			}
+			one, two := stored(topic("t"), "1"), stored(topic(second), "2")
+			two.ID = one.ID
+			c.send(nil, one)
+			c.send(nil, two)
+			c.subscribe(broker.Spec{Destination: topic("t,u"), DurableName: "new", Retroactive: true, Backfill: true})
+			for _, want := range []string{"1", "2"} {
+				if got := string(c.expect(one.ID)[0].Message.Body); got != want {
+					t.Fatalf("got %q, want %q", got, want)
+				}
+			}
+		})
+	}
+}
