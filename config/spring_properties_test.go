@@ -47,6 +47,8 @@ func TestSpellingsAgreeOrAreRefused(t *testing.T) {
 		{"", policy(in("policyEntry/deadLetterStrategy", "<sharedDeadLetterStrategy/><discarding/>")), twice, false},
 		{"", policy(entry + `p:dead-letter-strategy-ref="keep"/>`), "read it as deadLetterStrategy", false},
 		{"", policy(entry + `><property name="deadLetterStrategy" ref="keep"><description/></property></bean>`), "processNonPersistent", true},
+		{"", in("plugins/simpleAuthenticationPlugin/users", `<authenticationUser username="a" password="##b"/>`), "escape", true},
+		{"", forward(`<filteredDestination queue="a" selector="region = '#{site.region}'"/>`), "not supported", false},
 		{"", forward(`<queue physicalName="a" name="b"/>`), "physicalName replaces it", true},
 		{"", forward(`<filteredDestination selector="a=1" topic="a" queue="b"/>`), twice, false},
 		{"", forward(`<queue physicalName="a">` + in("compositeDestinations", `<queue physicalName="b"/>`) + `</queue>`), "left out", false},

@@ -40,11 +40,11 @@ func checkValue(k *Key, value string) error {
 	switch {
 	case wholeExpression.MatchString(value):
 		return errExpression
-	case k.Secret || k.Name == "forward.selector" || k.Name == "messaging.dropOnly":
+	case k.Secret:
 		return nil
 	case innerExpression.MatchString(value):
 		return errExpression
-	case k.Type == "path":
+	case k.Type == "path", k.Name == "forward.selector", k.Name == "messaging.dropOnly":
 		return nil // cleanPath checks paths
 	}
 	return checkLiteral(value, k.Type != "text" || strings.HasPrefix(k.Name, "broker.") || strings.HasPrefix(k.Name, "store."))

@@ -305,6 +305,9 @@ func (l *loader) set(f *Finding, k *Key, path, value string) {
 // also warns about surrounding quotes.
 func (l *loader) showEffectiveValue(f *Finding, k *Key, written, value string) {
 	if k.Secret {
+		if strings.HasPrefix(written, "##") {
+			f.Warning, f.Reason = true, "the value is used as written, but ActiveMQ reads its first character as an escape: use a placeholder instead"
+		}
 		return
 	}
 	if value != written {
