@@ -112,7 +112,11 @@ func TestConsoleServer(t *testing.T) {
 		"conf/activemq.xml": `<beans><broker brokerName="b"/><import resource="jetty-spring.xml"/></beans>`,
 	}
 	write(t, files)
-	for host, want := range map[string]string{"": "127.0.0.1:8162 false, 0.0.0.0:8443 true, ", "::1": "[::1]:8162 false, [::1]:8443 true, "} {
+	for host, want := range map[string]string{
+		"":        "127.0.0.1:8162 false, 0.0.0.0:8443 true, ",
+		"0.0.0.0": "127.0.0.1:8162 false, 0.0.0.0:8443 true, ", // the default of the container image
+		"::1":     "[::1]:8162 false, [::1]:8443 true, ",
+	} {
 		cfg, _, err := Load(Sources{File: "conf/activemq.xml", Define: map[string]string{"jetty.host": host}})
 		if err != nil {
 			t.Fatal(err)

@@ -176,7 +176,7 @@ func (j *jetty) changesObject(v jettyValue) bool {
 
 func (class *jettyClass) isHarmless(c *jettyCall) bool {
 	if class.harmless == "*" {
-		return (c.setter || addingCall.MatchString(c.name)) && linkCalls[c.name] == "" && !foreignCall.MatchString(c.name)
+		return (c.setter || addingCall.MatchString(c.name)) && linkCalls[c.name] == "" && !foreignCall.MatchString(strings.TrimPrefix(c.name, "httpConfiguration.send"))
 	}
 	return slices.ContainsFunc(strings.Fields(class.harmless), func(name string) bool { return strings.EqualFold(name, c.name) })
 }

@@ -155,12 +155,27 @@ func (j *jetty) mappings(objects []*jettyObject) (set webaccess.Constraints) {
 		if methods := c.Method + strings.Join(c.Omitted, ""); methods != strings.ToUpper(methods) || c.Method == "*" {
 			j.refuse(o, "expected the names of HTTP methods in upper case")
 		}
+		if list := listWith(set, c.Paths); len(list) > 1 && c.Method != "" && c.Authenticate && len(c.Roles) == 0 {
+			c.Paths = list                 // Jetty forbids the method for the whole list, whose roles remain
+			set = slices.Insert(set, 0, c) // at the end, it would give the list precedence over later mappings
+			continue
+		}
 		if slices.ContainsFunc(set, func(earlier webaccess.Constraint) bool { return !combinable(&earlier, &c) }) {
 			j.refuse(o, "this overlap with an earlier mapping is not supported: write one mapping for each path and method")
 		}
 		set = append(set, c)
 	}
 	return separateMethods(set)
+}
+
+// listWith returns the paths of the last mapping that has the single path in paths, or nil.
+func listWith(set webaccess.Constraints, paths []webaccess.PathSpec) (list []webaccess.PathSpec) {
+	for _, c := range set {
+		if len(paths) == 1 && slices.Contains(c.Paths, paths[0]) {
+			list = c.Paths
+		}
+	}
+	return list
 }
 
 // separateMethods exempts a method with roles of its own from the other mappings of its path. In Jetty, the first
@@ -199,6 +214,8 @@ func combinable(earlier, later *webaccess.Constraint) bool {
 		return plain(earlier) && plain(later) && earlier.RequireTLS == later.RequireTLS && (earlier.Authenticate || !later.Authenticate)
 	case earlier.Method != later.Method && (len(later.Paths) == 1 || later.Method != "" || slices.Contains(later.Omitted, earlier.Method)):
 		return true
+	case len(later.Paths) > 1 && later.Method == "" && later.Omitted == nil && !slices.Contains(later.Roles, "*"): // it replaces the earlier one
+		return !later.Authenticate || !earlier.Authenticate || !slices.ContainsFunc(earlier.Roles, func(role string) bool { return !slices.Contains(later.Roles, role) })
 	case len(later.Paths) > 1, earlier.Omitted != nil && later.Omitted != nil: // the later mapping may replace the earlier one
 		return earlier.Authenticate && later.Authenticate && slices.Equal(earlier.Roles, later.Roles) && !slices.Contains(later.Roles, "*")
 	case earlier.Omitted != nil || later.Omitted != nil:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -32,7 +33,7 @@ func (j *jetty) serverBean(o *jettyObject) {
 	maps.Copy(j.properties, given)
 	if host, _ := j.l.props.lookup("jetty.host"); host != "" {
 		for _, name := range []string{"jetty.http.host", "jetty.ssl.host"} {
-			if j.overridesHost(host) || given[name] == "" || given[name] == "0.0.0.0" {
+			if isLoopback(net.JoinHostPort(strings.Trim(host, "[]"), "0")) || given[name] == "" || given[name] == "0.0.0.0" { // ActiveMQ 6.3 ignores jetty.host, so it must not open the port further
 				j.properties[name] = host
 			}
 		}
@@ -156,11 +157,16 @@ func (l *loader) readXML(path string) (*element, error) {
 	if err != nil {
 		return nil, err
 	}
+	return l.addXML(path, filepath.Base(path), data)
+}
+
+// addXML parses a document from the file at path. Findings refer to the document by name.
+func (l *loader) addXML(path, name string, data []byte) (*element, error) {
 	if len(l.report.imported) >= maxImports {
 		return nil, fmt.Errorf("more than %d files are imported", maxImports)
 	}
 	l.markRead(path)
-	l.report.imported = append(l.report.imported, filepath.Base(path))
+	l.report.imported = append(l.report.imported, name)
 	root, err := l.parse(data, len(l.report.imported)*fileLineStride)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

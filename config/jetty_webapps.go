@@ -1,6 +1,7 @@
 package config
 
 import (
+	"archive/zip"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -37,7 +38,7 @@ func (j *jetty) webApplications(p *webaccess.Policy) {
 			missing = slices.DeleteFunc(missing, func(m string) bool { return m == path })
 			for _, dir := range []string{j.text(o, "war", "webApp"), j.text(o, "resourceBase", "baseResourceAsString")} {
 				if dir != "" {
-					j.deploymentDescriptor(p, o, path, filepath.Join(FilePath(dir), "WEB-INF"))
+					j.deploymentDescriptor(p, o, path, FilePath(dir))
 				}
 			}
 		}
@@ -63,24 +64,34 @@ var stockServlets = []struct{ context, pattern, classes string }{
 
 // The classes, elements and parameters of web.xml that cannot restrict access.
 var (
-	harmlessWebClass = regexp.MustCompile(`^(org\.apache\.activemq\.web\.|com\.opensymphony\.|org\.springframework\.web\.(context\.|filter\.(RequestContext|CharacterEncoding)Filter$))`)
+	harmlessWebClass = regexp.MustCompile(`^(org\.apache\.activemq\.web\.|com\.opensymphony\.|org\.sitemesh\.|org\.eclipse\.jetty\..*\.(Gzip|Header)Filter$|` +
+		`org\.springframework\.web\.(context\.|util\.|filter\.(RequestContext|CharacterEncoding)Filter$))`)
 
 	harmlessWebElements = strings.Fields("description display-name icon module-name distributable filter-mapping session-config mime-mapping welcome-file-list " +
 		"error-page jsp-config taglib resource-ref resource-env-ref env-entry login-config security-role absolute-ordering request-character-encoding " +
 		"response-character-encoding locale-encoding-mapping-list servlet-name servlet-class load-on-startup async-supported multipart-config")
 
 	harmlessWebParameter = regexp.MustCompile(`^(org\.eclipse\.jetty\..*|(javax|jakarta)\.servlet\.jsp\..*|org\.apache\.activemq\.(brokerURL|selectorName|connectionFactory\..*)|` +
+		`dirAllowed|contextConfigLocation|defaultHtmlEscape|webAppRootKey|webconsole\..*|(log4j|isLog4j|logback)\w+|` +
 		`destinationOptions|\w+Timeout|defaultContentType|max[A-Z]\w+|(agent|debug|discovery|multicast|history|include|serialize|logHandler)\w*|` +
 		`allowErrorDetails|allowDnsReverseLookup|canonicalNaming|detectorOptions|disableDetectors|dispatcherClasses|mbeanQualifier|mimeType|streaming|dateFormat\w*)$`)
 )
 
 // deploymentDescriptor reads the directory WEB-INF of /admin or /api, if the installation has it.
-func (j *jetty) deploymentDescriptor(p *webaccess.Policy, o *jettyObject, context, dir string) {
-	if own, _ := fs.Glob(os.DirFS(dir), "*jetty*.xml"); len(own) > 0 { // the pattern is valid
-		j.refuse(o, filepath.Join(dir, own[0])+" is "+notSupported)
-	}
+func (j *jetty) deploymentDescriptor(p *webaccess.Policy, o *jettyObject, context, application string) {
+	files, dir := os.DirFS(application), filepath.Join(application, "WEB-INF")
 	path := filepath.Join(dir, "web.xml")
 	root, err := j.l.readXML(path)
+	if war, notPacked := zip.OpenReader(application); notPacked == nil {
+		defer war.Close()
+		files = war
+		if data, missing := fs.ReadFile(war, "WEB-INF/web.xml"); missing == nil && context == "/admin" { // a packed /api may hide Jolokia's policy
+			root, err = j.l.addXML(application, "web.xml", data)
+		}
+	}
+	if own, _ := fs.Glob(files, "WEB-INF/*jetty*.xml"); len(own) > 0 { // the pattern is valid
+		j.refuse(o, filepath.Join(application, own[0])+" is "+notSupported)
+	}
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
 			j.refuse(o, "expected an unpacked web application: "+err.Error())

@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -97,11 +98,14 @@ func (j *jetty) run(o *jettyObject, c *jettyCall) {
 	}
 }
 
+// tuningExpression matches arithmetic and the compliance modes, which select no object of the console.
+var tuningExpression = regexp.MustCompile(`^#\{([\d\s*/+-]+|\s*T\(org\.eclipse\.jetty\.http\.\w+Compliance\)\.\w+\s*)\}$`)
+
 // targets returns the objects among the values of a call. It marks the call if a value may be an unknown object.
 func (j *jetty) targets(c *jettyCall, values []jettyValue, depth int) (objects []*jettyObject) {
 	for _, v := range values {
 		switch o := j.resolve(v); {
-		case v.null, j.isText(v) && c.name == constructorCall:
+		case v.null, c.name == constructorCall && (j.isText(v) || tuningExpression.MatchString(v.text)):
 		case v.err != nil:
 			c.refusal = v.err.Error()
 		case o == nil && j.nameIn(v) != "":

@@ -1,10 +1,13 @@
 package config
 
 import (
+	"archive/zip"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/webaccess"
@@ -40,6 +43,7 @@ func TestSpringWiring(t *testing.T) {
 			jettyBean("m2", "security.ConstraintMapping", append(pairs, "constraint", "@c2")...) + call("guard", "addConstraintMapping", "arguments", "@m2")
 	}
 	const handler, before, after, unchanged, nobody = "<!--handler-->", "<!--before-->", "<!--after-->", "[10.0.0.2:8161] [user admin]", "[10.0.0.2:8161] []"
+	list := call("m", "setPathSpec", "arguments", "/,*.jsp")
 	spare := jettyBean("spare", "server.ServerConnector", "port", "1")
 	server := jettyBean("c", "util.security.Constraint", "roles", "user,admin", "authenticate", "true") +
 		jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/") +
@@ -75,6 +79,12 @@ func TestSpringWiring(t *testing.T) {
 		"lower case":         {before, mapping("other", "pathSpec", "/", "method", "post"), "upper case"},
 		"both wildcards":     {before, mapping("*,**", "pathSpec", "/admin/*"), unchanged},
 		"added role":         {before, mapping("other", "pathSpec", "/"), "[user admin other]"},
+		"wider list":         {before, list + mapping("user,admin,other", "pathSpec", "/,*.jsp"), "[user admin other]"},
+		"narrower list":      {before, list + mapping("admin", "pathSpec", "/,*.jsp"), "overlap"},
+		"no TRACE":           {before, list + mapping("", "pathSpec", "/", "method", "TRACE"), unchanged},
+		"two lists":          {before, list + mapping("admin", "pathSpec", "/,*.css") + strings.ReplaceAll(mapping("", "pathSpec", "*.jsp", "method", "TRACE"), "2", "3"), "] [admin]"},
+		"no version":         {before, jettyBean("", "server.HttpConnectionFactory", "httpConfiguration.sendServerVersion", "false"), unchanged},
+		"arithmetic":         {`<property name="host"`, `<constructor-arg value="#{2 * 2}"/><property name="host"`, unchanged},
 		"overlap":            {before, mapping("*", "pathSpec", "/", "methodOmissions", "GET"), "overlap"},
 	} {
 		if got := consoleOutcome(t, strings.Replace(server, c.old, c.new, 1), nil); !strings.Contains(got, c.want) {
@@ -123,6 +133,25 @@ func TestWebApplicationFiles(t *testing.T) {
 	} {
 		if got := consoleOutcome(t, jettyBean("w", "webapp.WebAppContext", "contextPath", "/api", "resourceBase", "api"), files); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestPackedConsole(t *testing.T) {
+	const descriptor = `<web-app><servlet><servlet-name>d</servlet-name><servlet-class>org.springframework.web.servlet.DispatcherServlet</servlet-class></servlet>` +
+		`<servlet-mapping><servlet-name>d</servlet-name><url-pattern>*.action</url-pattern></servlet-mapping>%s</web-app>`
+	for more, want := range map[string]string{
+		`<context-param><param-name>log4jConfigLocation</param-name></context-param>`:         "[user admin other]",
+		`<filter><filter-class>org.eclipse.jetty.servlets.GzipFilter</filter-class></filter>`: "[user admin other]",
+		`<security-constraint/>`: "constraints in web.xml",
+	} {
+		var war strings.Builder
+		w := zip.NewWriter(&war)
+		if err := errors.Join(w.AddFS(fstest.MapFS{"WEB-INF/web.xml": {Data: fmt.Appendf(nil, descriptor, more)}}), w.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if got := consoleOutcome(t, jettyBean("w", "webapp.WebAppContext", "contextPath", "/admin", "war", "a.war"), map[string]string{"a.war": war.String()}); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", more, got, want)
 		}
 	}
 }
