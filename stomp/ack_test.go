@@ -235,3 +235,23 @@ func TestAckWithoutSubscriptionTakesTheFirstCopy(t *testing.T) {
 		}
 	})
 }
+
+// An AMQP sender chooses its message ids, and may pad them.
+func TestAckOfPaddedMessageID(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{}, nil)
+		c := h.dial()
+		c.send("CONNECT\n\n^@SUBSCRIBE\nack:client\ndestination:/queue/q\n\n^@")
+		c.want("CONNECTED")
+		sender, err := h.log.Broker.Connect(broker.ConnInfo{}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer sender.Close()
+		if err := sender.Send(&message.Message{ID: "ID:7  ", Destination: message.Destination{Kind: message.Queue, Name: "q"}}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		c.send("ACK\nreceipt:r\nmessage-id:" + c.want("MESSAGE").Value("message-id") + "\n\n^@")
+		c.want("RECEIPT")
+	})
+}

@@ -29,7 +29,7 @@ func (s *session) Deliver(d *broker.Delivery) {
 		u := unacked{d: d}
 		if s.version < frame.V12 {
 			s.mu.delivered++
-			u.messageID, u.order = d.Message.JMSMessageID(), s.mu.delivered
+			u.messageID, u.order = strings.TrimSpace(d.Message.JMSMessageID()), s.mu.delivered // trimmed like the header of an ACK
 		}
 		sub.unacked = append(sub.unacked, u)
 	}
