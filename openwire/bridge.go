@@ -123,7 +123,7 @@ func bridgeSelector(f *wire.NetworkBridgeFilter) string {
 func visitedSelector(id *wire.BrokerID) string {
 	name := strings.NewReplacer(`'`, `''`, `\`, `\\`, `%`, `\%`, `_`, `\_`).Replace(id.Value)
 	var conditions []string
-	for _, pattern := range []string{"%[#]%", "%[#,%", "% #,%", "% #]%"} {
+	for _, pattern := range []string{"%[#]%", "%[#,%", "%, #,%", "%, #]%"} {
 		conditions = append(conditions, brokerPath+" LIKE '"+strings.Replace(pattern, "#", name, 1)+`' ESCAPE '\'`)
 	}
 	return strings.Join(conditions, " OR ")

@@ -27,6 +27,7 @@ func TestBridgeFilter(t *testing.T) {
 		{nil, 1, true}, {pathOf("a"), 1, false}, {nil, 0, false}, {nil, 2, true}, {pathOf("a"), 2, true}, {pathOf("a", "c"), 2, false},
 		{pathOf("b_1"), 2, false}, {pathOf("bx1"), 2, true}, {pathOf("a", "b_1"), 3, false}, {pathOf("b_1", "a"), 3, false}, {pathOf("c", "b_1", "a"), -1, false},
 		{pathOf("b_12"), 3, true}, {pathOf("c", "ab_1"), 3, true}, {pathOf("a", "c", "d", "e"), -1, true},
+		{pathOf("north b_1"), 3, true}, {pathOf("north b_1", "a"), 3, true},
 	} {
 		text := bridgeSelector(&wire.NetworkBridgeFilter{NetworkBrokerID: &wire.BrokerID{Value: "b_1"}, MessageTTL: c.ttl})
 		s, err := selector.Parse(text)
