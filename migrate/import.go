@@ -256,7 +256,7 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 	if err := im.checkDefinition(s); err != nil {
 		return nil, err
 	}
-	if im.store.Format == "LevelDB" {
+	if im.store.Format == "LevelDB" || im.store.OldSubscriptions {
 		im.warnOfNoLocal(s)
 	}
 	s = im.atQuorate(s)

@@ -219,8 +219,8 @@ func TestMessagesOfApplicationsAreNoInterruptedMigration(t *testing.T) {
 
 func TestImportWarnsThatLevelDBLacksNoLocal(t *testing.T) {
 	t.Parallel()
-	for format, want := range map[string]bool{"LevelDB": true, "KahaDB": false} {
-		s := &content.Store{Format: format, Reader: listStore{text(topic("t"), "1")},
+	for format, want := range map[string]bool{"LevelDB": true, "KahaDB": false, "old KahaDB": true} {
+		s := &content.Store{Format: format, OldSubscriptions: format == "old KahaDB", Reader: listStore{text(topic("t"), "1")},
 			Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}}}}}
 		said := ""
 		_, err := Import(testContext(t), ImportOptions{To: start(t, broker.Config{}).Broker, Stores: []*content.Store{s}, Say: func(text string) { said += text }})

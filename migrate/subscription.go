@@ -97,7 +97,7 @@ func (m *mover) warnOfDefinition(s *Subscription) {
 // warnOfNoLocal warns of a definition that may be incomplete. With LevelDB, ActiveMQ neither stores nor compares noLocal.
 func (m *mover) warnOfNoLocal(s *Subscription) {
 	if !s.NoLocal && !s.isMQTT() && !s.isBridge() {
-		m.warnOnce("LevelDB does not store noLocal, so a durable subscriber from such a store loses its backlog if it connects with noLocal: let it first consume the backlog without that flag")
+		m.warnOnce("LevelDB, and KahaDB before 5.12, do not store noLocal, so a durable subscriber from such a store loses its backlog if it connects with noLocal: let it first consume the backlog without that flag")
 	}
 }
 

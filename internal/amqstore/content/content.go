@@ -31,6 +31,8 @@ type Store struct {
 	Lineage *Lineage
 	// Journals identifies each journal of a KahaDB, mKahaDB or scheduler store.
 	Journals []*Lineage
+	// OldSubscriptions means that a KahaDB has a subscription in the format before ActiveMQ 5.12, which lacks noLocal.
+	OldSubscriptions bool
 
 	Reader
 }

@@ -246,6 +246,7 @@ func (o *opener) collectBacklogs(s *state, part int32) {
 			o.Backlogs = append(o.Backlogs, b)
 		}
 		for _, sub := range d.subscriptions {
+			o.OldSubscriptions = o.OldSubscriptions || sub.old
 			b := &content.Backlog{Target: sub.Target}
 			for _, e := range entries {
 				if _, pending := sub.pending[e.seq]; pending {

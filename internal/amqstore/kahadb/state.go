@@ -39,6 +39,7 @@ type destination struct {
 type subscription struct {
 	content.Target
 	since   location // the location of the latest subscription record
+	old     bool     // that record has no field for noLocal
 	pending map[int64]struct{}
 }
 
@@ -257,6 +258,8 @@ func (d *destination) subscribe(key string, encoded []byte) (*subscription, erro
 		sub = &subscription{pending: map[int64]struct{}{}}
 		d.subscriptions[key] = sub
 	}
+	_, err = wire.Decode(encoded[4:], wire.Options{Version: 11}, wire.Default())
+	sub.old = err != nil
 	sub.Target = content.Target{Client: info.ClientID, Name: info.SubscriptionName, Topic: d.name.name, Selector: info.Selector, NoLocal: info.NoLocal}
 	if info.SubscribedDestination != nil {
 		sub.Topic = info.SubscribedDestination.Name

@@ -50,6 +50,20 @@ func TestPreparedLocalTransaction(t *testing.T) {
 	}
 }
 
+func TestSubscriptionWithoutNoLocalIsReported(t *testing.T) {
+	for version, want := range map[int32]bool{6: true, 10: true, 11: false, 12: false} {
+		s, e := newState(), wire.NewEncoder()
+		e.Use(wire.Options{Version: version})
+		encoded, err := e.Append(nil, &wire.SubscriptionInfo{ClientID: "c", SubscriptionName: "s"})
+		if err == nil {
+			_, err = s.destination(name{kindTopic, "t"}).subscribe("c:s", encoded)
+		}
+		if got := collected(s, nil).OldSubscriptions; err != nil || got != want {
+			t.Errorf("version %d: %t, %v", version, got, err)
+		}
+	}
+}
+
 // FuzzRecords calls the decoders directly, because checksums keep a fuzzed file from reaching them.
 func FuzzRecords(f *testing.F) {
 	f.Add([]byte{cmdAdd, cmdPrepare, cmdRemove}, []byte(inLocal+onQueue+text(3, "id")), []byte(inLocal))
