@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
@@ -88,6 +89,9 @@ func (m *mover) createQueue(ctx context.Context, state *brokerState, name string
 	if !m.to.isQuorate() && escapedSessionQueue.MatchString(name) {
 		return &peer.Refused{Message: "ActiveMQ's virtual topics do not serve an MQTT client whose id has a slash or a comma: " +
 			"let that client empty the queue at the old broker, delete the queue, and run this again"}
+	}
+	if !m.to.isQuorate() && strings.Contains(name, "_ONCE.VirtualTopic.") {
+		m.warnOnce(qosWarning)
 	}
 	place := wire.Destination{Kind: wire.TypeQueue, Name: name}
 	if state.destinations[place] {

@@ -138,6 +138,9 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 		}
 	}
 	for _, s := range streams {
+		if s.sub.isMQTT() && !idle {
+			m.warnOnce(qosWarning)
+		}
 		switch {
 		case s.exists || s.removed:
 		case isList(s.sub.Topic) || s.sub.NoLocal && !s.sub.isMQTT(): // ActiveMQ keeps the spelling of a list, and ignores STOMP's destination options
@@ -150,6 +153,10 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	}
 	return w, nil
 }
+
+// qosWarning applies to every MQTT backlog, because Quorate keeps the name when the QoS changes, and lists only the name.
+const qosWarning = "ActiveMQ discards an MQTT backlog if its client subscribes with another QoS than the name shows (AT_LEAST_ONCE is 1, EXACTLY_ONCE is 2): " +
+	"let a client that has changed its QoS consume the backlog with the former one"
 
 // nothingPending reports whether the old broker is Quorate and has no message for any stream. This
 // is so in the last pass of every run, which must not receive messages at the new broker. ActiveMQ's

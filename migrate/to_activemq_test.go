@@ -460,3 +460,16 @@ func TestRollbackWarnsOfUnknownDefinitions(t *testing.T) {
 		t.Errorf("%d warnings", warnings)
 	}
 }
+
+func TestRollbackWarnsOfChangedQoS(t *testing.T) {
+	for d, want := range map[*wire.Destination]int{topic("t"): 1, queue("Consumer.c:EXACTLY_ONCE.VirtualTopic.t"): 1, queue("q"): 0} {
+		from, to, o := startBrokers(t)
+		warnings := 0
+		o.To, o.Say = to.asActiveMQ("new"), func(line string) { warnings += strings.Count(line, "another QoS") }
+		from.pending("c", "AT_LEAST_ONCE:t", "t")
+		from.fill(d, 1)
+		if move(t, o); warnings != want {
+			t.Errorf("%s: %d warnings, want %d", d.Name, warnings, want)
+		}
+	}
+}
