@@ -72,6 +72,7 @@ func TestDivergedStore(t *testing.T) {
 	expect(2, "--after", "store", "salvage", storeA)
 	salvage := append([]string{"store", "salvage", storeA}, strings.Fields(after)...)
 	expect(0, "3 messages after", salvage...)
+	expect(0, "miss the scheduled messages", salvage...)
 	run(b, func() {
 		expect(0, "3 imported now", append(salvage, "--to", "tcp://"+openwire)...)
 		expect(0, "0 imported now, 3 imported before", append(salvage, "--to", "tcp://"+openwire)...)

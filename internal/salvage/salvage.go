@@ -43,6 +43,9 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (*
 		r.Close()
 		return nil, fmt.Errorf("read %s: %w", dir, err)
 	}
+	if len(s.Jobs) > 0 { // the store cannot tell a subscription that the cluster never had from one that it has deleted
+		s.Warn("empty durable subscriptions and consumer queues are left out: create those that the cluster lacks first, or they miss the scheduled messages")
+	}
 	if r.lost > 0 {
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: "damaged messages are left out", Messages: r.lost})
 	}
