@@ -65,7 +65,14 @@ func TestDivergedStore(t *testing.T) {
 	if err := os.CopyFS(storeB, os.DirFS(storeA)); err != nil {
 		t.Fatal(err)
 	}
-	run(a, func() { send("a1"); send("a2"); send("later", "--header", "AMQ_SCHEDULED_DELAY:3600000") })
+	run(a, func() {
+		send("a1")
+		send("a2")
+		must(t, "subscription", "create", "c", "recipient", "VirtualTopic.>", "--data", a)
+		must(t, "subscription", "create", "c", "unrelated", "other", "--data", a)
+		must(t, "queue", "create", "Consumer.A.VirtualTopic.t", "--data", a)
+		send("later", "--destination", "/topic/VirtualTopic.t", "--header", "AMQ_SCHEDULED_DELAY:3600000")
+	})
 	run(b, func() { send("b1") })
 
 	after := regexp.MustCompile(`--after \d+`).FindString(expect(1, "have diverged", "store", "verify", "--compare", storeA, storeB))
@@ -76,6 +83,10 @@ func TestDivergedStore(t *testing.T) {
 	run(b, func() {
 		expect(0, "3 imported now", append(salvage, "--to", "tcp://"+openwire)...)
 		expect(0, "0 imported now, 3 imported before", append(salvage, "--to", "tcp://"+openwire)...)
+		expect(0, "Consumer.A.VirtualTopic.t", "queue", "list", "--data", b)
+		if list, _, _ := quorate(t, "subscription", "list", "--data", b); !strings.Contains(list, "recipient") || strings.Contains(list, "unrelated") {
+			t.Errorf("want only the subscription that the scheduled message needs:\n%s", list)
+		}
 		summary := expect(0, "both\nb1\na1\na2\n", "consumer", "--broker-url", "stomp://"+stomp, "--destination", "/queue/q", "--count", "4", "--print")
 		if !strings.Contains(summary, "4 redelivered") {
 			t.Errorf("the salvaged messages lack the redelivered flag: %s", summary)

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
@@ -30,7 +31,7 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (*
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{state: state, remove: remove, after: after}
+	r := &reader{state: state, remove: remove, after: after, topics: map[string]bool{}}
 	s := &content.Store{Format: "Quorate", Dir: dir, Reader: r}
 	if _, err := replica.VerifyLog(disk, dir); err != nil {
 		s.Warn("the list may be incomplete, so keep this store: %v", err)
@@ -43,8 +44,8 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (*
 		r.Close()
 		return nil, fmt.Errorf("read %s: %w", dir, err)
 	}
-	if len(s.Jobs) > 0 { // the store cannot tell a subscription that the cluster never had from one that it has deleted
-		s.Warn("empty durable subscriptions and consumer queues are left out: create those that the cluster lacks first, or they miss the scheduled messages")
+	if len(s.Jobs) > 0 { // the store does not have the routing rules
+		s.Warn("empty subscriptions and consumer queues are left out unless they name a scheduled message's topic: if a routing rule feeds others, create those first, or they miss the scheduled messages")
 	}
 	if r.lost > 0 {
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: "damaged messages are left out", Messages: r.lost})
@@ -58,7 +59,8 @@ type reader struct {
 	remove func()
 	after  wal.Index
 	places []place
-	lost   int // messages whose entry or body is unreadable
+	topics map[string]bool // of the listed scheduled messages
+	lost   int             // messages whose entry or body is unreadable
 }
 
 // A place locates a scheduled message, or the message that follows a position in a queue.
@@ -74,12 +76,15 @@ func (r *reader) ref(p place) content.Ref {
 }
 
 func (r *reader) list(ctx context.Context, s *content.Store) error {
+	if err := r.listJobs(ctx, s); err != nil {
+		return err
+	}
 	for _, q := range r.state.Queues() {
 		refs, err := r.listQueue(ctx, &q)
 		switch sub := q.Subscription; {
 		case err != nil:
 			return err
-		case len(refs) == 0:
+		case len(refs) == 0 && !r.awaitsJob(&q):
 		case sub == nil:
 			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: content.Target{Queue: q.Name}, Messages: refs})
 		case sub.Client == "" || strings.ContainsRune(sub.Client, 0):
@@ -95,7 +100,18 @@ func (r *reader) list(ctx context.Context, s *content.Store) error {
 		}
 	}
 	s.Normalize()
-	return r.listJobs(ctx, s)
+	return nil
+}
+
+// awaitsJob reports whether a listed scheduled message is for a subscription, or for the consumer queue of a virtual topic.
+// The cluster may lack that recipient.
+func (r *reader) awaitsJob(q *store.QueueInfo) bool {
+	for topic := range r.topics {
+		if sub := q.Subscription; sub == nil && strings.HasSuffix(q.Name, "."+topic) || sub != nil && wildcard.Reaches(sub.Topic, topic) {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *reader) listQueue(ctx context.Context, q *store.QueueInfo) (refs []content.Ref, err error) {
@@ -137,6 +153,16 @@ func (r *reader) listJobs(ctx context.Context, s *content.Store) error {
 			plan, err := schedule.Decode(j.Spec)
 			if err != nil {
 				return err
+			}
+			m, err := message.DecodeHeader(j.Header)
+			if err != nil {
+				return err
+			}
+			destinations, _ := m.Destination.Split() // the send has checked the list
+			for _, d := range destinations {
+				if d.Kind == message.Topic {
+					r.topics[d.Name] = true
+				}
 			}
 			repeat := plan.Repeat
 			if plan.Cron == "" {
