@@ -93,7 +93,7 @@ func bodyOf(lines []string) string {
 // senders returns the names of the test messages that contain a field.
 func senders(field string) []string {
 	switch field {
-	case "quality of service":
+	case "an MQTT publisher's QoS":
 		return []string{"MQTT text"}
 	case "any other property":
 		return []string{"STOMP properties", "OpenWire properties", "AMQP properties"}
