@@ -135,6 +135,9 @@ func (s *Store) adopt(ctx context.Context, next *preparedIndex, path string) err
 		err = next.ix.verify(ctx)
 	}
 	if err == nil {
+		err = next.ix.checkTables(ctx, s.fs)
+	}
+	if err == nil {
 		err = s.keepGoodCopies(ctx, next.ix)
 	}
 	if err != nil {

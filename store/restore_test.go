@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -134,6 +135,31 @@ func TestDamagedCheckpoint(t *testing.T) {
 	propose(t, s, b)
 	if info, _ := s.Queue(q); info.Depth != 1 || s.Failed() != nil {
 		t.Errorf("%d messages, failed: %v", info.Depth, s.Failed())
+	}
+}
+
+// The check of the records reads no table that has only obsolete keys. The receiver would inherit its damage.
+func TestDamagedTableWithoutLiveRecords(t *testing.T) {
+	fs, s, _ := checkpointed(t, 1)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ix, err := openIndexNoCompaction(fs, "checkpoint", s.o, func(err error) { t.Error(err) })
+	must(err)
+	must(errors.Join(ix.db.Delete([]byte("\xff\xff"), pebble.NoSync), ix.db.Flush()))
+	names, err := ix.tableNames()
+	must(errors.Join(err, ix.close()))
+	must(errors.Join(s.Prepare(t.Context(), "checkpoint"), s.Abandon()))
+
+	f, err := fs.OpenReadWrite("checkpoint/"+slices.Max(names), vfs.WriteCategoryUnspecified)
+	must(err)
+	_, err = f.WriteAt([]byte("damage"), 0)
+	must(errors.Join(err, f.Close()))
+	if err := s.Restore("checkpoint"); !errors.Is(err, ErrCorrupt) || s.Failed() != nil {
+		t.Errorf("restore: %v, failed: %v", err, s.Failed())
 	}
 }
 
