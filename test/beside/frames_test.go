@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"regexp"
@@ -32,7 +33,7 @@ import (
 func TestFrames(t *testing.T) {
 	addresses := brokers(t)
 	each(t, "testdata/frames/*.txt", func(t *testing.T, _, script string) {
-		compare(t, script, play(t, addresses[0], script), play(t, addresses[1], script))
+		compare(t, script, play(t, addresses[0], script, true), play(t, addresses[1], script, false))
 	})
 }
 
@@ -67,6 +68,7 @@ func inTable(t *testing.T, name string) bool {
 type player struct {
 	t           *testing.T
 	address     string
+	activeMQ    bool
 	connections map[string]*connection
 	last        map[string]string // headers of the last MESSAGE
 	seen        strings.Builder
@@ -74,12 +76,13 @@ type player struct {
 
 type connection struct {
 	net.Conn
-	in *bufio.Reader
+	in       *bufio.Reader
+	previous map[string]string // headers of the last frame
 }
 
-func play(t *testing.T, address, script string) string {
+func play(t *testing.T, address, script string, activeMQ bool) string {
 	t.Helper()
-	p := &player{t: t, address: address, connections: map[string]*connection{}, last: map[string]string{}}
+	p := &player{t: t, address: address, activeMQ: activeMQ, connections: map[string]*connection{}, last: map[string]string{}}
 	defer func() {
 		for _, c := range p.connections {
 			c.Close()
@@ -108,7 +111,7 @@ func (p *player) send(name, frame string) {
 		if err != nil {
 			p.t.Fatal(err)
 		}
-		c = &connection{conn, bufio.NewReader(conn)}
+		c = &connection{Conn: conn, in: bufio.NewReader(conn)}
 		p.connections[name] = c
 	}
 	frame = os.Expand(frame, func(header string) string { return p.last[header] })
@@ -129,6 +132,10 @@ func (p *player) receive(name string) {
 		p.t.Fatal(err)
 	}
 	command, headers, body, err := readFrame(c.in)
+	if p.activeMQ && command == "MESSAGE" && strings.HasPrefix(headers["destination"], "/queue/") && maps.Equal(headers, c.previous) {
+		command, headers, body, err = readFrame(c.in) // on a busy machine, ActiveMQ can dispatch a queue's message twice
+	}
+	c.previous = headers
 	var late net.Error
 	switch {
 	case errors.As(err, &late) && late.Timeout():

@@ -63,7 +63,7 @@ func connect(t *testing.T, addresses map[string]string) *clients {
 		c.check(err)
 		t.Cleanup(func() { conn.Close() })
 		c.check(conn.SetDeadline(time.Now().Add(patience)))
-		return connection{conn, bufio.NewReader(conn)}
+		return connection{Conn: conn, in: bufio.NewReader(conn)}
 	}
 	var err error
 	c.openwire, err = peer.Open(t.Context(), dial("tcp"), peer.Options{Login: wire.ConnectionInfo{ClientID: "client"}, Inactivity: -1, Handle: func(d wire.Data) {
