@@ -118,7 +118,7 @@ func (l *loader) consoleUsers(j *jetty) error {
 		last[p.Name] = i
 	}
 	for i, p := range entries {
-		if last[p.Name] != i { // also if the later entry admits nobody
+		if last[p.Name] != i { // the last entry applies, even if its password is unusable
 			continue
 		}
 		secret, roles, _ := strings.Cut(p.Value, ",")

@@ -71,7 +71,7 @@ type jetty struct {
 
 	server   *jettyObject      // an empty object if the files have none
 	handlers []*jettyObject    // of the server
-	complete bool              // the files describe a whole server, so what they omit is closed
+	complete bool              // the files describe a whole server, so omitted ports and applications stay closed
 	address  map[string]string // the system properties that WebConsolePort sets
 
 	ports       []ConsolePort
@@ -116,7 +116,7 @@ func newCall(method string, line int, args ...jettyValue) *jettyCall {
 // A jettySyntax lists the elements of a format, each with the attributes and <children> that its reader understands.
 type jettySyntax map[string]string
 
-// check returns what the syntax does not list in e, as calls that cannot be consumed. It skips inner Spring beans.
+// check returns the unlisted attributes and children of e, as calls that cannot be consumed. It skips inner Spring beans.
 func (s jettySyntax) check(e *element) (unknown []*jettyCall) {
 	known := strings.Fields(s[e.name])
 	for _, a := range e.attrs {

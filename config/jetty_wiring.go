@@ -10,7 +10,7 @@ import (
 )
 
 // The readers of both formats pass each constructor and call to this file in the order in which Java runs them.
-// The resulting links are the only source for what the server uses.
+// Only the resulting links determine the objects that the server uses.
 
 // linkCalls maps the calls that connect objects to the link that they change. A setter replaces the link.
 var linkCalls = map[string]string{
