@@ -236,22 +236,26 @@ func TestAckWithoutSubscriptionTakesTheFirstCopy(t *testing.T) {
 	})
 }
 
-// An AMQP sender chooses its message ids, and may pad them.
+// An AMQP sender chooses its message ids, and may pad them or use characters that STOMP cannot encode.
 func TestAckOfPaddedMessageID(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		h := newTestServer(t, broker.Limits{}, nil)
-		c := h.dial()
-		c.send("CONNECT\n\n^@SUBSCRIBE\nack:client\ndestination:/queue/q\n\n^@")
-		c.want("CONNECTED")
-		sender, err := h.log.Broker.Connect(broker.ConnInfo{}, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer sender.Close()
-		if err := sender.Send(&message.Message{ID: "ID:7  ", Destination: message.Destination{Kind: message.Queue, Name: "q"}}, nil, nil); err != nil {
-			t.Fatal(err)
-		}
-		c.send("ACK\nreceipt:r\nmessage-id:" + c.want("MESSAGE").Value("message-id") + "\n\n^@")
-		c.want("RECEIPT")
-	})
+	for _, version := range []string{"1.0", "1.1"} {
+		solo.Test(t, func(t *testing.T) {
+			h := newTestServer(t, broker.Limits{}, nil)
+			c := h.dial()
+			c.send("CONNECT\naccept-version:" + version + "\n\n^@SUBSCRIBE\nid:s\nack:client\ndestination:/queue/q\n\n^@")
+			c.want("CONNECTED")
+			sender, err := h.log.Broker.Connect(broker.ConnInfo{}, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer sender.Close()
+			for _, id := range []string{"ID:7  ", "a\nb", "a\rb", "a\x00b\x00", "\n"} {
+				if err := sender.Send(&message.Message{ID: id, Destination: message.Destination{Kind: message.Queue, Name: "q"}}, nil, nil); err != nil {
+					t.Fatal(err)
+				}
+				c.send("ACK\nreceipt:r\nmessage-id:" + strings.ReplaceAll(c.want("MESSAGE").Value("message-id"), "\n", `\n`) + "\n\n^@")
+				c.want("RECEIPT")
+			}
+		})
+	}
 }

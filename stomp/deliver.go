@@ -29,7 +29,7 @@ func (s *session) Deliver(d *broker.Delivery) {
 		u := unacked{d: d}
 		if s.version < frame.V12 {
 			s.mu.delivered++
-			u.messageID, u.order = strings.TrimSpace(d.Message.JMSMessageID()), s.mu.delivered // trimmed like the header of an ACK
+			u.messageID, u.order = s.echoedID(d.Message.JMSMessageID()), s.mu.delivered
 		}
 		sub.unacked = append(sub.unacked, u)
 	}
@@ -38,6 +38,15 @@ func (s *session) Deliver(d *broker.Delivery) {
 		return
 	}
 	s.Add(item{delivery: d, sub: sub})
+}
+
+// echoedID returns a message id as an ACK names it before STOMP 1.2: trimmed, and with a space for each character
+// that has no escape.
+func (s *session) echoedID(id string) string {
+	if s.version < frame.V11 {
+		id = strings.ReplaceAll(id, "\n", " ")
+	}
+	return strings.TrimSpace(strings.ReplaceAll(strings.ReplaceAll(id, "\r", " "), "\x00", " "))
 }
 
 // deliveredBody returns the body of a MESSAGE frame: text as UTF-8, and bytes unchanged. A body in
