@@ -81,14 +81,17 @@ func (c *connection) withStoredFilters(queues []*subscription, stored *session.S
 		name := virtualTopicPrefix + brokerName(s.filter)
 		named[name] = append(named[name], s)
 	}
-	for _, filter := range slices.Sorted(maps.Keys(stored.Subscriptions)) {
-		name := virtualTopicPrefix + brokerName(filter)
+	byQoS := func(a, b string) int { // a filter with QoS 0 may have no queue, so it comes last
+		return cmp.Or(cmp.Compare(stored.Subscriptions[b].QoS, stored.Subscriptions[a].QoS), cmp.Compare(a, b))
+	}
+	for _, filter := range slices.SortedFunc(maps.Keys(stored.Subscriptions), byQoS) {
+		name, qos := virtualTopicPrefix+brokerName(filter), stored.Subscriptions[filter].QoS
 		free := named[c.dotted(name)]
 		if len(free) == 0 || named[name] != nil {
 			continue
 		}
-		if _, known := stored.Subscriptions[free[0].filter]; !known || len(free) > 1 {
-			i := max(slices.IndexFunc(free, func(s *subscription) bool { return s.qos == stored.Subscriptions[filter].QoS }), 0)
+		if v, known := stored.Subscriptions[free[0].filter]; !known || len(free) > 1 || v.QoS == 0 && qos > 0 {
+			i := max(slices.IndexFunc(free, func(s *subscription) bool { return s.qos == qos }), 0)
 			free[i].filter = filter
 			named[c.dotted(name)] = slices.Delete(free, i, i+1)
 		}

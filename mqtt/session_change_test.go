@@ -475,3 +475,58 @@ func TestTwoSpellingsOfAFilter(t *testing.T) {
 		})
 	}
 }
+
+// The options and the end of one spelling of a filter take no message from another.
+func TestSpellingsKeepEachOthersMessages(t *testing.T) {
+	for name, others := range map[string][]wire.Filter{
+		"same options":     {{Topic: "a/b", QoS: 1}},
+		"No Local":         {{Topic: "a/b", QoS: 1, NoLocal: true}},
+		"QoS 0":            {{Topic: "a/b"}},
+		"QoS 0, converted": {{Topic: "a..b"}},
+		"lowered QoS":      {{Topic: "a/b", QoS: 1}, {Topic: "a/b"}},
+		"raised QoS":       {{Topic: "a/b", QoS: 1}, {Topic: "a/b", QoS: 2}},
+	} {
+		inCluster(t, name, broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+			c.virtual = true
+			r := c.record(mqtt5(60))
+			for _, f := range append([]wire.Filter{{Topic: "a.b", QoS: 1}}, others...) {
+				r.request(&wire.Subscribe{ID: 1, Filters: []wire.Filter{f}})
+			}
+			for id := range uint16(2) {
+				r.send(&wire.Publish{Topic: "a.b", QoS: 1, ID: id + 1, Payload: []byte("own")})
+			}
+			for _, filter := range []string{others[0].Topic, "a.b"} {
+				r.disconnect()
+				r = c.record(mqtt5(60))
+				if n := len(r.messages("a/b", "own")); n != 2 {
+					c.t.Errorf("%d of 2 unacknowledged messages are left before UNSUBSCRIBE of %s", n, filter)
+				}
+				r.request(&wire.Unsubscribe{ID: 1, Filters: []string{filter}})
+			}
+			if left := c.storedTargets(); len(left) > 0 {
+				c.t.Errorf("UNSUBSCRIBE leaves %q", left)
+			}
+		})
+	}
+}
+
+// A changed QoS must not make a resumed session swap the queues of two spellings.
+func TestSpellingsKeepTheirQueues(t *testing.T) {
+	lowered, other := wire.Filter{Topic: "a.b", QoS: 1}, wire.Filter{Topic: "a/b", QoS: 1}
+	for _, filters := range [][]wire.Filter{{lowered, other}, {other, lowered}} {
+		inCluster(t, filters[0].Topic, broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+			c.virtual = true
+			r := c.record(mqtt5(60))
+			r.request(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "a.b", QoS: 2}}})
+			c.login(nil, "sender").publish("a.b", "early")
+			r.request(&wire.Subscribe{ID: 1, Filters: filters})
+			r.disconnect()
+			r = c.record(mqtt5(60))
+			r.request(&wire.Unsubscribe{ID: 1, Filters: []string{"a/b"}})
+			r.disconnect()
+			if len(c.record(mqtt5(60)).messages("a/b", "early")) != 1 {
+				c.t.Error("UNSUBSCRIBE has deleted the backlog of the other filter")
+			}
+		})
+	}
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/session"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
@@ -114,6 +115,11 @@ func (c *connection) planFilter(e *filterEdit, f wire.Filter, p *wire.Properties
 	if s == nil || c.persistent && s.live() && f.QoS > 0 {
 		s = c.newSubscription(f.Topic, f.QoS, c.persistent)
 		s.starting, s.noLocal = true, f.NoLocal
+	}
+	if err := c.checkSpellings(s, f); err != nil {
+		return err
+	}
+	if s != e.old {
 		c.register(s)
 	} else if err := c.changeQoS(s, f.QoS); err != nil {
 		return err
@@ -139,6 +145,24 @@ func (c *connection) planFilter(e *filterEdit, f wire.Filter, p *wire.Properties
 	if e.old != nil && e.old != s {
 		e.Targets[0].Replaces = e.old.from.Name
 		c.beginOverlap(e.old, s)
+	}
+	return nil
+}
+
+// checkSpellings refuses options with which s would take messages from another spelling of its filter.
+func (c *connection) checkSpellings(s *subscription, f wire.Filter) error {
+	if s.from.Kind != message.Queue {
+		return nil
+	}
+	for _, o := range c.sharingQueue(s) { // only one of them receives each message
+		if v := c.valueOf(o); v.QoS != f.QoS || v.NoLocal != f.NoLocal {
+			return protocolErrorf(badFilter, "the path separator gives topic filter %.100q the queue of %.100q: use the same QoS and No Local option for both", f.Topic, o.filter)
+		}
+	}
+	for _, o := range c.sharingQueue(c.newSubscription(f.Topic, 3-s.qos, true)) { // withStoredFilters distinguishes the queues of QoS 1 and 2 by the QoS
+		if !o.extra && (f.QoS != s.qos || c.valueOf(o).QoS != o.qos) {
+			return protocolErrorf(badFilter, "the path separator converts the topic filters %.100q and %.100q to one topic: both must keep their first QoS", f.Topic, o.filter)
+		}
 	}
 	return nil
 }
@@ -211,7 +235,11 @@ func (c *connection) unsubscribe(p *wire.Unsubscribe) error {
 		for n := maxSuffixes; n >= 0; n-- {
 			if s := c.subscription(filter + strings.Repeat(splitSuffix, n)); s != nil && codes[s] == nil {
 				c.stop(s)
-				edits, codes[s] = append(edits, &filterEdit{edit: edit{Change: c.deletionOf(s)}, old: s}), &ack.Codes[i]
+				change := c.deletionOf(s)
+				if slices.ContainsFunc(c.sharingQueue(s), func(o *subscription) bool { return codes[o] == nil }) {
+					change.Targets = nil // the queue ends with its last filter
+				}
+				edits, codes[s] = append(edits, &filterEdit{edit: edit{Change: change}, old: s}), &ack.Codes[i]
 			}
 		}
 	}

@@ -1,6 +1,8 @@
 package mqtt
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -166,6 +168,25 @@ func (c *connection) subscription(filter string) *subscription {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.subs[filter]
+}
+
+// sharingQueue returns the subscriptions whose filters the path separator converts to the queue of s, except s.
+func (c *connection) sharingQueue(s *subscription) []*subscription {
+	prefix := queuePrefix(c.clientID) + qosNames[s.qos]
+	if s.from.Kind != message.Queue || c.separators() == "" || c.dotted(prefix) != prefix { // the broker does not convert such a name
+		return nil
+	}
+	queueOf := func(s *subscription) string {
+		if s.exists {
+			return s.from.Name
+		}
+		return c.dotted(s.from.Name)
+	}
+	queue := queueOf(s)
+	c.mu.Lock()
+	all := slices.Collect(maps.Values(c.mu.subs))
+	c.mu.Unlock()
+	return slices.DeleteFunc(all, func(o *subscription) bool { return o == s || o.from.Kind != message.Queue || queueOf(o) != queue })
 }
 
 func (c *connection) register(s *subscription) {

@@ -69,13 +69,20 @@ func (c *connection) reserved(topic string) bool {
 	return strings.HasPrefix(topic, dollar) || strings.HasPrefix(c.strategy.name(d), dollar)
 }
 
+func (c *connection) separators() string {
+	if b, ok := c.broker.(interface{ PathSeparators() string }); ok {
+		return b.PathSeparators()
+	}
+	return ""
+}
+
 // dotted returns a name of the broker as the broker's path separator converts it.
 func (c *connection) dotted(name string) string {
-	b, ok := c.broker.(interface{ PathSeparators() string })
-	if !ok || !strings.ContainsAny(name, b.PathSeparators()) {
+	separators := c.separators()
+	if !strings.ContainsAny(name, separators) {
 		return name
 	}
-	parts := strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(b.PathSeparators(), r) })
+	parts := strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(separators, r) })
 	for i := range parts {
 		parts[i] = strings.TrimSpace(parts[i])
 	}
