@@ -453,7 +453,10 @@ func TestUnroutableScheduledMessageIsDeadLettered(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.sends(queueNamed("few.first"), 1, 1)
+		w := r.watch("MessageDLQd.>")
 		time.Sleep(2 * time.Second)
+		w.expectAdvisories("MessageDLQd.Queue.few.late orignalMessageId=ID:1")
+		w.nothing(r) // the non-persistent message is discarded
 		r.wantTotals(counted{ReasonUnroutable: 2})
 		r.wantBalance(sharedDLQ, 1, 1, counted{})
 		if m := r.take(sharedDLQ); string(m.Body) != "1" || m.Original != queueNamed("few.late") || !isDeadLetter(m) {

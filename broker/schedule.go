@@ -636,6 +636,9 @@ func (o *occurrence) applied(_ *op, res store.Result) error {
 	}
 	if m := o.unroutable; m != nil {
 		o.s.r.notEnqueued(ReasonUnroutable, m.Destination, nil, m, o.s.c)
+		if o.send.msg != nil {
+			o.s.r.observe(Event{Kind: MessageDead, Destination: m.Destination, Message: m})
+		}
 	}
 	if o.send.msg == nil {
 		return nil
