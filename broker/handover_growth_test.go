@@ -159,6 +159,20 @@ func TestPurgedDeliveryIsNotDiscarded(t *testing.T) {
 	}
 }
 
+func TestPurgedDeliveryHidesNoDiscardedMessage(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.Limits.Handover = 1 })
+	a, q := r.connect(""), queueNamed("q")
+	a.sendVolatile(q, "purged")
+	a.subscribe(Spec{Destination: q, Prefetch: 1})
+	a.expect("purged")
+	r.must(r.b.Purge(t.Context(), "q"))
+	a.sendVolatile(q, "discarded")
+	report, err := r.b.HandOver(t.Context()) // the consumer stays connected, as it does on an edge
+	if err != nil || report != (HandoverReport{Discarded: 1, Excess: 1}) {
+		t.Errorf("got %+v, %v", report, err)
+	}
+}
+
 func TestCommitBeyondTheHandoverStaysPrepared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const subscribers = 50

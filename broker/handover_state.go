@@ -276,10 +276,8 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 	}
 	x.report.Messages += int64(passed)
 	x.report.Discarded += snap.leaving // a rollback cannot return them
-	if snap.purged > 0 {
-		(&exit{box: box, reason: ReasonPurged}).countVolatile(snap.purged)
-	}
-	if lost := box.stats.volatile.Load() - snap.leaving - snap.purged - int64(passed); lost > 0 {
+	(&exit{box: box, reason: ReasonPurged}).countVolatile(snap.purged)
+	if lost := box.stats.volatile.Load() - snap.leaving - int64(passed); lost > 0 {
 		(&exit{box: box, reason: ReasonNotHandedOver}).countVolatile(lost)
 		if target != nil {
 			target.Partial = true
