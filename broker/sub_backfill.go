@@ -67,17 +67,22 @@ type sourceLane struct {
 
 // A cursor reads one lane of a subscription. Its page is never empty.
 type cursor struct {
-	from *mailbox
-	page []store.Stored
+	from  *mailbox
+	depth uint64 // the pending messages of from when the cursor was made
+	page  []store.Stored
 }
 
-// cursors is a heap with the oldest message first.
+// cursors is a heap with the oldest message first. Within one log entry, the longest backlog determines the order,
+// because the others may lack the entry's first messages.
 type cursors []*cursor
 
-func (h cursors) Len() int           { return len(h) }
-func (h cursors) Less(i, j int) bool { return h[i].page[0].Index < h[j].page[0].Index }
-func (h cursors) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *cursors) Push(c any)        { *h = append(*h, c.(*cursor)) }
+func (h cursors) Less(i, j int) bool {
+	return cmp.Or(cmp.Compare(h[i].page[0].Index, h[j].page[0].Index), cmp.Compare(h[j].depth, h[i].depth)) < 0
+}
+
+func (h cursors) Len() int      { return len(h) }
+func (h cursors) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h *cursors) Push(c any)   { *h = append(*h, c.(*cursor)) }
 
 func (h *cursors) Pop() any {
 	last := (*h)[len(*h)-1]
@@ -347,9 +352,9 @@ func (f *backfill) copyBacklogs() error {
 	if err := f.open(); err != nil {
 		return err
 	}
-	// Subscriptions have the same log index for their copies of a message.
+	// Subscriptions have the same log index and header for their copies of a message.
 	var previous wal.Index
-	seen := map[string]bool{}
+	seen := map[[16]byte]*mailbox{}
 	for len(f.cursors) > 0 && f.cursors[0].page[0].Index <= end && !f.box.removed.Load() {
 		c := f.cursors[0]
 		st := &c.page[0]
@@ -400,7 +405,7 @@ func (f *backfill) open() error {
 				break
 			}
 			if page[0].Lane == lane {
-				f.cursors = append(f.cursors, &cursor{from, page})
+				f.cursors = append(f.cursors, &cursor{from, from.pending(), page})
 			} else {
 				lane = page[0].Lane - 1
 			}
@@ -432,17 +437,14 @@ func (f *backfill) advance() (err error) {
 }
 
 // copy adds a message to the batch if the subscription selects it and has no copy of it yet.
-func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) error {
+func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[[16]byte]*mailbox) error {
 	box, r := f.box, f.r
 	m, err := message.DecodeHeader(st.Header)
 	if err != nil {
 		return err
 	}
-	key := m.Key()
-	if key == "" {
-		key = string(st.Header)
-	}
-	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !f.takes(from, m) || !box.matcher(box.selector)(&queue.Entry{Value: m}) {
+	key := backfillDigest(st.Header) // equal headers in one source belong to different messages
+	if cmp.Or(seen[key], from) != from || m.Expiration != 0 && m.Expiration <= r.now() || !f.takes(from, m) || !box.matcher(box.selector)(&queue.Entry{Value: m}) {
 		return nil
 	}
 	if replayed, _ := m.Property(propRetained); replayed == true || !m.Persistent {
@@ -464,7 +466,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 			return ignoreMissing(err) // a missing message was acknowledged in the meantime
 		}
 	}
-	seen[key] = true
+	seen[key] = from
 	if f.copied != nil && m.Key() != "" { // different messages without an id may be equal
 		digest := contentDigest(m)
 		if _, again := f.copied[digest]; again {

@@ -180,3 +180,41 @@ func TestBackfillKeepsMessagesWithAReusedID(t *testing.T) {
 		})
 	}
 }
+
+func TestBackfillKeepsAReusedIDWithinOneLogEntry(t *testing.T) {
+	for _, second := range []string{"t", "u"} {
+		simulate(t, second, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			c := k.connect(k.a, "id")
+			for i, name := range []string{"t", "t", "u"} {
+				c.subscribe(broker.Spec{Destination: topic(name), DurableName: numbered(i), Pull: true})
+			}
+			one, two, tx := stored(topic("t"), "1"), stored(topic(second), "2"), c.begin()
+			two.ID = one.ID
+			c.send(tx, one, two)
+			check(t, finish(t, tx.Commit))
+			c.subscribe(broker.Spec{Destination: topic("t,u"), DurableName: "new", Retroactive: true, Backfill: true})
+			if got := c.expectOnly(topic("t"), one.ID, one.ID); string(got[0].Message.Body) == string(got[1].Message.Body) {
+				t.Fatalf("got %q twice", got[0].Message.Body)
+			}
+		})
+	}
+}
+
+func TestBackfillKeepsTheOrderWithinOneLogEntry(t *testing.T) {
+	for _, ahead := range []string{"a", "b"} {
+		simulate(t, ahead, func(t *testing.T) {
+			k, to := newCluster(t, broker.Config{}), topic("t")
+			c, late := k.connect(k.a, "id"), k.connect(k.a, "late")
+			for _, name := range []string{"a", "b"} {
+				c.subscribe(broker.Spec{Destination: to, DurableName: name, Pull: name != ahead})
+			}
+			tx := c.begin()
+			c.send(tx, stored(to, "1"), stored(to, "2"))
+			check(t, finish(t, tx.Commit))
+			c.ack(nil, c.expect("1", "2")[0])
+			late.subscribe(broker.Spec{Destination: to, DurableName: "new", Retroactive: true, Backfill: true})
+			late.expectOnly(to, "1", "2")
+		})
+	}
+}
