@@ -26,6 +26,7 @@ type claim struct {
 	from     string
 	filter   string // for a wildcard, the names that this route forwards
 	home     string // ID of the consumer's broker; a client keeps its consumer IDs when it moves
+	ttls     [2]int // of a durable subscription, which neither a non-durable one nor one with fewer hops can replace
 }
 
 // A claimant is a flow that has learned of a consumer, with the consumer's description.
@@ -108,8 +109,12 @@ func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
 	if hasWildcardChar(d.Name) {
 		k.filter = wildcard.Both(f.terms.omissions(d), info.QueueFilter())
 	}
+	durable := f.mu.demands.needsDurable(info, dest)
+	if durable {
+		k.ttls = [2]int{f.terms.MessageTTL, f.terms.ConsumerTTL}
+	}
 	first := f.near.claims.acquire(claimant{f, info, k}, f.mu.inheriting)
-	return first || (isDurable(info) || f.mu.demands.forced(dest)) && f.mu.demands.stores(dest)
+	return first || durable && f.mu.demands.stores(dest)
 }
 
 // releaseClaims passes the matching consumers of this flow to the next claimants. mu must not be

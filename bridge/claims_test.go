@@ -1,6 +1,8 @@
 package bridge
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
@@ -107,4 +109,32 @@ func TestClaimsFollowThePermissions(t *testing.T) {
 	awaitClaim(true)
 	far.grant("a.>")
 	awaitClaim(false)
+}
+
+// The connector that learns of a consumer first would not collect all the messages that the second one promises.
+func TestWeakerConnectorHidesNoSubscriber(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		durable string
+		better  func(*Terms)
+	}{
+		"messageTTL":   {"ann", func(t *Terms) { t.MessageTTL = 2 }},
+		"consumerTTL":  {"ann", func(t *Terms) { t.ConsumerTTL = 2 }},
+		"forceDurable": {"", func(t *Terms) { t.Included, t.ForceDurable = topics("t"), topics("t") }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				ann := l.target.client(func(o *client.Options) { o.ClientID = "ann" })
+				sub := l.target.consume(ann, client.Spec{Destination: "/topic/t", Durable: c.durable})
+				l.up()
+				l.owner().await("the first connector", func() bool { return l.owner().network.Bridges()[0].Connected && l.owner().anyDemand((*demand).wanted) })
+				l.up(c.better, func(t *Terms) { t.Name = "better" })
+				l.source.await("the subscription of the second connector", func() bool {
+					return slices.ContainsFunc(l.source.durables(), func(d Durable) bool { return strings.HasPrefix(d.Client, "better_") })
+				})
+				l.source.send(l.source.client(), "/topic/t", numbers(1, 5)...)
+				l.target.receive(sub, numbers(1, 5)...)
+			})
+		})
+	}
 }

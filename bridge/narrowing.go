@@ -57,7 +57,7 @@ func successors(far Far, inward bool, next []Connector) (heirs []*Terms) {
 }
 
 // passesOn reports whether the successors of t relay a topic as t does. Unless t keeps the topic, the first of them to
-// connect claims its subscribers, so none may have a lower TTL.
+// connect may relay it alone, so none may have a lower TTL.
 func (t *Terms) passesOn(topic string, heirs []*Terms) bool {
 	kept, shorter := false, false
 	for _, h := range heirs {
