@@ -101,6 +101,8 @@ type writer struct {
 
 	keepsPath bool // the messages are a bridge's backlog, and keep their own broker path
 
+	prefix, suffix string // the parts of an MQTT filter that ActiveMQ has removed from the topics of the messages
+
 	kept               []*record // the records of the published batches that have not been deleted yet
 	otherSubscriptions []filter  // the new broker's subscriptions that are on the same topics but are not part of the move
 	published          history   // has one scope for all topics, like the duplicate detection of a subscription
@@ -119,6 +121,9 @@ func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 	m := *d.Message
 	if m.ProducerID, m.Destination = w.conn.producer, cmp.Or(w.queue, m.Destination, d.Destination); m.MessageID == nil || m.Destination == nil {
 		return nil, errors.New("the old broker delivered a message without an id or a destination")
+	}
+	if w.prefix+w.suffix != "" {
+		m.Destination = &wire.Destination{Kind: wire.TypeTopic, Name: w.prefix + m.Destination.Name + w.suffix}
 	}
 	if err := disableSchedulerRequest(&m); err != nil {
 		return nil, err

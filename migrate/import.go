@@ -58,6 +58,7 @@ type importer struct {
 	mover
 	options    *ImportOptions
 	ledger     *ledger
+	state      *brokerState           // before the import; nil without advisories
 	clients    map[string]*connection // open connections by client id
 	inUse      map[string]bool        // client ids of connected applications
 	store      *content.Store         // the store that is being imported
@@ -239,7 +240,7 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 		if isList(t.Queue) {
 			return nil, errListQueue
 		}
-		w := &writer{conn: im.to, queue: &wire.Destination{Kind: wire.TypeQueue, Name: t.Queue}}
+		w := &writer{conn: im.to, queue: &wire.Destination{Kind: wire.TypeQueue, Name: im.state.queueFor(t.Queue)}}
 		if err := im.to.Ask(ctx, &wire.DestinationInfo{ConnectionID: im.to.ID(), Destination: w.queue}); err != nil {
 			return nil, err
 		}
@@ -253,17 +254,16 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 		return nil, err
 	}
 	s := &Subscription{Client: t.Client, Name: t.Name, Topic: t.Topic, Selector: t.Selector, NoLocal: t.NoLocal}
-	if err := im.checkDefinition(s); err != nil {
+	w, err := im.openAtQuorate(ctx, conn, *s)
+	if err != nil {
 		return nil, err
 	}
 	if im.store.Format == "LevelDB" || im.store.OldSubscriptions {
 		im.warnOfNoLocal(s)
 	}
-	s = im.atQuorate(s)
-	im.defined[[2]string{s.Client, s.Name}] = s
-	target, err := s.open(ctx, conn)
 	// Copies in several backlogs of a bridge get different identities, so its target cannot drop a duplicate.
-	return &writer{conn: conn, target: target, resent: s.isBridge(), keepsPath: s.isBridge()}, err
+	w.resent, w.keepsPath = s.isBridge(), s.isBridge()
+	return w, nil
 }
 
 // listDefinitions loads the definitions of the broker's durable subscriptions into im.defined, once. They

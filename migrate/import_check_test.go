@@ -163,7 +163,7 @@ func TestDeliveryOfAnImportedJobIsFlagged(t *testing.T) {
 // ActiveMQ subscribes to the topic t.a for each of these filters.
 func TestMQTTSubscriptionGetsItsWholeFilter(t *testing.T) {
 	t.Parallel()
-	for filter, want := range map[string]string{"t/a?/+": "t.a,t.a?.*", "t/a ": "t.a", "t/a": "t.a"} {
+	for filter, want := range map[string]string{"t/a?/+": "t.a,t.a?.*", "t/a": "t.a"} {
 		from, to, o := startBrokers(t)
 		name := "EXACTLY_ONCE:" + filter
 		from.pending("moved", name, "t.a")

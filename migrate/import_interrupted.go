@@ -60,7 +60,7 @@ func (im *importer) adoptRecord(ctx context.Context, b *content.Branch, place st
 // of migrations, because a running migration must be the only consumer of its records.
 func (im *importer) openMigration(ctx context.Context) error {
 	im.records = &records{}
-	if im.to.neverMigrated(ctx) {
+	if im.state = im.to.tryAdvisories(ctx); im.state != nil && !im.state.hasQueue(Records) {
 		return nil // a browser would create the queue Records, which affects a rollback; see taggedQueue
 	}
 	both := &wire.Destination{Kind: wire.TypeQueue, Name: Records + "," + Waiting}
@@ -79,19 +79,19 @@ func (im *importer) openMigration(ctx context.Context) error {
 	return im.adoptStagedJobs(ctx)
 }
 
-// neverMigrated reports whether the advisories of a Quorate broker prove that it has no queue Records.
-// An import does not depend on advisories, so every failure only means false.
-func (conn *connection) neverMigrated(ctx context.Context) bool {
+// tryAdvisories is readAdvisories for a Quorate broker.
+// An import does not depend on advisories, so every failure only means nil.
+func (conn *connection) tryAdvisories(ctx context.Context) *brokerState {
 	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "ActiveMQ.Advisory.Queue"}, PrefetchSize: 1})
 	if err != nil {
-		return false
+		return nil
 	}
 	enabled := r.poll() != nil // the advisory of an existing queue, such as Ledger, precedes the response
 	if r.close(ctx) != nil || !enabled {
-		return false
+		return nil
 	}
-	state, err := conn.readAdvisories(ctx)
-	return err == nil && !state.destinations[*recordQueue]
+	state, _ := conn.readAdvisories(ctx)
+	return state
 }
 
 // adoptSubscription adds to the ledger the messages of a subscription that an interrupted migration

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
@@ -90,7 +89,10 @@ func (m *mover) createQueue(ctx context.Context, state *brokerState, name string
 		return &peer.Refused{Message: "ActiveMQ's virtual topics do not serve an MQTT client whose id has a slash or a comma: " +
 			"let that client empty the queue at the old broker, delete the queue, and run this again"}
 	}
-	if !m.to.isQuorate() && strings.Contains(name, "_ONCE.VirtualTopic.") {
+	if other := state.queueFor(name); other != name && !slices.Contains(m.plan.allQueues, other) {
+		return errOtherQoS
+	}
+	if !m.to.isQuorate() && sessionQueue.MatchString(name) {
 		m.warnOnce(qosWarning)
 	}
 	place := wire.Destination{Kind: wire.TypeQueue, Name: name}

@@ -61,15 +61,15 @@ func (m *mover) findMissing(target *brokerState) {
 	}
 	for _, s := range m.plan.allSubscriptions {
 		topic := wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}
-		switch existing := m.defined[[2]string{s.Client, s.Name}]; {
+		switch {
 		case s.isBridge():
 			if !m.isRedirected(&s, target) {
 				m.missing.unplanned, m.missing.example = true, s.place()+" (connect that bridge to the new broker, or delete its subscription)"
 			}
 		case !m.to.isQuorate() && s.isShared():
-		case existing == nil:
+		case m.counterpart(&s) == nil:
 			add(topic, s.place())
-		case s.checkSameDefinition(existing) != nil:
+		case m.checkDefinition(&s) != nil:
 			add(topic, s.place()+" (the brokers have different definitions of it: delete the outdated one)")
 		}
 	}

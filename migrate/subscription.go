@@ -39,38 +39,34 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	if err := m.records.refresh(ctx); err != nil { // only now has the connection of an interrupted run ended
 		return err
 	}
-	if err := m.checkDefinition(s); err != nil {
-		return err
-	}
 	if err := m.opt.checkUnchanged(ctx, s); err != nil {
 		return err
 	}
 	if v := from.Offered().ProviderVersion; !from.isQuorate() && v < "5.17" { // later versions have no LevelDB
 		m.warnOfNoLocal(s)
 	}
-	target, err := m.atQuorate(s).open(ctx, to)
+	w, err := m.openAtQuorate(ctx, to, *s)
 	if err != nil {
 		return fmt.Errorf("at the new broker: %w", err)
 	}
 	r, err := s.open(ctx, from)
 	if err != nil {
-		return errors.Join(err, target.close(ctx))
+		return errors.Join(err, w.close(ctx))
 	}
-	r.batchLimit = m.batchLimit
-	err = m.drain(ctx, s, r, &writer{conn: to, target: target, resent: m.bridged})
-	return errors.Join(err, r.close(ctx), target.close(ctx))
+	r.batchLimit, w.resent = m.batchLimit, m.bridged
+	err = m.drain(ctx, s, r, w)
+	return errors.Join(err, r.close(ctx), w.close(ctx))
 }
 
 // hasMoved reports whether a subscription has nothing left to move, and must not be opened at the new broker because its
 // application is connected there or has changed it.
 func (m *mover) hasMoved(ctx context.Context, s *Subscription) (bool, error) {
-	key := [2]string{s.Client, s.Name}
-	existing := m.defined[key]
+	existing := m.counterpart(s)
 	if existing == nil || s.InUse {
 		return false, nil
 	}
-	differs := s.checkSameDefinition(existing) != nil
-	if !differs && !m.busy[key] {
+	differs := m.checkDefinition(s) != nil
+	if !differs && !m.busy[[2]string{s.Client, existing.Name}] {
 		return false, nil
 	}
 	if err := m.records.refresh(ctx); err != nil {
@@ -91,7 +87,7 @@ func (m *mover) hasMoved(ctx context.Context, s *Subscription) (bool, error) {
 }
 
 func (m *mover) warnOfDefinition(s *Subscription) {
-	m.warnOnce("the subscription %s has another topic, selector or noLocal at the new broker, and is left unchanged: if that definition is outdated, delete it there, and run this again", s)
+	m.warnOnce("the subscription %s has another topic, selector, noLocal or QoS at the new broker, and is left unchanged: if that definition is outdated, delete it there, and run this again", s)
 }
 
 // warnOfNoLocal warns of a definition that may be incomplete. With LevelDB, ActiveMQ neither stores nor compares noLocal.
@@ -124,39 +120,17 @@ func (s *Subscription) topics() []string {
 	return slices.Compact(names)
 }
 
-// isMQTT reports whether an MQTT client owns the subscription. Such a client resumes any definition at Quorate, and never
-// has noLocal at ActiveMQ.
-func (s *Subscription) isMQTT() bool {
-	return strings.HasPrefix(s.Name, "AT_LEAST_ONCE:") || strings.HasPrefix(s.Name, "EXACTLY_ONCE:")
-}
-
-var filterToTopic = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#")
-
-// atQuorate returns the definition of s for a new Quorate broker, after checkDefinition has accepted s. ActiveMQ shortens
-// MQTT filters and published topics alike. Quorate shortens neither, so the subscription also needs its whole filter.
-func (m *mover) atQuorate(s *Subscription) *Subscription {
-	if existing := m.defined[[2]string{s.Client, s.Name}]; existing != nil && s.isMQTT() {
-		return existing
-	}
-	whole := *s
-	_, filter, _ := strings.Cut(s.Name, ":")
-	switch topic := filterToTopic.Replace(filter); {
-	case !s.isMQTT() || isList(topic) || topic == s.Topic || activeMQName(topic) != trimName(s.Topic):
-	case topic == strings.TrimSpace(topic) && s.Topic == strings.TrimSpace(s.Topic):
-		whole.Topic += "," + topic
-	default: // a list cannot hold this name
-		m.warnOnce("ActiveMQ has trimmed the filter of %q, which will miss new messages to the untrimmed topic: let its client consume the backlog, unsubscribe and subscribe again", s)
-	}
-	return &whole
-}
-
 // checkDefinition returns errRedefined if the new broker has s with another definition. Its application would discard
 // the moved messages when it reconnects.
 func (m *mover) checkDefinition(s *Subscription) error {
-	if existing := m.defined[[2]string{s.Client, s.Name}]; existing != nil {
-		return s.checkSameDefinition(existing)
+	existing := m.counterpart(s)
+	if existing == nil {
+		return nil
 	}
-	return nil
+	if existing.Name != s.Name && (!m.to.isQuorate() || m.opt.asActiveMQ) {
+		return errOtherQoS
+	}
+	return s.checkSameDefinition(existing)
 }
 
 // longList is the number of subscriptions above which checkUnchanged reuses a recent list.

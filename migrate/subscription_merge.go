@@ -191,6 +191,12 @@ func groupPlace(all []*Subscription) string {
 // openStream opens a subscription at the old broker. clients holds the connections to the old and
 // the new broker by client id.
 func (m *mover) openStream(ctx context.Context, sub *Subscription, clients map[string][2]*connection) (*stream, error) {
+	if sub.isMQTT() && strings.Contains(sub.Name, smallComma) {
+		return nil, &peer.Refused{Message: "ActiveMQ splits an MQTT filter at a comma: let its client consume its messages at the old broker, delete it there, and run this again"}
+	}
+	if err := m.checkDefinition(sub); err != nil {
+		return nil, err
+	}
 	conns, connected := clients[sub.Client]
 	if !connected {
 		from, to, err := m.connectBoth(ctx, sub)

@@ -177,6 +177,10 @@ type brokerState struct {
 	hidden       bool                 // listDurables has found that a subscription, a prepared transaction or a job is hidden
 }
 
+func (a *brokerState) hasQueue(name string) bool {
+	return a != nil && a.destinations[wire.Destination{Kind: wire.TypeQueue, Name: name}]
+}
+
 // responseTimeout limits the wait for advisories, records and other expected messages.
 const responseTimeout = 20 * time.Second
 

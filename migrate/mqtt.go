@@ -1,0 +1,86 @@
+package migrate
+
+import (
+	"context"
+	"regexp"
+	"strings"
+
+	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/openwire/peer"
+)
+
+// An MQTT client identifies a subscription by its filter. The brokers add a QoS to the name, and derive the topic in
+// different ways. A backlog must join the subscription that its client uses at the new broker, or stay.
+
+// isMQTT reports whether an MQTT client owns the subscription. Such a client resumes any definition at Quorate, and never
+// has noLocal at ActiveMQ.
+func (s *Subscription) isMQTT() bool {
+	return strings.HasPrefix(s.Name, "AT_LEAST_ONCE:") || strings.HasPrefix(s.Name, "EXACTLY_ONCE:")
+}
+
+// smallComma replaces the comma of an MQTT filter in Quorate's names.
+const smallComma = "\uFE50"
+
+var (
+	filterToTopic = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#", ",", smallComma)
+	sessionQueue  = regexp.MustCompile(`^(Consumer\.[^.]*:)(AT_LEAST_ONCE|EXACTLY_ONCE)(\.VirtualTopic\..*)`)
+	otherQoS      = map[string]string{"AT_LEAST_ONCE": "EXACTLY_ONCE", "EXACTLY_ONCE": "AT_LEAST_ONCE"}
+)
+
+var errOtherQoS = &peer.Refused{Message: "its MQTT client has the same filter with another QoS at the new broker: consume and delete the outdated one, and run this again"}
+
+// counterpart returns the subscription that the client of s has in its place at the new broker, or nil.
+func (m *mover) counterpart(s *Subscription) *Subscription {
+	if existing := m.defined[[2]string{s.Client, s.Name}]; existing != nil || !s.isMQTT() {
+		return existing
+	}
+	qos, filter, _ := strings.Cut(s.Name, ":")
+	return m.defined[[2]string{s.Client, otherQoS[qos] + ":" + filter}]
+}
+
+// queueFor returns name, unless the broker has that queue of an MQTT session only with the other QoS.
+func (a *brokerState) queueFor(name string) string {
+	if parts := sessionQueue.FindStringSubmatch(name); parts != nil && !a.hasQueue(name) {
+		if other := parts[1] + otherQoS[parts[2]] + parts[3]; a.hasQueue(other) {
+			return other
+		}
+	}
+	return name
+}
+
+// openAtQuorate returns a writer for s at a new Quorate broker. ActiveMQ shortens and splits MQTT filters and published
+// topics alike. Quorate does neither, so the client also needs its whole filter.
+func (m *mover) openAtQuorate(ctx context.Context, conn *connection, s Subscription) (_ *writer, err error) {
+	if err := m.checkDefinition(&s); err != nil {
+		return nil, err
+	}
+	w := &writer{conn: conn}
+	_, filter, _ := strings.Cut(s.Name, ":")
+	switch topic, existing := filterToTopic.Replace(filter), m.counterpart(&s); {
+	case !s.isMQTT():
+	case existing != nil:
+		if before, after, ok := strings.Cut(existing.Topic, s.Topic); ok && !isList(existing.Topic) && !wildcard.IsPattern(after) {
+			w.prefix, w.suffix = before, after
+		}
+		s = *existing
+	case isList(filter): // the client's next connection would add the same subscription
+		whole, err := m.openAtQuorate(ctx, conn, Subscription{Client: s.Client, Name: strings.ReplaceAll(s.Name, ",", smallComma), Topic: topic})
+		if err == nil {
+			err = whole.close(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+	case topic == s.Topic || activeMQName(topic) != trimName(s.Topic):
+	case topic == strings.TrimSpace(topic) && s.Topic == strings.TrimSpace(s.Topic):
+		s.Topic += "," + topic
+	default: // a list cannot hold this name
+		return nil, &peer.Refused{Message: "ActiveMQ ignores the outer spaces of its filter, but at Quorate they must match the published topic: " +
+			"let its client subscribe once at the new broker and stop it, or keep the trimmed topic with 'quorate subscription create', and run this again"}
+	}
+	if w.target, err = s.open(ctx, conn); err != nil {
+		return nil, err
+	}
+	m.defined[[2]string{s.Client, s.Name}] = &s
+	return w, nil
+}
