@@ -69,7 +69,7 @@ func TestDivergedStore(t *testing.T) {
 		send("a1")
 		send("a2")
 		must(t, "subscription", "create", "c", "recipient", "VirtualTopic.>", "--data", a)
-		must(t, "subscription", "create", "c", "unrelated", "other", "--data", a)
+		must(t, "subscription", "create", "c", "routed", "other", "--data", a)
 		must(t, "queue", "create", "Consumer.A.VirtualTopic.t", "--data", a)
 		send("later", "--destination", "/topic/VirtualTopic.t", "--header", "AMQ_SCHEDULED_DELAY:3600000")
 	})
@@ -79,13 +79,13 @@ func TestDivergedStore(t *testing.T) {
 	expect(2, "--after", "store", "salvage", storeA)
 	salvage := append([]string{"store", "salvage", storeA}, strings.Fields(after)...)
 	expect(0, "3 messages after", salvage...)
-	expect(0, "miss the scheduled messages", salvage...)
+	expect(0, "may be routed to them", salvage...)
 	run(b, func() {
 		expect(0, "3 imported now", append(salvage, "--to", "tcp://"+openwire)...)
 		expect(0, "0 imported now, 3 imported before", append(salvage, "--to", "tcp://"+openwire)...)
 		expect(0, "Consumer.A.VirtualTopic.t", "queue", "list", "--data", b)
-		if list, _, _ := quorate(t, "subscription", "list", "--data", b); !strings.Contains(list, "recipient") || strings.Contains(list, "unrelated") {
-			t.Errorf("want only the subscription that the scheduled message needs:\n%s", list)
+		if list, _, _ := quorate(t, "subscription", "list", "--data", b); !strings.Contains(list, "recipient") || !strings.Contains(list, "routed") {
+			t.Errorf("want every subscription that a routing rule may feed:\n%s", list)
 		}
 		summary := expect(0, "both\nb1\na1\na2\n", "consumer", "--broker-url", "stomp://"+stomp, "--destination", "/queue/q", "--count", "4", "--print")
 		if !strings.Contains(summary, "4 redelivered") {

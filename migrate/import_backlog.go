@@ -159,6 +159,9 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		if changed, err := im.hasChanged(ctx, b); err != nil || changed {
 			return err
 		}
+		if b.Queue == "" && len(b.Messages) == 0 && im.counterpart(&Subscription{Client: b.Client, Name: b.Name}) != nil {
+			s.writer = &writer{conn: im.to} // its application may stay connected
+		}
 		s.keys = append(s.keys, key)
 	}
 	for _, ref := range b.Messages {
@@ -190,7 +193,7 @@ func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, e
 	hasJobs := func(s *content.Store) bool { return len(s.Jobs) > 0 }
 	if im.warnOfDefinition(s); !im.options.Merge && slices.ContainsFunc(im.options.Stores, hasJobs) {
 		im.missing.unplanned = true
-		im.warnOnce("the scheduled messages of topics wait for that subscription: if the broker's definition is the current one, pass --merge")
+		im.warnOnce("the scheduled messages wait for that subscription: if the broker's definition is the current one, pass --merge")
 	}
 	return true, nil
 }
@@ -200,6 +203,7 @@ func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, e
 func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	s := &batchSender{im: im, result: r, independent: true, open: func() (*writer, error) { return &writer{conn: im.to}, im.checkScheduler(ctx) }}
 	im.warnOfJobOwner()
+	im.missing.planned = im.missing.unplanned && !im.options.Merge // a routing rule can lead from a queue to that recipient
 	var now time.Time
 	for _, stored := range im.store.Jobs {
 		if len(s.keys) == 0 {
@@ -211,7 +215,7 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 		}
 		rescheduled, err := reschedule(m, stored, now)
 		if err == nil && im.missing.mayReceive(rescheduled.Destination) {
-			err = errors.New("a durable subscription or consumer queue that may receive it is not imported yet")
+			err = errors.New("a durable subscription or consumer queue that may receive it is not imported yet; if no routing rule leads there, --merge imports the scheduled messages of queues")
 		}
 		if err != nil {
 			s.refuse(m, err)

@@ -229,3 +229,23 @@ func TestImportWarnsThatLevelDBLacksNoLocal(t *testing.T) {
 		}
 	}
 }
+
+// A composite queue may lead to the subscription.
+func TestSalvagedJobWaitsOnlyForAChangedSubscription(t *testing.T) {
+	for current, waits := range map[string]bool{"t": false, "other": true} {
+		to := start(t, broker.Config{})
+		to.pending("c", "s", current)
+		to.client("c")
+		store := &content.Store{Format: "Quorate", Reader: listStore{text(queue("q"), "0")}, Jobs: []content.Job{{ID: "j"}},
+			Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}}}}
+		for _, merge := range []bool{false, true} {
+			all, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}, Merge: merge})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !all[0].Complete() || all[1].Complete() != (merge || !waits) {
+				t.Errorf("topic %s, merge %v: %+v, %+v", current, merge, all[0], all[1])
+			}
+		}
+	}
+}

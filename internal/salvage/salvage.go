@@ -12,7 +12,6 @@ import (
 	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/recovery"
-	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
@@ -31,7 +30,7 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (*
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{state: state, remove: remove, after: after, topics: map[string]bool{}}
+	r := &reader{state: state, remove: remove, after: after}
 	s := &content.Store{Format: "Quorate", Dir: dir, Reader: r}
 	if _, err := replica.VerifyLog(disk, dir); err != nil {
 		s.Warn("the list may be incomplete, so keep this store: %v", err)
@@ -44,8 +43,8 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (*
 		r.Close()
 		return nil, fmt.Errorf("read %s: %w", dir, err)
 	}
-	if len(s.Jobs) > 0 { // the store does not have the routing rules
-		s.Warn("empty subscriptions and consumer queues are left out unless they name a scheduled message's topic: if a routing rule feeds others, create those first, or they miss the scheduled messages")
+	if len(s.Jobs) > 0 {
+		s.Warn("empty queues and subscriptions are included, because a scheduled message may be routed to them: delete again any that were deleted in the cluster")
 	}
 	if r.lost > 0 {
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: "damaged messages are left out", Messages: r.lost})
@@ -59,8 +58,7 @@ type reader struct {
 	remove func()
 	after  wal.Index
 	places []place
-	topics map[string]bool // of the listed scheduled messages
-	lost   int             // messages whose entry or body is unreadable
+	lost   int // messages whose entry or body is unreadable
 }
 
 // A place locates a scheduled message, or the message that follows a position in a queue.
@@ -84,7 +82,7 @@ func (r *reader) list(ctx context.Context, s *content.Store) error {
 		switch sub := q.Subscription; {
 		case err != nil:
 			return err
-		case len(refs) == 0 && !r.awaitsJob(&q):
+		case len(refs) == 0 && (len(s.Jobs) == 0 || !mayAwaitJob(&q)):
 		case sub == nil:
 			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: content.Target{Queue: q.Name}, Messages: refs})
 		case sub.Client == "" || strings.ContainsRune(sub.Client, 0):
@@ -103,15 +101,13 @@ func (r *reader) list(ctx context.Context, s *content.Store) error {
 	return nil
 }
 
-// awaitsJob reports whether a listed scheduled message is for a subscription, or for the consumer queue of a virtual topic.
-// The cluster may lack that recipient.
-func (r *reader) awaitsJob(q *store.QueueInfo) bool {
-	for topic := range r.topics {
-		if sub := q.Subscription; sub == nil && strings.HasSuffix(q.Name, "."+topic) || sub != nil && wildcard.Reaches(sub.Topic, topic) {
-			return true
-		}
+// mayAwaitJob reports whether q is a lasting queue or subscription of an application. Its name cannot rule out a
+// scheduled message, because the store does not have the routing rules.
+func mayAwaitJob(q *store.QueueInfo) bool {
+	if sub := q.Subscription; sub != nil {
+		return sub.Client != "" && !strings.ContainsRune(sub.Client, 0) && !strings.HasPrefix(sub.Client, "$share-live/")
 	}
-	return false
+	return !strings.HasPrefix(q.Name, "Quorate.Migration")
 }
 
 func (r *reader) listQueue(ctx context.Context, q *store.QueueInfo) (refs []content.Ref, err error) {
@@ -153,16 +149,6 @@ func (r *reader) listJobs(ctx context.Context, s *content.Store) error {
 			plan, err := schedule.Decode(j.Spec)
 			if err != nil {
 				return err
-			}
-			m, err := message.DecodeHeader(j.Header)
-			if err != nil {
-				return err
-			}
-			destinations, _ := m.Destination.Split() // the send has checked the list
-			for _, d := range destinations {
-				if d.Kind == message.Topic {
-					r.topics[d.Name] = true
-				}
 			}
 			repeat := plan.Repeat
 			if plan.Cron == "" {
