@@ -20,7 +20,7 @@ var unsupportedTasks = map[string]string{
 	"create":   "copy bin and conf to another directory, and set ACTIVEMQ_BASE",
 	"backup":   "quorate backup",
 	"journal":  "quorate store dump",
-	"bridge":   "a <networkConnector> in the activemq.xml of an ActiveMQ broker",
+	"bridge":   "a <networkConnector> in activemq.xml",
 	"dumpHeap": "kill -QUIT, which ends the node and writes the stacks of all goroutines to the log",
 }
 

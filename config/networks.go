@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/brokerurl"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/sslcontext"
 )
 
@@ -96,6 +97,7 @@ func (l *loader) network(e *element, path string) {
 		}
 	}
 	l.childrenOf(e, path)
+	n.reportHiddenForceDurable()
 	for _, f := range n.ignored {
 		l.report.add(f)
 	}
@@ -108,6 +110,18 @@ func (l *loader) network(e *element, path string) {
 	}
 	if served && n.Start {
 		*all = append(*all, *n)
+	}
+}
+
+// reportHiddenForceDurable reports each forceDurable behind a wider inclusion. As in ActiveMQ, the first match decides.
+func (n *Network) reportHiddenForceDurable() {
+	inclusions := slices.Concat(n.Included, n.Static)
+	for _, d := range n.ForceDurable {
+		i := slices.IndexFunc(inclusions, func(o Destination) bool { return o.Kind == Topic && wildcard.Covers(o.Name, d.Name) })
+		if i >= 0 && !slices.ContainsFunc(n.ForceDurable, func(o Destination) bool { return o.Name == inclusions[i].Name }) {
+			n.ignore(d.Line, "destination", "forceDurable", fmt.Sprintf("the inclusion %s matches first, so an outage can lose messages: list %s before it",
+				clip(inclusions[i].Name), clip(d.Name)))
+		}
 	}
 }
 

@@ -93,6 +93,19 @@ func TestNetworkOptions(t *testing.T) {
 	}
 }
 
+func TestHiddenForceDurableIsReported(t *testing.T) {
+	const forced, all = `<topic physicalName="t?forceDurable=true"/>`, `<topic physicalName=">"/>`
+	for dynamic, hidden := range map[string]bool{all: true, all + forced: true, forced + all: false,
+		`<queue physicalName=">"/>`: false, `<topic physicalName=">?forceDurable=true"/>`: false} {
+		_, report := reportOf(t, `<broker brokerName="b"><networkConnectors><networkConnector uri="static:(tcp://a:1)">
+			<staticallyIncludedDestinations>`+forced+`</staticallyIncludedDestinations>
+			<dynamicallyIncludedDestinations>`+dynamic+`</dynamicallyIncludedDestinations></networkConnector></networkConnectors></broker>`)
+		if got := strings.Contains(report, "forceDurable: the inclusion > matches first"); got != hidden {
+			t.Errorf("%s: reported is %v, want %v:\n%s", dynamic, got, hidden, report)
+		}
+	}
+}
+
 func TestAddressesOfOneBrokerAgreeOnHostNames(t *testing.T) {
 	const broker = `<broker><networkConnectors><networkConnector uri="masterslave:(ssl://a:1,ssl://b:1?verifyHostName=false)%s"/></networkConnectors></broker>`
 	if _, report := reportOf(t, fmt.Sprintf(broker, "")); !strings.Contains(report, "verifyHostName=false, or none") {
