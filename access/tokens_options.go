@@ -168,7 +168,7 @@ func (o *tokenOptions) keys(v *oauth.Verifier) []Remark {
 		o.fail("the signing keys cannot be located: set jwksFile, or set jwksUrl, provider or issuer to an https URL without credentials")
 		return nil
 	}
-	s.TLS = o.tls()
+	s.TLS, s.CA = o.tls()
 	v.Remote = oauth.NewRemote(s)
 	if u.Scheme == "https" || u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback() {
 		return nil
@@ -176,8 +176,8 @@ func (o *tokenOptions) keys(v *oauth.Verifier) []Remark {
 	return []Remark{{"login.config", o.Line, fmt.Sprintf("keys are fetched from %s without TLS: an attacker who can alter that traffic can log in as any user", u.Host)}}
 }
 
-// tls returns the configuration for requests to the issuer.
-func (o *tokenOptions) tls() *tls.Config {
+// tls returns the configuration for requests to the issuer, and the contents of caCertificate.
+func (o *tokenOptions) tls() (*tls.Config, string) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	switch version := o.text("tlsVersion"); version {
 	case "", "TLS", "TLSv1.2", "TLSv1.3": // in Java, each of these values allows TLS 1.2
@@ -188,7 +188,7 @@ func (o *tokenOptions) tls() *tls.Config {
 		o.fail("%w", err)
 	}
 	if o.text("caCertificate") == "" {
-		return cfg
+		return cfg, ""
 	}
 	data := o.file("caCertificate")
 	cfg.RootCAs = x509.NewCertPool()
@@ -197,7 +197,7 @@ func (o *tokenOptions) tls() *tls.Config {
 	} else if !cfg.RootCAs.AppendCertsFromPEM(data) {
 		o.fail("caCertificate contains no certificate: expected PEM or DER")
 	}
-	return cfg
+	return cfg, string(data)
 }
 
 // file reads the file that an option names. A relative name starts at the directory of login.config.

@@ -2,11 +2,8 @@ package oauth
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 )
@@ -39,13 +35,8 @@ func NewCache(dir string, log *slog.Logger) *Cache { return &Cache{dir: dir, log
 func (c *Cache) Use(remotes []*Remote) {
 	c.mu.Lock()
 	old, sets := c.sets, map[string]*keySet{}
-	roots := map[string]*x509.CertPool{}
-	for _, r := range slices.Backward(remotes) { // release 0.3 fills an issuer's file with the CAs of the last module
-		name, own := fileName(&r.source), cmp.Or(r.source.TLS, &tls.Config{}).RootCAs
-		for n := 2; sets[name] != nil && !roots[name].Equal(own); n++ { // a module accepts keys only from a server that it trusts
-			name = fmt.Sprintf("%s-%d.json", strings.TrimSuffix(fileName(&r.source), ".json"), n)
-		}
-		roots[name] = own
+	for _, r := range slices.Backward(remotes) { // the timeout of an issuer's first module applies
+		name := fileName(&r.source, remotes)
 		s, shared := sets[name]
 		if !shared {
 			if s = old[name]; s == nil {
@@ -67,11 +58,28 @@ func (c *Cache) Use(remotes []*Remote) {
 	for _, s := range old {
 		s.close()
 	}
+	for _, r := range remotes {
+		names, _ := fs.Glob(os.DirFS(c.dir), filePrefix(&r.source)+"*.json") // the pattern is valid
+		for _, name := range names {
+			if sets[name] == nil { // a later configuration must not revive withdrawn keys
+				_ = os.Remove(filepath.Join(c.dir, name)) // keyFile.update reports a directory that cannot be changed
+			}
+		}
+	}
 }
 
-func fileName(s *Source) string {
+// fileName separates the modules of one issuer by their CAs, because each accepts keys only from a server that it trusts.
+func fileName(s *Source, all []*Remote) string {
+	prefix := filePrefix(s)
+	if slices.ContainsFunc(all, func(r *Remote) bool { return filePrefix(&r.source) == prefix && r.source.CA != s.CA }) {
+		return fmt.Sprintf("%s-%.12x.json", prefix, sha256.Sum256([]byte(s.CA)))
+	}
+	return prefix + ".json"
+}
+
+func filePrefix(s *Source) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", s.Issuer, s.Location()))
-	return fmt.Sprintf("token-keys-%x.json", sum[:12])
+	return fmt.Sprintf("token-keys-%x", sum[:12])
 }
 
 // Run refreshes the keys until ctx ends. No fetch is running when it returns.

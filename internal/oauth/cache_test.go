@@ -146,7 +146,21 @@ func TestEachModuleUsesItsOwnCA(t *testing.T) {
 	}
 	other, trusting, login := module(), module(), Login{Token: i.Token("ann", nil)}
 	trusting.Remote.source.TLS.RootCAs.AddCert(s.Certificate())
-	NewCache(t.TempDir(), slog.New(slog.DiscardHandler)).Use([]*Remote{other.Remote, trusting.Remote})
+	trusting.Remote.source.CA = string(s.Certificate().Raw)
+	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
+	cache := NewCache(dir, log)
+	cache.Use([]*Remote{other.Remote, trusting.Remote})
 	expect(t, "with the server's CA", trusting, login, "")
 	expect(t, "without the server's CA", other, login, "certificate")
+
+	s.Close()
+	for when, c := range map[string]*Cache{"reload": cache, "restart": NewCache(dir, log)} {
+		c.Use([]*Remote{trusting.Remote, other.Remote})
+		expect(t, "with the CA, reordered at a "+when, trusting, login, "")
+		expect(t, "without the CA, reordered at a "+when, other, login, "no key")
+	}
+	cache.Use([]*Remote{other.Remote})
+	expect(t, "without the CA, as the only module", other, login, "no key")
+	cache.Use([]*Remote{other.Remote, trusting.Remote})
+	expect(t, "with keys that were not kept current", trusting, login, "no key")
 }

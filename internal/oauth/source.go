@@ -26,6 +26,7 @@ type Source struct {
 	URL      string // URL of the JWK set
 
 	TLS     *tls.Config
+	CA      string        // the certificates that replace the node's trust store in TLS, if any
 	Timeout time.Duration // per fetch, including discovery
 	Refresh time.Duration // between periodic fetches
 	Retry   time.Duration // after a failed fetch, and between fetches that logins cause
