@@ -70,6 +70,7 @@ func (l *loader) jolokiaSections(root *element) *webaccess.Jolokia {
 	if root.name != "restrict" {
 		l.finding(root, Refused, "expected <restrict> as the root element")
 	}
+	allowed := map[string][]webaccess.MBeanRule{}
 	for _, section := range root.children {
 		verdict, reason := Honoured, ""
 		switch section.name {
@@ -86,7 +87,8 @@ func (l *loader) jolokiaSections(root *element) *webaccess.Jolokia {
 				reason = "requests to Jolokia need an Origin or Referer header"
 			}
 		case "allow", "mbeans":
-			p.Allow = append(p.Allow, l.jolokiaRules(section)...)
+			allowed[section.name] = append(allowed[section.name], l.jolokiaRules(section)...)
+			p.Allow = slices.Concat(allowed["allow"], allowed["mbeans"]) // the order in which Jolokia reads them
 		case "deny":
 			p.Deny = append(p.Deny, l.jolokiaRules(section)...)
 			reason = "takes precedence over <allow> and <commands>"

@@ -88,7 +88,7 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request, commands []str
 			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids the operation %s", model.ErrForbidden, e.Operation)
 		}
 	case path == "/metrics":
-		equivalents, usesJolokia, deployed = []target{{http.MethodGet, jolokiaPath + "/"}}, true, jolokiaPath+"/"
+		equivalents, usesJolokia = []target{{http.MethodGet, jolokiaPath + "/"}}, true
 		alsoRestricted = commandTargets(p, own, "read")
 		if !rules.AllowsOnBroker("read", "", "TotalMessageCount") ||
 			r.URL.Query().Get("per_object") == "true" && !rules.AllowsOnBroker("read", "destinationType=,destinationName=", "QueueSize") {
@@ -121,6 +121,9 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request, commands []str
 
 	if usesJolokia && !allowsClient(p, r, rules.AllowsHost) {
 		re.refusal = fmt.Errorf("jolokia-access.xml does not allow the address %s", webaccess.ParseClient(r.RemoteAddr))
+	}
+	if usesJolokia && !p.IsDisabled(deployed) {
+		deployed = jolokiaPath + "/"
 	}
 	if p.IsDisabled(deployed) {
 		re.policyError = fmt.Errorf("%w: the web application for %s is not deployed in jetty.xml or web.xml", model.ErrForbidden, deployed)

@@ -225,8 +225,26 @@ func TestAddressList(t *testing.T) {
 func TestRemovedWebApplication(t *testing.T) {
 	const context = `<bean class="org.eclipse.jetty.webapp.WebAppContext"><property name="contextPath" value=%q/></bean>`
 	restrictedBy(t, fmt.Sprintf(context, "/admin"), "").expect(
-		by("root", "GET /api/jolokia", 403), by("root", "GET /metrics", 403), by("root", "POST /api/message/a", 403), by("root", "GET /api/v1/me", 200))
+		by("root", "GET /api/jolokia", 403), by("root", "GET /metrics", 403), by("root", "POST /api/message/a", 403), by("root", "GET /api/v1/me", 200),
+		by("root", "DELETE /api/v1/queues/orders/groups", 403), by("root", "POST /api/v1/queues/orders/purge", 204))
 	restrictedBy(t, fmt.Sprintf(context, "/api"), "").expect(by("root", "GET /admin/", 403), by("root", "GET /api/v1/me", 403), by("root", "GET /api/jolokia", 200))
+}
+
+// The expected values follow Jolokia's MBeanAccessChecker.
+func TestJolokiaEntryReplacesOthers(t *testing.T) {
+	entry := func(section, name, operation string) string {
+		return fmt.Sprintf(`<%s><mbean><name>%s</name><operation>%s</operation></mbean></%[1]s>`, section, name, operation)
+	}
+	const all = "org.apache.activemq:*"
+	for _, entries := range []string{
+		entry("allow", queueMBean, "pause") + entry("allow", all, "*"),
+		entry("allow", all, "*") + entry("allow", all, "pause"),
+		entry("mbeans", all, "pause") + entry("allow", all, "*"),
+		entry("allow", queueMBean, "purge") + entry("allow", queueMBean, "pause"),
+	} {
+		restrictedBy(t, "", "<commands/>"+entries).expect(
+			by("root", exec("purge"), 403), by("root", exec("pause"), 200), by("root", "DELETE /api/v1/queues/orders/groups", 403))
+	}
 }
 
 func TestJolokiaPolicy(t *testing.T) {

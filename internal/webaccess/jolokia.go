@@ -91,17 +91,23 @@ func (j *Jolokia) AllowsOrigin(origin string, secure bool) bool {
 type MBeanPolicy struct {
 	policy      *Jolokia
 	allow, deny []*MBeanRule
+	exact       []*MBeanRule // the <allow> entries that may name the MBean without a pattern
 }
 
-// For selects the rules for an MBean.
+// For selects the rules for an MBean. As in Jolokia, an <allow> entry replaces an earlier one of the same name, and an
+// exact name overrides the patterns. Jolokia's choice among different patterns is undefined, so all of them apply.
 func (j *Jolokia) For(name MBean) MBeanPolicy {
 	p := MBeanPolicy{policy: j}
 	if j == nil {
 		return p
 	}
 	for i := range j.Allow {
-		if j.Allow[i].Name.matches(&name, false) {
-			p.allow = append(p.allow, &j.Allow[i])
+		rule := &j.Allow[i]
+		if rule.Name.matches(&name, false) {
+			p.allow = append(slices.DeleteFunc(p.allow, rule.sameName), rule)
+		}
+		if rule.Name.matches(&name, true) && !rule.Name.isPattern() {
+			p.exact = append(slices.DeleteFunc(p.exact, rule.sameName), rule)
 		}
 	}
 	for i := range j.Deny {
@@ -125,7 +131,18 @@ func (p *MBeanPolicy) Allows(command string, member ...string) bool {
 		}
 		return slices.ContainsFunc(member, func(m string) bool { return matchesAny(patterns, m) })
 	}
-	return !slices.ContainsFunc(p.deny, names) && (p.policy.AllowsCommand(command) || slices.ContainsFunc(p.allow, names))
+	allowed := slices.ContainsFunc(p.allow, names) && !slices.ContainsFunc(p.exact, func(r *MBeanRule) bool { return !names(r) })
+	return !slices.ContainsFunc(p.deny, names) && (p.policy.AllowsCommand(command) || allowed)
+}
+
+func (r *MBeanRule) sameName(o *MBeanRule) bool {
+	a, b := &r.Name, &o.Name
+	return a.Domain == b.Domain && a.Open == b.Open && len(a.Keys) == len(b.Keys) &&
+		!slices.ContainsFunc(a.Keys, func(k Key) bool { return !slices.Contains(b.Keys, k) })
+}
+
+func (m *MBean) isPattern() bool {
+	return m.Open || strings.ContainsAny(m.Domain, "*?") || slices.ContainsFunc(m.Keys, func(k Key) bool { return strings.ContainsAny(k.Value, "*?") })
 }
 
 // matches reports whether the pattern m matches a name. If the name has a key whose value is
