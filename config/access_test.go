@@ -280,3 +280,17 @@ func TestPropertyOfBroker(t *testing.T) {
 		}
 	}
 }
+
+func TestAnonymousUserNamesItsLimit(t *testing.T) {
+	for limit, want := range map[string]int{"9": 9, "9, visitor=2": 2, "9, anonymous=3": 3, "visitor=2, anonymous=3": 3} {
+		write(t, map[string]string{"a.xml": `<broker><plugins><simpleAuthenticationPlugin anonymousAccessAllowed="true" anonymousUser="Visitor"/></plugins>` +
+			`<systemUsage><systemUsage maxConnectionsPerUser="` + limit + `"/></systemUsage></broker>`})
+		cfg, _, err := Load(Sources{File: "a.xml"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := cfg.Quotas.UserConnections.Of("anonymous"); got != want {
+			t.Errorf("%s: got %d, want %d", limit, got, want)
+		}
+	}
+}

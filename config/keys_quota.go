@@ -58,6 +58,17 @@ func perUserKey(attribute, flag string, field func(*limits.Quotas) *limits.PerUs
 	return k
 }
 
+// limitAnonymousUser applies the exceptions for anonymousUser to the name under which the broker counts anonymous clients.
+func (l *loader) limitAnonymousUser() {
+	a, q := &l.target.access, &l.target.cfg.Quotas
+	for _, p := range []limits.PerUser{q.UserConnections, q.UserDestinations, q.UserSubscriptions} {
+		_, explicit := p.Users[limits.UserKey("")]
+		if n, named := p.Users[limits.UserKey(a.user)]; named && a.anonymous && !explicit {
+			p.Users[limits.UserKey("")] = n
+		}
+	}
+}
+
 // parsePerUser reads a value such as "100, orders=5000".
 func parsePerUser(s string) (p limits.PerUser, err error) {
 	for item := range strings.SplitSeq(s, ",") {

@@ -57,6 +57,7 @@ func (l *loader) resolve() error {
 	l.policies()
 	l.routing()
 	l.resolveAccess()
+	l.limitAnonymousUser()
 	return nil
 }
 
