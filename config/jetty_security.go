@@ -163,6 +163,11 @@ func (j *jetty) mappings(objects []*jettyObject) (set webaccess.Constraints) {
 		if slices.ContainsFunc(set, func(earlier webaccess.Constraint) bool { return !combinable(&earlier, &c) }) {
 			j.refuse(o, "this overlap with an earlier mapping is not supported: write one mapping for each path and method")
 		}
+		for i, earlier := range set {
+			if len(c.Paths) > 1 && len(earlier.Paths) == 1 && slices.Contains(c.Paths, earlier.Paths[0]) {
+				set[i].Paths = nil // the list replaces it, but its roles still count for "*"
+			}
+		}
 		set = append(set, c)
 	}
 	return separateMethods(set)

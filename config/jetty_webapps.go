@@ -19,10 +19,20 @@ var contextClasses = []string{"WebAppContext", "ServletContextHandler", "Context
 // webApplications disables the console routes below /admin or /api if the server does not reach that web application.
 func (j *jetty) webApplications(p *webaccess.Policy) {
 	contexts, paths := j.ofClass(contextClasses...), map[*jettyObject]string{}
+	missing, dirs := []string{"/admin", "/api"}, map[*jettyObject][]string{}
+	installed := false // Quorate needs neither directory, so a missing one counts as removed only beside the other
 	for _, o := range contexts {
 		paths[o] = strings.TrimSuffix(strings.TrimSuffix(j.text(o, "contextPath"), "/*"), "/")
+		if !j.attached(o) || !slices.Contains(missing, paths[o]) {
+			continue
+		}
+		for _, dir := range []string{j.text(o, "war", "webApp"), j.text(o, "resourceBase", "baseResourceAsString")} {
+			if dir != "" {
+				dirs[o] = append(dirs[o], FilePath(dir))
+				installed = installed || exists(filepath.Join(FilePath(dir), "WEB-INF", "web.xml"))
+			}
+		}
 	}
-	missing := []string{"/admin", "/api"}
 	for _, o := range contexts {
 		switch path := paths[o]; {
 		case !j.attached(o):
@@ -32,14 +42,16 @@ func (j *jetty) webApplications(p *webaccess.Policy) {
 			o.ignored = fmt.Sprintf("the web application at %q cannot run here", clip(path))
 		case j.shadowed(o, paths):
 			o.ignored = "another handler answers its requests"
+		case j.server.started && dirs[o] == nil:
+			o.ignored = "it has no resourceBase or war, so Jetty does not deploy it"
+		case installed && dirs[o] != nil && !slices.ContainsFunc(dirs[o], exists):
+			o.ignored = "its directory is missing, so Jetty does not deploy it: to enable its routes, create " + clip(dirs[o][0])
 		case !slices.Contains(missing, path):
 			j.refuse(o, "a second web application at "+path+" is not supported")
 		default:
 			missing = slices.DeleteFunc(missing, func(m string) bool { return m == path })
-			for _, dir := range []string{j.text(o, "war", "webApp"), j.text(o, "resourceBase", "baseResourceAsString")} {
-				if dir != "" {
-					j.deploymentDescriptor(p, o, path, FilePath(dir))
-				}
+			for _, dir := range dirs[o] {
+				j.deploymentDescriptor(p, o, path, dir)
 			}
 		}
 	}
@@ -142,6 +154,9 @@ func (j *jetty) deploymentDescriptor(p *webaccess.Policy, o *jettyObject, contex
 func (j *jetty) webElement(e *element, ofJolokia bool) {
 	switch name, value := childText(e, "param-name"), childText(e, "param-value"); {
 	case slices.Contains(harmlessWebElements, e.name), harmlessWebClass.MatchString(childText(e, e.name+"-class")), e.name == "enabled" && trimmedText(e) == "true":
+		if strings.HasSuffix(childText(e, "filter-class"), ".HeaderFilter") {
+			j.l.finding(e, Ignored, "its headers are not sent: write each as a HeaderPatternRule in jetty.xml")
+		}
 	case e.name == "security-constraint":
 		j.l.finding(e, Refused, "constraints in web.xml are not supported: write them as a ConstraintMapping in jetty.xml")
 	case e.name != "init-param" && e.name != "context-param":

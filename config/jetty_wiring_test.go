@@ -47,7 +47,7 @@ func TestSpringWiring(t *testing.T) {
 	spare := jettyBean("spare", "server.ServerConnector", "port", "1")
 	server := jettyBean("c", "util.security.Constraint", "roles", "user,admin", "authenticate", "true") +
 		jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/") +
-		`<list id="apps">` + handler + jettyBean("", "webapp.WebAppContext", "contextPath", "/admin") + `</list>` +
+		`<list id="apps">` + handler + jettyBean("", "webapp.WebAppContext", "contextPath", "/admin", "resourceBase", "admin") + `</list>` +
 		jettyBean("all", "server.handler.HandlerCollection", "handlers", "@apps") +
 		jettyBean("guard", "security.ConstraintSecurityHandler", "constraintMappings", "@m", "handler", "@all") +
 		jettyBean("p", "server.ServerConnector", "host", "10.0.0.2") +
@@ -56,6 +56,8 @@ func TestSpringWiring(t *testing.T) {
 		"tuning":             {after, call("p", "setIdleTimeout", "arguments", "#{s.getStopTimeout()}"), unchanged},
 		"not started":        {call("s", "start"), "", "[] [user"},
 		"no connector":       {`<property name="connectors" ref="p"/>`, "", "[] [user"},
+		"no directory":       {`<property name="resourceBase" value="admin"/>`, "", nobody},
+		"replaced path":      {before, mapping("admin", "pathSpec", "/,*.jsp") + strings.ReplaceAll(mapping("admin", "pathSpec", "/"), "2", "3"), "] [admin]"},
 		"empty host":         {"10.0.0.2", "${host:}", "[127.0.0.1:8161]"},
 		"unnamed connector":  {before, jettyBean("", "server.ServerConnector"), unchanged},
 		"late connector":     {after, spare + call("s", "addConnector", "arguments", "@spare"), unchanged},
@@ -133,6 +135,37 @@ func TestWebApplicationFiles(t *testing.T) {
 	} {
 		if got := consoleOutcome(t, jettyBean("w", "webapp.WebAppContext", "contextPath", "/api", "resourceBase", "api"), files); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestDeletedWebApplication(t *testing.T) {
+	beans := jettyBean("", "webapp.WebAppContext", "contextPath", "/admin", "resourceBase", "admin") +
+		jettyBean("", "webapp.WebAppContext", "contextPath", "/api", "resourceBase", "api")
+	for installed, want := range map[string]string{
+		"":                                    "] [user",
+		"api/WEB-INF/web.xml":                 "] []",
+		"api/WEB-INF/web.xml admin/index.jsp": "] [user",
+		"api/WEB-INF/classes/other.xml":       "] [user",
+	} {
+		files := map[string]string{}
+		for name := range strings.FieldsSeq(installed) {
+			files[name] = "<web-app/>"
+		}
+		if got := consoleOutcome(t, beans, files); !strings.Contains(got, want) {
+			t.Errorf("%q: got %s, want %s", installed, got, want)
+		}
+	}
+}
+
+func TestIneffectiveConsoleFilesAreReported(t *testing.T) {
+	files := map[string]string{"api/WEB-INF/web.xml": `<web-app><filter><filter-class>org.eclipse.jetty.servlets.HeaderFilter</filter-class></filter></web-app>`}
+	for want, beans := range map[string]string{
+		"HeaderPatternRule": jettyBean("", "webapp.WebAppContext", "contextPath", "/api", "resourceBase", "api"),
+		"--console off":     "",
+	} {
+		if _, report, err := loadConsole(t, beans, files); err != nil || !strings.Contains(fmt.Sprint(report.Warnings()), want) {
+			t.Errorf("no warning mentions %s: %v", want, err)
 		}
 	}
 }

@@ -244,8 +244,11 @@ func (l *loader) importFinding(e *element) {
 	case isBrokenJettyFile(e, err), errors.Is(err, errConsoleFile), errors.Is(err, errWildcard):
 		l.finding(e, Refused, err.Error())
 	case l.importsJetty(e):
-		l.jetty.interpret()
-		l.finding(e, Honoured, "")
+		if l.jetty.interpret(); len(l.jetty.objects) == 0 {
+			l.finding(e, Ignored, "it defines no bean, so the console has its defaults: --console off closes the port")
+		} else {
+			l.finding(e, Honoured, "")
+		}
 	case err != nil:
 		l.finding(e, Ignored, "not read: "+err.Error())
 		l.report.Findings[len(l.report.Findings)-1].cause = true
