@@ -56,7 +56,7 @@ type Summary struct {
 }
 
 // Summarize describes the contents of the checkpoint in dir. If verify is set, it also checks every
-// record and writes the problems to w, as Verify does.
+// record and table, and writes the problems to w, as Verify does.
 func Summarize(ctx context.Context, fs vfs.FS, dir string, verify bool, w io.Writer) (Summary, error) {
 	meta, err := readCheckpointMeta(fs, dir)
 	if err != nil {
@@ -70,6 +70,11 @@ func Summarize(ctx context.Context, fs vfs.FS, dir string, verify bool, w io.Wri
 	s, err := ix.summary(&meta)
 	if err == nil && verify {
 		err = verifyIndex(ctx, ix, w)
+	}
+	if err == nil && verify {
+		if err = ix.checkTables(ctx, fs); err != nil {
+			err = fmt.Errorf("all messages are readable, but a table is not: %w", err)
+		}
 	}
 	if err = errors.Join(err, ix.close()); err != nil {
 		return s, fmt.Errorf("checkpoint: %w", err)

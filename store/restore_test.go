@@ -158,6 +158,9 @@ func TestDamagedTableWithoutLiveRecords(t *testing.T) {
 	must(err)
 	_, err = f.WriteAt([]byte("damage"), 0)
 	must(errors.Join(err, f.Close()))
+	if _, err := Summarize(t.Context(), fs, "checkpoint", true, io.Discard); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "all messages are readable") {
+		t.Errorf("verification of a backup: %v", err)
+	}
 	if err := s.Restore("checkpoint"); !errors.Is(err, ErrCorrupt) || s.Failed() != nil {
 		t.Errorf("restore: %v, failed: %v", err, s.Failed())
 	}

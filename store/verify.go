@@ -109,7 +109,7 @@ func (ix *index) checkTables(ctx context.Context, fs vfs.FS) error {
 	for _, name := range names {
 		f, err := fs.Open(fs.PathJoin(ix.retained.dir, name))
 		if err == nil {
-			err = errors.Join(checkBlocks(ctx, f), f.Close())
+			err = errors.Join(checkBlocks(ctx, f), f.Close(), ctx.Err())
 		}
 		if pebble.IsCorruptionError(err) {
 			err = fmt.Errorf("%w: %v", ErrCorrupt, err)
