@@ -213,6 +213,9 @@ func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (
 		if _, diverged, _ := replica.Diverged(vfs.Default, o.store); diverged { // OpenStopped reports an inaccessible directory
 			return nil, nil, fmt.Errorf("the store %s has diverged and lacks data of the cluster: back up another node, and run 'quorate store salvage' on this store", o.store)
 		}
+		if s, _ := replica.Survey(vfs.Default, o.store); s != nil && s.Chosen && before != "" {
+			return nil, nil, fmt.Errorf("the store %s was restored or recovered and has not served yet, so its backup could replace more recent ones: use an empty backup directory", o.store)
+		}
 		s, err := backup.OpenStopped(vfs.Default, o.store, Version)
 		if err != nil {
 			return nil, nil, err

@@ -69,6 +69,11 @@ func TestRestoreReportsContents(t *testing.T) {
 	if _, errs, code := quorate(t, "restore", dir, "--store", restored); code != 1 || !strings.Contains(errs, "stop that node") {
 		t.Errorf("exit code %d: %s", code, errs)
 	}
+	// The former cluster may still serve, so its backups must remain the newest.
+	if _, errs, code := quorate(t, "backup", dir, "--store", restored); code != 1 || !strings.Contains(errs, "has not served yet") {
+		t.Errorf("exit code %d: %s", code, errs)
+	}
+	must(t, "backup", t.TempDir(), "--store", restored)
 	if err := os.Mkdir(filepath.Join(dir, "20261201T000000.000Z"), 0o750); err != nil {
 		t.Fatal(err)
 	}

@@ -24,8 +24,8 @@ func (n *Node) newBackupKeeper() *backup.Keeper {
 	})
 }
 
-// backupState refuses the checkpoint of a node that has lost data or has diverged. Its records would pass
-// the verification of a backup.
+// backupState refuses the checkpoint of a node that has lost data, has diverged or is being restored. Its records would pass
+// the verification of a backup, which would then replace the more recent backups.
 type backupState struct{ n *Node }
 
 func (b backupState) CheckpointBeside(ctx context.Context, dir string) (wal.Index, uint64, []byte, error) {
@@ -36,6 +36,8 @@ func (b backupState) CheckpointBeside(ctx context.Context, dir string) (wal.Inde
 		problem = st.Failed.Error()
 	case b.n.repair.aside.Load():
 		problem = b.n.damage().Problem
+	case b.n.restoring(&st):
+		problem = "it is joining, or was restored or recovered and does not serve yet"
 	}
 	if problem != "" {
 		return 0, 0, nil, fmt.Errorf("use another node, because this one lacks data of the cluster: %s", problem)
@@ -54,13 +56,17 @@ func (n *Node) backupInfo() backup.Shot {
 }
 
 // caughtUp reports whether this node receives committed entries without delay. A standby site replaces its
-// data once a restored node does, so that node must serve, and its checkpoints must name the new cluster.
+// data once a restored node does.
 func (n *Node) caughtUp() bool {
 	st := n.replica.Status()
+	return st.Leader != 0 && st.Behind == "" && st.Failed == nil && !n.restoring(&st)
+}
+
+// restoring reports whether this node names a cluster that has not served yet, or whose state it lacks.
+func (n *Node) restoring(st *replica.Status) bool {
 	_, _, membership := n.store.Applied()
 	cluster, _ := replica.ClusterOf(membership) // an empty state matches no cluster
-	restoring := st.Alone && st.Chosen || st.Table != nil && cluster != st.Table.Cluster
-	return st.Leader != 0 && st.Behind == "" && st.Failed == nil && !restoring
+	return st.Alone && st.Chosen || st.Table != nil && cluster != st.Table.Cluster
 }
 
 // Copies implements model.Copied.

@@ -97,6 +97,9 @@ func TestLogOfRestoredNodeIsStale(t *testing.T) {
 	if n.caughtUp() {
 		t.Error("the log is current, although the former cluster serves the clients")
 	}
+	if _, err := n.Copies().Begin(t.Context()); err == nil {
+		t.Error("a backup has begun, which would replace those of the former cluster")
+	}
 
 	n.sources.Flags = map[string]string{"data": n.cfg.DataDir, "stomp": "127.0.0.1:0", "console": "off"}
 	restore()
