@@ -185,7 +185,14 @@ func TestRemovedPathSeparatorIsRefused(t *testing.T) {
 	write("")
 	refused("restart", "--data", data)
 	must(t, "message", "send", "orders/eu", "the node keeps running", "--data", data)
+	backups := t.TempDir()
+	must(t, "backup", backups, "--data", data)
 	must(t, "stop", "--data", data)
+	refused(start...)
+	if err := os.RemoveAll(data); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "restore", backups, "--data", data, "--config", file)
 	refused(start...)
 	write(`<destinationPathSeparatorPlugin pathSeparator="none"/>`)
 	must(t, start...)

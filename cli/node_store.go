@@ -13,13 +13,14 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/store"
 )
 
 // These files in the data directory describe the last start.
 const (
 	singleStoreFile  = "single-store"      // the store directory, if the node ran alone
 	guardedStoreFile = "store-with-logins" // the store directory, if a configuration file required logins
-	separatorFile    = "path-separator"    // the path separators, if there were any
+	separatorFile    = storedir.Separators // the path separators, if there were any
 )
 
 // recordStart writes the files that the next start checks, and removes those that no longer apply.
@@ -36,6 +37,9 @@ func recordStart(cfg *config.Config) error {
 	}
 	separators := cfg.Messaging.PathSeparators
 	err := errors.Join(record(singleStoreFile, cfg.Store.Dir, cfg.Store.Replicas <= 1), record(separatorFile, separators, separators != ""))
+	if err == nil {
+		err = os.RemoveAll(copiedSeparatorFile(cfg))
+	}
 	if cfg.File == "" {
 		return err
 	}
@@ -47,15 +51,23 @@ func checkAgainstLastStart(cfg *config.Config) error {
 	return errors.Join(checkStoreKept(cfg), checkLoginsKept(cfg), checkSeparatorsKept(cfg))
 }
 
+// copiedSeparatorFile returns the place at which a restore or a standby node puts the separatorFile of its source.
+func copiedSeparatorFile(cfg *config.Config) string {
+	return filepath.Join(store.Place(vfs.Default, filepath.Join(cfg.Store.Dir, storedir.State)), separatorFile)
+}
+
 // checkSeparatorsKept returns an error if a path separator was removed. The store has only the converted names, so it
 // cannot show which clients use the separator.
 func checkSeparatorsKept(cfg *config.Config) error {
-	recorded, _ := os.ReadFile(filepath.Join(cfg.DataDir, separatorFile)) // most nodes have no such file
+	recorded, err := os.ReadFile(copiedSeparatorFile(cfg))
+	if err != nil {
+		recorded, _ = os.ReadFile(filepath.Join(cfg.DataDir, separatorFile)) // most nodes have no such file
+	}
 	if strings.Trim(string(recorded), cfg.Messaging.PathSeparators) == "" || cfg.Messaging.SeparatorOff() ||
 		!exists(filepath.Join(cfg.Store.Dir, storedir.Log)) {
 		return nil
 	}
-	return fmt.Errorf("the node last ran with the path separator %.20q, so its queues and subscriptions would miss the messages that are sent with it. "+
+	return fmt.Errorf("the store last ran with the path separator %.20q, so its queues and subscriptions would miss the messages that are sent with it. "+
 		"Restore destinationPathSeparatorPlugin. To remove it, drain and delete those whose clients use the separator, and start once with pathSeparator=\"none\"", recorded)
 }
 

@@ -144,6 +144,8 @@ func awaitMaster(ctx context.Context, node *console.Client) error {
 		}
 		if err == nil && st.Reason != "" {
 			reason = st.Reason
+		} else if errors.Is(err, console.ErrNotRunning) {
+			reason = "it is not running: see its log"
 		}
 		if sleep.For(ctx, 100*time.Millisecond) != nil {
 			return fmt.Errorf("the node was promoted but is not serving yet: %s", printable(reason))

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/quorate/quorate/backup"
+	"github.com/quorate/quorate/internal/atomicfile"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/wal"
 )
@@ -42,7 +44,11 @@ func (b backupState) CheckpointBeside(ctx context.Context, dir string) (wal.Inde
 	if problem != "" {
 		return 0, 0, nil, fmt.Errorf("use another node, because this one lacks data of the cluster: %s", problem)
 	}
-	return b.n.store.CheckpointBeside(ctx, dir)
+	at, term, membership, err := b.n.store.CheckpointBeside(ctx, dir)
+	if separators := b.n.cfg.Messaging.PathSeparators; err == nil && separators != "" {
+		err = atomicfile.Replace(b.n.env.FS, dir, storedir.Separators, []byte(separators), "backup")
+	}
+	return at, term, membership, err
 }
 
 // backupInfo returns the broker, node, version and cluster that identify a backup of this node.

@@ -13,4 +13,6 @@ const (
 	Damaged = ".damaged"
 	// Spill holds non-persistent messages that did not fit into memory.
 	Spill = "spill"
+	// Separators is a file with the path separators on which the stored names depend. A backup has it beside the index.
+	Separators = "path-separator"
 )
