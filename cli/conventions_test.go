@@ -186,6 +186,7 @@ func TestCompleteNeedsProof(t *testing.T) {
 		"not a member":                {console.Status{Node: "d", Master: "a", Ready: true, Members: one}, 0, 1, "d is not a member"},
 		"elected, not serving":        {console.Status{Node: "a", Master: "a", Members: one}, 1, 1, "a is not ready"},
 		"standby site up to date":     {console.Status{Ready: true, Site: &console.Site{Last: 9}}, 0, 0, ": 0 entries behind"},
+		"catch-up interrupted":        {console.Status{Site: &console.Site{Last: 9, Behind: 4, Unknown: true, Undated: true}}, 1, 1, "at least 4 entries are missing"},
 		"primary site not responding": {console.Status{Ready: true, Site: &console.Site{Last: 9, BehindMillis: 60_000}}, 1, 1, "the lag is unknown"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/node"
@@ -43,13 +44,16 @@ func printSite(out io.Writer, s *console.Site) error {
 	late := time.Duration(s.BehindMillis) * time.Millisecond
 	state := fmt.Sprintf("%d entries and %v behind", s.Behind, late)
 	switch {
-	case s.Fetching && s.Last > 0:
+	case s.Fetching && s.Last > 0 && !s.Undated:
 		state = fmt.Sprintf("receiving a snapshot; until it is complete, the data that was confirmed in the last %v is missing", late)
 	case s.Fetching:
 		state = "receiving a snapshot"
 	case s.Last == 0:
 		state = "the lag is unknown: the primary site has not reported its position since this node started"
+	case s.Undated:
+		state = fmt.Sprintf("the lag is unknown: at least %d entries are missing, and the primary site has not reported their age", s.Behind)
 	case s.Unknown || s.Problem != "":
+		late += liveness.MaxLag
 		state = fmt.Sprintf("the lag is unknown: the primary site does not respond. This node has all messages that were confirmed until %s (%v ago). "+
 			"Any later messages are missing", formatTime(time.Now().Add(-late)), late)
 	case s.Behind == 0:
@@ -60,7 +64,7 @@ func printSite(out io.Writer, s *console.Site) error {
 }
 
 // siteConfirmTimeout is how long confirmedSite waits for the next response of the primary site.
-const siteConfirmTimeout = 2 * time.Second
+const siteConfirmTimeout = liveness.MaxLag + 2*time.Second
 
 // confirmedSite returns the status of a standby node once the primary site has confirmed it after
 // the call began. If no confirmation arrives in time, confirmedSite marks the lag as unknown,
@@ -75,7 +79,7 @@ func confirmedSite(ctx context.Context, node *console.Client, st console.Status)
 			}
 			break
 		}
-		waited := time.Since(began)
+		waited := time.Since(began) - liveness.MaxLag // the response may come from a slave
 		if next, err := node.Status(ctx); err == nil {
 			if st = next; st.Site != nil && st.Site.Behind == 0 && st.Site.BehindMillis < waited.Milliseconds() {
 				break

@@ -82,6 +82,7 @@ type Site struct {
 	Fetching     bool   `json:"fetching,omitempty"` // a checkpoint is being downloaded
 	Problem      string `json:"problem,omitempty"`  // why replication is stalled
 	Unknown      bool   `json:"unknown,omitempty"`  // the primary cluster is unreachable, so more than Behind entries may be missing
+	Undated      bool   `json:"undated,omitempty"`  // BehindMillis is only the time since this node started
 }
 
 // A Failover records a change of master.

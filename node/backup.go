@@ -65,7 +65,7 @@ func (n *Node) backupInfo() backup.Shot {
 // data once a restored node does.
 func (n *Node) caughtUp() bool {
 	st := n.replica.Status()
-	return st.Leader != 0 && st.Behind == "" && st.Failed == nil && !n.restoring(&st)
+	return st.Leader != 0 && st.Behind == "" && n.replica.Current() && st.Failed == nil && !n.restoring(&st)
 }
 
 // restoring reports whether this node names a cluster that has not served yet, or whose state it lacks.

@@ -305,7 +305,7 @@ func (f *standby) Status() console.Status {
 		Site:  &console.Site{Leader: st.Leader, Last: uint64(st.Last), Behind: entries, BehindMillis: late.Milliseconds(), Fetching: st.Fetching, Problem: st.Problem},
 	}
 	out.Integrity, out.Damage.Problem = f.checks.get(), st.Damage
-	out.Site.Unknown = !out.Ready
+	out.Site.Unknown, out.Site.Undated = !out.Ready, !st.Dated()
 	f.mu.Lock()
 	out.Console = f.Node.mu.console
 	f.mu.Unlock()

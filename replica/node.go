@@ -71,6 +71,7 @@ type Node struct {
 		unfitUntil    time.Duration
 		failed        error
 		incoming      incoming
+		leaderEnds    []reportedEnd
 		bootstrapAcks map[ID]chan struct{}
 		refusals      refusals
 		downSince     map[ID]time.Duration // for nodes that this node never saw: the link.Now() at which they went down, as reported by peers

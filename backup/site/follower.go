@@ -100,7 +100,12 @@ type Status struct {
 	Queues   int
 	Disk     int64
 	Retained int64 // the part of Disk that is retained log segments
+
+	dated bool
 }
+
+// Dated reports whether Same comes from the primary site. Otherwise it is the start of this node, and older data may be missing.
+func (s *Status) Dated() bool { return s.dated }
 
 // Behind returns the replication lag at time now, as a duration and as a number of entries.
 func (s *Status) Behind(now time.Time) (time.Duration, uint64) {
@@ -396,7 +401,7 @@ func (f *Follower) read(ctx context.Context, l *Leader) (backup.Part, error) {
 }
 
 var (
-	errStale = errors.New("the node has no contact with a master: other nodes may have newer data")
+	errStale = errors.New("the node lags or has no contact with a master: other nodes may have newer data")
 	errOther = errors.New("the primary site now runs an unrelated cluster")
 )
 
@@ -411,11 +416,11 @@ func (f *Follower) recordProgress(l *Leader, p *backup.Part) (end bool) {
 	f.st.Leader, f.st.Problem, f.st.Fetching = l.Name, "", false
 	f.st.Position, f.st.Last, f.st.Heard, f.st.Ahead = at, p.Last, now, p.Time.Sub(now)
 	for _, m := range p.Marks {
-		f.st.Same = m.Time
+		f.st.Same, f.st.dated = m.Time, true
 	}
 	end = at >= p.Last
 	if end && !p.Stale {
-		f.st.Same = p.Time
+		f.st.Same, f.st.dated = p.Time, true
 	}
 	f.failedFetches = 0
 	clear(f.warned)

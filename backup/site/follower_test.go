@@ -401,7 +401,16 @@ func TestOtherLeaders(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	h.Send(10)
+	s = follow(t, fs, a)
+	s.until("entries from the isolated node", func(st Status) bool { return !st.Heard.IsZero() })
+	if st := s.Status(); st.Dated() {
+		t.Errorf("the data counts as complete until %v", st.Same)
+	}
 	a.isolated.Store(false)
+	s.until("dated by a current node", func(st Status) bool { return st.Dated() })
+	s.expectSameState(h)
+
 	b.broken.Store(false)
 	a.cut.Store(true)
 	h.Send(10)

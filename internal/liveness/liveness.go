@@ -12,6 +12,9 @@ import (
 	"time"
 )
 
+// MaxLag is the age of the oldest confirmed entry that a current slave may lack.
+const MaxLag = time.Second
+
 const extendedFactor = 30
 
 var extended atomic.Bool
