@@ -130,7 +130,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		return Change{}, err
 	}
 	wants := func(m *message.Message) bool { // a message that an operator moved here from a dead letter queue must not return to that queue
-		return isDeadLetter(m) && (box.isDLQ() || r.isDLQ(m.Destination) || !r.rules().Policies.isDLQ(m.Original.Name))
+		return hasFailed(m) && (box.isDLQ() || r.isDLQ(m.Destination) || !r.rules().Policies.isDLQ(m.Original.Name))
 	}
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		sub := r.subscriptionNamed(m)

@@ -159,7 +159,7 @@ type deadLetterKey struct {
 }
 
 func (by Grouping) keyOf(m *message.Message) deadLetterKey {
-	if !isDeadLetter(m) {
+	if !hasFailed(m) {
 		return deadLetterKey{}
 	}
 	key := deadLetterKey{dead: true, original: m.Original, subscription: textProperty(m, propSubscription)}
@@ -299,10 +299,16 @@ func (r *master) isTarget(d message.Destination) bool {
 	return !d.Composite() && (err != nil || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == d && !(l.keepsNothing && diverted) }))
 }
 
+// hasFailed is isDeadLetter for an operator's retry. ActiveMQ records no cause after a STOMP NACK.
+func hasFailed(m *message.Message) bool {
+	_, stamped := m.Property(propExpiration)
+	return isDeadLetter(m) || stamped && !m.Original.IsZero()
+}
+
 // retryable reports whether a message is a dead letter whose original destination is known and not
 // temporary.
 func retryable(m *message.Message) bool {
-	return isDeadLetter(m) && !m.Original.IsZero() && !onlyTemporary(m.Original)
+	return hasFailed(m) && !m.Original.IsZero() && !onlyTemporary(m.Original)
 }
 
 // onlyTemporary reports whether d is a temporary destination, or a list of them. A list has the kind of its first part.

@@ -397,6 +397,18 @@ func TestRetryThroughTwoDeadLetterQueues(t *testing.T) {
 	}
 }
 
+func TestRetryOfActiveMQsDeadLetterWithoutACause(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r, m := newRig(t, nil), persistent(queueNamed(dlq), "1").With(propExpiration, int64(0))
+		m.Original = queueNamed("q")
+		r.connect("").send(m, nil)
+		r.retry(dlq, 1)
+		if got := r.take(m.Original); len(got.Properties) > 0 || !got.Original.IsZero() {
+			t.Errorf("the message keeps %v and its origin %v", got.Properties, got.Original)
+		}
+	})
+}
+
 // An application's own record of a message's topic survives the dead letter queue.
 func TestRetryKeepsApplicationProperties(t *testing.T) {
 	simulate(t, "", func(t *testing.T) {
