@@ -64,8 +64,9 @@ type connection struct {
 
 	mu struct {
 		sync.Mutex
-		subs             map[string]*subscription // by filter
-		ranged           []*subscription          // subscriptions that own a range of packet identifiers; some may have ended
+		subs             map[string]*subscription   // by filter
+		spellings        map[string][]*subscription // by convertedTopic
+		ranged           []*subscription            // subscriptions that own a range of packet identifiers; some may have ended
 		window           window
 		refused          map[uint16]bool     // QoS 2 identifiers whose latest message was refused
 		retainedBytes    int                 // size of the retained messages that are queued but not yet written

@@ -76,24 +76,25 @@ func (c *connection) loadSession() (*storedSession, error) {
 // withStoredFilters corrects the filters of queues whose names the broker's path separator has converted. The name
 // of such a queue spells another filter, which would become a second subscription.
 func (c *connection) withStoredFilters(queues []*subscription, stored *session.Session) []*subscription {
-	named := map[string][]*subscription{} // two spellings with different QoS have a queue each
+	named := map[string]bool{}
 	for _, s := range queues {
-		name := virtualTopicPrefix + brokerName(s.filter)
-		named[name] = append(named[name], s)
+		named[s.filter] = true
 	}
-	byQoS := func(a, b string) int { // a filter with QoS 0 may have no queue, so it comes last
-		return cmp.Or(cmp.Compare(stored.Subscriptions[b].QoS, stored.Subscriptions[a].QoS), cmp.Compare(a, b))
+	byQoS := func(a, b string) int { // a filter with QoS 0 has a queue only if it had another QoS
+		x, y := stored.Subscriptions[a], stored.Subscriptions[b]
+		return cmp.Or(cmp.Compare(y.QoS, x.QoS), cmp.Compare(len(y.Former), len(x.Former)), cmp.Compare(a, b))
 	}
+	spellings := map[string][]string{}
 	for _, filter := range slices.SortedFunc(maps.Keys(stored.Subscriptions), byQoS) {
-		name, qos := virtualTopicPrefix+brokerName(filter), stored.Subscriptions[filter].QoS
-		free := named[c.dotted(name)]
-		if len(free) == 0 || named[name] != nil {
-			continue
+		name := virtualTopicPrefix + brokerName(filter)
+		if !named[filter] {
+			name = c.dotted(name)
 		}
-		if v, known := stored.Subscriptions[free[0].filter]; !known || len(free) > 1 || v.QoS == 0 && qos > 0 {
-			i := max(slices.IndexFunc(free, func(s *subscription) bool { return s.qos == qos }), 0)
-			free[i].filter = filter
-			named[c.dotted(name)] = slices.Delete(free, i, i+1)
+		spellings[name] = append(spellings[name], filter)
+	}
+	for _, s := range queues {
+		if all := spellings[virtualTopicPrefix+brokerName(s.filter)]; all != nil { // spellings with different QoS have a queue each
+			s.filter = all[max(slices.IndexFunc(all, func(f string) bool { return stored.Subscriptions[f].QoS == s.qos }), 0)]
 		}
 	}
 	return queues

@@ -530,3 +530,46 @@ func TestSpellingsKeepTheirQueues(t *testing.T) {
 		})
 	}
 }
+
+// A resumed session gives each queue to a spelling that has read it.
+func TestResumedSpellingKeepsItsBacklog(t *testing.T) {
+	for first, others := range map[string][]wire.Filter{
+		"a/b":  {{Topic: "a.b", QoS: 2}, {Topic: "a..b", QoS: 1}},
+		"a.b":  {{Topic: "a..b", QoS: 2}, {Topic: "a...b", QoS: 1}},
+		"a..b": {{Topic: "a/b"}, {Topic: "a..b"}},
+	} {
+		inCluster(t, first, broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+			c.virtual = true
+			r := c.record(mqtt5(60))
+			r.request(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: first, QoS: 2}}})
+			c.login(nil, "sender").publish(first, "early")
+			synctest.Wait()
+			r.request(&wire.Subscribe{ID: 1, Filters: others})
+			r.disconnect()
+			r = c.record(mqtt5(60))
+			r.request(&wire.Unsubscribe{ID: 1, Filters: []string{others[0].Topic}})
+			r.disconnect()
+			if len(c.record(mqtt5(60)).messages("a/b", "early")) != 1 {
+				c.t.Error("the backlog of the first filter is gone")
+			}
+		})
+	}
+}
+
+// The cost of a request does not depend on the session's other filters.
+func TestSpellingsAmongManyFilters(t *testing.T) {
+	inCluster(t, "allocations", broker.Config{Virtual: broker.Virtual{PathSeparators: "/"}}, func(c *cluster) {
+		c.virtual = true
+		r := c.record(mqtt5(60))
+		filters := make([]wire.Filter, 200)
+		for i := range filters {
+			filters[i] = wire.Filter{Topic: fmt.Sprint("v1.0/", i), QoS: 1}
+		}
+		again := func() { r.request(&wire.Subscribe{ID: 1, Filters: filters[:1]}) }
+		alone := testing.AllocsPerRun(10, again)
+		r.request(&wire.Subscribe{ID: 1, Filters: filters})
+		if n := testing.AllocsPerRun(10, again); n > alone+float64(len(filters)) {
+			c.t.Errorf("SUBSCRIBE takes %v allocations, but %v without the other filters", n, alone)
+		}
+	})
+}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/session"
-	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
@@ -151,16 +150,11 @@ func (c *connection) planFilter(e *filterEdit, f wire.Filter, p *wire.Properties
 
 // checkSpellings refuses options with which s would take messages from another spelling of its filter.
 func (c *connection) checkSpellings(s *subscription, f wire.Filter) error {
-	if s.from.Kind != message.Queue {
-		return nil
-	}
-	for _, o := range c.sharingQueue(s) { // only one of them receives each message
-		if v := c.valueOf(o); v.QoS != f.QoS || v.NoLocal != f.NoLocal {
+	for _, o := range c.otherSpellings(s) {
+		switch v := c.valueOf(o); {
+		case o.qos == s.qos && (v.QoS != f.QoS || v.NoLocal != f.NoLocal): // only one of them receives each message
 			return protocolErrorf(badFilter, "the path separator gives topic filter %.100q the queue of %.100q: use the same QoS and No Local option for both", f.Topic, o.filter)
-		}
-	}
-	for _, o := range c.sharingQueue(c.newSubscription(f.Topic, 3-s.qos, true)) { // withStoredFilters distinguishes the queues of QoS 1 and 2 by the QoS
-		if !o.extra && (f.QoS != s.qos || c.valueOf(o).QoS != o.qos) {
+		case o.qos != s.qos && !o.extra && (f.QoS != s.qos || v.QoS != o.qos): // withStoredFilters distinguishes their queues by the QoS
 			return protocolErrorf(badFilter, "the path separator converts the topic filters %.100q and %.100q to one topic: both must keep their first QoS", f.Topic, o.filter)
 		}
 	}
@@ -236,7 +230,7 @@ func (c *connection) unsubscribe(p *wire.Unsubscribe) error {
 			if s := c.subscription(filter + strings.Repeat(splitSuffix, n)); s != nil && codes[s] == nil {
 				c.stop(s)
 				change := c.deletionOf(s)
-				if slices.ContainsFunc(c.sharingQueue(s), func(o *subscription) bool { return codes[o] == nil }) {
+				if slices.ContainsFunc(c.otherSpellings(s), func(o *subscription) bool { return o.qos == s.qos && codes[o] == nil }) {
 					change.Targets = nil // the queue ends with its last filter
 				}
 				edits, codes[s] = append(edits, &filterEdit{edit: edit{Change: change}, old: s}), &ack.Codes[i]

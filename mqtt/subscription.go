@@ -1,8 +1,8 @@
 package mqtt
 
 import (
-	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -170,23 +170,24 @@ func (c *connection) subscription(filter string) *subscription {
 	return c.mu.subs[filter]
 }
 
-// sharingQueue returns the subscriptions whose filters the path separator converts to the queue of s, except s.
-func (c *connection) sharingQueue(s *subscription) []*subscription {
+// convertedTopic returns the topic in the broker's name for the queue of s, or "" if the path separator does not apply.
+func (c *connection) convertedTopic(s *subscription) string {
+	if s.from.Kind != message.Queue || c.separators() == "" {
+		return ""
+	}
 	prefix := queuePrefix(c.clientID) + qosNames[s.qos]
-	if s.from.Kind != message.Queue || c.separators() == "" || c.dotted(prefix) != prefix { // the broker does not convert such a name
-		return nil
+	if s.exists || c.dotted(prefix) != prefix { // the broker does not convert such a name
+		return strings.TrimPrefix(s.from.Name, prefix)
 	}
-	queueOf := func(s *subscription) string {
-		if s.exists {
-			return s.from.Name
-		}
-		return c.dotted(s.from.Name)
-	}
-	queue := queueOf(s)
+	return strings.TrimPrefix(c.dotted(s.from.Name), prefix)
+}
+
+// otherSpellings returns the other subscriptions with the convertedTopic of s. Those with its qos share its queue.
+func (c *connection) otherSpellings(s *subscription) []*subscription {
+	topic := c.convertedTopic(s)
 	c.mu.Lock()
-	all := slices.Collect(maps.Values(c.mu.subs))
-	c.mu.Unlock()
-	return slices.DeleteFunc(all, func(o *subscription) bool { return o == s || o.from.Kind != message.Queue || queueOf(o) != queue })
+	defer c.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(c.mu.spellings[topic]), func(o *subscription) bool { return o == s })
 }
 
 func (c *connection) register(s *subscription) {
@@ -196,12 +197,22 @@ func (c *connection) register(s *subscription) {
 		c.mu.subs = make(map[string]*subscription, 1)
 	}
 	c.mu.subs[s.filter] = s
+	if topic := c.convertedTopic(s); topic != "" {
+		if c.mu.spellings == nil {
+			c.mu.spellings = map[string][]*subscription{}
+		}
+		c.mu.spellings[topic] = append(c.mu.spellings[topic], s)
+	}
 }
 
 // unregister removes s. previous is the subscription that s was to replace, or nil.
 func (c *connection) unregister(s, previous *subscription) {
+	topic, others := c.convertedTopic(s), c.otherSpellings(s)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if delete(c.mu.spellings, topic); len(others) > 0 {
+		c.mu.spellings[topic] = others
+	}
 	s.pendingRetained.stored = false // a later subscription may have the same note
 	if delete(c.mu.subs, s.filter); previous != nil {
 		c.mu.subs[s.filter], previous.overlap = previous, nil
