@@ -39,6 +39,8 @@ func (r *ackRange) inDeliveryOrder(held []broker.Unacked) (covered []broker.Unac
 	for _, u := range held {
 		switch {
 		case u.ID > r.last.ID:
+		case u.Retrying && r.isAmbiguous(u): // it may still await its redelivery
+			return nil, false
 		case u.ID >= r.first.ID || r.isAmbiguous(u):
 			covered = append(covered, u)
 		default:

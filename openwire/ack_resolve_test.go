@@ -289,3 +289,17 @@ func TestPoisonAfterAnAmbiguousRange(t *testing.T) {
 		p.receive("1", "3", "4", "5") // a poison acknowledgement covers all candidates
 	})
 }
+
+// With nonBlockingRedelivery, message 1 awaits its redelivery. It must not take the place of the ambiguous message 4.
+func TestRedeliveryAfterAnAmbiguousRange(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		p, id, pick := prefetched(t, 4, 4, 4, 0, 4)
+		p.mustSucceed(ack(wire.AckRedelivered, pick(1, 2)...))
+		p.mustSucceed(ack(wire.AckStandard, pick(3, 4, 5)...))
+		p.mustSucceed(ack(wire.AckRedelivered, pick(1)...))
+		p.mustSucceed(ack(wire.AckStandard, pick(2)...))
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: pick(2)[0].Message.MessageID.BrokerSequenceID})
+		p.consume("q", 2, 1000)
+		p.receive("1+2")
+	})
+}
