@@ -59,7 +59,7 @@ func (a *attachment) handleReport(l *loop, r report) {
 	}
 	a.near = a.near || a.end > 0 && l.table != nil && l.n.wal.LastIndex() >= a.end
 	a.end = r.LastIndex
-	l.n.recordLeaderEnd(r.LastIndex)
+	l.n.recordLeaderEnd(&r)
 	if a.known {
 		return
 	}

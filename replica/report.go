@@ -41,6 +41,9 @@ type report struct {
 	Lost          Position // see watermark.Lost
 
 	Flush, RoundTrip time.Duration // see Status
+
+	Sent time.Duration // the sender's link.Now(); 0 from an earlier release
+	Echo time.Duration // the Sent of the receiver's latest report; 0 unless the sender has the lease
 }
 
 // A condition is the state of a node's store.
@@ -103,7 +106,7 @@ func (r *report) encode() []byte {
 		b = binary.AppendUvarint(b, v)
 	}
 	b = appendBool(b, r.Unrepaired)
-	for _, v := range [...]uint64{r.Lost.Term, uint64(r.Lost.Index), uint64(r.Flush), uint64(r.RoundTrip)} {
+	for _, v := range [...]uint64{r.Lost.Term, uint64(r.Lost.Index), uint64(r.Flush), uint64(r.RoundTrip), uint64(r.Sent), uint64(r.Echo)} {
 		b = binary.AppendUvarint(b, v)
 	}
 	return b
@@ -164,6 +167,9 @@ func decodeReport(p []byte) (report, error) {
 	if len(d.B) > 0 {
 		r.Flush, r.RoundTrip = time.Duration(min(d.Uvarint(), uint64(time.Hour))), time.Duration(min(d.Uvarint(), uint64(leaseDuration)))
 	}
+	if len(d.B) > 0 {
+		r.Sent, r.Echo = time.Duration(d.Uvarint()), time.Duration(d.Uvarint())
+	}
 	if d.Bad {
 		return report{}, errReport
 	}
@@ -178,7 +184,7 @@ func (l *loop) report() {
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
 		Reads: l.n.cfg.Reads, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(), Preference: v.Preference,
 		Awaited: l.durableAwaitedVersion(), Condition: conditionOf(&v), Commit: v.Commit, Unrepaired: l.n.unrepaired.Load(), Lost: lost,
-		Flush: v.Flush, RoundTrip: v.RoundTrip,
+		Flush: v.Flush, RoundTrip: v.RoundTrip, Sent: link.Now(),
 	}
 	if settings := l.n.cfg.Settings; settings != nil {
 		r.Settings = settings()
@@ -193,6 +199,7 @@ func (l *loop) report() {
 		r.LogBytes, r.LogEntries = uint64(l.n.wal.Size()), uint64(v.LastIndex+1-l.n.wal.FirstIndex())
 	}
 	for _, p := range l.n.mesh.Peers() {
+		r.Echo = l.n.echoFor(p.ID)
 		l.n.mesh.Send(p.ID, link.Urgent, r.encode())
 	}
 }
