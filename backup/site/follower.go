@@ -91,7 +91,7 @@ type Status struct {
 	Position wal.Index     // last entry replicated to this node
 	Last     wal.Index     // last entry known to be committed at the primary site
 	Same     time.Time     // when the primary site had committed Position, by its own clock
-	Ahead    time.Duration // how far the primary site's clock is ahead of the local clock
+	Ahead    time.Duration // how far the primary site's clock is ahead of the local clock, at most
 	Heard    time.Time     // time of the last response; zero if there was none since the start
 	Fetching bool          // a checkpoint is being transferred
 	Problem  string        // why replication is stalled; empty if it is not
@@ -323,6 +323,7 @@ func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
 	if f.log == nil {
 		return false, f.fetchCheckpoint(ctx, l, "this node has no replicated data yet")
 	}
+	asked := f.cfg.Now()
 	part, err := f.next(ctx, l)
 	if errors.Is(err, backup.ErrCut) {
 		return false, f.fetchCheckpoint(ctx, l, err.Error())
@@ -346,7 +347,10 @@ func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
 			return false, &localError{err}
 		}
 	}
-	return f.recordProgress(l, &part), nil
+	if end = f.recordProgress(l, &part, asked); end && part.Stale { // a lagging node may have a few new entries at every request
+		return false, errStale
+	}
+	return end, nil
 }
 
 // next reads the entries that follow the local log. If node l has truncated those entries, next
@@ -406,7 +410,8 @@ var (
 )
 
 // recordProgress updates the status from a response and reports whether the follower has caught up.
-func (f *Follower) recordProgress(l *Leader, p *backup.Part) (end bool) {
+// The response may be as old as its request, because its transfer can take long.
+func (f *Follower) recordProgress(l *Leader, p *backup.Part, asked time.Time) (end bool) {
 	now, at := f.cfg.Now(), f.log.LastIndex()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -414,7 +419,7 @@ func (f *Follower) recordProgress(l *Leader, p *backup.Part) (end bool) {
 		f.cfg.Logger.Info("Replicating from the primary site", "leader", l.Name, "position", at, "last", p.Last)
 	}
 	f.st.Leader, f.st.Problem, f.st.Fetching = l.Name, "", false
-	f.st.Position, f.st.Last, f.st.Heard, f.st.Ahead = at, p.Last, now, p.Time.Sub(now)
+	f.st.Position, f.st.Last, f.st.Heard, f.st.Ahead = at, p.Last, now, p.Time.Sub(asked)
 	for _, m := range p.Marks {
 		f.st.Same, f.st.dated = m.Time, true
 	}

@@ -657,3 +657,38 @@ func TestCheckpointOfOtherNode(t *testing.T) {
 		}
 	}
 }
+
+// A slowSource advances the clock of both sites while a response is in transit.
+type slowSource struct {
+	backup.Source
+	now time.Time
+}
+
+func (s *slowSource) Log(ctx context.Context, from wal.Index, reader string) (backup.Part, error) {
+	part, err := s.Source.Log(ctx, from, reader)
+	part.Time, s.now = s.now, s.now.Add(time.Minute)
+	return part, err
+}
+
+func TestSlowSources(t *testing.T) {
+	h := lone.Start(t, vfs.NewMem())
+	h.Send(10)
+	s := follow(t, vfs.NewMem(), linkTo(h))
+	s.until("replicating", func(st Status) bool { return st.Dated() })
+	s.stop()
+	defer s.Close()
+	slow := &slowSource{linkTo(h), time.Now()}
+	s.cfg.Now = func() time.Time { return slow.now }
+	_, err := s.step(t.Context(), &Leader{Source: slow})
+	st := s.Status()
+	if lag, _ := st.Behind(slow.now); err != nil || lag < time.Minute {
+		t.Errorf("the lag is %v, want at least a minute: %v", lag, err)
+	}
+
+	lagging := linkTo(h)
+	lagging.isolated.Store(true)
+	h.Send(1)
+	if _, err := s.step(t.Context(), &Leader{Source: lagging}); !errors.Is(err, errStale) {
+		t.Errorf("the follower stays with a lagging node: %v", err)
+	}
+}
