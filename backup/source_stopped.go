@@ -83,6 +83,9 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 // pass the verification. The receiver is a value, because a Stopped value is a Source too.
 func (s Stopped) Begin(ctx context.Context) (Shot, error) {
 	_, err := replica.VerifyLog(s.fs, s.dir)
+	if err == nil && s.log.LastIndex() == 0 {
+		return Shot{}, fmt.Errorf("the store %s has not received the data of a cluster yet: back up another node", s.dir)
+	}
 	if applied, _, _ := s.state.Applied(); err == nil && s.log.FirstIndex() > applied+1 {
 		err = fmt.Errorf("the index ends at entry %d, but the log starts at entry %d", applied, s.log.FirstIndex())
 	}
