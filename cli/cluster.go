@@ -145,7 +145,9 @@ every log entry.`,
 			answers[i] = confirmedSite(c.Context(), responders[i], answers[i])
 			reasons = append(reasons, incompleteReasons(answers[i])...)
 		}
-		show := func() error { return printCluster(c.OutOrStdout(), withMaster(c.Context(), answers, responders)) }
+		informed := withMaster(c.Context(), answers, responders)
+		reasons = append(reasons, incompleteReasons(bestInformed(informed))...)
+		show := func() error { return printCluster(c.OutOrStdout(), informed) }
 		if *asJSON {
 			show = func() error { return printJSON(c.OutOrStdout(), answers) }
 		}
@@ -161,12 +163,13 @@ every log entry.`,
 }
 
 // withMaster completes the status of a slave with the master's values, if the master answers at once.
+// Only the master knows whether another slave is catching up.
 func withMaster(ctx context.Context, answers []console.Status, responders []*console.Client) []console.Status {
 	st := bestInformed(answers)
 	if st.Role != console.Slave || !forwards(st) {
 		return answers
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(2*time.Second))
 	defer cancel()
 	slave := responders[slices.IndexFunc(answers, func(a console.Status) bool { return a.Node == st.Node })]
 	var master console.Status
@@ -177,6 +180,7 @@ func withMaster(ctx context.Context, answers []console.Status, responders []*con
 	for i, m := range st.Members {
 		if j := slices.IndexFunc(master.Members, func(o console.Member) bool { return o.Seat == m.Seat }); j >= 0 {
 			st.Members[i].Position, st.Members[i].Lag = master.Members[j].Position, master.Members[j].Lag
+			st.Members[i].Learning = m.Learning || master.Members[j].Learning
 		}
 	}
 	for _, note := range master.Notes {

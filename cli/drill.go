@@ -151,7 +151,7 @@ func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkRedundancy(st, f); err != nil && !d.force {
+	if err := checkRedundancy(bestInformed(withMaster(ctx, answers, nodes)), f); err != nil && !d.force {
 		return nil, err
 	}
 	if d.url == "" {

@@ -65,11 +65,11 @@ func checkRedundancy(st console.Status, f *drill.Fault) error {
 // queries nodes and uses the status that bestInformed selects. The error, if any, explains a
 // negative result.
 func clusterComplete(ctx context.Context, nodes []*console.Client) (bool, error) {
-	answers, _, err := queryStatus(ctx, nodes)
+	answers, responders, err := queryStatus(ctx, nodes)
 	if len(answers) == 0 {
 		return false, err
 	}
-	st := bestInformed(answers)
+	st := bestInformed(withMaster(ctx, answers, responders))
 	err = checkRedundancy(st, &drill.Fault{})
 	return err == nil && st.Master != "", err
 }

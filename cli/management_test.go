@@ -277,3 +277,18 @@ func TestFailedLookupChangesNothing(t *testing.T) {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 }
+
+func TestSlaveAsksWhoIsCatchingUp(t *testing.T) {
+	view := func(node string, role console.Role) console.Status {
+		return console.Status{Node: node, Role: role, Master: "a", Ready: true, Replicas: 3, Quorum: 2, Members: []console.Member{
+			{Seat: "a", Up: true}, {Seat: "b", Up: true, Version: Version}, {Seat: "c", Up: true, Learning: role == console.Master}}}
+	}
+	srv := console.New(&fakeNode{status: view("b", console.Slave)}, slog.New(slog.DiscardHandler))
+	srv.Mount("/api/", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(view("a", console.Master)) }))
+	data := listen(t, srv)
+	for _, args := range [][]string{{"cluster", "status", "--complete"}, {"drill"}} {
+		if out, code := runHere(t, append(args, "--data", data)...); code != 1 || !strings.Contains(out, "c is catching up") {
+			t.Errorf("%s: exit status %d: %s", args[0], code, out)
+		}
+	}
+}

@@ -406,11 +406,11 @@ func warnOfOutage(ctx context.Context, out io.Writer, cfg *config.Config) error 
 	const pause = 5 * time.Second
 	ask, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	answers, _, _ := queryStatus(ask, []*console.Client{console.NewClient(cfg.AdminSocket)}) // a node that hangs is no part of a quorum
+	answers, nodes, _ := queryStatus(ask, []*console.Client{console.NewClient(cfg.AdminSocket)}) // a node that hangs is no part of a quorum
 	if len(answers) == 0 {
 		return nil
 	}
-	warning := cmp.Or(outageWarning(answers[0]), backlogWarning(ask, console.NewClient(cfg.AdminSocket), answers[0]))
+	warning := cmp.Or(outageWarning(withMaster(ask, answers, nodes)[0]), backlogWarning(ask, nodes[0], answers[0]))
 	if warning == "" {
 		return nil
 	}
