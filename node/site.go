@@ -26,6 +26,7 @@ import (
 	"github.com/quorate/quorate/console/web"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/sslcontext"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -306,6 +307,10 @@ func (f *standby) Status() console.Status {
 	}
 	out.Integrity, out.Damage.Problem = f.checks.get(), st.Damage
 	out.Site.Unknown, out.Site.Undated = !out.Ready, !st.Dated()
+	copied, _ := os.ReadFile(filepath.Join(store.Place(f.env.FS, filepath.Join(s.Dir, storedir.State)), storedir.Separators)) // most sites have none
+	if m := &f.cfg.Messaging; strings.Trim(string(copied), m.PathSeparators) != "" && !m.SeparatorOff() {
+		out.Notes = append(out.Notes, fmt.Sprintf("this node would exit at its promotion, because it lacks the path separator %.20q of the primary site: add destinationPathSeparatorPlugin, and restart the node", copied))
+	}
 	f.mu.Lock()
 	out.Console = f.Node.mu.console
 	f.mu.Unlock()

@@ -24,8 +24,10 @@ import (
 	"github.com/quorate/quorate/backup/site"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/internal/testkit/faultfs"
+	"github.com/quorate/quorate/store"
 )
 
 // Like any other node, a standby node waits on a full disk and restarts when space is available.
@@ -188,4 +190,18 @@ func TestStandbyRefusesDrain(t *testing.T) {
 	if err := (&standby{Node: &Node{}}).Drain(t.Context(), "", false); !errors.Is(err, errStandby) {
 		t.Errorf("got %v, want errStandby", err)
 	}
+}
+
+func TestStandbyReportsMissingSeparator(t *testing.T) {
+	t.Parallel()
+	first := httptest.NewServer(http.NotFoundHandler())
+	defer first.Close()
+	n := runNode(t, World{}, config.Sources{Flags: map[string]string{"data": t.TempDir(), "stomp": "127.0.0.1:0", "console": "off", "follow": first.URL}})
+	n.await("it runs without a note", func(st console.Status) bool { return st.Site != nil && len(st.Notes) == 0 })
+	index := store.Place(vfs.Default, vfs.Default.PathJoin(n.cfg.Store.Dir, storedir.State))
+	if err := vfs.Default.MkdirAll(index, 0o750); err != nil {
+		t.Fatal(err)
+	}
+	ca.File(t, index, storedir.Separators, []byte("/"))
+	n.await("it reports the separator", func(st console.Status) bool { return strings.Contains(fmt.Sprint(st.Notes), `separator "/"`) })
 }
