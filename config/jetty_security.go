@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/webaccess"
 )
 
@@ -62,10 +63,15 @@ func (j *jetty) loginService(needsRoles bool) {
 			chosen = service
 		}
 	}
+	if i := slices.IndexFunc(j.handlers, j.lacksAuthenticator); i >= 0 && chosen == nil && j.server.started {
+		chosen = &jettyObject{} // so that no unused service applies
+		j.l.target.cfg.Console.Users = &access.Guard{Login: access.NewUsers()}
+		j.l.report.add(Finding{Line: j.handlers[i].line, What: j.handlers[i].simpleClass(), Warning: true, Reason: "it requires roles but has no users: set loginService, or " + webLogin.user})
+	}
 	for _, o := range slices.Backward(all) {
 		switch chosen = cmp.Or(chosen, o); {
 		case o != chosen:
-			o.ignored = "the security handler uses another login service"
+			o.ignored = "the security handler does not use this login service"
 		case o.simpleClass() == "HashLoginService":
 			j.realm = j.text(o, "config")
 			if j.realm == "" {
@@ -81,6 +87,14 @@ func (j *jetty) loginService(needsRoles bool) {
 			}
 		}
 	}
+}
+
+// lacksAuthenticator reports whether a handler requires roles and has no authenticator. Jetty starts such a handler
+// even without a login service, and then refuses the requests that need a role.
+func (j *jetty) lacksAuthenticator(handler *jettyObject) bool {
+	needsRole := func(c *jettyObject) bool { return j.flag(c, "authenticate") && len(c.take("roles", "role")) > 0 }
+	return len(handler.links["authenticator"]) == 0 &&
+		slices.ContainsFunc(handler.links["mapping"], func(m *jettyObject) bool { return slices.ContainsFunc(m.links["constraint"], needsRole) })
 }
 
 // securityHandlers reads the security constraints into p. If the files define no security handler,

@@ -139,6 +139,42 @@ func TestWebApplicationFiles(t *testing.T) {
 	}
 }
 
+// Jetty starts without a login service if it has no authenticator either, and then refuses every request that needs a role.
+func TestRolesWithoutLoginService(t *testing.T) {
+	const guard, start = `<property name="constraintMappings"`, ` init-method="start"`
+	service := jettyBean("users", "security.HashLoginService", "config", "conf/realm")
+	server := jettyBean("c", "util.security.Constraint", "roles", "admin", "authenticate", "true") +
+		jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "*.action") +
+		jettyBean("app", "webapp.WebAppContext", "contextPath", "/admin", "resourceBase", "admin") +
+		jettyBean("guard", "security.ConstraintSecurityHandler", "constraintMappings", "@m", "handler", "@app") +
+		jettyBean("p", "server.ServerConnector") +
+		strings.Replace(jettyBean("s", "server.Server", "handler", "@guard", "connectors", "@p"), ">", start+">", 1)
+	for name, c := range map[string]struct{ old, new, more, want string }{
+		"no service":      {want: "nobody"},
+		"unused service":  {more: service, want: "nobody"},
+		"any user":        {`"roles" value="admin"`, `"roles" value="**"`, "", "nobody"},
+		"service":         {guard, `<property name="loginService" ref="users"/>` + guard, service, "realm"},
+		"authenticator":   {guard, `<property name="authenticator" ref="a"/>` + guard, jettyBean("a", "security.authentication.BasicAuthenticator"), "broker"},
+		"no authenticate": {`<property name="authenticate" value="true"/>`, "", "", "broker"},
+		"no roles":        {`<property name="roles" value="admin"/>`, "", "", "broker"},
+		"not started":     {start, "", "", "broker"},
+	} {
+		cfg, report, err := loadConsole(t, strings.Replace(server, c.old, c.new, 1)+c.more, map[string]string{"conf/realm": "root: pw, admin"})
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		got := "nobody"
+		if cfg.Console.Users == nil {
+			got = "broker"
+		} else if cfg.Console.Users.HasPassword("root", "pw") {
+			got = "realm"
+		}
+		if warned := strings.Contains(fmt.Sprint(report.Warnings()), "set loginService"); got != c.want || warned != (got == "nobody") {
+			t.Errorf("%s: the roles admit %s (warning: %t), want %s", name, got, warned, c.want)
+		}
+	}
+}
+
 func TestDeletedWebApplication(t *testing.T) {
 	beans := jettyBean("", "webapp.WebAppContext", "contextPath", "/admin", "resourceBase", "admin") +
 		jettyBean("", "webapp.WebAppContext", "contextPath", "/api", "resourceBase", "api")
