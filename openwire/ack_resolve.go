@@ -181,7 +181,7 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 	}
 	res := r.resolve(held, k.c.byPriority.Load())
 	if res.reordered && !k.c.byPriority.Swap(true) && settles {
-		k.c.opt.Logger.Warn("A client with messagePrioritySupported acknowledges ranges of messages, which can cover a message that it has not processed: use transactions, or prioritizedMessages instead of the client option",
+		k.c.opt.Logger.Warn("A client with messagePrioritySupported or nonBlockingRedelivery acknowledges ranges of messages, which can cover a message that it has not processed: use transactions, or prioritizedMessages instead of the former option",
 			"client", k.c.clientID, "remote", k.c.remote, "destination", k.from.String())
 	}
 	set := ackSet{list: res.covered, incomplete: res.missing > 0 || len(res.covered) < count && k.c.reconnected}
