@@ -75,6 +75,8 @@ func (n *Node) replaceMember(name string) (string, error) {
 		return "the next node that joins replaces " + s.Name, n.replica.Order(s.Name)
 	case st.Leader != 0:
 		return "", fmt.Errorf("this node is not the master: run the command on the master (%s)", masterName(st))
+	case n.knownDamage() != nil || len(n.repair.damagedFiles()) > 0:
+		return "", errors.New("there is no master, and this node has damaged data, so it may lack confirmed messages. If the missing stores are permanently lost, run: quorate cluster recover")
 	}
 	err := n.replica.ContinueAlone()
 	if errors.Is(err, replica.ErrNoSurvivor) {

@@ -287,7 +287,8 @@ func (n *Node) mayReplaceState(ctx context.Context, st *replica.Status) error {
 
 var errCheckAgain = errors.New("the role or the damage has changed")
 
-// quorumWithout returns an error unless the cluster can confirm messages without the given member.
+// quorumWithout returns an error unless the cluster can confirm messages without the given member. A cluster of two
+// never can, and needs only the other member: a pause is better than confirming with one usable copy indefinitely.
 func quorumWithout(st *replica.Status, member string) error {
 	if st.Leader == 0 {
 		return errors.New("the cluster has no master")
@@ -304,7 +305,7 @@ func quorumWithout(st *replica.Status, member string) error {
 			working++
 		}
 	}
-	if working <= len(st.Table.Seats)/2 {
+	if seats := len(st.Table.Seats); working == 0 || seats > 2 && working <= seats/2 {
 		return errors.New("the cluster would have no quorum without this node")
 	}
 	return nil

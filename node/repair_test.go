@@ -157,6 +157,31 @@ func TestDamagedMasterHandsOverAlthoughTheQuorumNeedsIt(t *testing.T) {
 	all[1].client().send("/queue/a", "still served")
 }
 
+func TestStateIsReplacedInAClusterOfTwo(t *testing.T) {
+	t.Parallel()
+	slave := runPeers(t, 2, World{}, nil)[1]
+	slave.wantErr = errReplaceState
+	slave.store.Damaged(filepath.Join(slave.stateDir(), "MANIFEST"), errors.New("test"))
+	eventually(t, "the node begins the replacement", func() bool { return strings.Contains(slave.logged(), "sets its state aside") })
+	<-slave.Done()
+}
+
+func TestDamagedSurvivorDoesNotContinueAlone(t *testing.T) {
+	t.Parallel()
+	all := runPeers(t, 2, World{}, nil)
+	lost, survivor := all[0].cfg.Store.MemberName(), all[1]
+	all[0].crash()
+	eventually(t, "the master is missing", func() bool {
+		st := survivor.replica.Status()
+		_, missing := connectedMembers(st)
+		return st.Leader == 0 && len(missing) == 1
+	})
+	survivor.store.Damaged(filepath.Join(survivor.stateDir(), "MANIFEST"), errors.New("test"))
+	if done, err := survivor.replaceMember(lost); !strings.Contains(fmt.Sprint(err), "damaged data") {
+		t.Fatalf("%q, %v, want a refusal", done, err)
+	}
+}
+
 // A store can fail between the arrival of a snapshot and its installation, which ends replication.
 func TestStateIsReplacedAfterAFailedInstallation(t *testing.T) {
 	t.Parallel()
