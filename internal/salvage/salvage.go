@@ -27,7 +27,9 @@ const pageSize, pageBytes = 1000, 1 << 20
 // not changed. The caller must close the result.
 func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (*content.Store, error) {
 	state, remove, err := recovery.OpenState(disk, dir, ^wal.Index(0))
-	if err != nil {
+	if errors.Is(err, wal.ErrCorrupt) {
+		return nil, fmt.Errorf("%w: for the messages before the damage, copy the store, run 'quorate cluster recover' on the copy, and salvage the copy with --after %d. Never start a node on that copy", err, after)
+	} else if err != nil {
 		return nil, err
 	}
 	r := &reader{state: state, remove: remove, after: after}
