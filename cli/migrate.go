@@ -57,6 +57,10 @@ failover:(ssl://a:61617,ssl://b:61617)?nested.socket.trustStore=ca.pem.
 Scheduled messages that are due within five seconds are delivered by the source. A scheduled
 message loses its JMSType, and also its JMSTimestamp when it enters an ActiveMQ.
 
+If the source is an ActiveMQ, the command sends probes to its first 10,000 topics, to find
+wildcard consumer queues that --dry-run may not list. A partial move probes only VirtualTopic.>
+and the queues of scheduled messages. The side effects of probes are listed below.
+
 If the target is an ActiveMQ:
   - The command detects extra copies with probes, which ActiveMQ counts as expired messages.
     A dead letter queue can keep a probe, which has the property QuorateMigrationProbe. Probes

@@ -174,6 +174,9 @@ func (w *writer) sendBatch(ctx context.Context, tx *wire.LocalTransactionID, all
 		return err
 	}
 	for _, d := range all {
+		if w.queue != nil && isProbe(d.Message) { // a dead letter queue has kept it
+			continue
+		}
 		m, err := w.convert(d)
 		if err != nil {
 			return errors.Join(&peer.Refused{Message: err.Error()}, conn.step(ctx, tx, wire.Rollback))

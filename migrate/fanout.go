@@ -51,6 +51,9 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 	}
 	copies := map[wire.Destination]wire.Destination{} // maps the destination of each copy to the original destination
 	for origin, r := range routes {
+		if name := activeMQName(origin.Name); r.dropped && name != origin.Name {
+			return &peer.Refused{Message: fmt.Sprintf("ActiveMQ would shorten the name %q to %q: let the clients consume its messages at the old broker, and run this again", origin.Name, name)}
+		}
 		// AllowCopies does not apply, because a filter or removeCopies could take the only copy.
 		if r.dropped {
 			return &peer.Refused{Message: fmt.Sprintf("the new broker only forwards the messages of %s and keeps none: remove that forwardOnly composite destination from its configuration, and run this again", destinationURI(&origin))}

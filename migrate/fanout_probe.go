@@ -24,6 +24,14 @@ const (
 	maxRoutes = 10_000 // maximum number of cached routes
 )
 
+func isProbe(m *wire.Message) bool {
+	if m.Kind != wire.TypeMessage || len(m.Content) > 0 {
+		return false
+	}
+	all, _, _ := wire.DecodeProperties(m.Properties) // those of a probe are valid
+	return slices.ContainsFunc(all, func(p wire.Property) bool { return p.Name == probeProperty })
+}
+
 // A route describes where the new broker delivers the messages for one destination, as determined
 // by probe messages.
 type route struct {
@@ -53,7 +61,7 @@ func (r *route) addValues(m *wire.Message, properties []wire.Property) (novel bo
 	return novel
 }
 
-// A prober sends probes to the new broker, and caches the routes.
+// A prober sends probes to one ActiveMQ, and caches the routes.
 type prober struct {
 	enabled    bool // the new broker is ActiveMQ and publishes advisories for probes
 	routes     map[wire.Destination]*route
@@ -75,6 +83,40 @@ func (m *mover) calibrate(ctx context.Context) error {
 		m.opt.warn("%s publishes no advisories for expired messages, so copies made by its virtual topics and composite destinations cannot be detected", m.to)
 	}
 	return m.prober.pause(ctx)
+}
+
+// revealQueues makes an old ActiveMQ list the consumer queues that have a wildcard, such as Consumer.A.VirtualTopic.>.
+// It creates them without an advisory, and no other consumer or browser sees their messages. A probe to a wildcard would
+// create a topic, so each existing topic gets one. A partial move probes only the usual names of virtual topics.
+func (m *mover) revealQueues(ctx context.Context) error {
+	if m.from.isQuorate() {
+		return nil
+	}
+	seen, err := m.from.readAdvisories(ctx)
+	if err != nil {
+		return err
+	}
+	var topics []string
+	for d := range seen.destinations {
+		if d.Kind == wire.TypeTopic && !isInternal(d) && !isList(d.Name) && (m.opt.Takes == nil || strings.HasPrefix(d.Name, "VirtualTopic.")) {
+			topics = append(topics, d.Name)
+		}
+	}
+	slices.Sort(topics)
+	var p prober
+	for _, name := range topics[:min(len(topics), maxRoutes)] { // each probe costs the broker an advisory topic
+		reached, err := p.send(ctx, &writer{conn: m.from}, &wire.Message{Kind: wire.TypeMessage, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}, Expiration: 1}, nil)
+		for _, d := range reached {
+			if d.Kind == wire.TypeQueue && !seen.destinations[d] {
+				seen.destinations[d] = true
+				err = errors.Join(err, m.from.Ask(ctx, &wire.DestinationInfo{ConnectionID: m.from.ID(), Destination: &d}))
+			}
+		}
+		if _, refused := errors.AsType[*peer.Refused](err); err != nil && !refused { // the warning of Survey covers a forbidden topic
+			return err
+		}
+	}
+	return p.pause(ctx)
 }
 
 // route returns the route that the new broker uses for messages to a destination. Because a
@@ -120,6 +162,9 @@ func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, propertie
 	properties = slices.DeleteFunc(properties, func(p wire.Property) bool { return strings.HasPrefix(p.Name, "AMQ_SCHEDULED_") })
 	if m.Properties, err = wire.AppendMap(nil, append(properties, wire.Property{Name: probeProperty, Value: true})); err != nil {
 		return nil, err
+	}
+	if m.JMSType == "Advisory" { // a listed job has this type too, and ActiveMQ would not report its expiry
+		m.JMSType = ""
 	}
 	p.id = cmp.Or(p.id, conn.assignID(m).MessageID)
 	m.MessageID = p.id
@@ -180,6 +225,9 @@ func (m *mover) inMoveOrder(ctx context.Context, all []Queue) ([]*Queue, error) 
 	copies := map[*Queue]int{}
 	for i := range all {
 		q := &all[i]
+		if q.refused {
+			continue
+		}
 		if queues = append(queues, q); !m.prober.enabled {
 			continue
 		}

@@ -25,3 +25,13 @@ func TestForwardOnlyDestinations(t *testing.T) {
 		}
 	}
 }
+
+func TestDeadLetteredProbeDoesNotMove(t *testing.T) {
+	from, to, o := startBrokers(t)
+	probe := text(queue("q"), "", wire.Property{Name: probeProperty, Value: true})
+	probe.Kind, probe.Content = wire.TypeMessage, nil
+	from.send(probe, text(queue("q"), "0"))
+	if left, got := move(t, o).Left, to.drain("q"); len(left) > 0 || len(got) != 1 {
+		t.Errorf("the queue has %q; left: %v", got, left)
+	}
+}

@@ -126,7 +126,7 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 		return nil, err
 	}
 	if !conn.isQuorate() {
-		o.warn("ActiveMQ does not list a scheduled message that is older than its time to live, and may not list a queue that its scheduler has created: if applications schedule messages, check the stopped broker's files with 'quorate import --dry-run'")
+		o.warn("ActiveMQ does not list a scheduled message that is older than its time to live, and may not list a queue that its scheduler or a wildcard consumer of a virtual topic has created: if applications use these, check the stopped broker's files with 'quorate import --dry-run'")
 	}
 	if p.hasTopics {
 		o.warn("MQTT retained messages are not moved: if the old broker's topics have any, publish them again at the new broker")
@@ -244,6 +244,9 @@ func (m *mover) run(ctx context.Context) error {
 	}
 	defer m.close()
 	if err := m.calibrate(ctx); err != nil {
+		return err
+	}
+	if err := m.revealQueues(ctx); err != nil {
 		return err
 	}
 	m.circular = map[string]bool{}
@@ -393,6 +396,16 @@ func (m *mover) pass(ctx context.Context) error {
 	m.findMissing(state)
 	if err := m.recordRefusal("scheduled messages", m.retrySmaller(func() error { return m.moveSchedule(ctx) })); err != nil {
 		return err
+	}
+	return m.moveQueues(ctx, state)
+}
+
+func (m *mover) moveQueues(ctx context.Context, state *brokerState) error {
+	// These refusals come first, because a probe or the move of a wildcard queue would create the refused queue.
+	for i, q := range m.plan.Queues {
+		if err := m.checkSessionQueue(state, q.Name); err != nil {
+			m.plan.Queues[i].refused, m.plan.Left = true, append(m.plan.Left, Left{"queue://" + q.Name, err.Error()})
+		}
 	}
 	queues, err := m.inMoveOrder(ctx, m.plan.Queues)
 	if err != nil {

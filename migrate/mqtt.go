@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/internal/wildcard"
@@ -46,6 +47,25 @@ func (a *brokerState) queueFor(name string) string {
 		}
 	}
 	return name
+}
+
+// escapedSessionQueue matches Quorate's queue for an MQTT client id with a slash or a comma. ActiveMQ does not escape
+// these characters, so it would fill that queue and never deliver from it.
+var escapedSessionQueue = regexp.MustCompile(`^Consumer\.[^.]*[\x{2024}\x{FE50}][^.]*:(AT_LEAST|EXACTLY)_ONCE\.VirtualTopic\.`)
+
+// checkSessionQueue refuses a queue that its MQTT client would not read at the new broker, or would read beside another.
+func (m *mover) checkSessionQueue(state *brokerState, name string) error {
+	if !m.to.isQuorate() && escapedSessionQueue.MatchString(name) {
+		return &peer.Refused{Message: "ActiveMQ's virtual topics do not serve an MQTT client whose id has a slash or a comma: " +
+			"let that client empty the queue at the old broker, delete the queue, and run this again"}
+	}
+	if other := state.queueFor(name); other != name && !slices.Contains(m.plan.allQueues, other) {
+		return errOtherQoS
+	}
+	if !m.to.isQuorate() && sessionQueue.MatchString(name) {
+		m.warnOnce(qosWarning)
+	}
+	return nil
 }
 
 // openAtQuorate returns a writer for s at a new Quorate broker. ActiveMQ shortens and splits MQTT filters and published

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
@@ -72,10 +71,6 @@ func (m *mover) moveByQueue(ctx context.Context, r *consumer, w *writer, all []*
 	return err
 }
 
-// escapedSessionQueue matches Quorate's queue for an MQTT client id with a slash or a comma. ActiveMQ does not escape
-// these characters, so it would fill that queue and never deliver from it.
-var escapedSessionQueue = regexp.MustCompile(`^Consumer\.[^.]*[\x{2024}\x{FE50}][^.]*:(AT_LEAST|EXACTLY)_ONCE\.VirtualTopic\.`)
-
 // createQueue creates a queue at the new broker. Empty queues are created too, because a virtual
 // topic copies messages only to consumer queues that exist.
 func (m *mover) createQueue(ctx context.Context, state *brokerState, name string) (err error) {
@@ -84,16 +79,6 @@ func (m *mover) createQueue(ctx context.Context, state *brokerState, name string
 			err = errors.Join(err, m.createQueue(ctx, state, member))
 		}
 		return err
-	}
-	if !m.to.isQuorate() && escapedSessionQueue.MatchString(name) {
-		return &peer.Refused{Message: "ActiveMQ's virtual topics do not serve an MQTT client whose id has a slash or a comma: " +
-			"let that client empty the queue at the old broker, delete the queue, and run this again"}
-	}
-	if other := state.queueFor(name); other != name && !slices.Contains(m.plan.allQueues, other) {
-		return errOtherQoS
-	}
-	if !m.to.isQuorate() && sessionQueue.MatchString(name) {
-		m.warnOnce(qosWarning)
 	}
 	place := wire.Destination{Kind: wire.TypeQueue, Name: name}
 	if state.destinations[place] {

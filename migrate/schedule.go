@@ -91,7 +91,8 @@ func (conn *connection) checkScheduler(ctx context.Context) error {
 // ActiveMQ may throw a NullPointerException, lose the jobs that are due at the same time, and fail
 // to start afterwards.
 func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
-	return m.chooseJobs(func(f func(*job)) error { return m.from.eachJob(ctx, f) })
+	jobs, err = m.chooseJobs(ctx, func(f func(*job)) error { return m.from.eachJob(ctx, f) })
+	return jobs, errors.Join(err, m.prober.pause(ctx))
 }
 
 var overdueJobs = Left{"scheduled messages", "some repeating messages are overdue at the old broker, for example because their queue is full: let that broker deliver them, and run this again"}
@@ -105,7 +106,7 @@ var wildcardJobs = Left{"scheduled messages", "some are for a topic with a wildc
 // chooseJobs selects the next batch from the jobs that list yields. At ActiveMQ, several
 // jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
 // by that id removes an arbitrary one of those jobs, so they move together or not at all.
-func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error) {
+func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jobs []*job, err error) {
 	m.dueSoon, m.listedJobs = 0, map[string][]uint32{}
 	shared, excluded, stays := false, map[string]bool{}, map[string]bool{}
 	bytes := 0
@@ -129,7 +130,7 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 		switch {
 		case !moves(j):
 			excluded[j.id] = true
-		case m.missing.mayReceive(j.listed.OriginalDestination):
+		case m.missing.mayReceive(j.listed.OriginalDestination) || m.missing.unplanned && m.feedsMissing(ctx, j):
 			leave(j, m.missing.left())
 		case hasWildcardTopic(j.listed.OriginalDestination) && !m.to.isQuorate():
 			leave(j, wildcardJobs)

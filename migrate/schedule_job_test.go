@@ -85,7 +85,7 @@ func TestEstimatedRepetitions(t *testing.T) {
 	for age, moves := range map[time.Duration]bool{30 * time.Minute: true, 150 * time.Minute: false, 20 * time.Hour: false} {
 		j := &job{period: time.Hour.Milliseconds(), repeat: 5, listed: &wire.Message{OriginalDestination: queue("q"), Timestamp: time.Now().Add(-age).UnixMilli()}}
 		m := &mover{opt: &Options{}, plan: &Plan{}}
-		jobs, err := m.chooseJobs(func(f func(*job)) error { f(j); return nil })
+		jobs, err := m.chooseJobs(t.Context(), func(f func(*job)) error { f(j); return nil })
 		if err != nil || (len(jobs) == 1) != moves || (len(m.plan.Left) == 0) != moves {
 			t.Errorf("after %v, %d jobs move; left %v; %v", age, len(jobs), m.plan.Left, err)
 		}

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -14,9 +15,10 @@ import (
 // must wait for those that may receive its message, because a topic keeps nothing for later subscribers.
 type missingRecipients struct {
 	queues []string
+	topics []string // of the subscriptions
 
 	// Composite destinations and mirrors can lead from any destination to a subscription. One that is not part of the move
-	// does not stop the jobs of queues, so that applications can move one at a time.
+	// stops the job of a queue only if a probe reaches it, so that applications can move one at a time.
 	planned, unplanned bool   // a subscription or consumer queue is missing
 	example            string // one of them, for the report
 }
@@ -26,6 +28,23 @@ func (r *missingRecipients) mayReceive(to *wire.Destination) bool {
 	return r.planned || slices.ContainsFunc(strings.Split(to.Name, ","), func(name string) bool {
 		name, isTopic := strings.CutPrefix(name, "topic://")
 		return (isTopic || to.Kind == wire.TypeTopic) && (r.unplanned || slices.ContainsFunc(r.queues, func(q string) bool { return mayConsume(q, name) }))
+	})
+}
+
+// feedsMissing reports whether ActiveMQ routes the message of a job to a missing recipient, or the probe has failed.
+// Quorate does not report its routes, but takes them from the same configuration.
+func (m *mover) feedsMissing(ctx context.Context, j *job) bool {
+	conn := m.to
+	if conn.isQuorate() {
+		conn = m.from
+	}
+	if conn.isQuorate() {
+		return false
+	}
+	r, err := m.prober.route(ctx, &writer{conn: conn}, *j.listed.OriginalDestination, j.listed)
+	return err != nil || slices.ContainsFunc(slices.Collect(maps.Keys(r.copies)), func(d wire.Destination) bool {
+		return d.Kind == wire.TypeTopic && (slices.ContainsFunc(m.missing.topics, func(t string) bool { return topicsOverlap(t, d.Name) }) ||
+			slices.ContainsFunc(m.missing.queues, func(q string) bool { return mayConsume(q, d.Name) }))
 	})
 }
 
@@ -62,24 +81,28 @@ func (m *mover) findMissing(target *brokerState) {
 	for _, s := range m.plan.allSubscriptions {
 		topic := wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}
 		switch {
-		case s.isBridge():
-			if !m.isRedirected(&s, target) {
-				m.missing.unplanned, m.missing.example = true, s.place()+" (connect that bridge to the new broker, or delete its subscription)"
-			}
-		case !m.to.isQuorate() && s.isShared():
+		case s.isBridge() && !m.isRedirected(&s, target):
+			m.missing.unplanned, m.missing.example = true, s.place()+" (connect that bridge to the new broker, or delete its subscription)"
+		case s.isBridge() || !m.to.isQuorate() && s.isShared():
+			continue
 		case m.counterpart(&s) == nil:
 			add(topic, s.place())
 		case m.checkDefinition(&s) != nil:
 			add(topic, s.place()+" (the brokers have different definitions of it: delete the outdated one)")
+		default:
+			continue
 		}
+		m.missing.topics = append(m.missing.topics, s.Topic)
 	}
 	// ActiveMQ can report the list of a composite consumer as one queue. The new broker gets only its members.
 	for q := range strings.SplitSeq(strings.Join(m.plan.allQueues, ","), ",") {
 		q = strings.TrimPrefix(q, "queue://")
 		switch d := (wire.Destination{Kind: wire.TypeQueue, Name: q}); {
 		case target.destinations[d] || q == "" || strings.HasPrefix(q, "topic://"):
+		case target.hasQueue(activeMQName(q)) && !m.to.isQuorate():
 		case isConsumerQueue(q):
 			add(d, "queue://"+q)
+			fallthrough
 		default:
 			m.missing.queues = append(m.missing.queues, q)
 		}

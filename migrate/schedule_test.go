@@ -39,7 +39,7 @@ func TestJobsWithOneIDMoveTogether(t *testing.T) {
 		{func(d string) bool { return d == "queue://b" }, 0, 1},
 	} {
 		m := &mover{opt: &Options{Takes: c.takes}, plan: &Plan{}}
-		jobs, err := m.chooseJobs(func(f func(*job)) error {
+		jobs, err := m.chooseJobs(t.Context(), func(f func(*job)) error {
 			for _, j := range all {
 				f(j)
 			}
@@ -80,7 +80,7 @@ func TestOverdueRepeatingJobStays(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c.due, c.listed = time.Now().Add(-c.late).UnixMilli(), &wire.Message{OriginalDestination: queue("q")}
 			m := &mover{opt: &Options{}, plan: &Plan{}}
-			jobs, err := m.chooseJobs(func(f func(*job)) error { f(&c.job); return nil })
+			jobs, err := m.chooseJobs(t.Context(), func(f func(*job)) error { f(&c.job); return nil })
 			if err != nil || len(jobs) != c.moves || m.dueSoon != c.awaited || len(m.plan.Left) != c.stays {
 				t.Errorf("%s: %d jobs move, %d are awaited, left %v; %v", name, len(jobs), m.dueSoon, m.plan.Left, err)
 			}

@@ -28,7 +28,7 @@ func TestWayBack(t *testing.T) {
 	for name, test := range map[string]func(*wayBack){
 		"fan-out of topics": topicFanOut, "fan-out of queues": queueFanOut, "consumer of a copy": consumerOfCopy,
 		"one client": subscriptionsOfOneClient, "protocols": consumersOfEachProtocol, "schedule": scheduleInBothDirections,
-		"wildcards": wildcardQueues,
+		"wildcards": wildcardQueues, "unlisted queue": unlistedQueue, "routed job": routedJob,
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -97,6 +97,46 @@ func wildcardQueues(w *wayBack) {
 	w.move(w.activemq, w.quorate, 0)
 	w.expect(w.quorate, "/queue/wild.b", "", 0, 30)
 	w.expect(w.quorate, "/queue/wild.a", "", 30, 60)
+}
+
+// ActiveMQ creates a wildcard consumer queue without an advisory.
+func unlistedQueue(w *wayBack) {
+	const queue = "/queue/Team.B.Orders.unlisted.>"
+	w.expect(w.activemq, queue, "", 0, 0)
+	w.send(w.activemq, "/topic/Orders.unlisted.a", 0, 3)
+	w.move(w.activemq, w.quorate, 0)
+	w.expect(w.activemq, queue, "", 0, 0)
+	w.expect(w.quorate, queue, "", 0, 3)
+}
+
+// A partial move leaves only the job whose queue feeds a subscription that stays.
+func routedJob(w *wayBack) {
+	w.expect(w.activemq, "/topic/routed.out", "routed", 0, 0)
+	send := func(broker map[string]string, to, header, value string) {
+		c := w.dial(broker, "")
+		defer c.Close()
+		w.check(c.Send(w.ctx, &client.Message{Destination: to, Persistent: true, Headers: []frame.Header{{Name: header, Value: value}}}))
+	}
+	send(w.activemq, "/queue/routed.in", "AMQ_SCHEDULED_DELAY", "3600000")
+	send(w.activemq, "/queue/routed.not", "AMQ_SCHEDULED_DELAY", "7200000")
+	o := migrate.Options{From: migrate.Broker{URL: "tcp://" + w.activemq["openwire"]}, To: migrate.Broker{URL: "tcp://" + w.quorate["openwire"]},
+		Takes: func(d string) bool { return strings.HasPrefix(d, "queue://routed.") }}
+	_, err := migrate.Run(w.ctx, o)
+	w.check(err)
+	if p, err := migrate.Survey(w.ctx, o); err != nil || p.Scheduled != 1 {
+		w.Errorf("ActiveMQ has %+v, %v, want one scheduled message", p, err)
+	}
+	w.move(w.activemq, w.quorate, 0)
+	send(w.quorate, "/topic/ActiveMQ.Scheduler.Management", "AMQ_SCHEDULER_ACTION", "REMOVEALL")
+}
+
+// A probe must not create the refused queue, or the next pass would accept it.
+func TestWayBackOfSessionQueues(t *testing.T) {
+	both := pair(t, "wayback.xml", "stomp", "openwire", "amqp", "mqtt")
+	w := &wayBack{t, t.Context(), both[0], both[1]}
+	w.send(w.activemq, "/queue/Consumer.c:AT_LEAST_ONCE.VirtualTopic.t", 0, 1)
+	w.send(w.quorate, "/queue/Consumer.c:EXACTLY_ONCE.VirtualTopic.t", 0, 1)
+	w.move(w.quorate, w.activemq, 1)
 }
 
 func queueFanOut(w *wayBack) {

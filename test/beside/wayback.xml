@@ -13,6 +13,7 @@
           <virtualTopic name="VirtualTopic.&gt;"/>
           <virtualTopic name="Orders.&gt;" prefix="Team.*."/>
           <compositeTopic name="news" forwardOnly="false"><forwardTo><queue physicalName="news.archive"/></forwardTo></compositeTopic>
+          <compositeQueue name="routed.in"><forwardTo><topic physicalName="routed.out"/></forwardTo></compositeQueue>
           <compositeQueue name="work" forwardOnly="false">
             <forwardTo><queue physicalName="audit"/><filteredDestination selector="n = '7'" queue="xseven"/></forwardTo>
           </compositeQueue>
