@@ -17,6 +17,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -144,7 +145,10 @@ func (p *Peer) offer() wire.Options {
 	if idle == 0 {
 		idle = 30 * time.Second
 	}
-	return handshake.Offer(idle)
+	o := handshake.Offer(idle)
+	// ActiveMQ breaks off in the middle of a command that overflows the cache, as a list of 500 durable subscriptions does.
+	o.Cache = p.opt.Broker == nil || !strings.Contains(p.opt.Broker.NetworkProperties, "syncDurableSubs=true")
+	return o
 }
 
 // negotiate exchanges wire format offers with the broker and waits for its BrokerInfo.

@@ -193,3 +193,19 @@ func TestIdle(t *testing.T) {
 		p.Break(peer.ErrClosed)
 	})
 }
+
+// With the cache, ActiveMQ 5.15.3 and 6.3.3 cannot encode a list of 600 durable subscriptions.
+func TestListIsRequestedWithoutTheCache(t *testing.T) {
+	ours, theirs := net.Pipe()
+	defer theirs.Close()
+	go func() { // fails when the test closes the pipe
+		_, _ = peer.Open(t.Context(), ours, peer.Options{Broker: &wire.BrokerInfo{NetworkProperties: "syncDurableSubs=true\n"}})
+	}()
+	first, err := wire.NewReader(theirs).Read()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if offer, err := first.(*wire.WireFormatInfo).Options(); err != nil || offer.Cache {
+		t.Errorf("%+v, %v", offer, err)
+	}
+}
