@@ -123,11 +123,11 @@ func (f *flow) releaseClaims(match func(*wire.ConsumerInfo) bool) {
 	notifyClaimants(f.near.claims.release(f, match))
 }
 
-// releaseUnlisted releases the claims for durable subscribers that the target's latest list has
-// removed. The flow may never receive an advisory for them. mu must not be held.
-func (f *flow) releaseUnlisted() {
+// releaseObsolete releases the claims for durable subscribers that have been removed or changed.
+// The flow may never receive an advisory of their deletion. mu must not be held.
+func (f *flow) releaseObsolete() {
 	f.mu.Lock()
-	next := f.near.claims.release(f, f.mu.demands.unlisted)
+	next := f.near.claims.release(f, f.mu.demands.obsolete)
 	f.mu.Unlock()
 	notifyClaimants(next)
 }
@@ -136,7 +136,7 @@ func (f *flow) releaseUnlisted() {
 func notifyClaimants(all []claimant) {
 	for _, next := range all {
 		next.f.mu.Lock()
-		if next.f.near.claims.holds(next) && !next.f.mu.demands.unlisted(next.info) {
+		if next.f.near.claims.holds(next) && !next.f.mu.demands.obsolete(next.info) {
 			next.f.mu.inheriting = true
 			next.f.mu.demands.add(next.info)
 			next.f.mu.inheriting = false

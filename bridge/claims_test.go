@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -136,5 +137,25 @@ func TestWeakerConnectorHidesNoSubscriber(t *testing.T) {
 				l.target.receive(sub, numbers(1, 5)...)
 			})
 		})
+	}
+}
+
+// ActiveMQ announces no deletion when a durable subscriber changes its topic.
+func TestFormerTopicIsNotInherited(t *testing.T) {
+	near, terms := &Near{claims: newClaims()}, &Terms{ConsumerTTL: 1, OnceTopics: true}
+	flows := []*flow{newFlow(near, terms, false), newFlow(near, terms, false)}
+	for _, f := range flows {
+		f.fromID, f.toID = &wire.BrokerID{Value: "a"}, &wire.BrokerID{Value: "b"}
+		f.mu.demands = newTable(terms, "a", "a", func(info *wire.ConsumerInfo, d message.Destination) bool {
+			f.serves(info, d)
+			return false // the flow has no connection for a subscription
+		})
+		for _, topic := range topics("old", "new") {
+			f.applyAdvisory(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: topic.Name}, ClientID: "ann", SubscriptionName: "daily", Destination: new(protocolDestination(topic))})
+		}
+	}
+	flows[0].releaseClaims(func(info *wire.ConsumerInfo) bool { return info.Destination.Name == "old" })
+	if got := flows[1].mu.demands.subscribers[subscriber{"ann", "daily"}].Destination.Name; got != "new" {
+		t.Errorf("the subscriber has the topic %q again", got)
 	}
 }

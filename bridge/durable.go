@@ -150,9 +150,11 @@ func (t *table) forwardsTo(s *wire.ConsumerInfo, broker string) bool {
 	return ok && (!strings.Contains(connector, "_") || connector == t.terms.Name && owner == "_"+t.name)
 }
 
-// unlisted reports whether info describes a subscriber from an earlier list that has since been removed.
-func (t *table) unlisted(info *wire.ConsumerInfo) bool {
-	return isListed(info) && t.subscribers[subscriberOf(info)] == nil
+// obsolete reports whether info describes a durable subscriber that has since been removed or described again. ActiveMQ
+// announces no deletion when a subscriber changes its topic.
+func (t *table) obsolete(info *wire.ConsumerInfo) bool {
+	s := subscriberOf(info)
+	return isDurable(info) && t.subscribers[s] != info && (isListed(info) || !t.ambiguous(s))
 }
 
 // joinTopics merges the entries of a broker's subscription list, which has one entry for each topic

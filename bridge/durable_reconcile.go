@@ -121,7 +121,7 @@ func (n *Near) subscriptions() (all []*wire.ConsumerInfo) {
 // onDurableList applies the remote broker's list of durable subscriptions. The first list usually
 // arrives before the flow starts.
 func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
-	defer f.releaseUnlisted()
+	defer f.releaseObsolete()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.informed = f.mu.informed || f.mu.watching

@@ -130,7 +130,7 @@ func (f *flow) watchConsumers(lastDelay time.Duration) {
 		topics += "," + advisories + "TempQueue," + advisories + "TempTopic"
 	}
 	_ = f.to.Send(&wire.ConsumerInfo{ConsumerID: f.to.Consumer(advisoryConsumer), Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topics}, PrefetchSize: advisoryPrefetch, DispatchAsync: true}, func(err error) {
-		defer f.releaseUnlisted()
+		defer f.releaseObsolete()
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		const refusal = "cannot subscribe to the consumer advisories: "
