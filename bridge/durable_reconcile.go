@@ -28,6 +28,11 @@ func (f *flow) reconcile() {
 			t.static(i, d)
 		}
 	}
+	for d := range t.each() {
+		if !f.mu.restored && d.durable() && d.number == 0 && !d.awaiting { // without a list, any static topic may have a backlog
+			f.awaitConsumers(d)
+		}
+	}
 	if targetKnown {
 		t.list(target, f.from.Broker().BrokerName)
 		f.warnOfOutages()

@@ -143,3 +143,24 @@ func TestFailedProbeKeepsTheConnection(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A source with too many durable subscriptions sends no list, so the flow cannot know whether it has a backlog there.
+func TestStaticBacklogWaitsWithoutAList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, plain := newPair(t), func(c net.Conn) net.Conn { return c }
+		f := newFlow(&p.network.near, &Terms{Duplex: true, Prefetch: 10, Static: topics("t"), ForceDurable: topics("t")}, true)
+		f.remote = p.open(p.far, plain, openwire.Options{BrokerName: "far"}, f.handleDispatch)
+		f.join(p.open(p.near, plain, openwire.Options{BrokerName: "near"}, f.handleTarget), "", "", mark{})
+		defer f.close()
+		f.start()
+		for waits := range 2 {
+			synctest.Wait()
+			f.mu.Lock()
+			if got := len(f.mu.byNumber); got != waits {
+				t.Errorf("%d open subscriptions after %d waits", got, waits)
+			}
+			f.mu.Unlock()
+			time.Sleep(consumerWait)
+		}
+	})
+}
