@@ -54,7 +54,7 @@ func printSite(out io.Writer, s *console.Site) error {
 		state = fmt.Sprintf("the lag is unknown: at least %d entries are missing, and the primary site has not reported their age", s.Behind)
 	case s.Unknown || s.Problem != "":
 		late += liveness.MaxLag
-		state = fmt.Sprintf("the lag is unknown: the primary site does not respond. This node has all messages that were confirmed until %s (%v ago). "+
+		state = fmt.Sprintf("the lag is unknown: replication has stopped. This node has all messages that were confirmed until %s (%v ago). "+
 			"Any later messages are missing", formatTime(time.Now().Add(-late)), late)
 	case s.Behind == 0:
 		state = "0 entries behind"

@@ -125,7 +125,7 @@ var errNoPermissions = errors.New("the permissions have not been loaded from the
 // awaitPermissions waits until the first LDAP query has finished, for at most ldapStartupTimeout. It reports
 // whether the permissions are known.
 func (n *Node) awaitPermissions(ctx context.Context) bool {
-	if g := n.guard.Load(); g == nil || !g.Pending() {
+	if !n.lacksPermissions() {
 		return true
 	}
 	late := time.NewTimer(ldapStartupTimeout)
@@ -136,5 +136,10 @@ func (n *Node) awaitPermissions(ctx context.Context) bool {
 	case <-n.stop:
 	case <-ctx.Done():
 	}
-	return !n.guard.Load().Pending()
+	return !n.lacksPermissions()
+}
+
+func (n *Node) lacksPermissions() bool {
+	g := n.guard.Load()
+	return g != nil && g.Pending()
 }

@@ -121,3 +121,12 @@ func TestNodeWithoutPermissionsPassesLeadershipOn(t *testing.T) {
 	expectTransfer(t, master.Transfer(t.Context(), successor.name))
 	expectQueue([]*testNode{master, all[2]}, "/queue/a", "kept")
 }
+
+func TestMasterWithoutPermissionsIsNotReady(t *testing.T) {
+	t.Parallel()
+	n := runPeers(t, 3, World{}, nil)[0]
+	n.guard.Store(access.AskingDirectory(&access.Users{}, &access.DirectoryMap{}))
+	if st := n.Status(); st.Ready || st.Reason != errNoPermissions.Error() {
+		t.Errorf("ready is %v: %s", st.Ready, st.Reason)
+	}
+}

@@ -65,7 +65,8 @@ func (n *Node) backupInfo() backup.Shot {
 // data once a restored node does.
 func (n *Node) caughtUp() bool {
 	st := n.replica.Status()
-	return st.Leader != 0 && st.Behind == "" && n.replica.Current() && st.Failed == nil && !n.restoring(&st)
+	_, term, _ := n.store.Applied() // a new master may still be applying the entries of earlier terms
+	return st.Leader != 0 && term == st.Term && st.Behind == "" && n.replica.Current() && st.Failed == nil && !n.restoring(&st)
 }
 
 // restoring reports whether this node names a cluster that has not served yet, or whose state it lacks.

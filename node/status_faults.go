@@ -23,6 +23,8 @@ func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 		if discovery != "" {
 			s.Notes = append(s.Notes, discovery)
 		}
+	case serving && n.lacksPermissions():
+		s.Ready, s.Fault, s.Reason = false, true, errNoPermissions.Error()
 	case discovery != "" && s.Ready:
 		s.Notes = append(s.Notes, discovery)
 	case discovery != "":
