@@ -18,8 +18,11 @@ import (
 // message reaches the application before every later delivery of the same or a lower priority.
 type ackRange struct {
 	first, last broker.Unacked
-	count       int                 // includes the ambiguous deliveries that were acknowledged
+	settles     bool                // the range consumes messages outside a transaction
+	count       int                 // includes missing
 	ambiguous   map[uint64]struct{} // deliveries that an earlier range may have covered
+	missing     int                 // number of ambiguous deliveries that were acknowledged
+	passed      uint64              // deliveries up to this ID may await a redelivery
 }
 
 // precedes reports whether every client passes a to the application before b.
@@ -30,7 +33,17 @@ func (r *ackRange) isAmbiguous(u broker.Unacked) bool {
 	return ok
 }
 
+// mayWait reports whether the client may have set u aside for a redelivery. The position of u then
+// does not show whether the range covers it.
+func (r *ackRange) mayWait(u broker.Unacked) bool {
+	return u.Retrying || u.ID <= r.passed || !r.settles && precedes(u, r.first)
+}
+
 func (r *ackRange) isEndpoint(u broker.Unacked) bool { return u.ID == r.first.ID || u.ID == r.last.ID }
+
+func mixesPriorities(list []broker.Unacked) bool {
+	return slices.ContainsFunc(list, func(u broker.Unacked) bool { return u.Priority != list[0].Priority })
+}
 
 // inDeliveryOrder returns the deliveries that the range covers if the client keeps the delivery
 // order. ok is false if their number differs from r.count, or if the client may have received an
@@ -39,7 +52,7 @@ func (r *ackRange) inDeliveryOrder(held []broker.Unacked) (covered []broker.Unac
 	for _, u := range held {
 		switch {
 		case u.ID > r.last.ID:
-		case u.Retrying && r.isAmbiguous(u): // it may still await its redelivery
+		case r.mayWait(u) && r.isAmbiguous(u):
 			return nil, false
 		case u.ID >= r.first.ID || r.isAmbiguous(u):
 			covered = append(covered, u)
@@ -53,27 +66,43 @@ func (r *ackRange) inDeliveryOrder(held []broker.Unacked) (covered []broker.Unac
 // classify returns the deliveries that the range covers in every possible client order, and those
 // that it covers in only some orders.
 func (r *ackRange) classify(held []broker.Unacked) (certain, possible []broker.Unacked) {
-	lastIsRedelivered := r.last.Retrying || precedes(r.last, r.first)
 	for _, u := range held {
 		switch {
 		case r.isEndpoint(u):
 			certain = append(certain, u)
-		case u.Retrying:
+		case r.mayWait(u):
+			u.Retrying = true
 			possible = append(possible, u)
-		case precedes(u, r.first):
-			if r.isAmbiguous(u) {
-				certain = append(certain, u)
-			} else { // u may be awaiting a redelivery, because ActiveMQ 5.15 clients do not report the first one
-				u.Retrying = true
-				possible = append(possible, u)
-			}
-		case precedes(u, r.last):
+		case precedes(u, r.first) || precedes(u, r.last):
 			certain = append(certain, u)
-		case lastIsRedelivered || !precedes(r.last, u):
+		case r.mayWait(r.last) || !precedes(r.last, u):
 			possible = append(possible, u)
 		}
 	}
 	return certain, possible
+}
+
+// notePassed raises r.passed if the range suggests a redelivery that the client has not reported.
+// ActiveMQ 5.15 clients do not report the first one. Without such a redelivery, the range would
+// cover between least and most deliveries.
+//
+// A delivery up to r.passed is no reason to raise it again. Otherwise one message that the client
+// never acknowledges would keep all later ranges ambiguous.
+func (r *ackRange) notePassed(held []broker.Unacked, least, most int) {
+	start, _ := slices.BinarySearchFunc(held, r.first, byID)
+	end, _ := slices.BinarySearchFunc(held, r.last, byID)
+	fitsSpan := end-start+1 == r.count-r.missing // ActiveMQ accepts only such a range, and consumes the span
+	skips := slices.ContainsFunc(held, func(u broker.Unacked) bool {
+		return u.ID > r.passed && precedes(u, r.first) && (!r.isAmbiguous(u) || r.isEndpoint(u))
+	})
+	leavesEarlier := fitsSpan && start > r.missing && held[0].ID > r.passed
+	endsWithRedelivery := end < start && most < r.count
+	switch {
+	case !fitsSpan && (least > r.count || skips):
+		r.passed = max(r.passed, r.first.ID-1, r.last.ID-1)
+	case least > r.count || skips || leavesEarlier || endsWithRedelivery || !mixesPriorities(held):
+		r.passed = max(r.passed, r.first.ID-1)
+	}
 }
 
 // burstGap is the time in milliseconds between two deliveries from which they do not count as
@@ -114,20 +143,16 @@ func (r *ackRange) resolve(held []broker.Unacked, byPriority bool) resolution {
 		return resolution{covered: inOrder}
 	}
 	regular := len(certain) <= r.count && !slices.ContainsFunc(held, func(u broker.Unacked) bool { return u.Retrying })
-	// If more deliveries seem certain than the count allows, some may be waiting for a redelivery
-	// that the client has not reported. This explanation is accepted only once: the next range
-	// covers everything that the application has seen.
-	if len(certain) > r.count && len(r.ambiguous) == 0 {
-		possible = slices.DeleteFunc(slices.Clone(certain), r.isEndpoint)
-		certain = slices.DeleteFunc(certain, func(u broker.Unacked) bool { return !r.isEndpoint(u) })
-		for i := range possible {
-			possible[i].Retrying = true
-		}
+	if r.settles {
+		r.notePassed(held, len(certain), len(certain)+len(possible))
+		certain, possible = r.classify(held)
+	} else if len(certain) > r.count { // some of them await a redelivery
+		r.passed = held[len(held)-1].ID
+		certain, possible = r.classify(certain)
 	}
 	res := resolution{covered: certain}
 	res.choose(possible, r.count-len(certain))
-	res.reordered = regular && !fits && len(r.ambiguous) == 0 && len(res.covered)+res.missing == r.count &&
-		slices.ContainsFunc(held, func(u broker.Unacked) bool { return u.Priority != r.last.Priority })
+	res.reordered = regular && !fits && len(r.ambiguous) == 0 && len(res.covered)+res.missing == r.count && mixesPriorities(held)
 	return res
 }
 

@@ -20,6 +20,7 @@ type ackState struct {
 	scratch   []broker.Unacked    // reused by consumer.unacked
 	ambiguous map[uint64]struct{} // deliveries that an ambiguous range may have covered
 	missing   int                 // number of ambiguous deliveries that the range did cover
+	passed    uint64              // see ackRange
 
 	// inTx lists the deliveries that tx, the latest transaction, acknowledged individually. After a
 	// rollback the client refers to them as a range.
@@ -75,6 +76,9 @@ func (k *consumer) unacked(first, last uint64, tx *broker.Tx) []broker.Unacked {
 func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.Tx) ackSet {
 	b := &k.acks
 	last := k.delivery(a.LastMessageID, a.Destination)
+	if result == broker.Rejected || result == broker.Expired {
+		delete(b.ambiguous, last) // the client still had it, so it is not a missing one
+	}
 	if a.AckType == wire.AckIndividual || a.AckType == wire.AckUnmatched || a.FirstMessageID == nil && a.MessageCount == 1 && a.AckType != wire.AckStandard {
 		return ackSet{first: last, last: last}
 	}
@@ -158,9 +162,9 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 	k.forgetSettled()
 	b, held := &k.acks, k.unacked(0, math.MaxUint64, tx)
 	settles := result == broker.Consumed && tx == nil
-	r := ackRange{count: count}
+	r := ackRange{count: count, settles: settles}
 	if settles {
-		r.count, r.ambiguous = count+b.missing, b.ambiguous
+		r.count, r.ambiguous, r.missing, r.passed = count+b.missing, b.ambiguous, b.missing, b.passed
 	}
 	var hasFirst, hasLast bool
 	r.first, hasFirst = find(held, first)
@@ -168,7 +172,7 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 	if !hasFirst || !hasLast { // the count includes messages that are already settled
 		set := ackSet{incomplete: true}
 		for _, u := range held {
-			if r.isEndpoint(u) || !b.mixed() && first < u.ID && u.ID < last && !u.Retrying {
+			if r.isEndpoint(u) || !b.mixed() && first < u.ID && u.ID < last && !r.mayWait(u) {
 				set.list = append(set.list, u)
 			}
 		}
@@ -187,21 +191,30 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 	set := ackSet{list: res.covered, incomplete: res.missing > 0 || len(res.covered) < count && k.c.reconnected}
 	switch {
 	case settles:
+		b.passed = r.passed
 		k.markAmbiguous(res.ambiguous, res.missing)
 	case result == broker.Rejected:
 		// The client will not refer to these messages again, so all candidates go to the dead
 		// letter queue.
 		set.list = append(set.list, res.ambiguous...)
 		slices.SortFunc(set.list, byID)
+		delete(b.ambiguous, first) // like last, it is not a missing one
 	}
 	return set
 }
+
+// maxMissing limits the acknowledged deliveries that stay outstanding for a client that always has
+// a redelivery pending. The oldest candidates beyond the limit go back to their queue.
+const maxMissing = 1000
 
 // markAmbiguous handles an acknowledgement that covers n of the deliveries in list, when the broker
 // cannot determine which n. All listed deliveries stay outstanding until a later acknowledgement
 // identifies them. In the meantime they do not count against the prefetch limit.
 func (k *consumer) markAmbiguous(list []broker.Unacked, n int) {
 	b := &k.acks
+	for ; n > maxMissing && list[0].ID <= b.passed; list, n = list[1:], n-1 {
+		k.settleList(list[:1], broker.Outcome{Result: broker.Returned}, nil)
+	}
 	b.ambiguous, b.missing = nil, n
 	if n == 0 {
 		return

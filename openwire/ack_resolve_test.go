@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -64,15 +65,19 @@ func TestRangeCoversOnlyWhatWasSeen(t *testing.T) {
 		{"skips a lower priority", []uint8{9, 4, 9}, nil, [][]int{{1, 3}}, []string{"2"}},
 		{"ends before it begins", []uint8{4, 4, 9}, nil, [][]int{{3, 1}}, []string{"2"}},
 		{"includes a later message", []uint8{4, 4, 9, 4}, nil, [][]int{{1, 3, 2}}, []string{"4"}},
-		{"includes an earlier message", []uint8{4, 9, 0, 4, 4}, nil, [][]int{{2, 1, 4}}, []string{"3", "5"}},
-		{"has the count of its span by chance", []uint8{0, 4, 0, 4}, nil, [][]int{{2, 1, 4}}, []string{"3"}},
+		{"includes an earlier message", []uint8{4, 9, 0, 4, 4}, nil, [][]int{{2, 1, 4}}, []string{"1", "3", "5"}},
+		{"has the count of its span by chance", []uint8{0, 4, 0, 4}, nil, [][]int{{2, 1, 4}}, []string{"1", "3"}},
 		{"follows a single message that overtook another", []uint8{4, 9, 0, 4, 9, 9}, nil, [][]int{{2}, {1, 5, 4}}, []string{"3", "5", "6"}},
 		{"in the order of delivery", []uint8{4, 0, 9, 4}, nil, [][]int{{1, 2, 3}}, []string{"4"}},
 		{"two orders fit", []uint8{4, 0, 4, 9}, nil, [][]int{{1, 4, 3}}, []string{"2", "4"}},
-		{"a later range decides for priorities", []uint8{4, 0, 4, 9, 4}, nil, [][]int{{1, 4, 3}, {5}}, []string{"2"}},
+		{"a later range fits priorities or a redelivery", []uint8{4, 0, 4, 9, 4}, nil, [][]int{{1, 4, 3}, {5}}, []string{"2", "4"}},
 		{"a later range decides for the order of delivery", []uint8{4, 0, 4, 9, 4}, nil, [][]int{{1, 2, 3}, {4}}, []string{"5"}},
 		{"skips a message that waits for its redelivery", []uint8{4, 4, 4, 4}, []int{1, 2}, [][]int{{1, 3, 4}}, []string{"2+1"}},
 		{"includes a redelivery that was not reported", []uint8{4, 4, 4, 4}, nil, [][]int{{2, 1, 3}}, []string{"4"}},
+		{"follows an unreported redelivery of a lower priority", []uint8{4, 5, 0, 6, 4}, nil, [][]int{{2, 3, 4}, {5}}, []string{"1", "3"}},
+		{"a later range names the unreported redelivery", []uint8{4, 5, 0, 6, 4}, nil, [][]int{{2, 3, 4}, {5}, {1}}, nil},
+		{"follows one of two unreported redeliveries", []uint8{4, 4, 4, 4, 4}, nil, [][]int{{3, 4, 1}, {5}}, []string{"2", "4"}},
+		{"names two unreported redeliveries in turn", []uint8{4, 4, 4, 4, 4}, nil, [][]int{{3, 4, 5, 1}, {2}}, nil},
 		{"ends with a redelivered message", []uint8{4, 4, 4}, []int{1}, [][]int{{2, 1}}, []string{"3"}},
 	} {
 		solo.Run(t, c.name, func(t *testing.T) {
@@ -301,5 +306,29 @@ func TestRedeliveryAfterAnAmbiguousRange(t *testing.T) {
 		p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: pick(2)[0].Message.MessageID.BrokerSequenceID})
 		p.consume("q", 2, 1000)
 		p.receive("1+2")
+	})
+}
+
+// The first range is ambiguous between the messages 2 and 4. The client then discards 4, so it had acknowledged 2.
+func TestDiscardDecidesAnAmbiguousRange(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		for _, discarded := range [][]int{{4}, {4, 5}} {
+			p, id, pick := prefetched(t, 4, 0, 4, 9, 4, 0)
+			p.mustSucceed(ack(wire.AckStandard, pick(1, 2, 3)...))
+			p.mustSucceed(ack(wire.AckPoison, pick(discarded...)...))
+			p.mustSucceed(ack(wire.AckStandard, pick(4, 5, 6)[len(discarded):]...))
+			p.closeAndExpect(id)
+		}
+	})
+}
+
+func TestAmbiguousDeliveriesAreLimited(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		const n = maxMissing + 4
+		p, _, pick := prefetched(t, slices.Repeat([]uint8{4}, n)...)
+		a := ack(wire.AckStandard, pick(1, n)...)
+		a.MessageCount = n - 1
+		p.mustSucceed(a)
+		p.receive("2+")
 	})
 }
