@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -209,8 +210,11 @@ func (j *job) message(now time.Time) (*wire.Message, error) {
 	m.TargetConsumerID, m.BrokerPath, m.Cluster, m.RedeliveryCounter = nil, nil, nil, 0
 	m.Arrival, m.BrokerInTime, m.BrokerOutTime = 0, 0, 0
 	m.TransactionID, m.OriginalTransactionID = nil, nil // ActiveMQ's scheduler reports the transaction in which the message was originally sent
+	if slices.ContainsFunc(j.properties, func(p wire.Property) bool { return p.Name == "redeliveryDelay" }) {
+		m.RedeliveryCounter = j.listed.RedeliveryCounter // redeliveryPlugin has scheduled a message that a consumer has seen
+	}
 	if j.inDoubt {
-		m.RedeliveryCounter = 1
+		m.RedeliveryCounter = max(m.RedeliveryCounter, 1)
 	}
 	delay, left := j.delay, j.repeat
 	if j.cron == "" {

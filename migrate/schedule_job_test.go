@@ -37,6 +37,13 @@ func TestJobTimes(t *testing.T) {
 	}
 }
 
+func TestDelayedRedeliveryKeepsItsCount(t *testing.T) {
+	j := &job{listed: &wire.Message{RedeliveryCounter: 3}, properties: []wire.Property{{Name: "redeliveryDelay", Value: int64(1000)}}}
+	if m, err := j.message(time.Now()); err != nil || m.RedeliveryCounter != 3 {
+		t.Errorf("got %+v, %v, want 3 redeliveries", m, err)
+	}
+}
+
 // For any properties of a scheduled message, readJob returns an error or a job that converts to a
 // valid message.
 func FuzzJob(f *testing.F) {
