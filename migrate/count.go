@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/openwire/peer"
@@ -25,6 +26,26 @@ func (conn *connection) countQueue(ctx context.Context, q *Queue) error {
 	})
 	q.More = browsed == maxCounted || !conn.isQuorate() && q.Messages >= page
 	return err
+}
+
+// checkMemory returns a refusal if ActiveMQ's memory is full. It then reads nothing from its store, so its queues look
+// empty to consumers and browsers. Flow control shows that state: it refuses a send, or answers a later command first.
+func (conn *connection) checkMemory(ctx context.Context) error {
+	if conn.isQuorate() {
+		return nil
+	}
+	temp, err := conn.createTemp(ctx, wire.TypeTempQueue)
+	if err != nil {
+		return err
+	}
+	var accepted atomic.Bool
+	if err := conn.Send(conn.assignID(&wire.Message{Kind: wire.TypeMessage, Destination: temp}), func(err error) { accepted.Store(err == nil) }); err != nil {
+		return err
+	}
+	if err := conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: temp, OperationType: wire.RemoveDestination}); err != nil || accepted.Load() {
+		return err
+	}
+	return &peer.Refused{Message: "ActiveMQ accepts no message, and hides stored messages while its memory is full: raise its memoryUsage or empty the destinations that fill it, and run this again"}
 }
 
 // countSelected counts the messages of a queue that match a selector, up to maxCounted.

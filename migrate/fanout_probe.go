@@ -13,15 +13,18 @@ import (
 )
 
 // A probe is a non-persistent message without a body that has already expired. ActiveMQ routes it like any
-// other message. Each destination that it reaches discards it and publishes an advisory, so no consumer receives it.
+// other message. Each destination that it reaches discards it and publishes an advisory. Only a dead letter queue can keep
+// it, with processNonPersistent or forcePersistencyModeBrokerPlugin.
 
 const (
 	expiredAdvisories = "ActiveMQ.Advisory.Expired."
+	dlqAdvisories     = "ActiveMQ.Advisory.MessageDLQd."
 	probeProperty     = "QuorateMigrationProbe"
 
 	maxValues = 32     // maximum number of values probed per property; values matter because a selector may decide the route
 	maxNames  = 256    // maximum number of properties that are probed
 	maxRoutes = 10_000 // maximum number of cached routes
+	maxDead   = 10     // see revealQueues
 )
 
 func isProbe(m *wire.Message) bool {
@@ -64,6 +67,7 @@ func (r *route) addValues(m *wire.Message, properties []wire.Property) (novel bo
 // A prober sends probes to one ActiveMQ, and caches the routes.
 type prober struct {
 	enabled    bool // the new broker is ActiveMQ and publishes advisories for probes
+	dead       int  // the number of probes that have become dead letters
 	routes     map[wire.Destination]*route
 	id         *wire.MessageID // all probes share this id, so that a DLQ that accepts non-persistent messages keeps at most one probe
 	advisories *consumer       // consumer of expiry advisories; nil while no probes are being sent
@@ -87,13 +91,22 @@ func (m *mover) calibrate(ctx context.Context) error {
 
 // revealQueues makes an old ActiveMQ list the consumer queues that have a wildcard, such as Consumer.A.VirtualTopic.>.
 // It creates them without an advisory, and no other consumer or browser sees their messages. A probe to a wildcard would
-// create a topic, so each existing topic gets one. A partial move probes only the usual names of virtual topics.
+// create a topic, so each known topic gets one. Only the usual names of virtual topics are probed in a partial move, and
+// after maxDead dead letters, because each topic may have its own dead letter queue.
 func (m *mover) revealQueues(ctx context.Context) error {
 	if m.from.isQuorate() {
 		return nil
 	}
 	seen, err := m.from.readAdvisories(ctx)
 	if err != nil {
+		return err
+	}
+	err = m.from.eachJob(ctx, func(j *job) { // its topic may not exist yet
+		if to := j.listed.OriginalDestination; to != nil && to.Kind == wire.TypeTopic && !hasWildcardTopic(to) {
+			seen.destinations[*to] = true
+		}
+	})
+	if _, refused := errors.AsType[*peer.Refused](err); err != nil && !refused { // moveSchedule reports a refusal
 		return err
 	}
 	var topics []string
@@ -105,6 +118,9 @@ func (m *mover) revealQueues(ctx context.Context) error {
 	slices.Sort(topics)
 	var p prober
 	for _, name := range topics[:min(len(topics), maxRoutes)] { // each probe costs the broker an advisory topic
+		if p.dead >= maxDead && !strings.HasPrefix(name, "VirtualTopic.") {
+			continue
+		}
 		reached, err := p.send(ctx, &writer{conn: m.from}, &wire.Message{Kind: wire.TypeMessage, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}, Expiration: 1}, nil)
 		for _, d := range reached {
 			if d.Kind == wire.TypeQueue && !seen.destinations[d] {
@@ -115,6 +131,9 @@ func (m *mover) revealQueues(ctx context.Context) error {
 		if _, refused := errors.AsType[*peer.Refused](err); err != nil && !refused { // the warning of Survey covers a forbidden topic
 			return err
 		}
+	}
+	if p.dead >= maxDead {
+		m.opt.warn("the old broker turns probes into empty dead letters with the property %s, so fewer topics were probed: wildcard consumer queues of topics outside VirtualTopic.> may be missed", probeProperty)
 	}
 	return p.pause(ctx)
 }
@@ -154,7 +173,7 @@ func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, samp
 func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, properties []wire.Property) (reached []wire.Destination, err error) {
 	conn := w.conn
 	if p.advisories == nil { // without DispatchAsync, the advisories arrive before the response to the probe
-		all := &wire.Destination{Kind: wire.TypeTopic, Name: expiredAdvisories + ">"}
+		all := &wire.Destination{Kind: wire.TypeTopic, Name: expiredAdvisories + ">," + dlqAdvisories + ">"}
 		if p.advisories, err = conn.subscribe(ctx, &wire.ConsumerInfo{Destination: all, PrefetchSize: 1 << 30}); err != nil {
 			return nil, err
 		}
@@ -179,9 +198,12 @@ func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, propertie
 			continue
 		}
 		kind, name, _ := strings.Cut(strings.TrimPrefix(d.Message.Destination.Name, expiredAdvisories), ".")
-		if kind == "Queue" {
+		switch {
+		case strings.HasPrefix(d.Message.Destination.Name, dlqAdvisories):
+			p.dead++
+		case kind == "Queue":
 			reached = append(reached, wire.Destination{Kind: wire.TypeQueue, Name: name})
-		} else {
+		default:
 			reached = append(reached, wire.Destination{Kind: wire.TypeTopic, Name: name})
 		}
 	}

@@ -126,7 +126,7 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 		return nil, err
 	}
 	if !conn.isQuorate() {
-		o.warn("ActiveMQ does not list a scheduled message that is older than its time to live, and may not list a queue that its scheduler or a wildcard consumer of a virtual topic has created: if applications use these, check the stopped broker's files with 'quorate import --dry-run'")
+		o.warn("ActiveMQ does not list a scheduled message that is older than its time to live, and may not list a queue that its scheduler or a wildcard consumer of a virtual topic has created: if applications use these, stop it after the last run, and move the rest with 'quorate import'")
 	}
 	if p.hasTopics {
 		o.warn("MQTT retained messages are not moved: if the old broker's topics have any, publish them again at the new broker")
@@ -286,6 +286,9 @@ func (m *mover) run(ctx context.Context) error {
 func (m *mover) reportRemaining(ctx context.Context) error {
 	if m.confirmed != m.removed {
 		m.plan.Left = append(m.plan.Left, Left{"all", fmt.Sprintf("%d messages were removed from the old broker, but the new broker has confirmed %d", m.removed, m.confirmed)})
+	}
+	if err := m.recordRefusal("an unknown place", m.from.checkMemory(ctx)); err != nil {
+		return err
 	}
 	for i := range m.plan.Queues {
 		q := &m.plan.Queues[i]

@@ -139,6 +139,34 @@ func TestWayBackOfSessionQueues(t *testing.T) {
 	w.move(w.quorate, w.activemq, 1)
 }
 
+func TestHiddenStateOfSource(t *testing.T) {
+	both := pair(t, "wayback.xml", "stomp", "openwire", "amqp", "mqtt")
+	w := &wayBack{t, t.Context(), both[0], both[1]}
+	c := w.dial(w.activemq, "")
+	defer c.Close()
+
+	// Only a job names the topic of this queue. Each probe of a dead.> topic creates a dead letter queue.
+	const queue = "Consumer.A.VirtualTopic.job.>"
+	w.expect(w.activemq, "/queue/"+queue, "", 0, 0)
+	w.check(c.Send(w.ctx, &client.Message{Destination: "/topic/VirtualTopic.job.a", Persistent: true, Headers: []frame.Header{{Name: "AMQ_SCHEDULED_DELAY", Value: "3600000"}}}))
+	for i := range 20 {
+		w.send(w.activemq, fmt.Sprint("/topic/dead.", i), 0, 1)
+	}
+	w.move(w.activemq, w.quorate, 0)
+	p, err := migrate.Survey(w.ctx, migrate.Options{From: migrate.Broker{URL: "tcp://" + w.quorate["openwire"]}})
+	w.check(err)
+	if len(p.Queues) != 11 || p.Queues[10].Name != queue {
+		t.Errorf("Quorate has %v, want 10 dead letter queues and %s", p.Queues, queue)
+	}
+
+	for range 2 { // the second message fills the memory
+		w.check(c.Send(w.ctx, &client.Message{Destination: "/temp-queue/full", Persistent: true, Body: make([]byte, 33<<20)}))
+	}
+	if left := w.move(w.activemq, w.quorate, 1); !strings.Contains(left[0].Why, "memory is full") {
+		t.Errorf("left: %v", left)
+	}
+}
+
 func queueFanOut(w *wayBack) {
 	w.send(w.quorate, "/queue/work", 0, 500)
 	w.move(w.quorate, w.activemq, 0)

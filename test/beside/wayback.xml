@@ -6,7 +6,10 @@
   http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">
   <bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"/>
   <broker xmlns="http://activemq.apache.org/schema/core" brokerName="beside" dataDirectory="${data}" useJmx="false" schedulerSupport="true">
-    <destinationPolicy><policyMap><policyEntries><policyEntry queue="small" memoryLimit="20kb"/></policyEntries></policyMap></destinationPolicy>
+    <destinationPolicy><policyMap><policyEntries>
+      <policyEntry queue="small" memoryLimit="20kb"/>
+      <policyEntry topic="dead.&gt;"><deadLetterStrategy><individualDeadLetterStrategy processNonPersistent="true" enableAudit="false"/></deadLetterStrategy></policyEntry>
+    </policyEntries></policyMap></destinationPolicy>
     <destinationInterceptors>
       <virtualDestinationInterceptor>
         <virtualDestinations>
@@ -21,6 +24,7 @@
       </virtualDestinationInterceptor>
     </destinationInterceptors>
     <persistenceAdapter><kahaDB directory="${data}/kahadb"/></persistenceAdapter>
+    <systemUsage><systemUsage><memoryUsage><memoryUsage limit="64mb"/></memoryUsage></systemUsage></systemUsage>
     <transportConnectors>
       <transportConnector name="stomp" uri="stomp://127.0.0.1:${stomp}"/>
       <transportConnector name="openwire" uri="tcp://127.0.0.1:${openwire}"/>
