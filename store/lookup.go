@@ -152,7 +152,7 @@ func (s *Store) prefetchIndexed(ix *index, epoch uint64, o *op, at queuePos) err
 			return fmt.Errorf("read the body of message %s of queue %d: %w", o.pos, o.queue, err)
 		}
 		if m.inMemory = true; len(m.data) == 0 {
-			signal(s.refill) // the hole moves
+			s.holeMoves(ix)
 		}
 	}
 	s.remember(at, m)

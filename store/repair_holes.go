@@ -33,7 +33,7 @@ var errHole = fmt.Errorf("%w: the body is damaged, and no other node has supplie
 // A holeCount is the result of the last pass over the holes.
 type holeCount struct {
 	missing, lost int
-	added         int    // holes that were added since the current pass began
+	added         int    // new or moved holes that the current pass may not see
 	example       string // a lost message
 	stalled       bool   // no missing body has arrived for repairPatience
 }
@@ -77,9 +77,6 @@ func (s *Store) refillHoles() {
 			return
 		}
 		l, fetched := &ix.damage, s.fetched.Load()
-		l.mu.Lock()
-		l.holes.added = 0
-		l.mu.Unlock()
 		p := holePass{s: s, ix: ix, logAll: ix != examined}
 		err = ix.unlessAborted(p.run)
 		ix.users.Done()
@@ -119,10 +116,21 @@ func (s *Store) refillHoles() {
 		if err == nil && p.missing == 0 {
 			progress = time.Now()
 		}
+		l.mu.Lock()
+		l.holes.added = 0
+		l.mu.Unlock()
 		if applied, _, _ := s.Applied(); woken || applied > s.Low() { // the overlay may remove or move holes
 			_, _ = s.atState(func(*index, metaRecord) error { return nil }) // the next pass notices a failure
 		}
 	}
+}
+
+// holeMoves records that a move has copied a hole to the overlay. Filling its old place does not end the repair.
+func (s *Store) holeMoves(ix *index) {
+	ix.damage.mu.Lock()
+	ix.damage.holes.added++
+	ix.damage.mu.Unlock()
+	signal(s.refill)
 }
 
 // useIndex returns the current index. The caller must call its users.Done.

@@ -136,6 +136,35 @@ func TestHoleIsConsumedDuringFetch(t *testing.T) {
 	})
 }
 
+// The move copies the holes just before they are filled, so the pass finds none left in the index.
+func TestHoleMovesBeforeItIsFilled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := newMembers(t, 2, layout{})
+		m, fetch, write := all[0], make(chan struct{}), make(chan struct{})
+		all[1].down.Store(true)
+		m.overwrite(m.locate(layout{}, 30))
+		m.scrub()
+		m.pass(repairInterval)
+		m.options.Peers = func() []Peer { <-fetch; return []Peer{all[1].answer} }
+		m.restart(func() {})
+		all[1].down.Store(false)
+		go m.onWriter(func(*index) { <-write })
+		synctest.Wait()
+		fetch <- struct{}{}
+		synctest.Wait()
+		for _, m := range all {
+			m.moveAll()
+		}
+		close(write)
+		m.pass(repairInterval)
+		if _, _, err := m.s.Digest(); err == nil || m.s.Damage().Missing == 0 {
+			t.Errorf("the moved holes are not reported: %+v, digest: %v", m.s.Damage(), err)
+		}
+		close(fetch)
+		expectHealed(all)
+	})
+}
+
 func TestOnlyCopyReturns(t *testing.T) {
 	eachLayout(t, 1, func(t *testing.T, l layout) {
 		all := newMembers(t, 1, l)
