@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/internal/atomicfile"
+	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/wal"
@@ -32,6 +35,12 @@ type backupState struct{ n *Node }
 
 func (b backupState) CheckpointBeside(ctx context.Context, dir string) (wal.Index, uint64, []byte, error) {
 	st := b.n.replica.Status()
+	wait, cancel := context.WithTimeout(ctx, liveness.Timeout(3*time.Second))
+	defer cancel()
+	// A restored standalone node serves for up to a second before its state names the new cluster.
+	for st.Role == replica.Leader && !st.Alone && b.n.restoring(&st) && sleep.For(wait, 50*time.Millisecond) == nil {
+		st = b.n.replica.Status()
+	}
 	problem := st.Damage
 	switch {
 	case errors.Is(st.Failed, replica.ErrDiverged):

@@ -106,6 +106,12 @@ func TestLogOfRestoredNodeIsStale(t *testing.T) {
 	if st := n.await("its log is current", func(console.Status) bool { return n.caughtUp() }); !stateIsRestored(st) {
 		t.Error("the log is current, although a checkpoint would belong to the former cluster")
 	}
+
+	restore()
+	n.awaitReady()
+	if _, err := n.Copies().Begin(t.Context()); err != nil {
+		t.Errorf("back up a standalone node that serves: %v", err)
+	}
 }
 
 // After a data loss, nodes that started empty may have elected a master. In that case the advice
