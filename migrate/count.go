@@ -3,7 +3,7 @@ package migrate
 import (
 	"context"
 	"errors"
-	"sync/atomic"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/openwire/peer"
@@ -30,7 +30,8 @@ func (conn *connection) countQueue(ctx context.Context, q *Queue) error {
 
 // checkMemory returns a refusal if ActiveMQ's memory is full. It then reads nothing from its store, so its queues look
 // empty to consumers and browsers. Flow control shows that state: it refuses a send, or answers a later command first.
-func (conn *connection) checkMemory(ctx context.Context) error {
+func (m *mover) checkMemory(ctx context.Context) error {
+	conn := m.from
 	if conn.isQuorate() {
 		return nil
 	}
@@ -38,12 +39,20 @@ func (conn *connection) checkMemory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var accepted atomic.Bool
-	if err := conn.Send(conn.assignID(&wire.Message{Kind: wire.TypeMessage, Destination: temp}), func(err error) { accepted.Store(err == nil) }); err != nil {
+	answer := make(chan error, 1)
+	if err := conn.Send(conn.assignID(&wire.Message{Kind: wire.TypeMessage, Destination: temp}), func(err error) { answer <- err }); err != nil {
 		return err
 	}
-	if err := conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: temp, OperationType: wire.RemoveDestination}); err != nil || accepted.Load() {
+	if err := conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: temp, OperationType: wire.RemoveDestination}); err != nil {
 		return err
+	}
+	if len(answer) > 0 {
+		if refused, ok := errors.AsType[*peer.Refused](<-answer); !ok {
+			return conn.Err()
+		} else if strings.Contains(refused.Class, "SecurityException") {
+			m.opt.warn("ActiveMQ hides stored messages while its memory is full, and this user cannot check that without permission to write to temporary queues")
+			return nil
+		}
 	}
 	return &peer.Refused{Message: "ActiveMQ accepts no message, and hides stored messages while its memory is full: raise its memoryUsage or empty the destinations that fill it, and run this again"}
 }

@@ -94,9 +94,6 @@ func (m *mover) calibrate(ctx context.Context) error {
 // create a topic, so each known topic gets one. Only the usual names of virtual topics are probed in a partial move, and
 // after maxDead dead letters, because each topic may have its own dead letter queue.
 func (m *mover) revealQueues(ctx context.Context) error {
-	if m.from.isQuorate() {
-		return nil
-	}
 	seen, err := m.from.readAdvisories(ctx)
 	if err != nil {
 		return err
@@ -121,7 +118,11 @@ func (m *mover) revealQueues(ctx context.Context) error {
 		if p.dead >= maxDead && !strings.HasPrefix(name, "VirtualTopic.") {
 			continue
 		}
-		reached, err := p.send(ctx, &writer{conn: m.from}, &wire.Message{Kind: wire.TypeMessage, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}, Expiration: 1}, nil)
+		reached, err := p.send(ctx, &writer{conn: m.probing}, &wire.Message{Kind: wire.TypeMessage, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}, Expiration: 1}, nil)
+		if m.probing.Err() != nil {
+			m.opt.warn("the old broker does not answer probes, so wildcard consumer queues may be missed: if its store is full, run this again when it has space")
+			return nil
+		}
 		for _, d := range reached {
 			if d.Kind == wire.TypeQueue && !seen.destinations[d] {
 				seen.destinations[d] = true
@@ -214,7 +215,7 @@ func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, propertie
 // accumulate.
 func (p *prober) pause(ctx context.Context) error {
 	r := p.advisories
-	if p.advisories = nil; r == nil {
+	if p.advisories = nil; r == nil || r.conn.Err() != nil {
 		return nil
 	}
 	return r.close(ctx)

@@ -59,6 +59,7 @@ type mover struct {
 	opt        *Options
 	conns      []*connection // all connections that were opened
 	from, to   *connection
+	probing    *connection // carries the probes to an old ActiveMQ; the move continues without it
 	records    *records
 	imported   *ledger                     // the import ledger of the new broker; nil if that broker has none
 	busy       map[[2]string]bool          // durable subscriptions that are in use at the new broker
@@ -246,8 +247,17 @@ func (m *mover) run(ctx context.Context) error {
 	if err := m.calibrate(ctx); err != nil {
 		return err
 	}
-	if err := m.revealQueues(ctx); err != nil {
-		return err
+	if !m.from.isQuorate() {
+		// A probe that becomes a dead letter blocks its connection while the store is full, and only the move frees the store.
+		conn, err := m.opt.From.connect(ctx, peer.Options{})
+		if err != nil {
+			return fmt.Errorf("the old broker: %w", err)
+		}
+		defer conn.disconnect()
+		m.probing, conn.patience = conn, responseTimeout
+		if err := m.revealQueues(ctx); err != nil {
+			return err
+		}
 	}
 	m.circular = map[string]bool{}
 	for first := true; ; first = false {
@@ -287,7 +297,7 @@ func (m *mover) reportRemaining(ctx context.Context) error {
 	if m.confirmed != m.removed {
 		m.plan.Left = append(m.plan.Left, Left{"all", fmt.Sprintf("%d messages were removed from the old broker, but the new broker has confirmed %d", m.removed, m.confirmed)})
 	}
-	if err := m.recordRefusal("an unknown place", m.from.checkMemory(ctx)); err != nil {
+	if err := m.recordRefusal("an unknown place", m.checkMemory(ctx)); err != nil {
 		return err
 	}
 	for i := range m.plan.Queues {

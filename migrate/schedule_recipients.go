@@ -36,13 +36,17 @@ func (r *missingRecipients) mayReceive(to *wire.Destination) bool {
 func (m *mover) feedsMissing(ctx context.Context, j *job) bool {
 	conn := m.to
 	if conn.isQuorate() {
-		conn = m.from
+		conn = m.probing
 	}
-	if conn.isQuorate() {
+	if conn == nil {
 		return false
 	}
 	r, err := m.prober.route(ctx, &writer{conn: conn}, *j.listed.OriginalDestination, j.listed)
-	return err != nil || slices.ContainsFunc(slices.Collect(maps.Keys(r.copies)), func(d wire.Destination) bool {
+	if err != nil {
+		m.warnOnce("scheduled messages stay because a probe has failed: the user needs permission to write to their queue at ActiveMQ, and its store must not be full")
+		return true
+	}
+	return slices.ContainsFunc(slices.Collect(maps.Keys(r.copies)), func(d wire.Destination) bool {
 		return d.Kind == wire.TypeTopic && (slices.ContainsFunc(m.missing.topics, func(t string) bool { return topicsOverlap(t, d.Name) }) ||
 			slices.ContainsFunc(m.missing.queues, func(q string) bool { return mayConsume(q, d.Name) }))
 	})
