@@ -103,7 +103,7 @@ func checkNotOnlyBridged(op string, on *outgoing) error {
 func (r *master) readdressed(m *message.Message, from, to message.Destination) *message.Message {
 	c := *m
 	switch c.Destination = to; {
-	case !isDeadLetter(m):
+	case !hasFailed(m):
 		c.Original = m.Destination
 	case !r.keepsOriginIn(to, from, m):
 		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)

@@ -132,7 +132,7 @@ func (s *shard) addDeadLetter(b dlqMove) {
 // keepsOriginIn reports whether a dead letter keeps its first origin when it fails in d, or is moved there from the
 // queue from. Of several copies, only the one at the letter's destination does, or a retry would duplicate the message.
 func (r *master) keepsOriginIn(d, from message.Destination, m *message.Message) bool {
-	if !isDeadLetter(m) || m.Original.IsZero() || r.isDLQ(m.Original) || from != m.Destination && !r.onlyCopy(from, m) {
+	if !hasFailed(m) || m.Original.IsZero() || r.isDLQ(m.Original) || from != m.Destination && !r.onlyCopy(from, m) {
 		return false
 	}
 	return r.isDLQ(d) || d == r.policy(d).DeadLetter.shared() || r.isDLQ(m.Destination) && r.onlyCopy(d, m)

@@ -409,6 +409,28 @@ func TestRetryOfActiveMQsDeadLetterWithoutACause(t *testing.T) {
 	})
 }
 
+func TestDeadLetterWithoutACauseKeepsItsOrigin(t *testing.T) {
+	for _, how := range []string{"moved", "rejected"} {
+		simulate(t, how, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{{Kind: message.Queue, Pattern: "q", Policy: policyWith(func(p *Policy) {
+					p.DeadLetter.Kind, p.DeadLetter.QueuePrefix = DeadLetterIndividual, "DLQ."
+				})}}
+			})
+			m := persistent(queueNamed("DLQ.q"), "1").With(propExpiration, int64(0))
+			m.Original = queueNamed("q")
+			r.connect("").send(m, nil)
+			if how == "rejected" {
+				r.reject(Spec{Destination: queueNamed("DLQ.q")}, "")
+			} else if _, err := r.b.Move(t.Context(), "DLQ.q", Selection{}, queueNamed(dlq)); err != nil {
+				t.Fatal(err)
+			}
+			r.retry(dlq, 1)
+			r.take(queueNamed("q"))
+		})
+	}
+}
+
 // An application's own record of a message's topic survives the dead letter queue.
 func TestRetryKeepsApplicationProperties(t *testing.T) {
 	simulate(t, "", func(t *testing.T) {
