@@ -215,6 +215,21 @@ func TestPruneAnonymousSubscribers(t *testing.T) {
 	}
 }
 
+// Two STOMP clients of ActiveMQ can choose the same subscription name, and their advisories have no client ID.
+func TestAnonymousSubscribersOutliveAWiderOne(t *testing.T) {
+	s := newScenario(nil)
+	s.table.foreign = true
+	s.addConsumer(1, "topic://t.>/=wide")
+	for _, topic := range topics("t.a", "t.b") {
+		s.table.add(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: topic.Name}, SubscriptionName: "s", Destination: new(protocolDestination(topic))})
+	}
+	s.table.onDeleted(subscriber{"client", "wide"})
+	s.table.evict(s.table.patterns[0])
+	if got, want := s.wanted(), "topic://t.a=NC-DS_near_t.a, topic://t.b=NC-DS_near_t.b"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 // As in ActiveMQ, excluded destinations take precedence over static ones, and static ones over
 // dynamically included ones.
 func TestPermits(t *testing.T) {

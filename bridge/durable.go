@@ -186,6 +186,9 @@ func (t *table) markComplete() {
 // subscription list and an advisory has already described the subscriber, record keeps the
 // advisory's description and returns false.
 func (t *table) record(info *wire.ConsumerInfo) bool {
+	if t.foreign && info.ClientID == "" && !isListed(info) { // several clients can use one subscription name
+		info.ClientID = unknownClient + info.Destination.Name
+	}
 	s := subscriberOf(info)
 	old := t.subscribers[s]
 	if old != nil && !isListed(old) && isListed(info) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"strings"
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/sleep"
@@ -17,9 +18,12 @@ import (
 // subscriber was deleted, the bridge reads the list of durable subscriptions again. This needs a
 // new connection, because ActiveMQ sends the list only at login.
 
+// unknownClient, followed by the topic, replaces the client ID that an advisory lacks.
+const unknownClient = "\x00"
+
 // ambiguous reports whether a durable subscriber from an advisory may have another client id at the target broker.
 func (t *table) ambiguous(s subscriber) bool {
-	return t.foreign && (s.client == "" || isBridgeSubscription(s.name))
+	return t.foreign && (strings.HasPrefix(s.client, unknownClient) || isBridgeSubscription(s.name))
 }
 
 // markUnverified handles the deletion of a durable subscription with the given name. It marks each
