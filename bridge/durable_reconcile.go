@@ -131,6 +131,7 @@ func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 	defer f.mu.Unlock()
 	f.mu.informed = f.mu.informed || f.mu.watching
 	f.mu.lists++
+	f.mu.relisting = false
 	f.mu.restored = f.mu.restored && !f.inward // the permissions may have hidden a subscription from an earlier list
 	f.mu.remoteDurables = slices.DeleteFunc(info.SubscriptionInfos, func(s *wire.ConsumerInfo) bool {
 		return s == nil || s.Destination == nil || s.Destination.Kind != wire.TypeTopic
@@ -145,7 +146,7 @@ func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 const relistGap = 200 * time.Millisecond
 
 // relistAt reconciles the flow with the current durable subscriptions of one of its brokers, at once or at the end of
-// relistGap. A remote ActiveMQ broker is not asked, because it sends the list only once. mu is held.
+// relistGap. ActiveMQ sends its list only at a login, so verifySubscribers reads it, and only for the outward flow. mu is held.
 func (f *flow) relistAt(broker *peer.Peer) {
 	if _, recent := f.mu.relistAgain[broker]; recent {
 		f.mu.relistAgain[broker] = true
@@ -164,5 +165,10 @@ func (f *flow) relistAt(broker *peer.Peer) {
 		f.reconcile()
 	} else if isQuorate(broker) {
 		_ = broker.Send(f.near.brokerInfo(), nil) // Bridge.watch notices a closed connection
+	} else if f.mu.lists > 0 {
+		select {
+		case f.relist <- struct{}{}:
+		default:
+		}
 	}
 }

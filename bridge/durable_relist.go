@@ -47,11 +47,8 @@ func (f *flow) markUnverified(name string) {
 			mark(s, p.info)
 		}
 	}
-	if len(f.mu.unverified) > 0 {
-		select {
-		case f.relist <- struct{}{}:
-		default:
-		}
+	if len(f.mu.unverified) > 0 || f.mu.relisting { // a list that is under way may still have the subscription
+		f.relistAt(f.to)
 	}
 }
 
@@ -67,11 +64,12 @@ func (b *Bridge) verifySubscribers(ctx context.Context, f *flow) {
 		f.mu.Lock()
 		unverified := maps.Clone(f.mu.unverified) // a subscriber that is announced from now on may be missing from the list
 		clear(f.mu.unverified)
+		f.mu.relisting = true
 		f.mu.Unlock()
 		list, err := b.readList(ctx, f.address)
 		if err != nil {
 			if ctx.Err() == nil {
-				b.near.Logger.Warn("Cannot read the durable subscriptions of a remote broker: messages for a deleted subscription are forwarded until the next reconnect", "connector", b.terms.Name, "url", b.far.URL, "error", err)
+				b.near.Logger.Warn("Cannot read the durable subscriptions of a remote broker: the bridge can miss a new or deleted subscription until the next reconnect", "connector", b.terms.Name, "url", b.far.URL, "error", err)
 			}
 			continue
 		}

@@ -37,7 +37,7 @@ type flow struct {
 	dedup         *dedup        // shared by all flows in the same direction
 	unaudited     unaudited     // second connection to an ActiveMQ broker
 	joined        chan struct{} // closed when both connections are set
-	relist        chan struct{} // signals that unverified has entries
+	relist        chan struct{} // wakes verifySubscribers
 
 	mu struct {
 		sync.Mutex
@@ -53,6 +53,7 @@ type flow struct {
 		relistAgain    map[*peer.Peer]bool         // has the brokers within their relistGap
 		restored       bool                        // the flow's subscriptions at the source broker are in the table
 		unverified     map[*wire.ConsumerInfo]bool // subscribers that may have been deleted; see markUnverified
+		relisting      bool                        // verifySubscribers has requested a list
 		started        bool
 		watching       bool                                  // the target has accepted the subscription to its advisories
 		informed       bool                                  // the flow knows the target's subscribers, or needs none

@@ -164,3 +164,17 @@ func TestStaticBacklogWaitsWithoutAList(t *testing.T) {
 		}
 	})
 }
+
+// Only a second list shows a subscriber that has come and gone between the login and the subscription to the advisories.
+func TestActiveMQIsAskedForASecondList(t *testing.T) {
+	for lists := range 2 { // a broker that has sent no list is not asked again
+		f := newFlow(&Near{}, &Terms{}, false)
+		f.mu.Lock()
+		f.mu.lists = lists
+		f.relistAt(&peer.Peer{})
+		f.mu.Unlock()
+		if got := len(f.relist); got != lists {
+			t.Errorf("%d requests after %d lists", got, lists)
+		}
+	}
+}
