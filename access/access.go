@@ -10,6 +10,7 @@ package access
 import (
 	"cmp"
 	"context"
+	"errors"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -33,6 +34,9 @@ func AskingDirectory(l Login, d *DirectoryMap) *Guard {
 // returns a description of each LDAP entry that was skipped.
 func (g *Guard) Renewed(ctx context.Context) (*Guard, []string, error) {
 	p, skipped, err := g.Directory.Read(ctx)
+	if errors.Is(err, errNoBase) && g.Permissions != nil && !g.Pending() { // the bases were deleted, which withdraws their permissions
+		p, skipped, err = &Permissions{Temp: g.Permissions.Temp, fromLDAP: true}, []string{err.Error()}, nil
+	}
 	if err != nil {
 		return nil, nil, err
 	}

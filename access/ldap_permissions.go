@@ -135,10 +135,12 @@ func (m *DirectoryMap) Read(ctx context.Context) (*Permissions, []string, error)
 		}
 	}
 	if !r.baseFound { // the server may not be populated yet, so return an error, which causes a retry
-		return nil, nil, fmt.Errorf("LDAP server %s: none of the search bases %q, %q and %q exists", m.name(), m.bases[0].dn, m.bases[1].dn, m.bases[2].dn)
+		return nil, nil, fmt.Errorf("LDAP server %s: %w: %q, %q and %q", m.name(), errNoBase, m.bases[0].dn, m.bases[1].dn, m.bases[2].dn)
 	}
 	return r.permissions(), r.skipped, nil
 }
+
+var errNoBase = errors.New("none of the search bases exists")
 
 // A mapReader holds the state of one DirectoryMap.Read.
 type mapReader struct {

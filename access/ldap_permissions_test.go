@@ -82,6 +82,31 @@ func TestDirectoryMap(t *testing.T) {
 	}
 }
 
+func TestDeletedSearchBasesWithdrawPermissions(t *testing.T) {
+	s := slapdkit.New(t, slapdkit.Permissions("cn=read,cn=a,ou=queue: cn=staff"))
+	guard := func(queues string) *Guard {
+		settings := settingsFor(s.Address)
+		settings.QueueSearchBase, settings.TopicSearchBase, settings.TempSearchBase = queues, "ou=none,dc=x", "ou=none,dc=x"
+		m, err := NewDirectoryMap(settings, noTrust)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return AskingDirectory(&Users{}, m)
+	}
+	loaded, _, err := guard("ou=queue,ou=mq,dc=x").Renewed(t.Context())
+	if err != nil || len(loaded.Permissions.Entries) != 1 {
+		t.Fatalf("got %+v, %v", loaded, err)
+	}
+	g := guard("ou=none,dc=x")
+	if _, _, err := g.Renewed(t.Context()); err == nil {
+		t.Error("the first query accepts a server that is not populated")
+	}
+	g.Permissions = loaded.Permissions
+	if g, _, err := g.Renewed(t.Context()); err != nil || len(g.Permissions.Entries) > 0 {
+		t.Errorf("the permissions remain: %v", err)
+	}
+}
+
 // A failed query returns no permissions, not even partial ones.
 func TestDirectoryMapFails(t *testing.T) {
 	s := slapdkit.New(t, slapdkit.Permissions(""))
