@@ -31,7 +31,7 @@ type connection struct {
 
 // disconnect closes the connection.
 func (conn *connection) disconnect() {
-	conn.closed = conn.Err() == nil
+	conn.closed = conn.closed || conn.Err() == nil
 	conn.Close()
 }
 

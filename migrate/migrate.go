@@ -127,7 +127,7 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 		return nil, err
 	}
 	if !conn.isQuorate() {
-		o.warn("ActiveMQ does not list a scheduled message that is older than its time to live, and may not list a queue that its scheduler or a wildcard consumer of a virtual topic has created: if applications use these, stop it after the last run, and move the rest with 'quorate import'")
+		o.warn("ActiveMQ does not list a scheduled message that is older than its time to live, and may not list a queue that its scheduler or a wildcard consumer of a virtual topic has created: if applications use these, or its memory is full, stop it after the last run, and move the rest with 'quorate import'")
 	}
 	if p.hasTopics {
 		o.warn("MQTT retained messages are not moved: if the old broker's topics have any, publish them again at the new broker")
