@@ -10,9 +10,9 @@ package access
 import (
 	"cmp"
 	"context"
-	"errors"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 )
 
