@@ -36,9 +36,10 @@ func (f *flow) stepDurable(d *demand) {
 		}
 	case d.drained:
 		f.delete(d)
-	case read:
+	case read, d.awaiting && !d.exists && !d.paused: // a new subscription must collect messages during the wait
 		d.info.BrokerPath, d.round, d.idle = d.path, 0, false
 		f.subscribe(d)
+		d.mustClose = !read
 	}
 }
 

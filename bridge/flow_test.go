@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -160,6 +161,9 @@ func TestStaticBacklogWaitsWithoutAList(t *testing.T) {
 				t.Errorf("%d open subscriptions after %d waits", got, waits)
 			}
 			f.mu.Unlock()
+			if !slices.ContainsFunc(p.far.Destinations(), func(d broker.DestinationStats) bool { return d.Durable != nil }) {
+				t.Errorf("the source stores no subscription after %d waits", waits)
+			}
 			time.Sleep(consumerWait)
 		}
 	})
