@@ -298,7 +298,7 @@ func (snap *boxSnapshot) read(ctx context.Context, limit int64) ([]queue.Carried
 			return nil, err
 		}
 		for _, e := range p.entries {
-			list = append(list, queue.Carried{Place: e.Place, Size: e.Size, Value: e.Value})
+			list = append(list, queue.Carried{Place: e.Place, Redelivered: e.Redelivered, Size: e.Size, Value: e.Value})
 		}
 		slices.SortFunc(list, func(a, b queue.Carried) int { return a.Place.Compare(b.Place) })
 	}

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/message"
@@ -69,4 +70,55 @@ func TestHandoverOfMixedBacklog(t *testing.T) {
 		}
 		b.nothing(r)
 	}
+}
+
+// A slowSpill takes time for each read, so it needs virtual time.
+type slowSpill struct{ Spill }
+
+func (s slowSpill) Load(key uint64, after store.SpillPlace, n, maxBytes int) ([]store.Spilled, error) {
+	time.Sleep(10 * time.Millisecond)
+	return s.Spill.Load(key, after, n, maxBytes)
+}
+
+// An expiry scan takes its pages out of the spill, and continues without a dispatch.
+func TestHandoverDuringAnExpiryScan(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		const n = 40
+		r, _ := spillRig(t, 1, func(c *Config) {
+			c.Spill = slowSpill{c.Spill}
+			p := &c.Policies.Default.Policy
+			p.DeadLetter.ProcessNonPersistent, p.ExpirePeriod, p.ExpirePage = true, time.Second, 1
+		})
+		a := r.connect("")
+		for i := range n {
+			m := volatileMessage(queueNamed("q"), fmt.Sprint(i))
+			m.Expiration = time.Now().UnixMilli() + 500
+			a.send(m, nil)
+		}
+		time.Sleep(time.Second + time.Millisecond)
+		report := r.transfer()
+		time.Sleep(5 * time.Second)
+		if got := r.depth(queueNamed(dlq)); got != n || report.Discarded != 0 {
+			t.Errorf("got %d dead letters, want %d: %+v", got, n, report)
+		}
+	})
+}
+
+func TestHandoverKeepsTheFlagOfASpilledResend(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r, _ := spillRig(t, 1, nil)
+		q, a := queueNamed("q"), r.connect("")
+		a.send(volatileMessage(q, "first").With("first", true), nil)
+		m := volatileMessage(q, "resent")
+		m.Wire = &message.Wire{Resent: true}
+		a.send(m, nil)
+		a.subscribe(Spec{Destination: q, Selector: "first = TRUE"})
+		ack(t, a.expect("first")[0], false)
+		r.transfer()
+		b := r.connect("")
+		b.subscribe(Spec{Destination: q})
+		if !b.expect("resent")[0].Redelivered {
+			t.Error("the message lacks the redelivered flag")
+		}
+	})
 }

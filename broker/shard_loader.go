@@ -98,6 +98,8 @@ func (l *loader) serve(q *request) {
 		q.box.stats.spilled.Store(0)
 		l.drop(q.key)
 		return
+	case q.query.Source == queue.Spilled && !q.keep && l.s.r.handover.fenced.Load():
+		return // the export would find the page's messages neither in the window nor in the spill
 	}
 	p := &page{request: *q, last: q.query.After, began: time.Now(), checkAt: scanTests}
 	switch {
