@@ -431,8 +431,11 @@ func (s *Store) move(at wal.Index, o *op, q, to *queue) Outcome {
 	e := entry{index: at, count: uint32(o.n), body: m.body, size: m.size, hlen: uint32(len(o.header))}
 	e.data = append(make([]byte, 0, len(o.header)+len(m.data)), o.header...)
 	switch {
-	case m.lost: // becomes a hole
-		e.state, e.size = entryMemory, max(m.size, 1)
+	case m.lost, m.inMemory && len(m.data) == 0:
+		e.state, e.size = entryMemory|entryHole, max(m.size, 1)
+		if e.data = append(e.data, m.trail...); len(m.trail) < maxTrail {
+			e.data = appendPosKey(e.data, q.home, inBodies, o.pos)
+		}
 	case m.shared:
 		e.state |= entryShared
 	case m.inMemory:

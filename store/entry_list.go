@@ -25,12 +25,21 @@ const (
 	entryRemoved entryState = 1 << iota // removed within this generation
 	entryShared                         // the body is stored as a shared body
 	entryMemory                         // data includes the body
+	entryHole                           // with entryMemory: data has the trail of a hole instead of the body
 )
 
 // entryOverhead is the memory that an entry uses in addition to its data.
 const entryOverhead = 96
 
 func (e *entry) header() []byte { return e.data[:e.hlen:e.hlen] }
+
+// memoryBody returns the body of an entry with entryMemory. That of a hole is empty.
+func (e *entry) memoryBody() []byte {
+	if e.isHole() {
+		return []byte{}
+	}
+	return e.data[e.hlen:]
+}
 
 func (e *entry) memory() int64 { return entryOverhead + int64(len(e.data)) }
 

@@ -342,7 +342,7 @@ func (f *flush) noteBodies(id QueueID, l *laneDelta, rec *sealedQueue) {
 		}
 		if e.isHole() {
 			f.ix.hasHoles = true
-			f.set(holeKey(f.posKey(id, inBodies, Pos{l.lane, e.seq})), []byte{holeMissing})
+			f.set(holeKey(f.posKey(id, inBodies, Pos{l.lane, e.seq})), append([]byte{holeMissing}, e.data[e.hlen:]...))
 		}
 		return f.err == nil
 	})

@@ -201,7 +201,7 @@ func (f *flush) ownBodies(id QueueID, l *laneDelta, set func(k, v []byte) error)
 		}
 		var data []byte
 		if e.state&entryMemory != 0 {
-			data = e.data[e.hlen:]
+			data = e.memoryBody()
 		}
 		if data, err = f.log.bytes(data, e.body, e.size); err != nil {
 			return false

@@ -10,6 +10,7 @@ type messageInfo struct {
 	shared   bool
 	inMemory bool
 	data     []byte // the body, if inMemory
+	trail    []byte // of a hole
 	missing  bool   // the message is not in the index
 	lost     bool   // see entryRecord.lost
 }
@@ -21,7 +22,9 @@ func (m *messageInfo) bytes() uint64 { return uint64(m.hlen) + uint64(m.size) }
 func (s *Store) lookup(q *queue, p Pos) (messageInfo, bool) {
 	if e := q.find(p); e != nil {
 		m := messageInfo{body: e.body, size: e.size, hlen: e.hlen, shared: e.state&entryShared != 0}
-		if m.inMemory = e.state&entryMemory != 0; m.inMemory {
+		if m.inMemory = e.state&entryMemory != 0; e.isHole() {
+			m.trail = e.data[e.hlen:]
+		} else if m.inMemory {
 			m.data = e.data[e.hlen:]
 		} else if f, ok := s.scratch.found[queuePos{q.home, p}]; ok && f.inMemory {
 			m.data, m.inMemory = f.data, true // read from the log by prefetch, for a move
@@ -152,6 +155,7 @@ func (s *Store) prefetchIndexed(ix *index, epoch uint64, o *op, at queuePos) err
 			return fmt.Errorf("read the body of message %s of queue %d: %w", o.pos, o.queue, err)
 		}
 		if m.inMemory = true; len(m.data) == 0 {
+			m.trail = ix.trailOf(appendPosKey(nil, at.queue, inBodies, o.pos))
 			s.holeMoves(ix)
 		}
 	}

@@ -77,7 +77,7 @@ func (s *Store) fillFromAside(ctx context.Context, next *index) error {
 			check(old.add(path))
 		}
 	}
-	err = next.fetchHoles(func(keys [][]byte) (copies []bodyCopy) {
+	err = next.fetchHoles(next.alongTrails(func(keys [][]byte) (copies []bodyCopy) {
 		for size := 0; len(copies) < len(keys) && size < answerBodies; {
 			key := keys[len(copies)]
 			body, err := old.get(key)
@@ -85,7 +85,7 @@ func (s *Store) fillFromAside(ctx context.Context, next *index) error {
 			copies, size = append(copies, bodyCopy{key: key, body: body}), size+len(body)
 		}
 		return copies
-	}, func(copies []bodyCopy) error {
+	}), func(copies []bodyCopy) error {
 		_, err := s.fillHoles(ctx, next, copies)
 		return err
 	})

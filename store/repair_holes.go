@@ -22,7 +22,7 @@ const (
 func holeKey(key []byte) []byte { return append([]byte{keyHole}, key...) }
 
 // isHole reports whether a move has brought a hole into the overlay.
-func (e *entry) isHole() bool { return e.state&entryMemory != 0 && len(e.data) == int(e.hlen) }
+func (e *entry) isHole() bool { return e.state&entryHole != 0 }
 
 // ErrLost indicates that no node has a good copy of a message. It wraps ErrNotFound, so readers skip
 // the message. The message stays in the store until it is removed.
@@ -333,7 +333,7 @@ func (s *Store) keepGoodCopies(ctx context.Context, next *index) error {
 			return err
 		}
 	}
-	return next.fetchHoles(s.localCopies, func(copies []bodyCopy) error {
+	return next.fetchHoles(next.alongTrails(s.localCopies), func(copies []bodyCopy) error {
 		for i := range copies {
 			copies[i].lost = false // the other members may still have it
 		}

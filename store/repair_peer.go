@@ -155,7 +155,7 @@ func (s *Store) localCopy(homes map[QueueID]*queue, key []byte) ([]byte, error) 
 	case e.size == 0 || e.state&entryShared != 0:
 		return ix.body(key)
 	case e.state&entryMemory != 0:
-		return e.data[e.hlen:], nil
+		return e.memoryBody(), nil
 	}
 	return s.logBody(e.body, e.size)
 }

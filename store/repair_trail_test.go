@@ -1,0 +1,52 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// The node with the last good copy misses the moves of a hole, and then receives a snapshot.
+func TestLastGoodCopyOfAMovedHole(t *testing.T) {
+	for _, c := range []struct{ flushed, aside bool }{{}, {flushed: true}, {aside: true}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				all := newMembers(t, 2, layout{})
+				m, last := all[0], all[1]
+				last.down.Store(true)
+				m.overwrite(m.locate(layout{}, 30))
+				m.scrub()
+				m.pass(repairInterval)
+				via := m.do(func(b *Batch) { b.CreateQueue(KindQueue, "via", nil) })[0].Queue
+				move := func(b *Batch, from, to QueueID) {
+					for i, e := range m.messages {
+						b.Move(from, Pos{Seq: Seq(i + 1)}, to, 0, e.Header)
+					}
+				}
+				if c.flushed {
+					m.do(func(b *Batch) { move(b, m.a, via) })
+					m.pass(repairInterval)
+					m.do(func(b *Batch) { move(b, via, m.b) })
+				} else {
+					m.do(func(b *Batch) { move(b, m.a, via); move(b, via, m.b) })
+				}
+				if m.pass(repairInterval); m.s.Damage().Missing == 0 {
+					t.Fatal("no hole has moved")
+				}
+				if c.aside {
+					last.replace()
+				}
+				_, _, _, err := m.s.Checkpoint("checkpoint")
+				m.must(err)
+				_, err = vfs.Clone(m.disk, last.disk, "checkpoint", "checkpoint")
+				m.must(errors.Join(err, last.s.Restore("checkpoint")))
+				last.log.model = m.log.model
+				last.down.Store(false)
+				expectHealed(all)
+			})
+		})
+	}
+}
