@@ -148,7 +148,11 @@ func TestHoleMovesBeforeItIsFilled(t *testing.T) {
 		m.options.Peers = func() []Peer { <-fetch; return []Peer{all[1].answer} }
 		m.restart(func() {})
 		all[1].down.Store(false)
-		go m.onWriter(func(*index) { <-write })
+		written := make(chan error)
+		go func() {
+			_, err := m.s.atState(func(*index, metaRecord) error { <-write; return nil })
+			written <- err
+		}()
 		synctest.Wait()
 		fetch <- struct{}{}
 		synctest.Wait()
@@ -156,6 +160,7 @@ func TestHoleMovesBeforeItIsFilled(t *testing.T) {
 			m.moveAll()
 		}
 		close(write)
+		m.must(<-written)
 		m.pass(repairInterval)
 		if _, _, err := m.s.Digest(); err == nil || m.s.Damage().Missing == 0 {
 			t.Errorf("the moved holes are not reported: %+v, digest: %v", m.s.Damage(), err)

@@ -301,6 +301,7 @@ func (f *flow) async() {
 			send()
 		}
 		p.disconnect()
+		time.Sleep(time.Second) // simulated time: no reply shows when the last send is stored, and its consumer must still run then
 	})
 }
 
