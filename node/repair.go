@@ -305,7 +305,7 @@ func quorumWithout(st *replica.Status, member string) error {
 			working++
 		}
 	}
-	if seats := len(st.Table.Seats); working == 0 || seats > 2 && working <= seats/2 {
+	if size := len(st.Table.Seats); working == 0 || size > 2 && working <= size/2 {
 		return errors.New("the cluster would have no quorum without this node")
 	}
 	return nil

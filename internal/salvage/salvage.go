@@ -103,7 +103,7 @@ func (r *reader) list(ctx context.Context, s *content.Store) error {
 	return nil
 }
 
-// mayAwaitJob reports whether q is a lasting queue or subscription of an application. Its name cannot rule out a
+// mayAwaitJob reports whether q is an application's queue or durable subscription. Its name cannot rule out a
 // scheduled message, because the store does not have the routing rules.
 func mayAwaitJob(q *store.QueueInfo) bool {
 	if sub := q.Subscription; sub != nil {
