@@ -210,6 +210,7 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 		f.remote.Break(err)
 		return fmt.Errorf("the bridge cannot log in at the local broker; the connector's userName and password must also be valid here: %w", err)
 	}
+	f.fromCluster = b.markFor(remote, !inward).cluster
 	f.join(local, near.Login.ClientID, far.Login.ClientID, b.markFor(remote, inward))
 	return nil
 }

@@ -78,6 +78,7 @@ type table struct {
 	name     string                                             // name of this broker, used in the names of durable subscriptions
 	target   mark                                               // also used in those names
 	from     string                                             // ID of the source broker
+	source   string                                             // see flow.fromCluster
 	serves   func(*wire.ConsumerInfo, message.Destination) bool // false if another flow serves the consumer
 	ordinary func(queue string) bool                            // see Near.Ordinary
 	byName   map[wire.Destination][]*demand

@@ -140,14 +140,15 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 }
 
 // forwardsTo reports whether the subscription of a bridge certainly forwards to the named broker.
-// The client ID NC_dc_east_inbound can stand for the broker east or dc_east. Such a subscription is
+// The client ID NC_dc_east_inbound can stand for the broker east or dc_east. Without a mark, such a subscription is
 // served until an advisory shows its path, because unwanted topic messages are harmless.
 func (t *table) forwardsTo(s *wire.ConsumerInfo, broker string) bool {
 	connector, owner, ok := strings.Cut(s.ClientID, "_"+broker+inbound)
+	m := markOf(s.SubscriptionName, s.Destination.Name)
 	if ok && owner == "" { // the subscription is named after the broker that fetches its messages
-		return s.SubscriptionName == durablePrefix+broker+markOf(s.SubscriptionName, s.Destination.Name).String()+"_"+s.Destination.Name
+		return s.SubscriptionName == durablePrefix+broker+m.String()+"_"+s.Destination.Name
 	}
-	return ok && (!strings.Contains(connector, "_") || connector == t.terms.Name && owner == "_"+t.name)
+	return ok && (!strings.Contains(connector, "_") || connector == t.terms.Name && owner == "_"+t.name || m.cluster != "" && m.cluster == t.source)
 }
 
 // obsolete reports whether info describes a durable subscriber that has since been removed or described again. ActiveMQ
@@ -197,8 +198,12 @@ func (t *table) record(info *wire.ConsumerInfo) bool {
 	if old != nil && (!t.ambiguous(s) || isListed(old)) {
 		t.removeSubscriber(s) // its topic or its path may have changed
 	}
-	if old != nil && t.reachable(old.BrokerPath) && contains(info.BrokerPath, vanished.Value) {
-		t.recount(old.Destination.Name)
+	switch {
+	case old == nil, !t.reachable(old.BrokerPath):
+	case contains(info.BrokerPath, vanished.Value):
+		t.recount(old.Destination.Name, false)
+	case isListed(old) && !t.reachable(info.BrokerPath): // as in a ring, it cannot be the subscriber of an earlier backlog
+		t.recount(old.Destination.Name, true)
 	}
 	t.subscribers[s] = info
 	return true
@@ -209,7 +214,7 @@ func (t *table) record(info *wire.ConsumerInfo) bool {
 func (t *table) onDeleted(s subscriber) {
 	info := t.subscribers[s]
 	if t.removeSubscriber(s); info != nil && isListed(info) && isBridgeSubscription(s.name) && t.reachable(info.BrokerPath) {
-		t.recount(info.Destination.Name)
+		t.recount(info.Destination.Name, false)
 	}
 }
 

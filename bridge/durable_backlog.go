@@ -209,9 +209,9 @@ func (d *demand) hasConsumerOf(topic string) bool {
 var vanished = &wire.BrokerID{Value: "?vanished"}
 
 // recount makes the subscriptions that overlap some topics rely only on their remaining consumers.
-func (t *table) recount(topics string) {
+func (t *table) recount(topics string, onlyRestored bool) {
 	for d := range t.each() {
-		if d.durable() && overlapsList(d.info.Destination.Name, topics) {
+		if d.durable() && (d.restored || !onlyRestored) && overlapsList(d.info.Destination.Name, topics) {
 			d.subscribed = ""
 			for p := range d.allMembers() {
 				d.account(p)

@@ -147,6 +147,7 @@ func (f *flow) onEmpty(id *wire.ConsumerID) {
 // subscription. mu is held.
 func (f *flow) delete(d *demand) {
 	d.phase = closing
+	f.warnIfAbandoned(d)
 	_ = f.from.Send(&wire.RemoveSubscriptionInfo{ConnectionID: f.from.ID(), ClientID: f.fromClient, SubscriptionName: d.info.SubscriptionName}, func(err error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()

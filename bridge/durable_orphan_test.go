@@ -166,3 +166,51 @@ func TestForcedBacklogAwaitsTheAdvisories(t *testing.T) {
 		l.target.receive(sub, "1")
 	})
 }
+
+// The client ID of the opposite bridge could also stand for a broker named to_source.
+func TestOrphansBesideTheOppositeBridge(t *testing.T) {
+	t.Parallel()
+	l := link{start(t, "source"), start(t, "target"), false}
+	back := link{l.target, l.source, false}
+	l.source.subscribe("bob", "t", wire.ConsumerInfo{})
+	l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+	back.up(twoHops, func(t *Terms) { t.Name = "back_to" })
+	l.up(twoHops)
+	l.source.awaitBridgeTopics("t")
+	l.target.awaitBridgeTopics("t")
+	back.down()
+	l.down()
+	l.target.unsubscribe("ann", "ann")
+	l.outage("t", []string{"t"}, twoHops)
+	l.source.expectDeadLetters(Durable{}, "t")
+}
+
+// Only the advisory shows that the listed subscription serves the source's own subscriber.
+func TestOrphansInARing(t *testing.T) {
+	t.Parallel()
+	for name, dead := range map[string][]string{"restored": {"t"}, "new": nil} {
+		t.Run(name, func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				if dead != nil {
+					l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+					l.up(twoHops)
+					l.source.awaitBridgeTopics("t")
+					l.down()
+					l.target.unsubscribe("ann", "ann")
+				}
+				l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName})
+				l.up(twoHops)
+				l.target.consume(l.target.client(), client.Spec{Destination: "/queue/q"})
+				l.source.awaitConsumers("queue://q", 1) // the bridge reads the advisories
+				l.source.awaitBridgeTopics("t")
+				old := l.source.durables()[0]
+				l.owner().setPaused(true)
+				l.source.sendNames("t")
+				l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName, NetworkSubscription: true, BrokerPath: []*wire.BrokerID{{Value: "source"}, {Value: "last"}}})
+				l.owner().await("the advisory", func() bool { return !l.owner().anyDemand(func(d *demand) bool { return d.needed }) })
+				l.owner().setPaused(false)
+				l.source.expectDeadLetters(old, dead...)
+			})
+		})
+	}
+}

@@ -34,6 +34,7 @@ type flow struct {
 	fromID        *wire.BrokerID
 	toID          *wire.BrokerID
 	fromClient    string        // client ID at the source, which owns the durable subscriptions
+	fromCluster   string        // the source in the marks of other bridges; empty if unknown
 	dedup         *dedup        // shared by all flows in the same direction
 	unaudited     unaudited     // second connection to an ActiveMQ broker
 	joined        chan struct{} // closed when both connections are set
@@ -98,7 +99,7 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string, target mark)
 	f.fromID, f.toID = f.from.Broker().BrokerID, f.to.Broker().BrokerID
 	f.mu.demands = newTable(f.terms, f.near.Name, f.fromID.Value, f.serves)
 	f.mu.demands.foreign, f.mu.demands.ordinary, f.mu.demands.target = !isQuorate(f.to), f.near.Ordinary, target
-	f.mu.demands.scoped, f.mu.demands.passive = !f.inward || target.cluster != "", f.passive()
+	f.mu.demands.scoped, f.mu.demands.passive, f.mu.demands.source = !f.inward || target.cluster != "", f.passive(), f.fromCluster
 	f.dedup = f.near.dedups.join(f)
 	close(f.joined)
 }

@@ -46,6 +46,15 @@ func (f *flow) warnIfNarrowed(d *demand) {
 	}
 }
 
+// warnIfAbandoned reports a relay that ends without an unsubscribe. An earlier broker dead-letters nothing while the
+// source has another subscriber of the topic. mu is held.
+func (f *flow) warnIfAbandoned(d *demand) {
+	if topic := d.info.Destination.Name; d.restored && !isWitness(&d.info) && !reachesAsFar(1, f.terms.MessageTTL) && !f.mu.demands.hasSubscriber(d, topic) {
+		f.warnOnce("A bridge stops relaying a topic, so its former subscribers miss any backlog of an earlier broker",
+			"consumerTTL is lower, a cluster was restored, or the subscribers left during an outage", "topic", topic)
+	}
+}
+
 // successors returns the connectors that lead to a broker. A name proves nothing, because it can pass to another broker.
 func successors(far Far, inward bool, next []Connector) (heirs []*Terms) {
 	for _, n := range next {

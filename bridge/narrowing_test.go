@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"github.com/quorate/quorate/openwire/wire"
 	"log/slog"
 	"strings"
 	"testing"
@@ -91,6 +92,22 @@ func TestRelayThatBecomesStaticWarns(t *testing.T) {
 		l.source.sendNames("t")
 		l.up(twoHops, func(t *Terms) { t.StaticOnly, t.Static = true, topics("t") })
 		l.target.receive(sub, "t")
+		if l.down(); !strings.Contains(log.String(), "backlog of an earlier broker") {
+			t.Errorf("the bridge logs:\n%s", &log)
+		}
+	})
+}
+
+func TestRelayWithALowerConsumerTTLWarns(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName})
+		l.up(twoHops)
+		l.source.awaitBridgeTopics("t")
+		l.down()
+		var log strings.Builder
+		l.owner().network.near.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		l.up(twoHops, func(t *Terms) { t.ConsumerTTL = 1 })
+		l.source.awaitBridgeTopics()
 		if l.down(); !strings.Contains(log.String(), "backlog of an earlier broker") {
 			t.Errorf("the bridge logs:\n%s", &log)
 		}
