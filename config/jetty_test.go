@@ -358,3 +358,23 @@ func TestComputedJettyReference(t *testing.T) {
 		}
 	}
 }
+
+// Jolokia reads a name with * as a regular expression, so it denies removeQueue for each of these patterns.
+func TestJolokiaDeniesByRegularExpression(t *testing.T) {
+	for pattern, refused := range map[string]bool{
+		"(add|remove)*": true, "(?i)REMOVE*": true, "^remove*": true, "*Queue$": true, "(remove[QT])*": true, "re{1}move*": true,
+		"remove*": false, "(remove)*": false, "remove(*)": false, "remove(.*)": false, "remove*()": false,
+	} {
+		cfg, _, err := loadConsole(t, "", map[string]string{
+			"conf/jolokia-access.xml": `<restrict><deny><mbean><name>*:*</name><operation>` + pattern + `</operation></mbean></deny></restrict>`,
+		})
+		allows := func(name string) bool {
+			return cfg.Console.Policy.Jolokia.AllowsOnBroker("exec", "", name, name+"(java.lang.String)")
+		}
+		if refused != (err != nil) {
+			t.Errorf("%s: got error %v, want refusal %t", pattern, err, refused)
+		} else if !refused && (allows("removeQueue") || !allows("addTopic")) {
+			t.Errorf("%s must deny removeQueue, and allow addTopic", pattern)
+		}
+	}
+}

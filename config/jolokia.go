@@ -162,22 +162,20 @@ func (l *loader) jolokiaRules(section *element) (rules []webaccess.MBeanRule) {
 		var rule webaccess.MBeanRule
 		names := 0
 		for _, e := range l.childrenNamed(mbean, "name", "attribute", "operation") {
-			switch text := trimmedText(e); e.name {
+			switch e.name {
 			case "name":
 				var err error
-				if rule.Name, err = webaccess.ParseMBean(text); err != nil {
+				if rule.Name, err = webaccess.ParseMBean(trimmedText(e)); err != nil {
 					l.finding(e, Refused, err.Error())
 				}
 				names++
 			case "attribute":
-				if rule.Read = append(rule.Read, text); !strings.EqualFold(e.attr("mode"), "read") {
-					rule.Write = append(rule.Write, text)
+				patterns := l.jolokiaPatterns(section, e)
+				if rule.Read = append(rule.Read, patterns...); !strings.EqualFold(e.attr("mode"), "read") {
+					rule.Write = append(rule.Write, patterns...)
 				}
 			default:
-				rule.Exec = append(rule.Exec, text)
-			}
-			if text := trimmedText(e); e.name != "name" && strings.Contains(text, "*") && strings.ContainsAny(text, `.|[\+?`) && !strings.Contains(text, "(") {
-				l.finding(e, Refused, fmt.Sprintf("%q: regular expressions are not supported: expected a name in which * is any text", clip(text)))
+				rule.Exec = append(rule.Exec, l.jolokiaPatterns(section, e)...)
 			}
 		}
 		if names != 1 {
@@ -186,4 +184,18 @@ func (l *loader) jolokiaRules(section *element) (rules []webaccess.MBeanRule) {
 		rules = append(rules, rule)
 	}
 	return rules
+}
+
+// jolokiaPatterns returns the patterns for an <attribute> or <operation>. Jolokia reads a text with * as a regular
+// expression, whose parentheses form a group. They may be meant as a signature, so <deny> applies both readings.
+func (l *loader) jolokiaPatterns(section, e *element) []string {
+	text, denies := trimmedText(e), section.name == "deny"
+	switch grouped := strings.Contains(text, "("); {
+	case !strings.Contains(text, "*"):
+	case !grouped && strings.ContainsAny(text, `.|[\+?`), denies && strings.ContainsAny(text, `|]\+?^${`):
+		l.finding(e, Refused, fmt.Sprintf("%q: regular expressions are not supported: expected a name in which * is any text", clip(text)))
+	case grouped && denies:
+		return []string{text, strings.NewReplacer("(", "", ")", "", ".", "?").Replace(text)}
+	}
+	return []string{text}
 }
