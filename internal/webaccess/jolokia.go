@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // Jolokia is the policy of a jolokia-access.xml. A nil policy allows everything.
@@ -215,7 +216,7 @@ func matchesAny(patterns []string, text string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool { return Glob(p, text) })
 }
 
-// Glob matches text with a pattern in which * is any text and ? any byte.
+// Glob matches text with a pattern in which * is any text and ? any character.
 func Glob(pattern, text string) bool {
 	star, mark := -1, 0
 	i, j := 0, 0
@@ -224,9 +225,11 @@ func Glob(pattern, text string) bool {
 		case i < len(pattern) && pattern[i] == '*':
 			star, mark = i, j
 			i++
-		case i < len(pattern) && (pattern[i] == '?' || pattern[i] == text[j]):
-			i++
-			j++
+		case i < len(pattern) && pattern[i] == '?' && utf8.RuneStart(text[j]):
+			_, size := utf8.DecodeRuneInString(text[j:])
+			i, j = i+1, j+size
+		case i < len(pattern) && pattern[i] == text[j]:
+			i, j = i+1, j+1
 		case star >= 0:
 			mark++
 			i, j = star+1, mark

@@ -110,3 +110,12 @@ func FuzzPatterns(f *testing.F) {
 		}
 	})
 }
+
+// The expected results are those of Java's ObjectName.apply.
+func TestGlobMatchesCharacters(t *testing.T) {
+	for pattern, want := range map[string]bool{"z?rich.?": true, "z??rich.*": false, "*.?": true, "*.*??": false} {
+		if got := Glob(pattern, "zürich.€"); got != want {
+			t.Errorf("%s: got %t, want %t", pattern, got, want)
+		}
+	}
+}
