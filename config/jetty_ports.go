@@ -24,7 +24,7 @@ const connectorClasses = "ServerConnector SelectChannelConnector SocketConnector
 // address from the WebConsolePort bean.
 func (j *jetty) connectors() {
 	connectors := slices.DeleteFunc(j.ofClass(strings.Fields(connectorClasses)...), j.isClosed)
-	j.noPorts = j.noPorts && len(connectors) == 0
+	j.noPorts = j.noPorts && len(connectors) == 0 || len(j.objects) == 0
 	if j.complete && (len(connectors) == 0 || !j.server.started) {
 		j.noPorts = true
 		j.l.report.add(Finding{Line: j.server.line, What: j.server.String(), Warning: true, Reason: "it is not started or has no connector, so the console port stays closed"})

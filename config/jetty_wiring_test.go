@@ -198,7 +198,7 @@ func TestIneffectiveConsoleFilesAreReported(t *testing.T) {
 	files := map[string]string{"api/WEB-INF/web.xml": `<web-app><filter><filter-class>org.eclipse.jetty.servlets.HeaderFilter</filter-class></filter></web-app>`}
 	for want, beans := range map[string]string{
 		"HeaderPatternRule": jettyBean("", "webapp.WebAppContext", "contextPath", "/api", "resourceBase", "api"),
-		"--console off":     "",
+		"stays closed":      "",
 	} {
 		if _, report, err := loadConsole(t, beans, files); err != nil || !strings.Contains(fmt.Sprint(report.Warnings()), want) {
 			t.Errorf("no warning mentions %s: %v", want, err)
@@ -246,5 +246,11 @@ func TestLockedConsoleUsers(t *testing.T) {
 		if cfg.Console.Users.Login.Login(&access.Attempt{User: user, Password: password}) != nil {
 			t.Errorf("%s can log in", user)
 		}
+	}
+}
+
+func TestEmptyJettyFileOpensNoPort(t *testing.T) {
+	if got := consoleOutcome(t, "<!-- the server was removed -->", nil); !strings.HasPrefix(got, "[] ") {
+		t.Errorf("got %s, want no port", got)
 	}
 }

@@ -245,7 +245,7 @@ func (l *loader) importFinding(e *element) {
 		l.finding(e, Refused, err.Error())
 	case l.importsJetty(e):
 		if l.jetty.interpret(); len(l.jetty.objects) == 0 {
-			l.finding(e, Ignored, "it defines no bean, so the console has its defaults: --console off closes the port")
+			l.finding(e, Ignored, "it defines no bean, so the console port stays closed unless --console is given")
 		} else {
 			l.finding(e, Honoured, "")
 		}
