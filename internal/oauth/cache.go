@@ -25,6 +25,7 @@ type Cache struct {
 
 	mu   sync.Mutex
 	sets map[string]*keySet // by file name
+	used []*Remote          // the argument of the last Use
 }
 
 // NewCache returns a cache that stores its files in dir.
@@ -40,6 +41,9 @@ func (c *Cache) Use(remotes []*Remote) {
 		s, shared := sets[name]
 		if !shared {
 			if s = old[name]; s == nil {
+				if former := fileName(&r.source, c.used); old[former] != nil { // a module with another CA was added or removed
+					_ = os.Rename(filepath.Join(c.dir, former), filepath.Join(c.dir, name)) // otherwise the keys are fetched again
+				}
 				s = c.open(r.source, filepath.Join(c.dir, name))
 			}
 			delete(old, name)
@@ -53,7 +57,7 @@ func (c *Cache) Use(remotes []*Remote) {
 		s.mu.Unlock()
 		r.set.Store(s)
 	}
-	c.sets = sets
+	c.sets, c.used = sets, remotes
 	c.mu.Unlock()
 	for _, s := range old {
 		s.close()

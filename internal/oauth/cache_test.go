@@ -164,3 +164,18 @@ func TestEachModuleUsesItsOwnCA(t *testing.T) {
 	cache.Use([]*Remote{other.Remote, trusting.Remote})
 	expect(t, "with keys that were not kept current", trusting, login, "no key")
 }
+
+func TestModuleWithAnotherCALeavesTheCachedKeys(t *testing.T) {
+	i, dir, log := issuer.New(t), t.TempDir(), slog.New(slog.DiscardHandler)
+	cache := NewCache(dir, log)
+	v, login := discovering(i, cache), Login{Token: i.Token("ann", nil)}
+	refresh(v, 0)
+	i.Down.Store(true)
+	other := &Verifier{Issuer: i.URL, Remote: NewRemote(v.Remote.source)}
+	other.Remote.source.CA = "another CA"
+	cache.Use([]*Remote{v.Remote, other.Remote})
+	expect(t, "beside the added module", v, login, "")
+	expect(t, "the added module", other, login, "no key")
+	expect(t, "after its removal", discovering(i, cache), login, "")
+	expect(t, "after a restart", discovering(i, NewCache(dir, log)), login, "")
+}
