@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/stuck"
 	"github.com/quorate/quorate/internal/testkit/window"
@@ -90,6 +91,24 @@ func TestPagesWarnOfAPurgeThatTheBinCannotKeep(t *testing.T) {
 	page.See("dialog p", "cannot be restored. The bin cannot keep")
 	page.Confirm()
 	page.See(".reason.empty", "")
+}
+
+func TestPagesOfferAnOperatorOnlyTheBinEntriesOfExistingQueues(t *testing.T) {
+	page, users := openBrowser(t), access.NewUsers()
+	users.Add("admin", "admin", "operator") // the browser's login
+	s := openFor(t, users, nil, func(c *broker.Config) { c.Bin = broker.Bin{Keep: time.Hour} })
+	for _, name := range []string{"kept", "gone"} {
+		s.Send(t, name, "1")
+		if err := s.Broker.Purge(t.Context(), name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.Broker.Delete(t.Context(), "gone"); err != nil {
+		t.Fatal(err)
+	}
+	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/bin")
+	page.See("tr:not(:has(button:enabled))", "gonepurged")
+	page.See("tr:not(:has(button:disabled))", "keptpurged")
 }
 
 // repair applies the remedy that the page offers for the first reason.

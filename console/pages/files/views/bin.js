@@ -1,5 +1,5 @@
-import { button, el } from "../dom.js";
-import { post, remove } from "../api.js";
+import { allowed, button, el } from "../dom.js";
+import { get, post, remove } from "../api.js";
 import { bytes, count, duration, moment } from "../format.js";
 import { ask } from "../dialog.js";
 import { act } from "../act.js";
@@ -17,14 +17,23 @@ export default function bin(path, query) {
     const text = `This deletes ${count(d.messages)} message(s) and frees their disk space. It cannot be undone.`;
     if (await ask(`Permanently delete the ${d.how} messages of ${about(d)}?`, { text, action: "Delete permanently", danger: true })) await act(view.root, () => remove(["bin", d.id]));
   };
+  const actions = (d) => {
+    const buttons = (role) => [button("Restore", () => back(d), { role }), button("Delete …", () => forget(d), { role, danger: true })];
+    const cell = el("span", { class: "actions" }, ...buttons(d.how === "deleted" ? "admin" : "operator"));
+    if (d.how !== "deleted" && allowed("operator") && !allowed("admin")) { // the entry also needs an admin if its origin was deleted later
+      const [, kind, name] = d.destination.match(/^(.*?):\/\/(.*)/s);
+      const origin = d.subscription ? get(["subscription"], { client: d.client, name: d.subscription }) : get([kind + "s", name]);
+      origin.catch((e) => e.status === 404 && cell.replaceChildren(...buttons("admin")));
+    }
+    return cell;
+  };
   const view = list(["bin"], query, {
     title: "Bin", empty: "No entries found. Purged, removed and deleted messages appear here.", key: (d) => d.id,
     columns: [
       { label: "Destination", value: about }, { label: "Operation", value: (d) => d.how }, { label: "Time", value: (d) => moment(d.at) }, { label: "User", value: (d) => d.user },
       { label: "Messages", number: true, value: (d) => count(d.messages) }, { label: "Size", number: true, value: (d) => bytes(d.bytes) },
       { label: "Expires in", value: (d) => duration((Date.parse(d.until) - Date.now()) / 1000) },
-      { label: "", value: (d) => d.messages, cell: (d) => el("span", { class: "actions" },
-        button("Restore", () => back(d), { role: d.how === "deleted" ? "admin" : "operator" }), button("Delete …", () => forget(d), { role: d.how === "deleted" ? "admin" : "operator", danger: true })) },
+      { label: "", value: (d) => d.messages, cell: actions },
     ],
   });
   return view;
