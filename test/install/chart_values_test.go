@@ -73,7 +73,20 @@ func TestChartWithSeveralClusters(t *testing.T) {
 		k.helm.expect(1, "would remove the running cluster mq-quorate-billing", "upgrade", "mq", chartDir, "--set", values)
 	}
 	k.kubectl.run("delete", "statefulset", "mq-quorate-billing")
-	k.helm.run("upgrade", "mq", chartDir, "--set", "clusters[0].name=orders")
+	upgrade := k.helm.with("upgrade", "mq", chartDir, "--set", "clusters[0].name=orders")
+	upgrade.expect(1, "client logins")
+	for value, lost := range map[string]string{
+		"usersSecret=own":                                  "client logins",
+		"env.ACTIVEMQ_CONNECTION_PASSWORD=a":               "client logins",
+		"env.ACTIVEMQ_WEB_PASSWORD=a":                      "console logins",
+		"broker=<plugins><authorizationPlugin/></plugins>": "permissions",
+		"env.QUORATE_STORE=/data/own":                      "store directory",
+	} {
+		k.kubectl.run("delete", "configmap", "mq-quorate-orders") // permits the removal of the previous value
+		upgrade.run("--set", value)
+		upgrade.expect(1, lost)
+		upgrade.run("--reuse-values")
+	}
 
 	k.helm.run("install", "single", chartDir)
 	k.helm.expect(1, "would remove the running cluster", "upgrade", "single", chartDir, "--set", "clusters[0].name=a")

@@ -50,6 +50,30 @@ These checks and values.schema.json refuse such values first.
 {{- end }}
 {{- end }}
 
+{{- /*
+quorate.checkKept refuses an upgrade that would open a cluster or hide its store. With any --set or --values, Helm drops all
+earlier values. The check depends on the ConfigMap, because the StatefulSet is deleted to grow the volumes.
+*/}}
+{{- define "quorate.checkKept" }}
+{{- $name := include "quorate.name" . }}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace $name }}
+{{- $comment := "(?s)<!--.*?-->" }}
+{{- $old := regexReplaceAll $comment (get (.data | default dict) "activemq.xml") "" }}
+{{- $new := regexReplaceAll $comment (include "quorate.config" $) "" }}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}
+{{- range (first .spec.template.spec.containers).env }}{{ if .value }}{{ $old = printf "%s %s=" $old .name }}{{ end }}{{ end }}
+{{- end }}
+{{- range $k, $v := $.Values.env }}{{ if include "quorate.text" $v }}{{ $new = printf "%s %s=" $new $k }}{{ end }}{{ end }}
+{{- $lost := list }}
+{{- range $what, $sign := dict "client logins" "AuthenticationPlugin| ACTIVEMQ_CONNECTION_PASSWORD=" "console logins" "AuthenticationPlugin| ACTIVEMQ_WEB_(ADMIN_)?PASSWORD=" "permissions" "authorizationPlugin" "store directory" " QUORATE_(STORE|DATA)=" }}
+{{- if and (regexMatch $sign $old) (not (regexMatch $sign $new)) }}{{ $lost = append $lost $what }}{{ end }}
+{{- end }}
+{{- if $lost }}
+{{- fail (printf "this upgrade would remove settings of %s (%s): pass all values again, or add --reuse-values. To remove the settings, run this command, and repeat the upgrade at once. The pods keep running.\n\nkubectl -n %s delete configmap %s\n" $name (join ", " $lost) $.Release.Namespace $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- /* A Kubernetes quantity, such as 500m or 20Gi, as a number. */}}
 {{- define "quorate.amount" }}
 {{- $text := include "quorate.text" . }}

@@ -1,5 +1,6 @@
 {{- include "quorate.checkClusters" . }}
 {{- define "quorate.statefulSet" -}}
+{{- include "quorate.checkKept" . }}
 {{- include "quorate.checkValues" . }}
 {{- $name := include "quorate.name" . }}
 {{- $everyNode := eq (toString .Values.clients) "all" }}
