@@ -133,7 +133,7 @@ func cloneDir(disk vfs.FS, from, to string) error {
 		src, dst := disk.PathJoin(from, name), disk.PathJoin(to, name)
 		info, err := disk.Stat(src)
 		switch {
-		case err != nil:
+		case err != nil, name == "lost+found": // only root can read it
 		case info.IsDir():
 			err = cloneDir(disk, src, dst)
 		case store.IsImmutable(name):

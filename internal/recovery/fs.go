@@ -124,23 +124,26 @@ func syncTree(disk FS, dir string) error {
 	return walk(disk, dir, func(path string, _ bool) error { return disk.Sync(path) })
 }
 
-// cloneTree copies a directory. The index's tables and retained log segments never change, so they are
-// hard-linked if possible.
+// cloneTree copies a file or directory, and follows symbolic links. The index's tables and retained log
+// segments never change, so they are hard-linked if possible.
 func cloneTree(disk FS, from, to string) error {
-	return walk(disk, from, func(path string, isDir bool) error {
-		rel, err := filepath.Rel(from, path)
-		if err != nil {
-			return err
+	info, err := disk.Stat(from)
+	switch {
+	case err != nil, filepath.Base(from) == "lost+found": // only root can read it
+		return err
+	case store.IsImmutable(filepath.Base(from)) && disk.Link(from, to) == nil:
+		return nil
+	case !info.IsDir():
+		return disk.CopyFile(from, to)
+	}
+	names, err := list(disk, from)
+	err = errors.Join(err, disk.MkdirAll(to, 0o750))
+	for _, name := range names {
+		if err == nil {
+			err = cloneTree(disk, filepath.Join(from, name), filepath.Join(to, name))
 		}
-		target := filepath.Join(to, rel)
-		if isDir {
-			return disk.MkdirAll(target, 0o750)
-		}
-		if store.IsImmutable(filepath.Base(path)) && disk.Link(path, target) == nil {
-			return nil
-		}
-		return disk.CopyFile(path, target)
-	})
+	}
+	return err
 }
 
 // cloneData copies the log and the index of a store directory to another directory.

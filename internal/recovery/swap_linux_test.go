@@ -77,3 +77,17 @@ func TestPrivateStoreStaysPrivate(t *testing.T) {
 		t.Errorf("the new store has the mode %v", info.Mode())
 	}
 }
+
+func TestLinkedLogIsCopied(t *testing.T) {
+	dir, volume := filepath.Join(t.TempDir(), "leveldb"), t.TempDir()
+	write(t, dir, "store/2")
+	write(t, volume, "1", "lost+found/3")
+	check(t, os.Symlink(volume, filepath.Join(dir, "log")))
+	_, err := copyStore(Disk, dir)
+	check(t, err)
+	_, err = swap(Disk, dir)
+	check(t, err)
+	if got := files(t, dir) + ", " + files(t, volume); got != "log/1=1 store/2=2, 1=1 lost+found/3=3" {
+		t.Errorf("the new store and the old log have %s", got)
+	}
+}
