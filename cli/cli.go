@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/node"
 )
 
@@ -66,6 +67,9 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 	}
 	for line := range strings.Lines(explainPermission(err, os.Geteuid(), inImage(&config.Sources{Environ: os.Environ()}))) {
 		fmt.Fprintln(stderr, printable(strings.TrimSpace(line)))
+	}
+	if errors.Is(err, console.ErrNotRunning) && !strings.Contains(err.Error(), "--config") {
+		fmt.Fprintln(stderr, "if the node is running, select it with --config FILE or --data DIR")
 	}
 	if switchedUser != "" && errors.Is(err, fs.ErrPermission) {
 		fmt.Fprintf(stderr, "the command ran as the user %s instead of root, because ACTIVEMQ_USER is set in the environment or in a file such as /etc/default/activemq\n", switchedUser)

@@ -131,21 +131,22 @@ every log entry.`,
 			return err
 		}
 		answers, responders, err := queryStatus(c.Context(), clients)
-		if err != nil {
-			fmt.Fprintf(c.ErrOrStderr(), "quorate: %v\n", err)
-		}
 		if len(answers) == 0 {
-			return exit(1)
+			return err
 		}
 		var reasons []string
 		if err != nil {
+			fmt.Fprintf(c.ErrOrStderr(), "quorate: %v\n", err)
 			reasons = append(reasons, "a node did not respond")
 		}
 		for i := range answers {
 			answers[i] = confirmedSite(c.Context(), responders[i], answers[i])
 			reasons = append(reasons, incompleteReasons(answers[i])...)
 		}
-		informed := withMaster(c.Context(), answers, responders)
+		informed, err := withMaster(c.Context(), answers, responders)
+		if err != nil {
+			reasons = append(reasons, err.Error())
+		}
 		reasons = append(reasons, incompleteReasons(bestInformed(informed))...)
 		show := func() error { return printCluster(c.OutOrStdout(), informed) }
 		if *asJSON {
@@ -162,19 +163,20 @@ every log entry.`,
 	return c
 }
 
-// withMaster completes the status of a slave with the master's values, if the master answers at once.
-// Only the master knows whether another slave is catching up.
-func withMaster(ctx context.Context, answers []console.Status, responders []*console.Client) []console.Status {
+// withMaster completes the status of a slave with the master's values. Only the master knows whether
+// another slave is catching up. If the master does not answer at once, the result is answers and an error.
+func withMaster(ctx context.Context, answers []console.Status, responders []*console.Client) ([]console.Status, error) {
 	st := bestInformed(answers)
-	if st.Role != console.Slave || !forwards(st) {
-		return answers
+	canAnswer := func(m console.Member) bool { return m.Seat == st.Master && m.Version != "" } // release 0.3 cannot
+	if st.Role != console.Slave || !forwards(st) || !slices.ContainsFunc(st.Members, canAnswer) {
+		return answers, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(2*time.Second))
 	defer cancel()
 	slave := responders[slices.IndexFunc(answers, func(a console.Status) bool { return a.Node == st.Node })]
 	var master console.Status
 	if slave.Ask(ctx, http.MethodGet, "/api/v1/cluster?on=master", nil, &master) != nil || master.Node != st.Master {
-		return answers
+		return answers, fmt.Errorf("the master %s has not reported whether a node is catching up", st.Master)
 	}
 	st.Role, st.Bridges, st.Members = console.Master, master.Bridges, slices.Clone(st.Members) // the role shows the lag
 	for i, m := range st.Members {
@@ -188,7 +190,7 @@ func withMaster(ctx context.Context, answers []console.Status, responders []*con
 			st.Notes = append(slices.Clip(st.Notes), "on the master: "+note)
 		}
 	}
-	return []console.Status{st}
+	return []console.Status{st}, nil
 }
 
 // printReports prints the version of each member, and its client addresses if they are open.

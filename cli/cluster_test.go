@@ -110,3 +110,23 @@ func TestDiscardedMessagesMayBePersistent(t *testing.T) {
 		t.Error(out.String())
 	}
 }
+
+// Only the master knows whether a slave is catching up. A master of release 0.3 cannot be asked.
+func TestSlaveNeedsTheMastersAnswer(t *testing.T) {
+	for version, want := range map[string]int{"1": 1, "": 0} {
+		dir, _ := serve(t, console.Status{Node: "b", Role: console.Slave, Ready: true, Master: "a",
+			Members: []console.Member{{Seat: "a", Up: true, Version: version}, {Seat: "b", Up: true, Version: "1"}}})
+		must(t, "cluster", "status", "--data", dir)
+		if _, errs, code := quorate(t, "cluster", "status", "--complete", "--data", dir); code != want {
+			t.Errorf("master of version %q: exit status %d: %s", version, code, errs)
+		}
+	}
+}
+
+func TestMissingNodeHasHint(t *testing.T) {
+	for _, command := range []string{"cluster status", "queue list", "stop", "backup -"} {
+		if _, errs, code := quorate(t, append(strings.Fields(command), "--data", t.TempDir())...); code != 1 || strings.Count(errs, "--config") != 1 {
+			t.Errorf("%s: exit status %d: %s", command, code, errs)
+		}
+	}
+}

@@ -151,7 +151,8 @@ func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkRedundancy(bestInformed(withMaster(ctx, answers, nodes)), f); err != nil && !d.force {
+	informed, err := withMaster(ctx, answers, nodes)
+	if err := errors.Join(err, checkRedundancy(bestInformed(informed), f)); err != nil && !d.force {
 		return nil, err
 	}
 	if d.url == "" {

@@ -69,8 +69,9 @@ func clusterComplete(ctx context.Context, nodes []*console.Client) (bool, error)
 	if len(answers) == 0 {
 		return false, err
 	}
-	st := bestInformed(withMaster(ctx, answers, responders))
-	err = checkRedundancy(st, &drill.Fault{})
+	answers, err = withMaster(ctx, answers, responders)
+	st := bestInformed(answers)
+	err = errors.Join(err, checkRedundancy(st, &drill.Fault{}))
 	return err == nil && st.Master != "", err
 }
 

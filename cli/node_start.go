@@ -410,7 +410,11 @@ func warnOfOutage(ctx context.Context, out io.Writer, cfg *config.Config) error 
 	if len(answers) == 0 {
 		return nil
 	}
-	warning := cmp.Or(outageWarning(withMaster(ask, answers, nodes)[0]), backlogWarning(ask, nodes[0], answers[0]))
+	informed, err := withMaster(ask, answers, nodes)
+	warning := cmp.Or(outageWarning(informed[0]), backlogWarning(ask, nodes[0], answers[0]))
+	if err != nil {
+		warning = cmp.Or(warning, "warning: this may end the quorum: "+err.Error())
+	}
 	if warning == "" {
 		return nil
 	}
