@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
@@ -47,7 +49,7 @@ func TestLiveNode(t *testing.T) {
 	address := "127.0.0.1:" + strconv.Itoa(ports[0])
 	url := "stomp://" + address
 	data := filepath.Join(t.TempDir(), "data")
-	must(t, "start", "--wait", "2m", "--data", data, "--broker-name", "orders", "--stomp", address)
+	must(t, "start", "--wait", "2m", "--data", data, "--broker-name", "orders", "--stomp", address, "--stop-timeout", "5m")
 	defer quorate(t, "stop", "--data", data) // in case the test fails early
 
 	t.Run("a second node cannot start with the same socket", func(t *testing.T) {
@@ -140,6 +142,11 @@ func TestLiveNode(t *testing.T) {
 		}
 		must(t, "backup", dir, "--data", data)
 		must(t, "restore", dir, "--store", filepath.Join(home, "leveldb"))
+		volume, link := filepath.Join(home, "volume"), filepath.Join(t.TempDir(), "link")
+		if err := errors.Join(os.Mkdir(volume, 0o750), os.Chown(volume, nobody, nobody), os.Symlink(volume, link)); err != nil {
+			t.Fatal(err)
+		}
+		must(t, "restore", dir, "--store", link)
 		err := filepath.WalkDir(home, func(path string, _ fs.DirEntry, err error) error {
 			var st syscall.Stat_t
 			if err = errors.Join(err, syscall.Lstat(path, &st)); err == nil && st.Uid != nobody {
@@ -175,6 +182,18 @@ func TestLiveNode(t *testing.T) {
 		after := statusOf(t, data)
 		if after.PID == before.PID || after.Broker != "orders" || len(after.Connectors) != 1 || after.Connectors[0].Address != address {
 			t.Errorf("before the restart: %+v; after: %+v", before, after)
+		}
+	})
+
+	t.Run("stop uses the timeout of start unless it has its own", func(t *testing.T) {
+		for flag, want := range map[string]time.Duration{"": 5 * time.Minute, "--stop-timeout=1s": time.Second} {
+			s := settingsOf(&cobra.Command{})
+			if err := s.set.Parse([]string{"--data", data, flag}); err != nil {
+				t.Fatal(err)
+			}
+			if cfg, err := s.locate(nil); err != nil || cfg.StopTimeout != want {
+				t.Errorf("with %q, the timeout is not %v: %v", flag, want, err)
+			}
 		}
 	})
 

@@ -74,7 +74,8 @@ drop pending messages. The exit status is that of 'quorate start'.`,
 		case before != nil: // the files are read in the node's directory and environment
 			err = before.start(ctx, c.ErrOrStderr(), "--dry-run", "--"+checkDropsFlag)
 		default:
-			err = checkDrops(ctx, c.ErrOrStderr(), next)
+			src, _ := s.sources(args) // load has checked them
+			err = errors.Join(checkLoginVariables(pid, src.Environ, next), checkDrops(ctx, c.ErrOrStderr(), next))
 		}
 		if err != nil {
 			fmt.Fprintln(out, "the node keeps running")
@@ -126,6 +127,22 @@ func checkNewPorts(next []config.Connector, held []console.Connector) error {
 		}
 		if err != nil {
 			return fmt.Errorf("connector %s: %w", t.Name, err)
+		}
+	}
+	return nil
+}
+
+// checkLoginVariables returns an error if the node has a login from a variable that environ lacks.
+func checkLoginVariables(pid int, environ []string, next *config.Config) error {
+	running, _ := readNULSeparated(filepath.Join("/proc", strconv.Itoa(pid), "environ")) // only Linux has the file
+	names := []string{"ACTIVEMQ_WEB_PASSWORD", "ACTIVEMQ_WEB_ADMIN_PASSWORD"}
+	if next.Access == nil {
+		names = append(names, "ACTIVEMQ_CONNECTION_PASSWORD")
+	}
+	for _, name := range names {
+		sets := func(v string) bool { return strings.HasPrefix(v, name+"=") && v != name+"=" }
+		if slices.ContainsFunc(running, sets) && !slices.ContainsFunc(environ, sets) {
+			return fmt.Errorf("the node would lose the login of %s: set the login's variables, restart with only --data, or add --force", name)
 		}
 	}
 	return nil

@@ -4,8 +4,11 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
 func TestRestartKeepsTheUser(t *testing.T) {
@@ -22,5 +25,25 @@ func TestRestartKeepsTheUser(t *testing.T) {
 	defer in.Close()
 	if _, err := launchOf(cmd.Process.Pid); !errors.As(err, new(usageError)) {
 		t.Errorf("got %v, want a refusal to repeat the command line of another user", err)
+	}
+}
+
+func TestRestartKeepsLoginVariables(t *testing.T) {
+	data := t.TempDir()
+	file := ca.File(t, t.TempDir(), "activemq.xml", []byte("<broker/>"))
+	restart := []string{"restart", "--wait", "2m", "--config", file, "--data", data, "--stomp", "127.0.0.1:0", "--console", "off"}
+	set := func(login, value string) {
+		t.Setenv(login+"_USER", value)
+		t.Setenv(login+"_PASSWORD", value)
+	}
+	defer quorate(t, "stop", "--data", data)
+	for _, login := range []string{"ACTIVEMQ_CONNECTION", "ACTIVEMQ_WEB"} {
+		set(login, "ann")
+		must(t, restart...)
+		set(login, "")
+		if _, errs, code := quorate(t, restart...); code != 1 || !strings.Contains(errs, login) {
+			t.Errorf("without %s: exit status %d: %s", login, code, errs)
+		}
+		set(login, "ann")
 	}
 }

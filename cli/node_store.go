@@ -21,9 +21,10 @@ const (
 	singleStoreFile  = "single-store"      // the store directory, if the node ran alone
 	guardedStoreFile = "store-with-logins" // the store directory, if a configuration file required logins
 	separatorFile    = storedir.Separators // the path separators, if there were any
+	stopTimeoutFile  = "stop-timeout"      // the time that the node may take to stop
 )
 
-// recordStart writes the files that the next start checks, and removes those that no longer apply.
+// recordStart writes the files that the next stop or start reads, and removes those that no longer apply.
 func recordStart(cfg *config.Config) error {
 	record := func(file, value string, applies bool) error {
 		name := filepath.Join(cfg.DataDir, file)
@@ -36,7 +37,8 @@ func recordStart(cfg *config.Config) error {
 		return os.WriteFile(name, []byte(value), 0o640)
 	}
 	separators := cfg.Messaging.PathSeparators
-	err := errors.Join(record(singleStoreFile, cfg.Store.Dir, cfg.Store.Replicas <= 1), record(separatorFile, separators, separators != ""))
+	err := errors.Join(record(singleStoreFile, cfg.Store.Dir, cfg.Store.Replicas <= 1), record(separatorFile, separators, separators != ""),
+		record(stopTimeoutFile, cfg.StopTimeout.String(), true))
 	if err == nil {
 		err = os.RemoveAll(copiedSeparatorFile(cfg))
 	}
@@ -48,7 +50,16 @@ func recordStart(cfg *config.Config) error {
 
 // checkAgainstLastStart returns an error if the configuration lacks something on which the stored data depends.
 func checkAgainstLastStart(cfg *config.Config) error {
-	return errors.Join(checkStoreKept(cfg), checkLoginsKept(cfg), checkSeparatorsKept(cfg))
+	return errors.Join(checkStoreKept(cfg), checkLoginsKept(cfg), checkSeparatorsKept(cfg), checkFollowKept(&cfg.Store))
+}
+
+// checkFollowKept returns an error if a standby node would start as a member, which sets a log without an identity aside.
+func checkFollowKept(s *config.Store) error {
+	if len(s.Follow) > 0 || !exists(filepath.Join(s.Dir, "PRIMARY")) || exists(filepath.Join(s.Dir, "IDENTITY")) {
+		return nil
+	}
+	return fmt.Errorf("%s is the store of a standby node, but follow is not set. To serve its messages, "+
+		"start the node with follow, and run quorate site promote. To start without them, move the store away", s.Dir)
 }
 
 // copiedSeparatorFile returns the place at which a restore or a standby node puts the separatorFile of its source.

@@ -94,6 +94,9 @@ written since the last backup run.`,
 		for created != ownerModel && filepath.Dir(created) != ownerModel {
 			created = filepath.Dir(created)
 		}
+		if target, err := filepath.EvalSymlinks(dir); err == nil { // CopyOwner follows no link
+			ownerModel, created = target, target
+		}
 		if info, statErr := os.Stat(args[0]); args[0] == "-" || statErr == nil && !info.IsDir() {
 			if *until != "" {
 				return usageError{errors.New("--until requires a backup directory: an archive holds a single point in time and no log")}

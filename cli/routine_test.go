@@ -68,3 +68,15 @@ func TestSendRefusesATemporaryQueue(t *testing.T) {
 		t.Errorf("exit status %d: %s", code, errs)
 	}
 }
+
+func TestStandbyStoreNeedsFollow(t *testing.T) {
+	store := t.TempDir()
+	ca.File(t, store, "PRIMARY", nil)
+	start := []string{"start", "--dry-run", "--data", t.TempDir(), "--store", store}
+	if _, errs, code := quorate(t, start...); code != 1 || !strings.Contains(errs, "site promote") {
+		t.Errorf("exit status %d: %s", code, errs)
+	}
+	must(t, append(start, "--follow", "http://127.0.0.1:1")...)
+	ca.File(t, store, "IDENTITY", nil)
+	must(t, start...)
+}

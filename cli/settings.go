@@ -3,9 +3,11 @@ package cli
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -179,14 +181,20 @@ func (s *settings) load(args []string) (*config.Config, *config.Report, error) {
 	return config.Load(src)
 }
 
-// locate reads only the node's location from the configuration. Commands that need nothing else
+// locate reads only the node's location and stop timeout. Commands that need nothing else
 // therefore work even if the file contains a refused setting.
 func (s *settings) locate(args []string) (*config.Config, error) {
 	src, err := s.sources(args)
 	if !locatesNode(err) {
 		return nil, err
 	}
-	return config.Locate(src)
+	cfg, err := config.Locate(src)
+	if err == nil && src.Flags["stop-timeout"] == "" && os.Getenv("QUORATE_STOP_TIMEOUT") == "" {
+		recorded, _ := os.ReadFile(filepath.Join(cfg.DataDir, stopTimeoutFile))
+		own, _ := time.ParseDuration(string(recorded)) // 0 for a node of release 0.3
+		cfg.StopTimeout = max(cfg.StopTimeout, own)
+	}
+	return cfg, err
 }
 
 // arguments returns the flags and args as a command line, for a child process with the same
