@@ -174,7 +174,7 @@ func (r *fileRepair) giveUp(key []byte, err error) error {
 		}
 	}
 	r.holes = append(r.holes, bytes.Clone(key))
-	return r.ix.db.Set(holeKey(key), []byte{holeMissing}, noSync)
+	return r.ix.db.Set(holeKey(key), append([]byte{holeMissing}, r.ix.trailOf(key)...), noSync)
 }
 
 // segment releases the generations that use a retained segment.

@@ -3,15 +3,17 @@ package store
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // The node with the last good copy misses the moves of a hole, and then receives a snapshot.
 func TestLastGoodCopyOfAMovedHole(t *testing.T) {
-	for _, c := range []struct{ flushed, aside bool }{{}, {flushed: true}, {aside: true}} {
+	for _, c := range []struct{ flushed, aside, again bool }{{}, {flushed: true}, {aside: true}, {again: true}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				all := newMembers(t, 2, layout{})
@@ -26,11 +28,18 @@ func TestLastGoodCopyOfAMovedHole(t *testing.T) {
 						b.Move(from, Pos{Seq: Seq(i + 1)}, to, 0, e.Header)
 					}
 				}
-				if c.flushed {
+				switch {
+				case c.again: // further damage hits the hole at its new place
+					m.do(func(b *Batch) { b.Move(m.a, Pos{Seq: 31}, m.b, 0, m.messages[30].Header) })
+					m.pass(repairInterval)
+					m.truncate(m.tableWith(appendPosKey(nil, m.b, inBodies, Pos{Seq: 1})), 10)
+					m.restart(func() {})
+					m.scrub()
+				case c.flushed:
 					m.do(func(b *Batch) { move(b, m.a, via) })
 					m.pass(repairInterval)
 					m.do(func(b *Batch) { move(b, via, m.b) })
-				} else {
+				default:
 					m.do(func(b *Batch) { move(b, m.a, via); move(b, via, m.b) })
 				}
 				if m.pass(repairInterval); m.s.Damage().Missing == 0 {
@@ -49,4 +58,11 @@ func TestLastGoodCopyOfAMovedHole(t *testing.T) {
 			})
 		})
 	}
+}
+
+func (m *member) tableWith(key []byte) string {
+	ix := m.s.currentIndex()
+	levels, err := ix.db.SSTables(pebble.WithKeyRangeFilter(key, successor(key)))
+	m.must(err)
+	return m.disk.PathJoin(ix.dir, tableName(&slices.Concat(levels...)[0]))
 }
