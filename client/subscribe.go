@@ -169,6 +169,9 @@ func (c *Client) deliver(number int, d *Delivery) {
 	}
 	d.sub = to
 	to.mu.Lock()
+	if len(to.mu.inbox) > 0 && to.mu.inbox[0].conn != d.conn { // Receive would skip them
+		to.mu.inbox = nil
+	}
 	to.mu.inbox = append(to.mu.inbox, d)
 	to.mu.Unlock()
 	to.signal()

@@ -116,3 +116,18 @@ func TestNoDeliveryWhileClosing(t *testing.T) {
 	w.receipt(f)
 	closing.Wait()
 }
+
+func TestReconnectsDoNotAddToThePrefetchedMessages(t *testing.T) {
+	p := listen(t)
+	c, w := dial(t, p, Options{})
+	s := subscribe(t, c, w)
+	for range 3 {
+		w.reply("MESSAGE\nsubscription:1\nack:k\n\none\x00ERROR\nmessage:slow consumer\n\n\x00")
+		w = p.accept()
+		w.receipt(w.expect(frame.Subscribe))
+	}
+	end(t, c, w)
+	if n := len(s.mu.inbox); n > 1 {
+		t.Errorf("the subscription holds %d copies of the message", n)
+	}
+}
