@@ -276,7 +276,7 @@ func (c *Client) deactivate(l *connection) {
 		done(ErrUnknown)
 	}
 	if refused != nil {
-		refused.done(l.cause)
+		refused.done(refused.refused)
 		<-c.window
 	}
 	c.opt.Changed(Event{Address: l.address, Err: l.cause})

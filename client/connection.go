@@ -34,6 +34,7 @@ type connection struct {
 	broken     chan struct{}
 	cause      error       // set before broken is closed
 	progressed atomic.Bool // the broker has answered a request or delivered a message
+	otherCause atomic.Bool // an error that names no request may concern a transaction or the whole connection
 	// errorNamedRequest reports whether the error that ended the connection named a request. The
 	// reader sets it, and it is read after work is done.
 	errorNamedRequest bool

@@ -13,8 +13,9 @@ import (
 // A peer is a scripted STOMP server. Unlike a real broker, it lets a test choose exactly when a
 // connection breaks.
 type peer struct {
-	t *testing.T
-	l net.Listener
+	server string // the header of CONNECTED
+	t      *testing.T
+	l      net.Listener
 }
 
 func listen(t *testing.T) *peer {
@@ -24,7 +25,7 @@ func listen(t *testing.T) *peer {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	return &peer{t, l}
+	return &peer{t: t, l: l}
 }
 
 func (p *peer) url() string {
@@ -48,7 +49,7 @@ func (p *peer) accept() *socket {
 	p.t.Cleanup(func() { c.Close() })
 	w := &socket{p.t, c, frame.NewReader(c)}
 	w.expect(frame.Connect)
-	w.reply("CONNECTED\nversion:1.2\nheart-beat:0,0\n\n\x00")
+	w.reply("CONNECTED\nserver:" + p.server + "\nversion:1.2\nheart-beat:0,0\n\n\x00")
 	w.r.SetVersion(frame.V12)
 	return w
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"fmt"
 	"time"
 )
 
@@ -78,6 +79,9 @@ func (c *Client) identifyRefused(l *connection) *send {
 	if s == nil || s != p.suspect {
 		p.suspect = s // a single error may have another cause, such as a broker shutdown
 		return nil
+	}
+	if s.refused = l.cause; l.otherCause.Load() { // s may be stored
+		s.refused = fmt.Errorf("%w: %s", ErrUnknown, refused.Error())
 	}
 	c.remove(s)
 	if len(c.mu.sends) == 0 {

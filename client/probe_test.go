@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/quorate/quorate/stomp/frame"
@@ -69,4 +70,56 @@ func TestBrokerThatStopsRefusesNothing(t *testing.T) {
 		t.Errorf("outcomes %s", got)
 	}
 	end(t, c, w)
+}
+
+// The refusal of a send in a transaction names no request either, and can overtake the receipt of a stored message.
+func TestErrorOfATransactionRefusesNoOtherMessage(t *testing.T) {
+	p := listen(t)
+	c, w := dial(t, p, Options{})
+	outcome := make(chan error, 1)
+	if err := c.SendAsync(t.Context(), &Message{Destination: "/queue/q"}, func(err error) { outcome <- err }); err != nil {
+		t.Fatal(err)
+	}
+	for range 3 {
+		w.expect(frame.Send)
+		tx, err := c.Begin(t.Context())
+		if err == nil {
+			err = tx.Send(&Message{Destination: "/queue/forbidden"})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.expect(frame.Begin)
+		w.expect(frame.Send)
+		w.reply("ERROR\nmessage:forbidden\n\n\x00")
+		w = p.accept()
+	}
+	err := <-outcome
+	if _, refused := errors.AsType[*ServerError](err); refused || !errors.Is(err, ErrUnknown) {
+		t.Errorf("got %v, want an unknown outcome", err)
+	}
+	end(t, c, w)
+}
+
+// Two clients with one client id close each other's connections, although their messages are stored.
+func TestErrorOfTheConnectionRefusesNoMessage(t *testing.T) {
+	for text, want := range map[string]bool{"Invalid client id.": false, "Malformed frame.": true} {
+		p := listen(t)
+		p.server = "ActiveMQ/5.15.3 (Quorate/1.0)"
+		c, w := dial(t, p, Options{})
+		outcome := make(chan error, 1)
+		if err := c.SendAsync(t.Context(), &Message{Destination: "/queue/q"}, func(err error) { outcome <- err }); err != nil {
+			t.Fatal(err)
+		}
+		for range 3 {
+			w.expect(frame.Send)
+			w.reply("ERROR\nmessage:" + text + "\n\n\x00")
+			w = p.accept()
+		}
+		err := <-outcome
+		if _, refused := errors.AsType[*ServerError](err); refused != want || errors.Is(err, ErrUnknown) == want {
+			t.Errorf("got %v, want refused = %v", err, want)
+		}
+		end(t, c, w)
+	}
 }

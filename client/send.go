@@ -21,7 +21,7 @@ type send struct {
 	receipt    receipt
 	packet     packet
 	done       func(error)
-	refused    error // set if the message cannot be encoded for the current broker
+	refused    error // set if the message cannot be encoded for the current broker, or a probe has identified it
 	prev, next *send
 }
 
@@ -46,7 +46,8 @@ func (c *Client) Send(ctx context.Context, m *Message) error {
 // If SendAsync returns an error, the message was not sent and done is not called. Otherwise done is
 // called exactly once: with nil if the broker confirmed the message, a [*ServerError] if the broker
 // refused it, [ErrNoConnection] if the URL's timeout expired, or [ErrClosed] if the client shut
-// down. done runs on one of the client's goroutines and must not block.
+// down. With STOMP, the error is [ErrUnknown] if the broker repeatedly reports an error that may
+// have another cause. done runs on one of the client's goroutines and must not block.
 func (c *Client) SendAsync(ctx context.Context, m *Message, done func(error)) error {
 	select {
 	case c.window <- struct{}{}:

@@ -57,7 +57,7 @@ func (p *stomp) login(l *connection) (codec, error) {
 	}
 	r.SetVersion(frame.V12)
 	r.SetLimits(deliveryLimits)
-	return &stompCodec{conn: l, reader: r}, l.heartBeats(answer.Value("heart-beat"))
+	return &stompCodec{conn: l, reader: r, quorate: strings.Contains(answer.Value("server"), "Quorate")}, l.heartBeats(answer.Value("heart-beat"))
 }
 
 // heartBeats negotiates the heart-beat intervals from the broker's heart-beat header [STOMP 1.2
@@ -183,8 +183,9 @@ func (p *stomp) disconnect(_ []*Subscription, r receipt) packet {
 
 // A stompCodec reads and writes STOMP on one connection.
 type stompCodec struct {
-	conn   *connection
-	reader *frame.Reader
+	conn    *connection
+	reader  *frame.Reader
+	quorate bool // the broker names each refused request that it can read
 }
 
 func (c *stompCodec) append(b []byte, p packet) ([]byte, error) {
@@ -205,7 +206,11 @@ func (c *stompCodec) read() (incoming, error) {
 	case frame.Receipt:
 		return incoming{receipt: parseReceipt(f.Value("receipt-id"))}, nil
 	case frame.Error:
-		return incoming{receipt: parseReceipt(f.Value("receipt-id")), refused: serverError(f), last: !reportsRepeatedAck(f)}, nil
+		last := !reportsRepeatedAck(f)
+		if last && c.quorate && f.Value("message") != "Malformed frame." {
+			c.conn.otherCause.Store(true)
+		}
+		return incoming{receipt: parseReceipt(f.Value("receipt-id")), refused: serverError(f), last: last}, nil
 	}
 	return incoming{}, nil
 }

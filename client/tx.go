@@ -37,6 +37,7 @@ func (tx *Tx) write(p packet) error {
 	if tx.ended.Load() {
 		return errTxEnded
 	}
+	tx.conn.otherCause.Store(true)
 	return tx.conn.write(p)
 }
 
