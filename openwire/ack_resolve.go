@@ -87,6 +87,9 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 	}
 	first, count := k.delivery(a.FirstMessageID, nil), int(a.MessageCount)
 	settles := result == broker.Consumed && tx == nil
+	if settles && count > 1 && k.reorders(first, last, count) {
+		k.warnOfRanges()
+	}
 	switch {
 	case first == last && count <= 1 && (b.missing == 0 || !settles):
 		if settles && b.mixed() {
@@ -110,6 +113,22 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 		}
 	}
 	return k.resolveRange(first, last, count, result, tx)
+}
+
+// reorders reports whether the client is known to leave the delivery order, or whether a range shows that. Such a
+// range ends before it begins, or omits an earlier delivery.
+func (k *consumer) reorders(first, last uint64, count int) bool {
+	if first == 0 || last == 0 || k.browser || k.pooled() || k.c.bridge != "" || k.c.out.outgoing.quorateClient {
+		return false
+	}
+	return k.c.byPriority.Load() || first > last || len(k.unacked(0, last, nil)) > count+len(k.acks.ambiguous)
+}
+
+func (k *consumer) warnOfRanges() {
+	k.c.warnedRanges.Do(func() {
+		k.c.opt.Logger.Warn("A client with messagePrioritySupported or nonBlockingRedelivery acknowledges ranges of messages, which can cover a message that it has not processed: use transactions, or prioritizedMessages instead of the former option",
+			"client", k.c.clientID, "remote", k.c.remote, "destination", k.from.String())
+	})
 }
 
 // detectPriorityOrder records that the client sorts by priority if the acknowledged delivery id has
@@ -184,9 +203,10 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 		return ackSet{list: inOrder}
 	}
 	res := r.resolve(held, k.c.byPriority.Load())
-	if res.reordered && !k.c.byPriority.Swap(true) && settles {
-		k.c.opt.Logger.Warn("A client with messagePrioritySupported or nonBlockingRedelivery acknowledges ranges of messages, which can cover a message that it has not processed: use transactions, or prioritizedMessages instead of the former option",
-			"client", k.c.clientID, "remote", k.c.remote, "destination", k.from.String())
+	if res.reordered {
+		if k.c.byPriority.Store(true); settles {
+			k.warnOfRanges()
+		}
 	}
 	set := ackSet{list: res.covered, incomplete: res.missing > 0 || len(res.covered) < count && k.c.reconnected}
 	switch {

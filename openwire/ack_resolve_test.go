@@ -2,9 +2,12 @@ package openwire
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -16,7 +19,12 @@ import (
 // priorities.
 func prefetched(t *testing.T, priorities ...uint8) (p *peer, id *wire.ConsumerID, pick func(...int) []*wire.MessageDispatch) {
 	t.Helper()
-	_, address := serve(t, broker.Config{}, Options{})
+	return prefetchedWith(t, Options{}, priorities)
+}
+
+func prefetchedWith(t *testing.T, o Options, priorities []uint8) (p *peer, id *wire.ConsumerID, pick func(...int) []*wire.MessageDispatch) {
+	t.Helper()
+	_, address := serve(t, broker.Config{}, o)
 	p = login(t, address, "c")
 	id = p.consume("q", 1, int32(len(priorities)))
 	var got []*wire.MessageDispatch
@@ -331,4 +339,33 @@ func TestAmbiguousDeliveriesAreLimited(t *testing.T) {
 		p.mustSucceed(a)
 		p.receive("2+")
 	})
+}
+
+func TestWarningForReorderedRanges(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		priorities []uint8
+		acks       [][]int
+		warnings   int
+	}{
+		{"delivery order", []uint8{4, 4, 4, 4}, [][]int{{1, 2}, {3, 4}}, 0},
+		{"delivery order after an ambiguous range", []uint8{4, 0, 4, 9, 4}, [][]int{{1, 2, 3}, {4, 5}}, 0},
+		{"single messages", []uint8{4, 9}, [][]int{{2}, {1}}, 0},
+		{"priority order", []uint8{4, 4, 9, 4}, [][]int{{1, 3, 2}}, 1},
+		{"priority order of an earlier single message", []uint8{4, 9, 4}, [][]int{{2}, {1, 3}}, 1},
+		{"redelivery before the range", []uint8{4, 4, 4, 4, 4}, [][]int{{2, 3}, {4, 5}}, 1},
+		{"redelivery at the end of the range", []uint8{4, 4}, [][]int{{2, 1}}, 1},
+	} {
+		solo.Run(t, c.name, func(t *testing.T) {
+			var log strings.Builder
+			p, _, pick := prefetchedWith(t, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, c.priorities)
+			for _, seen := range c.acks {
+				p.mustSucceed(ack(wire.AckStandard, pick(seen...)...))
+			}
+			synctest.Wait()
+			if got := strings.Count(log.String(), "acknowledges ranges"); got != c.warnings {
+				t.Errorf("%d warnings, want %d", got, c.warnings)
+			}
+		})
+	}
 }

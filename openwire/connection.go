@@ -61,6 +61,8 @@ type connection struct {
 	rolledBack atomic.Bool // the client has rolled back a transaction, see strayAcks
 
 	warnedUnacked sync.Once // see checkAcknowledged
+	warnedResumed sync.Once // see checkResumed
+	warnedRanges  sync.Once // see warnOfRanges
 
 	doneNoResponse func(error) // shared callback for requests that need no response
 
