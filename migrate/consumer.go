@@ -23,7 +23,16 @@ type consumer struct {
 }
 
 // subscribe starts a consumer.
-func (conn *connection) subscribe(ctx context.Context, info *wire.ConsumerInfo) (*consumer, error) {
+func (conn *connection) subscribe(ctx context.Context, info *wire.ConsumerInfo) (_ *consumer, err error) {
+	if d := info.Destination; !conn.isQuorate() && d.Kind == wire.TypeQueue && !isInternal(*d) {
+		// With alwaysRetroactive, ActiveMQ replays the recent messages of a virtual topic to the first consumer of its
+		// queue, which would then never become empty. A browser takes that place, and reads nothing.
+		first := &wire.ConsumerInfo{ConsumerID: conn.Consumer(conn.nextNumber()), Destination: d, Selector: info.Selector, Browser: true}
+		if err := conn.Ask(ctx, first); err != nil {
+			return nil, err
+		}
+		defer func() { err = cmp.Or(err, (&consumer{conn: conn, info: first}).close(ctx)) }()
+	}
 	r := &consumer{conn: conn, info: info}
 	info.ConsumerID = conn.Consumer(conn.nextNumber())
 	conn.mu.Lock()

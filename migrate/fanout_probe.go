@@ -178,6 +178,8 @@ func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, propertie
 		if p.advisories, err = conn.subscribe(ctx, &wire.ConsumerInfo{Destination: all, PrefetchSize: 1 << 30}); err != nil {
 			return nil, err
 		}
+		for p.advisories.poll() != nil { // alwaysRetroactive replays those of earlier probes
+		}
 	}
 	properties = slices.DeleteFunc(properties, func(p wire.Property) bool { return strings.HasPrefix(p.Name, "AMQ_SCHEDULED_") })
 	if m.Properties, err = wire.AppendMap(nil, append(properties, wire.Property{Name: probeProperty, Value: true})); err != nil {

@@ -177,6 +177,10 @@ type brokerState struct {
 	hidden       bool                 // listDurables has found that a subscription, a prepared transaction or a job is hidden
 }
 
+func newBrokerState() *brokerState {
+	return &brokerState{destinations: map[wire.Destination]bool{}, consumers: map[wire.Destination]int{}, durables: map[[2]string]bool{}, clients: map[string]string{}}
+}
+
 func (a *brokerState) hasQueue(name string) bool {
 	return a != nil && a.destinations[wire.Destination{Kind: wire.TypeQueue, Name: name}]
 }
@@ -190,7 +194,7 @@ const responseTimeout = 20 * time.Second
 // the end of the state.
 func (conn *connection) readAdvisories(ctx context.Context) (*brokerState, error) {
 	const topics = "ActiveMQ.Advisory.Connection,ActiveMQ.Advisory.Queue,ActiveMQ.Advisory.Topic,ActiveMQ.Advisory.TempQueue,ActiveMQ.Advisory.Consumer.>"
-	all := &brokerState{destinations: map[wire.Destination]bool{}, consumers: map[wire.Destination]int{}, durables: map[[2]string]bool{}, clients: map[string]string{}}
+	all := newBrokerState()
 	ctx, cancel := context.WithTimeoutCause(ctx, responseTimeout, errors.New("the broker does not list its queues: advisorySupport must be on, and the user needs permission to read ActiveMQ.Advisory.>"))
 	defer cancel()
 	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topics}, PrefetchSize: 1 << 30})
@@ -201,10 +205,14 @@ func (conn *connection) readAdvisories(ctx context.Context) (*brokerState, error
 	if err != nil {
 		return nil, err
 	}
-	for {
+	for current := conn.isQuorate(); ; {
 		d, err := r.next(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", conn, cmp.Or(context.Cause(ctx), err))
+		}
+		// ActiveMQ addresses its current state to this consumer. With alwaysRetroactive, outdated advisories come first.
+		if !current && d.Message != nil && d.Message.TargetConsumerID != nil {
+			all, current = newBrokerState(), true
 		}
 		if all.apply(d.Message) == *last {
 			break

@@ -28,7 +28,7 @@ func TestWayBack(t *testing.T) {
 	for name, test := range map[string]func(*wayBack){
 		"fan-out of topics": topicFanOut, "fan-out of queues": queueFanOut, "consumer of a copy": consumerOfCopy,
 		"one client": subscriptionsOfOneClient, "protocols": consumersOfEachProtocol, "schedule": scheduleInBothDirections,
-		"wildcards": wildcardQueues, "unlisted queue": unlistedQueue, "routed job": routedJob,
+		"wildcards": wildcardQueues, "unlisted queue": unlistedQueue, "routed job": routedJob, "replays": replayedMessages,
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -107,6 +107,15 @@ func unlistedQueue(w *wayBack) {
 	w.move(w.activemq, w.quorate, 0)
 	w.expect(w.activemq, queue, "", 0, 0)
 	w.expect(w.quorate, queue, "", 0, 3)
+}
+
+// ActiveMQ replays recent messages to the first consumer of the queue, and advisories to every subscriber.
+func replayedMessages(w *wayBack) {
+	const queue = "/queue/Consumer.A.VirtualTopic.replayed"
+	w.expect(w.activemq, queue, "", 0, 0)
+	w.send(w.activemq, "/topic/VirtualTopic.replayed", 0, 5)
+	w.move(w.activemq, w.quorate, 0)
+	w.expect(w.quorate, queue, "", 0, 5)
 }
 
 // A partial move leaves only the job whose queue feeds a subscription that stays.

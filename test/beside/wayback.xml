@@ -9,6 +9,8 @@
     <destinationPolicy><policyMap><policyEntries>
       <policyEntry queue="small" memoryLimit="20kb"/>
       <policyEntry topic="dead.&gt;"><deadLetterStrategy><individualDeadLetterStrategy processNonPersistent="true" enableAudit="false"/></deadLetterStrategy></policyEntry>
+      <policyEntry topic="VirtualTopic.replayed" alwaysRetroactive="true"><subscriptionRecoveryPolicy><fixedCountSubscriptionRecoveryPolicy maximumSize="100"/></subscriptionRecoveryPolicy></policyEntry>
+      <policyEntry topic="ActiveMQ.Advisory.&gt;" alwaysRetroactive="true"><subscriptionRecoveryPolicy><fixedCountSubscriptionRecoveryPolicy maximumSize="100"/></subscriptionRecoveryPolicy></policyEntry>
     </policyEntries></policyMap></destinationPolicy>
     <destinationInterceptors>
       <virtualDestinationInterceptor>
