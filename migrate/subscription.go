@@ -245,6 +245,9 @@ func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *
 	sent := &record{name: newBatchName(), from: r.conn.String(), place: s.place(), messages: len(fresh), ids: joinKeys(fresh, copyKey) + checksumLine(fresh)}
 	if len(fresh) > 0 {
 		if err := w.write(ctx, fresh, sent); err != nil {
+			if strings.Contains(err.Error(), "does not match the consumer") { // ActiveMQ keeps a virtual topic that the subscriber has left
+				err = fmt.Errorf("%w: let its application consume its messages at the old broker, stop the application, and run this again", err)
+			}
 			return err
 		}
 	}

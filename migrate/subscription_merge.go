@@ -138,7 +138,7 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 		}
 	}
 	for _, s := range streams {
-		if s.sub.isMQTT() && !idle {
+		if s.sub.isMQTT() { // an empty subscription collects a backlog until its client connects
 			m.warnOnce(qosWarning)
 		}
 		switch {
@@ -154,7 +154,7 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	return w, nil
 }
 
-// qosWarning applies to every MQTT backlog, because Quorate keeps the name when the QoS changes, and lists only the name.
+// qosWarning applies to every MQTT subscription, because Quorate keeps the name when the QoS changes, and lists only the name.
 const qosWarning = "ActiveMQ discards an MQTT backlog if its client subscribes with another QoS than the name shows (AT_LEAST_ONCE is 1, EXACTLY_ONCE is 2): " +
 	"let a client that has changed its QoS consume the backlog with the former one"
 

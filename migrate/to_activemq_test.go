@@ -462,14 +462,26 @@ func TestRollbackWarnsOfUnknownDefinitions(t *testing.T) {
 }
 
 func TestRollbackWarnsOfChangedQoS(t *testing.T) {
-	for d, want := range map[*wire.Destination]int{topic("t"): 1, queue("Consumer.c:EXACTLY_ONCE.VirtualTopic.t"): 1, queue("q"): 0} {
+	for d, want := range map[*wire.Destination]int{topic("t"): 1, topic("other"): 1, queue("Consumer.c:EXACTLY_ONCE.VirtualTopic.t"): 1, queue("q"): 0} {
 		from, to, o := startBrokers(t)
 		warnings := 0
 		o.To, o.Say = to.asActiveMQ("new"), func(line string) { warnings += strings.Count(line, "another QoS") }
-		from.pending("c", "AT_LEAST_ONCE:t", "t")
+		from.pending("c", map[wire.Type]string{wire.TypeTopic: "AT_LEAST_ONCE:t", wire.TypeQueue: "s"}[d.Kind], "t")
 		from.fill(d, 1)
 		if move(t, o); warnings != want {
 			t.Errorf("%s: %d warnings, want %d", d.Name, warnings, want)
+		}
+	}
+}
+
+func TestSurveyWarnsOfSelectorAwareQueues(t *testing.T) {
+	from, _, o := startBrokers(t)
+	warnings := 0
+	o.Say = func(line string) { warnings += strings.Count(line, "selectorAware") }
+	for want, name := range []string{"q", "Consumer.A.VirtualTopic.t"} {
+		from.fill(queue(name), 1)
+		if _, err := Survey(testContext(t), o); err != nil || warnings != want {
+			t.Errorf("%s: %d warnings, %v", name, warnings, err)
 		}
 	}
 }
