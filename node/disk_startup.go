@@ -31,10 +31,7 @@ func (n *Node) awaitDisk(ctx context.Context, endpoint net.Listener, why error) 
 	u := &unopenedNode{n, why}
 	n.model = model.New(u, n.env.Now) // the node itself has no replica
 	s := console.New(u, n.log)
-	s.Mount("/", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { // commands take a missing route for an earlier version
-		w.WriteHeader(http.StatusServiceUnavailable)
-		_ = json.NewEncoder(w).Encode(api.Problem{Error: u.refusal().Error()}) // an error means that the client has disconnected
-	}))
+	s.Mount("/", refusing(u.refusal()))
 	go func() { served <- s.Run(ctx, endpoint) }()
 	tick := time.NewTicker(diskRetryInterval)
 	defer tick.Stop()
@@ -56,6 +53,14 @@ func (n *Node) awaitDisk(ctx context.Context, endpoint net.Listener, why error) 
 			return ErrAgain
 		}
 		n.log.Debug("The disk has not recovered yet", "error", err)
+	}
+}
+
+// refusing answers every request with an error. Commands take a missing route for an earlier version.
+func refusing(why error) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_ = json.NewEncoder(w).Encode(api.Problem{Error: why.Error()}) // an error means that the client has disconnected
 	}
 }
 

@@ -79,6 +79,7 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		s := console.New(f, n.log)
+		s.Mount("/members", refusing(errStandby))
 		s.Mount("/api/", web.Local(n.model))
 		s.Wrap(n.withDrops)
 		if err := s.Run(ctx, endpoint); err != nil {

@@ -162,6 +162,9 @@ func TestStandbyReloadsLoginsAndRevocations(t *testing.T) {
 	if _, err := n.Destinations(); err == nil {
 		t.Error("a standby listed its destinations")
 	}
+	if err := console.NewClient(n.cfg.AdminSocket).Ask(t.Context(), http.MethodPost, "/members", memberRequest{Do: "init"}, nil); fmt.Sprint(err) != errStandby.Error() {
+		t.Errorf("cluster init: got %v, want errStandby", err)
+	}
 	write("other", pair)
 	n.await("it refuses the primary site", func(st console.Status) bool { return strings.Contains(st.Reason, "was revoked") })
 	eventually(t, "the logins are reloaded", func() bool { return strings.Contains(n.logged(), "Reloaded logins and permissions") })
