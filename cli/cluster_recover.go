@@ -201,6 +201,9 @@ func (r *recoverRun) printReport(p *recovery.Report) error {
 		fmt.Fprintf(r.out, " No intact store was given for %s.", strings.Join(p.Missing, ", "))
 	}
 	fmt.Fprintf(r.out, "\n\n%s\n", describeLoss(p))
+	if !p.Complete || p.Diverged {
+		fmt.Fprint(r.out, missingSubscriptions)
+	}
 	if p.BestStore().IndexDamage != "" {
 		fmt.Fprintln(r.out, "The index of this store is damaged, so earlier messages may be lost too. Prefer an intact store with the same last entry.\n"+
 			"Otherwise keep the other stores: quorate store salvage can read their messages.")

@@ -49,7 +49,7 @@ func TestDamagedLogOfSingleNode(t *testing.T) {
 		t.Fatal("the status of a node with a damaged log does not mention cluster recover")
 	}
 	must(t, "stop", "--data", data)
-	if out := must(t, "cluster", "recover", data, "--yes"); !strings.Contains(out, "has 1 messages") {
+	if out := must(t, "cluster", "recover", data, "--yes"); !strings.Contains(out, "has 1 messages") || !strings.Contains(out, missingSubscriptions) {
 		t.Errorf("unexpected report:\n%s", out)
 	}
 	must(t, start...)

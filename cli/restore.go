@@ -23,6 +23,9 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
+// missingSubscriptions is the warning of each command that continues from an earlier state.
+const missingSubscriptions = "any later durable subscriptions are missing and collect nothing: create them again before producers and bridges connect\n"
+
 // A restoreRun holds the options that apply to every kind of backup.
 type restoreRun struct {
 	keys        []age.Identity
@@ -170,8 +173,7 @@ func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Cop
 	if err := from.Restore(ctx, vfs.Default, dir, at); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n"+
-		"later durable subscriptions are missing and collect nothing: create them again before producers and bridges connect\n",
+	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n"+missingSubscriptions,
 		dir, cmp.Or(from.Broker, from.Node), at, describeContents(dir, at))
 	return err
 }

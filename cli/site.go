@@ -125,6 +125,7 @@ The command refuses to run while the primary site is serving. Stop its nodes fir
 		if err := clients[0].Ask(c.Context(), http.MethodPost, "/api/v1/site/promote", api.Promotion{Force: *force}, nil); err != nil {
 			return err
 		}
+		fmt.Fprint(c.OutOrStdout(), missingSubscriptions)
 		if !*force {
 			fmt.Fprintln(c.OutOrStdout(), "no master of the primary site was reachable; if only the network is down, both sites are serving from now on")
 		}
