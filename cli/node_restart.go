@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/api"
@@ -34,13 +37,15 @@ started with its previous command line, so 'quorate restart --data DIR' is enoug
 are given here override the previous values.
 
 The node keeps running if the configuration is invalid, or if a change in its files would
-drop pending messages. The exit status is that of 'quorate start'.`,
+drop pending messages. With a configuration file, the previous flags and variables do not apply.
+The node keeps running if its logins, TLS, cluster access or bin depend on an omitted one.
+The exit status is that of 'quorate start'.`,
 	}
 	s := settingsOf(c)
 	var wait time.Duration
 	periodVar(c.Flags(), &wait, "wait", 10*time.Second, "how long to wait until the node is ready")
 	ready := c.Flags().Bool("ready", false, "exit with status 1 if the node is not ready after --wait")
-	force := c.Flags().Bool("force", false, "restart even if the changes drop pending messages")
+	force := c.Flags().Bool("force", false, "restart even if the changes drop pending messages or previous settings")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, out := c.Context(), c.OutOrStdout()
 		cfg, err := s.locate(args)
@@ -63,6 +68,7 @@ drop pending messages. The exit status is that of 'quorate start'.`,
 				return fmt.Errorf("cannot read the node's original command line; specify its flags or --config: %w", err)
 			}
 			before.flags.override(s)
+			before.warnOfIgnored(c.ErrOrStderr(), os.Environ())
 			err = before.start(ctx, c.ErrOrStderr(), "--dry-run")
 		} else if next, _, err = s.load(args); err == nil {
 			err = checkStart(ctx, next)
@@ -75,7 +81,8 @@ drop pending messages. The exit status is that of 'quorate start'.`,
 			err = before.start(ctx, c.ErrOrStderr(), "--dry-run", "--"+checkDropsFlag)
 		default:
 			src, _ := s.sources(args) // load has checked them
-			err = errors.Join(checkLoginVariables(pid, src.Environ, next), checkDrops(ctx, c.ErrOrStderr(), next))
+			err = checkOmitted(c.ErrOrStderr(), pid, src, next)
+			err = errors.Join(err, checkDrops(ctx, c.ErrOrStderr(), next))
 		}
 		if err != nil {
 			fmt.Fprintln(out, "the node keeps running")
@@ -109,6 +116,9 @@ func checkStart(ctx context.Context, cfg *config.Config) error {
 	defer cancel()
 	// In a cluster, the master may rightly hold the addresses of this node.
 	if st, err := console.NewClient(cfg.AdminSocket).Status(ctx); err == nil && cfg.Store.Replicas == 1 {
+		if st.Replicas > 1 && len(st.Members) > 0 && st.Store.Directory == cfg.Store.Dir {
+			return fmt.Errorf("the store belongs to a cluster of %d nodes, but the configuration names no other nodes: keep peers or zkAddress", st.Replicas)
+		}
 		return checkNewPorts(cfg.Transports, st.Connectors)
 	}
 	return nil
@@ -132,18 +142,39 @@ func checkNewPorts(next []config.Connector, held []console.Connector) error {
 	return nil
 }
 
-// checkLoginVariables returns an error if the node has a login from a variable that environ lacks.
-func checkLoginVariables(pid int, environ []string, next *config.Config) error {
-	running, _ := readNULSeparated(filepath.Join("/proc", strconv.Itoa(pid), "environ")) // only Linux has the file
-	names := []string{"ACTIVEMQ_WEB_PASSWORD", "ACTIVEMQ_WEB_ADMIN_PASSWORD"}
-	if next.Access == nil {
-		names = append(names, "ACTIVEMQ_CONNECTION_PASSWORD")
+// checkOmitted compares next with the configuration that src yields together with the flags and variables of the
+// running node. It refuses a difference in the access rules, the way to the cluster or the bin, and warns of any other.
+// It sets the socket of next to that of the running node, for checkDrops.
+func checkOmitted(warnings io.Writer, pid int, src config.Sources, next *config.Config) error {
+	running, err := readLaunch(pid)
+	if err != nil {
+		return nil // only Linux shows how a process was started
 	}
-	for _, name := range names {
-		sets := func(v string) bool { return strings.HasPrefix(v, name+"=") && v != name+"=" }
-		if slices.ContainsFunc(running, sets) && !slices.ContainsFunc(environ, sets) {
-			return fmt.Errorf("the node would lose the login of %s: set the login's variables, restart with only --data, or add --force", name)
-		}
+	kept, err := config.Locate(running.complete(src))
+	if err != nil {
+		return nil // the file does not work with the earlier values, so they are omitted on purpose
+	}
+	next.AdminSocket = kept.AdminSocket
+	differ := func(a, b *access.Guard) bool { return a != nil && (b == nil || len(b.Changes(a)) > 0) }
+	var names []string
+	refuse := differ(kept.Access, next.Access) || differ(kept.Console.Users, next.Console.Users)
+	if refuse {
+		names = append(names, "logins or permissions (see ACTIVEMQ_CONNECTION_*, ACTIVEMQ_WEB_* and the placeholders)")
+	}
+	vital := []string{"tls", "sslContext", "console.restrictions", "usage.binTime", "usage.binLimit"}
+	if kept.Store.Election != config.Alone {
+		vital = append(vital, "store.election", "store.securityToken", "store.tls", "store.certificateName", "store.zkAddress", "store.zkPath", "store.zkPassword", "store.zkSecure")
+	}
+	for _, c := range config.Diff(kept, next) {
+		names = append(names, cmp.Or(c.Element, c.Setting))
+		refuse = refuse || slices.Contains(vital, c.Setting) && !slices.Contains([]string{"", "false", "0s"}, c.Old)
+	}
+	text := "the restart omits flags or variables of the running node, which changes " + printable(strings.Join(slices.Compact(names), ", "))
+	if refuse {
+		return errors.New(text + ": repeat them, restart with only --data, or add --force")
+	}
+	if names != nil {
+		fmt.Fprintln(warnings, "warning: "+text)
 	}
 	return nil
 }
@@ -201,15 +232,19 @@ type launch struct {
 }
 
 // launchOf reads the command line, the environment and the working directory of a running node from
-// /proc.
+// /proc. It refuses the node of another user.
 func launchOf(pid int) (*launch, error) {
+	if owner := ownerOf(filepath.Join("/proc", strconv.Itoa(pid))); owner > 0 && owner != os.Geteuid() { // that user's flags and environment must not run as root
+		return nil, usagef("the node runs as uid %d, but would restart as uid %d: run the command as the node's user, or set ACTIVEMQ_USER", owner, os.Geteuid())
+	}
+	return readLaunch(pid)
+}
+
+func readLaunch(pid int) (*launch, error) {
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
 	line, err := readNULSeparated(filepath.Join(proc, "cmdline"))
 	if err != nil {
 		return nil, err
-	}
-	if owner := ownerOf(proc); owner > 0 && owner != os.Geteuid() { // that user's flags and environment must not run as root
-		return nil, usagef("the node runs as uid %d, but would restart as uid %d: run the command as the node's user, or set ACTIVEMQ_USER", owner, os.Geteuid())
 	}
 	if len(line) < 2 || line[1] != consoleName {
 		return nil, fmt.Errorf("process %d runs %q, expected quorate %s", pid, strings.Join(line, " "), consoleName)
@@ -228,6 +263,43 @@ func launchOf(pid int) (*launch, error) {
 	}
 	l.args = c.Flags().Args()
 	return l, nil
+}
+
+// complete adds the flags and variables of l to src, whose own values take precedence.
+func (l *launch) complete(src config.Sources) config.Sources {
+	environ, flags := slices.Concat(src.Environ, l.environ), l.flags.changed()
+	for _, k := range config.Keys() {
+		if value, ok := flags[k.Flag]; ok {
+			environ = append(environ, k.Env+"="+value)
+		}
+	}
+	for _, v := range src.Environ {
+		if _, value, _ := strings.Cut(v, "="); value != "" {
+			environ = append(environ, v)
+		}
+	}
+	define := map[string]string{}
+	for _, d := range l.flags.define {
+		name, value, _ := strings.Cut(d, "=")
+		define[name] = value
+	}
+	maps.Copy(define, src.Define)
+	// home.Options would run a shell in this environment, which may be that of another user.
+	options := strings.Fields(variable(l.environ, "ACTIVEMQ_OPTS") + " " + variable(l.environ, "ACTIVEMQ_SSL_OPTS"))
+	src.Environ, src.Define, src.Options = environ, define, append(options, src.Options...)
+	return src
+}
+
+// warnOfIgnored names the settings in environ that a repetition of l does not apply, such as a new password.
+func (l *launch) warnOfIgnored(warnings io.Writer, environ []string) {
+	for _, v := range environ {
+		name, value, _ := strings.Cut(v, "=")
+		prefix, key, _ := strings.Cut(name, "_")
+		locates := slices.Contains([]string{"DATA", "SOCKET", "PIDFILE", "HOME", "BASE", "USER"}, key)
+		if (prefix == "QUORATE" || prefix == "ACTIVEMQ") && !locates && value != variable(l.environ, name) {
+			fmt.Fprintf(warnings, "warning: the node keeps its previous environment: to apply %s, stop the node and start it again\n", printable(name))
+		}
+	}
 }
 
 // readNULSeparated reads a file of NUL-terminated strings.

@@ -2,12 +2,16 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
@@ -45,5 +49,78 @@ func TestRestartKeepsLoginVariables(t *testing.T) {
 			t.Errorf("without %s: exit status %d: %s", login, code, errs)
 		}
 		set(login, "ann")
+	}
+	t.Setenv("ACTIVEMQ_WEB_PASSWORD", "new")
+	if _, errs, code := quorate(t, "restart", "--wait", "2m", "--data", data); code != 0 || strings.Count(errs, "to apply ACTIVEMQ_") != 1 {
+		t.Errorf("with a new password: exit status %d: %s", code, errs)
+	}
+}
+
+func TestRestartChecksOmittedSettings(t *testing.T) {
+	data := t.TempDir()
+	file := ca.File(t, t.TempDir(), "activemq.xml", []byte(`<broker><plugins><simpleAuthenticationPlugin anonymousAccessAllowed="${open:true}"><users>
+		<authenticationUser username="ann" password="${pw:default}" groups="users"/></users></simpleAuthenticationPlugin></plugins></broker>`))
+	address := func() string { return fmt.Sprint("127.0.0.1:", freePort(t)) }
+	self := address()
+	vital := map[string]string{
+		"--peers=" + self + "," + address() + "," + address(): "store.election",
+		"--bin-time=100h":                         "usage.binTime",
+		"-Dpw=own":                                "logins",
+		"ACTIVEMQ_OPTS=-Dopen=false":              "logins",
+		"QUORATE_SECURITY_TOKEN=0123456789abcdef": "store.securityToken",
+	}
+	restart := func(omitted string, more ...string) (string, int) {
+		args := append([]string{"restart", "--wait=1ms", "--config", file, "--data", data, "--console=off", "--bind", self}, more...)
+		for setting := range vital {
+			name, value, _ := strings.Cut(setting, "=")
+			if setting == omitted {
+				value = ""
+			}
+			if name[0] != '-' {
+				t.Setenv(name, value)
+			} else if value != "" {
+				args = append(args, setting)
+			}
+		}
+		_, errs, code := quorate(t, args...)
+		answers := func() bool {
+			_, err := console.NewClient(filepath.Join(data, "quorate.sock")).Status(t.Context())
+			return err == nil
+		}
+		if code == 0 && !waitUntil(t.Context(), 2*time.Minute, answers) {
+			t.Fatal("the node has not opened its socket")
+		}
+		return errs, code
+	}
+	defer quorate(t, "stop", "--data", data)
+	restart("", "--log-level=debug")
+	for setting, want := range vital {
+		if errs, code := restart(setting); code != 1 || !strings.Contains(errs, want) {
+			t.Fatalf("without %s: exit status %d: %s", setting, code, errs)
+		}
+	}
+	if errs, code := restart(""); code != 0 || !strings.Contains(errs, "changes log.level\n") {
+		t.Errorf("without a harmless flag: exit status %d: %s", code, errs)
+	}
+}
+
+func TestRestartFindsAnOmittedSocket(t *testing.T) {
+	data := t.TempDir()
+	restart := []string{"restart", "--wait=2m", "--config", ca.File(t, data, "a.xml", []byte("<broker/>")), "--data", data, "--console=off"}
+	t.Setenv("QUORATE_SOCKET", filepath.Join(data, "own.sock"))
+	must(t, append(restart, "--store", t.TempDir())...)
+	defer quorate(t, "stop", "--data", data)
+	must(t, "message", "send", "q", "text")
+	t.Setenv("QUORATE_SOCKET", "")
+	if _, errs, code := quorate(t, restart...); code != 1 || !strings.Contains(errs, "empty store") {
+		t.Errorf("exit status %d: %s", code, errs)
+	}
+}
+
+func TestRestartKeepsAMemberInItsCluster(t *testing.T) {
+	store := t.TempDir()
+	data, _ := serve(t, console.Status{Replicas: 3, Members: make([]console.Member, 3), Store: console.Store{Directory: store}})
+	if _, errs, code := quorate(t, "start", "--dry-run", "--data", data, "--store", store, "--stomp=127.0.0.1:0"); code != 1 || !strings.Contains(errs, "keep peers") {
+		t.Errorf("exit status %d: %s", code, errs)
 	}
 }
