@@ -64,32 +64,26 @@ func (s *Store) fillFromAside(ctx context.Context, next *index) error {
 	old := salvager{fileRepair: &fileRepair{ctx: ctx, s: s, ix: new(index)}}
 	old.ix.damage.init(Options{}, func(error) {}) // these files need no repair
 	defer old.close()
-	var failure error
-	check := func(err error) {
-		if isShortage(err) {
-			failure = err
-		}
-	}
 	paths, err := s.asideTables()
-	check(err)
 	for _, path := range paths {
-		if strings.HasSuffix(path, ".sst") {
-			check(old.add(path))
+		if strings.HasSuffix(path, ".sst") && !isShortage(err) {
+			err = old.add(path)
 		}
 	}
-	err = next.fetchHoles(next.alongTrails(func(keys [][]byte) (copies []bodyCopy) {
+	if isShortage(err) {
+		return err
+	}
+	return next.fetchHoles(next.alongTrails(func(keys [][]byte) (copies []bodyCopy) {
 		for size := 0; len(copies) < len(keys) && size < answerBodies; {
 			key := keys[len(copies)]
 			body, err := old.get(key)
-			check(err)
-			copies, size = append(copies, bodyCopy{key: key, body: body}), size+len(body)
+			copies, size = append(copies, bodyCopy{key: key, body: body, err: err}), size+len(body)
 		}
 		return copies
 	}), func(copies []bodyCopy) error {
 		_, err := s.fillHoles(ctx, next, copies)
 		return err
 	})
-	return errors.Join(err, failure)
 }
 
 // add adds a table that no manifest describes.

@@ -64,7 +64,7 @@ func (s *Store) readBody(ix *index, key func() []byte, read func() ([]byte, erro
 	return nil, err
 }
 
-// lostInterval is the least time between two checks for lost messages that were removed.
+// lostInterval is the least time between two checks for lost messages that were removed, or that a new member has.
 const lostInterval = 5 * time.Second
 
 // refillHoles fills the holes from other nodes until the store is closed.
@@ -232,14 +232,20 @@ func listsHole(r indexReader, prefix []byte) bool {
 	return errors.Is(scan(r, holeKey(prefix), after(holeKey(prefix)), func(_, _ []byte) error { return errStopScan }), errStopScan)
 }
 
-// fetchHoles fetches the missing bodies in batches. It calls write with the keys whose state changes.
+// fetchHoles fetches the bodies of the holes in batches, and calls write with the keys whose state changes.
+// It includes the lost bodies, because a node may have become a member since.
 func (ix *index) fetchHoles(fetch func(keys [][]byte) []bodyCopy, write func([]bodyCopy) error) error {
 	var keys [][]byte
 	var changes []bodyCopy
+	lost := make(map[string]bool) // by the list, for the keys of the batch
 	flush := func() error {
+		defer clear(lost)
 		for len(keys) > 0 || len(changes) > 0 {
 			for _, c := range fetch(keys) {
-				if keys = keys[1:]; c.body != nil || c.lost {
+				if isShortage(c.err) { // the copy may be the last one
+					return c.err
+				}
+				if keys = keys[1:]; c.body != nil || c.lost && !lost[string(c.key)] {
 					changes = append(changes, c)
 				}
 			}
@@ -254,14 +260,15 @@ func (ix *index) fetchHoles(fetch func(keys [][]byte) []bodyCopy, write func([]b
 	}
 	err := scan(ix.db, []byte{keyHole, 0}, []byte{keyHole + 1}, func(k, v []byte) error {
 		key := bytes.Clone(k[1:])
+		listedLost := bytes.Equal(v, []byte{holeLost})
 		switch hole, err := ix.isHole(key); {
-		case isDamage(err), hole && bytes.Equal(v, []byte{holeLost}):
+		case isDamage(err), hole && listedLost && key[0] == inEntries:
 		case err != nil:
 			return err
 		case !hole || key[0] == inEntries:
 			changes = append(changes, bodyCopy{key: key, lost: hole})
 		default:
-			keys = append(keys, key)
+			keys, lost[string(key)] = append(keys, key), listedLost
 		}
 		if len(keys)+len(changes) < maxRequestKeys {
 			return nil

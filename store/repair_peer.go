@@ -80,6 +80,7 @@ type bodyCopy struct {
 	key  []byte
 	body []byte // nil if none was found
 	lost bool   // each store that was searched has a hole
+	err  error  // of a local read
 }
 
 // fetchBodies searches the peers for the first keys, and at least one. A key identifies the same
@@ -122,8 +123,8 @@ func (s *Store) localCopies(keys [][]byte) (copies []bodyCopy) {
 	s.mu.RUnlock()
 	for size := 0; len(copies) < len(keys) && size < answerBodies; {
 		c := bodyCopy{key: keys[len(copies)]}
-		err := s.untilRepaired(false, func() (err error) { c.body, err = s.localCopy(homes, c.key); return err })
-		if c.lost = err == nil && len(c.body) == 0; c.lost || err != nil {
+		c.err = s.untilRepaired(false, func() (err error) { c.body, err = s.localCopy(homes, c.key); return err })
+		if c.lost = c.err == nil && len(c.body) == 0; c.lost || c.err != nil {
 			c.body = nil
 		}
 		copies, size = append(copies, c), size+len(c.body)

@@ -34,6 +34,7 @@ type member struct {
 	options    Options
 	down       atomic.Bool
 	unreadable atomic.Pointer[string] // path whose reads fail
+	unopenable atomic.Pointer[string] // path for which no file descriptor is free
 	logged     sync.Map
 	messages   []Enqueue
 }
@@ -118,6 +119,9 @@ func (m *member) fs() vfs.FS {
 	return m.disk.WithFaults(errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if path := m.unreadable.Load(); path != nil && op.Path == *path && op.Kind == errorfs.OpFileReadAt {
 			return syscall.EIO
+		}
+		if path := m.unopenable.Load(); path != nil && op.Path == *path && op.Kind == errorfs.OpOpen {
+			return syscall.EMFILE
 		}
 		return nil
 	}))

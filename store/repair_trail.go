@@ -19,8 +19,9 @@ func (ix *index) alongTrails(search func(keys [][]byte) []bodyCopy) func([][]byt
 		for i := range copies {
 			c := &copies[i]
 			for former := range slices.Chunk(ix.trailOf(c.key), posKeyLen) {
-				if c.body == nil {
-					c.body = search([][]byte{former})[0].body
+				if c.body == nil && !isShortage(c.err) {
+					found := search([][]byte{former})[0]
+					c.body, c.err = found.body, found.err
 				}
 			}
 			if size += len(c.body); size >= answerBodies {

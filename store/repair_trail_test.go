@@ -1,7 +1,6 @@
 package store
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -16,12 +15,8 @@ func TestLastGoodCopyOfAMovedHole(t *testing.T) {
 	for _, c := range []struct{ flushed, aside, again bool }{{}, {flushed: true}, {aside: true}, {again: true}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				all := newMembers(t, 2, layout{})
+				all := withHole(t, layout{})
 				m, last := all[0], all[1]
-				last.down.Store(true)
-				m.overwrite(m.locate(layout{}, 30))
-				m.scrub()
-				m.pass(repairInterval)
 				via := m.do(func(b *Batch) { b.CreateQueue(KindQueue, "via", nil) })[0].Queue
 				move := func(b *Batch, from, to QueueID) {
 					for i, e := range m.messages {
@@ -48,10 +43,7 @@ func TestLastGoodCopyOfAMovedHole(t *testing.T) {
 				if c.aside {
 					last.replace()
 				}
-				_, _, _, err := m.s.Checkpoint("checkpoint")
-				m.must(err)
-				_, err = vfs.Clone(m.disk, last.disk, "checkpoint", "checkpoint")
-				m.must(errors.Join(err, last.s.Restore("checkpoint")))
+				m.must(last.s.Restore(m.stageSnapshot(last)))
 				last.log.model = m.log.model
 				last.down.Store(false)
 				expectHealed(all)
@@ -65,4 +57,68 @@ func (m *member) tableWith(key []byte) string {
 	levels, err := ix.db.SSTables(pebble.WithKeyRangeFilter(key, successor(key)))
 	m.must(err)
 	return m.disk.PathJoin(ix.dir, tableName(&slices.Concat(levels...)[0]))
+}
+
+// withHole returns two members. The first has a hole, and the second is down.
+func withHole(t *testing.T, l layout) []*member {
+	all := newMembers(t, 2, l)
+	m := all[0]
+	all[1].down.Store(true)
+	m.overwrite(m.locate(l, 30))
+	m.scrub()
+	m.pass(repairInterval)
+	return all
+}
+
+// stageSnapshot copies a checkpoint of m to the disk of another member, and returns its path.
+func (m *member) stageSnapshot(to *member) string {
+	const dir = "checkpoint"
+	_, _, _, err := m.s.Checkpoint(dir)
+	m.must(err)
+	_, err = vfs.Clone(m.disk, to.disk, dir, dir)
+	m.must(err)
+	return dir
+}
+
+func TestShortageKeepsTheLastGoodCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := layout{retained: true}
+		all := withHole(t, l)
+		last := all[1]
+		path, _ := last.locate(l, 30)
+		dir := all[0].stageSnapshot(last)
+		last.unopenable.Store(&path)
+		if err := last.s.Restore(dir); !isShortage(err) {
+			t.Errorf("without file descriptors: %v", err)
+		}
+		last.unopenable.Store(nil)
+		last.must(last.s.Restore(dir))
+		last.down.Store(false)
+		expectHealed(all)
+	})
+}
+
+// A node that is still joining is no peer, but may have the only good copy.
+func TestNewMemberHasLostBody(t *testing.T) {
+	for _, snapshot := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			all := withHole(t, layout{})
+			m, peers := all[0], all[0].options.Peers
+			m.options.Peers = func() []Peer {
+				if all[1].down.Load() {
+					return nil
+				}
+				return peers()
+			}
+			if m.restart(func() {}); m.s.Damage().Lost == 0 {
+				t.Fatal("no body is lost")
+			}
+			if snapshot {
+				m.must(all[1].s.Restore(m.stageSnapshot(all[1])))
+			}
+			all[1].down.Store(false)
+			m.pass(lostInterval)
+			expectHealed(all)
+		})
+	}
 }
