@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/quorate/quorate/internal/testkit/faultfs"
+	"github.com/quorate/quorate/wal"
 )
 
 // slowMachine is a Machine that is slow to load a snapshot and does all the work in Restore, like
@@ -72,13 +73,18 @@ func newLaggingSlave(c *cluster, released bool, delay time.Duration) (l *host, s
 			cfg.Machine = preparingMachine{slow}
 		}
 	}
-	st := s.node.Status()
+	s.fallBehind(l)
+	return l, s
+}
+
+// fallBehind kills the slave, and writes until the leader l has truncated the entries that it needs.
+func (s *laggingSlave) fallBehind(l *host) {
+	c, st := s.c, s.node.Status()
 	s.kill(100)
 	for _, h := range others(c, s.host) {
 		h.ageAbsence(st.ID, checkpointIdle)
 	}
 	c.load(l, 20*time.Millisecond, func() bool { return l.node.wal.FirstIndex() > st.LastIndex+1 })
-	return l, s
 }
 
 // ageAbsence waits until h has lost its link to a peer. It then moves that loss and the last election
@@ -277,5 +283,40 @@ func TestCaughtUpWithoutSnapshot(t *testing.T) {
 			t.Error("a slave that needs a snapshot counts as up to date")
 		}
 		c.eventually("the slave has caught up", s.caughtUp)
+	})
+}
+
+// replayingMachine applies no entry until the channel is closed.
+type replayingMachine struct {
+	preparingMachine
+	resume <-chan struct{}
+}
+
+func (m replayingMachine) Settle(index wal.Index, term uint64, membership []byte) {
+	<-m.resume
+	m.Machine.Settle(index, term, membership)
+}
+
+// Prepare takes the bodies that a snapshot lacks from the state, so the log must have been replayed by then.
+func TestSnapshotWaitsForReplay(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		l, s := newLaggingSlave(c, false, 0)
+		s.start()
+		c.load(l, 500*time.Millisecond, s.caughtUp)
+		c.load(l, 500*time.Millisecond, func() bool { return s.node.Status().Applied > s.toy.Low()+5 }) // a crash can lose the last commit index
+		s.fallBehind(l)
+		resume, tweak := make(chan struct{}), s.tweak
+		s.tweak = func(cfg *Config) {
+			tweak(cfg)
+			cfg.Machine = replayingMachine{cfg.Machine.(preparingMachine), resume}
+		}
+		s.begun.Store(0)
+		s.start()
+		<-time.After(5 * time.Second)
+		if s.begun.Load() > 0 {
+			t.Error("the snapshot was prepared during the replay")
+		}
+		close(resume)
+		c.converge()
 	})
 }

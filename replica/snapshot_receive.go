@@ -108,6 +108,7 @@ func (n *Node) prepare(s stream) error {
 	payload := append(appendText(nil, ""), keepAlivePadding...)
 	err := s.sendSlowly(len(payload), func(put func([]byte)) error {
 		put(payload)
+		n.awaitReplay()
 		if failed = p.Prepare(n.stopping, n.path(dirStaging)); failed == nil {
 			return nil
 		}
@@ -124,6 +125,14 @@ func (n *Node) prepare(s stream) error {
 		n.log.Debug("Cannot acknowledge a snapshot", "error", err)
 	}
 	return nil
+}
+
+// awaitReplay waits until the Machine has applied the committed entries. They may have the last good copy of
+// data that is damaged in the snapshot.
+func (n *Node) awaitReplay() {
+	for commit := n.Status().Commit; n.Status().Applied < commit && n.failure() == nil && n.stopping.Err() == nil; {
+		n.pause(tickInterval, nil)
+	}
 }
 
 // A download is the slave's side of one snapshot transfer.
