@@ -137,6 +137,9 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 		g.waiting = append(g.waiting, b)
 		return
 	}
+	if s.r.handover.fenced.Load() && (b.letter != nil || b.bulk != nil) {
+		return // the export passes the message on in its source, as after a refused batch
+	}
 	if full := b.reserve(); full != nil { // a temporary queue
 		s.keepInMailbox(&b, full.explain())
 		return

@@ -2,10 +2,12 @@ package broker
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/memdisk"
@@ -120,5 +122,37 @@ func TestHandoverKeepsTheFlagOfASpilledResend(t *testing.T) {
 		if !b.expect("resent")[0].Redelivered {
 			t.Error("the message lacks the redelivered flag")
 		}
+	})
+}
+
+// A move from memory to a temporary queue needs no log entry, so only the fence keeps it out of the export.
+func TestUnloggedMoveStopsAtTheFence(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r := newRig(t, nil)
+		q, a := queueNamed("q"), r.connect("")
+		a.sendVolatile(q, "m")
+		m, box, _ := r.b.lookupQueue("move", q.Name)
+		forward, result := forwardTo(m, "move", q, a.temp(message.TempQueue, "t")), make(chan Change)
+		go func() {
+			c, _ := m.runBulkOp(t.Context(), "move", Selection{}, &bulkOp{box: box, reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+				time.Sleep(time.Second)
+				return forward(ctx, m)
+			}})
+			result <- c
+		}()
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := r.b.HandOver(ctx); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		r.failover()
+		if c := <-result; c.Done != 0 {
+			t.Errorf("the move was confirmed after the export: %+v", c)
+		}
+		b := r.connect("")
+		b.subscribe(Spec{Destination: q})
+		b.expect("m")
 	})
 }
