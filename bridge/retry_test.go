@@ -81,3 +81,23 @@ func TestRetryIsNotOwedAtTheNextHop(t *testing.T) {
 		l.source.expectDeadLetters(Durable{})
 	})
 }
+
+// The target has stored the first copy, but only for the opposite bridge.
+func TestRetryOfAnOrphanIsNoResend(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.source.subscribe("bob", "t", wire.ConsumerInfo{})
+		l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+		l.up(duplex)
+		l.source.awaitBridgeTopics("t")
+		l.target.awaitBridgeTopics("t")
+		l.down()
+		l.target.unsubscribe("ann", "ann")
+		l.outage("t", []string{"orphan"}, duplex)
+		l.source.awaitBridgeTopics()
+		sub := l.target.resume("ann", "t")
+		l.source.awaitBridgeTopics("t")
+		l.source.retry(1)
+		l.source.sendNames("t")
+		l.target.receive(sub, "orphan", "t")
+	})
+}

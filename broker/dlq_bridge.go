@@ -38,6 +38,11 @@ func (d *registry) bridgeSuccessor(old subscriber, letter *message.Message) *mai
 	return found
 }
 
+// isOrphan reports whether a bridge has forwarded a message and also dead-lettered it; see errNoSubscriber in package bridge.
+func isOrphan(letter *message.Message) bool {
+	return strings.Contains(textProperty(letter, propCause), "the receiving cluster has no subscriber")
+}
+
 // exceedsBridgeTTL reports whether the bridge of a subscription would skip a message because of its hops.
 func (b *mailbox) exceedsBridgeTTL(m *message.Message) bool {
 	mark, path := bridgeMark.FindStringSubmatch(b.durable.Name), textProperty(m, message.BrokerPath)

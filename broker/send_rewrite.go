@@ -183,8 +183,8 @@ func successor(c, old *message.Message, from *mailbox, to ...*mailbox) (*message
 		for i, box := range to {
 			targets[i] = box.holderOf(c)
 		}
-		if old.Expiration != 0 && c.Expiration != old.Expiration {
-			targets = nil // the forwarded copy can expire, so it does not replace c
+		if old.Expiration != 0 && c.Expiration != old.Expiration || isOrphan(c) {
+			targets = nil // the forwarded copy can expire or had no subscriber, so it does not replace c
 		}
 		next := c.Succeeding(old, from.holderOf(old), targets...)
 		if h := next.AppendHeader(nil); len(h) <= store.MaxHeader {
