@@ -214,3 +214,29 @@ func TestOrphansInARing(t *testing.T) {
 		})
 	}
 }
+
+// A subscription receives no new message during its backfill, so a backlog would be dropped for it.
+func TestListsOmitABackfill(t *testing.T) {
+	t.Parallel()
+	target := start(t, "target")
+	c, subscribed := connector(target), make(chan struct{})
+	b := &Bridge{near: &Near{Name: "source"}, terms: c.Terms, far: c.Brokers[0]}
+	expect := func(want int) {
+		t.Helper()
+		if list, err := b.readList(target.ctx(), target.address); err != nil || len(list.SubscriptionInfos) != want || len(target.durables()) != want {
+			t.Errorf("want %d subscriptions, but the lists are %v and %v: %v", want, list, target.durables(), err)
+		}
+	}
+	target.Hold(true, false)
+	go func() {
+		defer close(subscribed)
+		target.subscribe("ann", "t.>", wire.ConsumerInfo{Retroactive: true})
+	}()
+	target.await("the request", func() bool { return target.Held() > 0 })
+	target.CommitHeld(1)
+	target.await("the backfill", func() bool { return len(target.Broker.Find((*broker.Found).Durable)) > 0 })
+	expect(0)
+	target.Hold(false, false)
+	<-subscribed
+	expect(1)
+}

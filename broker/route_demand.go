@@ -17,7 +17,7 @@ import (
 func (c *localConn) TopicDemand() (durables []store.Subscription, consumers []Spec) {
 	reg := &c.r.registry
 	reg.mu.RLock()
-	boxes := slices.Collect(maps.Values(reg.subs))
+	boxes := reg.withoutBackfilling(slices.Collect(maps.Values(reg.subs))) // they would miss a bridge's backlog
 	reg.mu.RUnlock()
 	for _, box := range boxes {
 		if c.mayReadStored(box.dest) == nil || c.mayWatch(box.dest) {

@@ -124,9 +124,9 @@ type ConnStats struct {
 }
 
 // Destinations returns the statistics of all destinations, sorted by kind and name. It returns nil
-// if this node is not the master.
+// if this node is not the master. It omits a subscription during its backfill, which would miss a bridge's backlog.
 func (b *Broker) Destinations() []DestinationStats {
-	found := b.Find(nil)
+	found := b.Find(func(f *Found) bool { return !f.Durable() || !f.q.inBackfill() })
 	if found == nil {
 		return nil
 	}
