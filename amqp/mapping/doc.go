@@ -17,5 +17,6 @@
 // the body. Package jms then builds the JMS body for consumers of other protocols.
 //
 // Properties that the broker adds, such as the failure cause of a dead-lettered message, are
-// appended to the application properties. All other values keep their encoding.
+// appended to the application properties. The annotation x-opt-jms-reply-to is added if Qpid JMS
+// needs it. All other values keep their encoding.
 package mapping

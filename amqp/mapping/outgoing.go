@@ -94,7 +94,7 @@ func (o outgoing) appendNative(b []byte) []byte {
 	if h := o.header(); h != nil {
 		b = wire.AppendComposite(b, h)
 	}
-	if o.changed() || o.fired() {
+	if o.needsUpdate() {
 		return append(b, o.update(o.appendKept(nil))...)
 	}
 	return o.appendKept(b)
@@ -121,7 +121,7 @@ func (o outgoing) appendKept(b []byte) []byte {
 // message, only the header section is rewritten, and only for a redelivery or a message that
 // expires.
 func (o outgoing) appendPacked(b []byte) []byte {
-	if jms.Postponed(o.m) || jms.Packed(o.m) && (o.changed() || o.fired()) {
+	if jms.Postponed(o.m) || jms.Packed(o.m) && o.needsUpdate() {
 		return o.appendNative(b)
 	}
 	if o.m.Native != nil && o.fired() { // the native transformer omits other changes

@@ -82,13 +82,13 @@ func (o outgoing) split(withUser bool) [][]byte {
 	case packed && withUser:
 		return nil
 	case packed && !jms.Postponed(m):
-		if o.failed > 0 || m.Expiration != 0 || jms.Packed(m) && o.changed() || o.fired() {
+		if o.failed > 0 || m.Expiration != 0 || jms.Packed(m) && o.needsUpdate() || o.fired() {
 			return nil
 		}
 		return [][]byte{m.Body}
 	case n == nil || n.Form == message.Lost:
 		return o.splitTranslated()
-	case n.Form != message.Around || o.changed() || o.fired():
+	case n.Form != message.Around || o.needsUpdate():
 		return nil
 	}
 	head := wire.AppendMessage(nil, &wire.Message{Header: o.header()})

@@ -126,3 +126,47 @@ func TestCopiedMessageTypeMustFitTheBody(t *testing.T) {
 		}
 	}
 }
+
+// delivered returns a message as an AMQP consumer receives it.
+func delivered(t *testing.T, m *message.Message) *wire.Message {
+	t.Helper()
+	large, err := EncodeLarge(ownBudget{}, &broker.Delivery{Message: m, Destination: m.Destination}, time.Now(), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, err := wire.DecodeMessage(slices.Concat(large.Parts...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+// Without the annotation, Qpid JMS sends its reply to the kind of destination that it consumes from.
+func TestReplyAddressGetsItsType(t *testing.T) {
+	big := make([]byte, 140_000)
+	for addresses, want := range map[[2]string]any{
+		{"q", "r"}: nil, {"topic://t", "r"}: int8(0), {"temp-queue://t", "queue://r"}: int8(0),
+		{"q", "topic://r"}: int8(1), {"q", "temp-queue://r"}: int8(2), {"q", "temp-topic://r"}: int8(3),
+	} {
+		for i, body := range []any{nil, wire.Data{{1}}, wire.Data{big}, wire.Data{big, big}, wire.Value{Value: []any{uint8(1), big}}} {
+			sent := wire.AppendMessage(nil, &wire.Message{Properties: &wire.Properties{To: wire.Some(addresses[0]), ReplyTo: wire.Some(addresses[1])}, Body: body})
+			w := delivered(t, JMS.Message(sent, 0, time.Now()))
+			got, _ := w.MessageAnnotations.Get(string(annotationReplyTo))
+			if w.MessageAnnotations = nil; got != want || !bytes.Equal(wire.AppendMessage(nil, w), sent) {
+				t.Errorf("%s with body %d: got the type %v, want %v and no other change", addresses, i, got, want)
+			}
+		}
+	}
+}
+
+// A STOMP client forwards the annotations of Qpid JMS as strings, and may change the addresses.
+func TestForwardedAnnotationsSuitQpidJMS(t *testing.T) {
+	m := &message.Message{Destination: ParseAddress("q"), ReplyTo: ParseAddress("topic://r"), Format: message.Bytes, Body: []byte("x")}
+	want := wire.Map{{Key: annotationDestination, Value: int8(0)}, {Key: annotationReplyTo, Value: int8(1)}, {Key: annotationType, Value: int8(3)}}
+	for _, p := range want {
+		m = m.With(prefixAnnotation+keyText(p.Key), "3")
+	}
+	if got := delivered(t, m).MessageAnnotations; !slices.Equal(got, want) {
+		t.Errorf("got %#v, want %#v", got, want)
+	}
+}

@@ -1,7 +1,6 @@
 package mapping
 
 import (
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -26,9 +25,6 @@ func (o outgoing) translate() *wire.Message {
 	if !m.ReplyTo.IsZero() {
 		w.MessageAnnotations = append(w.MessageAnnotations, wire.Pair{Key: annotationReplyTo, Value: destinationType(m.ReplyTo)})
 	}
-	if t, ok := messageTypes[m.Format]; ok {
-		w.MessageAnnotations = append(w.MessageAnnotations, wire.Pair{Key: annotationType, Value: t})
-	}
 	for _, p := range m.Properties {
 		if name, prefixed := strings.CutPrefix(p.Name, prefix); prefixed {
 			if !o.restore(w, name, p.Value) {
@@ -39,6 +35,10 @@ func (o outgoing) translate() *wire.Message {
 		}
 		w.ApplicationProperties = append(w.ApplicationProperties, wire.Pair{Key: validUTF8(p.Name), Value: toAMQP(p.Value)})
 	}
+	if t, ok := messageTypes[m.Format]; ok {
+		w.MessageAnnotations = append(w.MessageAnnotations, wire.Pair{Key: annotationType, Value: t})
+	}
+	// The first entry wins, so copied properties can set the type of the body, but not that of an address.
 	w.ApplicationProperties = uniqueKeys(w.ApplicationProperties)
 	w.MessageAnnotations, w.DeliveryAnnotations, w.Footer = uniqueKeys(w.MessageAnnotations), uniqueKeys(w.DeliveryAnnotations), uniqueKeys(w.Footer)
 	return w
@@ -92,8 +92,8 @@ func (o outgoing) restore(w *wire.Message, name string, v any) bool {
 	switch prefix + name {
 	case propNative, propEncoding, propFormat, propHeader, propProperties, propFirstAcquirer:
 	case prefixAnnotation + string(annotationType):
-		if !o.mistyped {
-			w.MessageAnnotations = put(w.MessageAnnotations, string(annotationType), toAMQP(v))
+		if kind, ok := asInt(v); ok && !o.mistyped { // Qpid JMS needs a byte, and STOMP forwards a string
+			w.MessageAnnotations = append(w.MessageAnnotations, wire.Pair{Key: annotationType, Value: int8(kind)})
 		}
 	case propContentType:
 		if text != jms.JavaObject || !o.mistyped {
@@ -109,25 +109,13 @@ func (o outgoing) restore(w *wire.Message, name string, v any) bool {
 			m      *wire.Map
 		}{{prefixAnnotation, &w.MessageAnnotations}, {prefixDelivery, &w.DeliveryAnnotations}, {prefixFooter, &w.Footer}} {
 			if key, ok := strings.CutPrefix(prefix+name, section.prefix); ok {
-				*section.m = put(*section.m, key, toAMQP(v))
+				*section.m = append(*section.m, wire.Pair{Key: symbol(key), Value: toAMQP(v)})
 				return false
 			}
 		}
 		return true
 	}
 	return false
-}
-
-// put adds an entry to m. If translate has already set that annotation, put replaces the value.
-func put(m wire.Map, key string, v any) wire.Map {
-	k := symbol(key)
-	if k == annotationDestination || k == annotationReplyTo || k == annotationType {
-		if at := slices.IndexFunc(m, func(p wire.Pair) bool { return p.Key == any(k) }); at >= 0 {
-			m[at].Value = v
-			return m
-		}
-	}
-	return append(m, wire.Pair{Key: k, Value: v})
 }
 
 // properties builds the AMQP properties section.

@@ -30,6 +30,18 @@ func (o outgoing) fired() bool {
 	return ok
 }
 
+// lacksReplyType reports whether Qpid JMS could send a reply to the wrong kind of destination. Without the annotation,
+// it ignores the prefix of the reply address, and assumes the kind of its consumer's destination.
+func (o outgoing) lacksReplyType() bool {
+	if o.m.ReplyTo.IsZero() || o.m.ReplyTo.Kind == message.Queue && o.to().Kind <= message.Queue {
+		return false
+	}
+	_, ok := o.m.Property(prefixAnnotation + string(annotationReplyTo))
+	return !ok
+}
+
+func (o outgoing) needsUpdate() bool { return o.changed() || o.fired() || o.lacksReplyType() }
+
 // repeats reports whether the sender has requested a repeating schedule.
 func repeats(w *wire.Message) bool {
 	return slices.ContainsFunc(slices.Concat(w.MessageAnnotations, w.ApplicationProperties), func(p wire.Pair) bool {
@@ -49,6 +61,12 @@ func repeats(w *wire.Message) bool {
 // Each delivery of a repeating job gets its own id, and the job's id, so that a forwarded copy starts no further job.
 func (o outgoing) update(sections []byte) []byte {
 	w, err := wire.DecodeLeniently(sections)
+	if err == nil && o.lacksReplyType() && lookUp(w.MessageAnnotations, string(annotationReplyTo)) == nil {
+		sections = wire.Splice(sections, w.Sections, wire.TypeMessageAnnotations, func(all [][]byte) [][]byte {
+			return append(all, wire.AppendValue(nil, annotationReplyTo), wire.AppendValue(nil, destinationType(o.m.ReplyTo)))
+		})
+		w, err = wire.DecodeLeniently(sections)
+	}
 	if err != nil {
 		return sections
 	}

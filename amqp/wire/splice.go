@@ -6,7 +6,7 @@ import (
 )
 
 // Splice returns a copy of the encoded message b in which the function edit has changed the section
-// of type t. All other sections keep their bytes. t is TypeProperties or TypeApplicationProperties,
+// of type t. All other sections keep their bytes. t is TypeProperties or a section with a map,
 // and the section is added if it is missing.
 //
 // edit receives the encoded fields of the list, or the encoded keys and values of the map. sections

@@ -74,13 +74,13 @@ var differences = []*difference{
 }
 
 // unchanged returns the expected view of an AMQP message for an AMQP consumer: the sent message,
-// with the header from the recording.
+// with the header and the type of the reply address from the recording.
 func unchanged(m *wire.Message, recorded []string) []string {
 	sent := *m
 	sent.Header, sent.DeliveryAnnotations = nil, nil
 	lines := views("AMQP\n" + printAMQP(&sent))["AMQP"]
 	for _, line := range recorded {
-		if strings.HasPrefix(line, "header ") {
+		if strings.HasPrefix(line, "header ") || strings.HasPrefix(line, "annotation x-opt-jms-reply-to:") {
 			lines = append(lines, line)
 		}
 	}
