@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
 	openwire "github.com/quorate/quorate/openwire/wire"
 )
@@ -168,5 +169,15 @@ func TestForwardedAnnotationsSuitQpidJMS(t *testing.T) {
 	}
 	if got := delivered(t, m).MessageAnnotations; !slices.Equal(got, want) {
 		t.Errorf("got %#v, want %#v", got, want)
+	}
+}
+
+func TestConversionRestoresNoRemovedProperty(t *testing.T) {
+	for _, name := range []string{"quorate-original-topic", "ActiveMQ.Retain", "duplicate-id"} {
+		sent := &wire.Message{ApplicationProperties: wire.Map{{Key: name, Value: "true"}}, Body: wire.Data{make([]byte, maxDuplicated), {1}}}
+		m := JMS.Message(wire.AppendMessage(nil, sent), 0, time.Now()).Without(name)
+		if _, restored := jms.Convert(m).Property(name); restored {
+			t.Errorf("%s has returned", name)
+		}
 	}
 }

@@ -6,6 +6,7 @@
 package jms
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/amqp/wire"
@@ -54,6 +55,9 @@ func Convert(m *message.Message) *message.Message {
 	return c
 }
 
+// interpreted lists the name prefixes of the properties that the broker acts on.
+var interpreted = []string{"JMS", "AMQ_", "ActiveMQ.", "quorate-", "duplicate-id"}
+
 // appendOmitted appends the application properties that did not fit into the stored header. It
 // skips properties that the broker interprets, because the broker may have removed those
 // deliberately.
@@ -64,7 +68,7 @@ func appendOmitted(stored []message.Property, sent wire.Map) []message.Property 
 	}
 	for _, p := range sent {
 		name := Text(p.Key)
-		if name == "" || len(name) > LongestField || known[name] || strings.HasPrefix(name, "JMS") || strings.HasPrefix(name, "AMQ_") {
+		if name == "" || len(name) > LongestField || known[name] || slices.ContainsFunc(interpreted, func(s string) bool { return strings.HasPrefix(name, s) }) {
 			continue
 		}
 		if v, ok := Property(p.Value); ok {
