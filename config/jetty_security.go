@@ -259,7 +259,7 @@ func (j *jetty) pathSpecs(o *jettyObject, text string) (specs []webaccess.PathSp
 		specs = append(specs, webaccess.PathSpec(one))
 	}
 	if len(specs) == 0 || slices.ContainsFunc(specs, func(s webaccess.PathSpec) bool { return !s.Valid() }) {
-		j.refuse(o, fmt.Sprintf("the path %q is not supported: expected /exact, /prefix/*, *.suffix or /", clip(text)))
+		j.refuse(o, fmt.Sprintf("the path %q is not supported: expected /exact, /prefix/*, *.suffix or /, without %% escapes", clip(text)))
 	}
 	return specs
 }
@@ -326,8 +326,8 @@ func (j *jetty) addressList(o *jettyObject) (list webaccess.AddressList) {
 			}
 			set, err := parse(addresses)
 			j.l.report.written.addresses = append(j.l.report.written.addresses, addresses)
-			narrower := names[0] == "white" && path == "/" || names[0] == "include" && hasPath && path == "" // Jetty matches only the root
-			if err == nil && (narrower || path != "" && !webaccess.PathSpec(path).Valid()) {
+			narrower := names[0] == "white" && path == "/" || names[0] == include[0] && hasPath && path == "" // Jetty matches only the root
+			if err == nil && (narrower || old && strings.ContainsAny(path, ",:") || path != "" && !webaccess.PathSpec(path).Valid()) {
 				err = fmt.Errorf("the path %q is not supported", clip(path))
 			}
 			if err != nil {

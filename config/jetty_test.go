@@ -378,3 +378,42 @@ func TestJolokiaDeniesByRegularExpression(t *testing.T) {
 		}
 	}
 }
+
+// The expectations are those of Jolokia 1.6.
+func TestJolokiaPatternsAsInJava(t *testing.T) {
+	load := func(rules string) (*Config, *Report, error) {
+		return loadConsole(t, "", map[string]string{"conf/jolokia-access.xml": "<restrict>" + rules + "</restrict>"})
+	}
+	rule := func(section, name, operation string) string {
+		return fmt.Sprintf(`<%s><mbean><name>%s</name><operation>%s</operation></mbean></%[1]s>`, section, name, operation)
+	}
+	for _, rules := range []string{
+		rule("deny", "*:*", "move(int, int)"), rule("deny", "*:*", "move (int,int)"), rule("deny", "*:*", "*ove)"),
+		"<commands/>" + rule("allow", "*:*", "m?ve"), "<cors><allow-origin>http://a?</allow-origin><strict-checking/></cors>",
+	} {
+		cfg, _, err := load(rules)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p := cfg.Console.Policy.Jolokia; p.AllowsOnBroker("exec", "", "move", "move(int,int)") && p.AllowsOrigin("http://ab", false) {
+			t.Errorf("%s allows the request", rules)
+		}
+	}
+	for name, valid := range map[string]bool{
+		"a:b=c,\n d=*": false, "a:b=c;d=*": false, "a:b=c:d": false, "a:b*=c": false, `a:b="c`: false, "a::b=c": false,
+		"a:b=c, d=e": true, "a:b=": true, "a:*,b=c": true, `a:b="c:,\"",*`: true,
+	} {
+		if _, _, err := load(rule("deny", name, "move")); valid != (err == nil) {
+			t.Errorf("%q: got error %v, want valid %t", name, err, valid)
+		}
+	}
+}
+
+func TestPathsThatJettyReadsDifferently(t *testing.T) {
+	for entry, list := range map[string]string{"10.1.|/x,/api/*": "black", "10.1.|/x:/api/*": "black", "10.1.|": "white"} {
+		bean := `<bean class="org.eclipse.jetty.server.handler.IPAccessHandler"><property name="` + list + `"><list><value>` + entry + `</value></list></property></bean>`
+		if _, _, err := loadConsole(t, bean, nil); err == nil || !strings.Contains(err.Error(), "the path") {
+			t.Errorf("%s %s: got %v, want a refusal", list, entry, err)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -148,7 +149,7 @@ func (l *loader) jolokiaCORS(p *webaccess.Jolokia, section *element) {
 	for _, e := range l.childrenNamed(section, "allow-origin", "strict-checking", "ignore-scheme") {
 		switch e.name {
 		case "allow-origin":
-			p.Origins = append(p.Origins, strings.ToLower(trimmedText(e)))
+			p.Origins = append(p.Origins, strings.ToLower(l.allowingPattern(e)))
 		case "strict-checking":
 			p.StrictOrigin = true
 		default:
@@ -156,6 +157,18 @@ func (l *loader) jolokiaCORS(p *webaccess.Jolokia, section *element) {
 		}
 	}
 }
+
+// allowingPattern returns the text of e, or "" if webaccess.Glob would allow more than Jolokia.
+func (l *loader) allowingPattern(e *element) string {
+	if strings.Contains(trimmedText(e), "?") {
+		l.finding(e, Ignored, "it allows nothing, because only * is a wildcard")
+		return ""
+	}
+	return trimmedText(e)
+}
+
+// objectName is the grammar of Java's ObjectName. Jolokia refuses a policy with any other name.
+var objectName = regexp.MustCompile(`^[^:\n]*:((\*|[^,=:*?\n]+=("(\\.|[^"\\\n])*"|[^,=:"\n]*))(,|$))+$`)
 
 func (l *loader) jolokiaRules(section *element) (rules []webaccess.MBeanRule) {
 	for _, mbean := range l.childrenNamed(section, "mbean") {
@@ -167,6 +180,8 @@ func (l *loader) jolokiaRules(section *element) (rules []webaccess.MBeanRule) {
 				var err error
 				if rule.Name, err = webaccess.ParseMBean(trimmedText(e)); err != nil {
 					l.finding(e, Refused, err.Error())
+				} else if section.name == "deny" && !objectName.MatchString(trimmedText(e)) {
+					l.finding(e, Refused, "this invalid name would deny nothing: expected domain:key=value,key=value on one line, with _ for a colon in a value")
 				}
 				names++
 			case "attribute":
@@ -189,13 +204,16 @@ func (l *loader) jolokiaRules(section *element) (rules []webaccess.MBeanRule) {
 // jolokiaPatterns returns the patterns for an <attribute> or <operation>. Jolokia reads a text with * as a regular
 // expression, whose parentheses form a group. They may be meant as a signature, so <deny> applies both readings.
 func (l *loader) jolokiaPatterns(section, e *element) []string {
-	text, denies := trimmedText(e), section.name == "deny"
-	switch grouped := strings.Contains(text, "("); {
+	text, denies := strings.Join(strings.Fields(trimmedText(e)), ""), section.name == "deny" // signatures are compared without spaces
+	switch grouped := strings.ContainsAny(text, "()"); {
 	case !strings.Contains(text, "*"):
 	case !grouped && strings.ContainsAny(text, `.|[\+?`), denies && strings.ContainsAny(text, `|]\+?^${`):
 		l.finding(e, Refused, fmt.Sprintf("%q: regular expressions are not supported: expected a name in which * is any text", clip(text)))
 	case grouped && denies:
 		return []string{text, strings.NewReplacer("(", "", ")", "", ".", "?").Replace(text)}
+	}
+	if !denies {
+		text = l.allowingPattern(e)
 	}
 	return []string{text}
 }

@@ -64,14 +64,14 @@ func ParseAddresses(text string) (Addresses, error) {
 		if network, err := ParseClient(base).Prefix(prefixLength(mask)); err == nil && network.IsValid() {
 			return network.Contains, nil
 		}
-	} else if one := ParseClient(text); one.IsValid() {
+	} else if one := ParseClient(text); one.IsValid() && strings.Count(text, ".") <= 3 {
 		return func(a netip.Addr) bool { return a == one }, nil
 	}
 	first, last, _ := strings.Cut(text, "-")
 	if from, to := ParseClient(first), ParseClient(last); from.IsValid() && from.BitLen() == to.BitLen() && !to.Less(from) {
 		return func(a netip.Addr) bool { return !a.Less(from) && !to.Less(a) }, nil
 	}
-	if strings.Count(text, ".") == 3 {
+	if len(fields(text, '.')) == 4 {
 		if set, err := ParseOctets(text); err == nil {
 			return set, nil
 		}
@@ -98,12 +98,12 @@ func ParseOctets(text string) (Addresses, error) {
 	}
 	malformed := fmt.Errorf("%.100q is not an IPv4 pattern such as 10.0.1-3.0-255", text)
 	var allowed [4][256]bool
-	octets := strings.Split(text, ".")
+	octets := fields(text, '.')
 	if len(octets) > len(allowed) {
 		return nil, malformed
 	}
-	for i, octet := range append(octets, make([]string, len(allowed)-len(octets))...) {
-		for part := range strings.SplitSeq(octet, ",") {
+	for i, octet := range append(octets, "-", "-", "-", "-")[:len(allowed)] {
+		for _, part := range fields(octet, ',') {
 			first, last, isRange := strings.Cut(part, "-")
 			if !isRange {
 				last = first
@@ -122,6 +122,11 @@ func ParseOctets(text string) (Addresses, error) {
 		b := a.AsSlice()
 		return a.Is4() && allowed[0][b[0]] && allowed[1][b[1]] && allowed[2][b[2]] && allowed[3][b[3]]
 	}, nil
+}
+
+// fields skips empty parts, as Java's StringTokenizer does.
+func fields(text string, separator rune) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == separator })
 }
 
 func parseOctet(text string, omitted int) (int, bool) {

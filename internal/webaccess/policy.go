@@ -5,6 +5,7 @@ package webaccess
 
 import (
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -47,6 +48,9 @@ type PathSpec string
 // Valid reports whether the pattern has one of the servlet forms. Regular expressions do not.
 func (s PathSpec) Valid() bool {
 	text := string(s)
+	if decoded, err := url.PathUnescape(text); err == nil && decoded != text {
+		return false // Jetty 12 compares escaped paths, but earlier versions and Matches compare decoded ones
+	}
 	if suffix, ok := strings.CutPrefix(text, "*."); ok {
 		return !strings.ContainsAny(suffix, "*/")
 	}

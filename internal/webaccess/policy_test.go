@@ -119,3 +119,25 @@ func TestGlobMatchesCharacters(t *testing.T) {
 		}
 	}
 }
+
+// The expectations are those of Jetty 9.4.
+func TestEmptyPartOfAnAddressIsNoWildcard(t *testing.T) {
+	for pattern, want := range map[string]bool{"127.0.0.2,": false, "127.0.0.2,,3": false, "127...1": false, ".127": true, "127.0.0.": true} {
+		if set, err := ParseOctets(pattern); err != nil || set(ParseClient("127.0.0.1")) != want {
+			t.Errorf("%s: error %v, want match %t", pattern, err, want)
+		}
+	}
+	for _, wrong := range []string{"10.0.0.", "...", "10..0-1.1", "10.0.0.1:10.0.0.2"} {
+		if _, err := ParseAddresses(wrong); err == nil {
+			t.Errorf("%s is accepted", wrong)
+		}
+	}
+}
+
+func TestEscapedPathIsInvalid(t *testing.T) {
+	for spec, want := range map[PathSpec]bool{"/api/message/a%20b": false, "*.a%20b": false, "/api/message/a b": true, "/api/message/5%": true} {
+		if spec.Valid() != want {
+			t.Errorf("%s: want valid %t", spec, want)
+		}
+	}
+}
