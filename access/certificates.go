@@ -261,7 +261,8 @@ func (c *Certificates) check(a *Attempt) answer {
 // userOf returns the answer for a certificate subject.
 func (c *Certificates) userOf(subject string) answer {
 	user, ok := c.users[subject]
-	for i := 0; !ok && i < len(c.patterns); i++ {
+	lookalike := strings.ContainsAny(subject, "\u212a\u017f") // unlike Java's (?i), Go's takes these letters for k and s
+	for i := 0; !ok && !lookalike && i < len(c.patterns); i++ {
 		if p := &c.patterns[i]; p.names.MatchString(subject) {
 			user, ok = p.user, true
 		}

@@ -239,3 +239,21 @@ func TestExpressionMatchesAsInJava(t *testing.T) {
 		}
 	}
 }
+
+// Java matches none of these pairs.
+func TestExpressionAdmitsNoOtherSubject(t *testing.T) {
+	for expression, name := range map[string]string{
+		`[^[0-9][A-Z]]*`: "aB", `(?U)\\W`: "é", `[^\\v]`: "\n", `\\101`: "A", `[^\\0101]`: "A", `(?i)kim`: "\u212aim", `(?i)sam`: "\u017fam",
+	} {
+		c, _, err := NewCertificates("u", []byte("a=/CN="+expression+"/"), "g", nil, plain)
+		if err == nil && c.userOf("CN="+name).verdict == passed {
+			t.Errorf("%s admits %+q", expression, name)
+		}
+	}
+	for _, expression := range []string{`[a][\\[\\040][^\\]]`, `(?U)\\w b`, `[[:alpha:] ]+`, `(?i)A B|\\\\v`} {
+		c, _, err := NewCertificates("u", []byte("a=/CN="+expression+"/"), "g", nil, plain)
+		if err != nil || c.userOf("CN=a b").verdict != passed {
+			t.Errorf("%s does not admit its subject: %v", expression, err)
+		}
+	}
+}
