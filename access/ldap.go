@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -87,11 +88,16 @@ func (c *Configured) ldap(from Reading) (Checker, []Remark, error) {
 	return d, nil, cmp.Or(d.checkMechanism(text("authentication")), d.validate(yes("expandRoles")))
 }
 
+// quotedExclusion matches quotes that Java's MessageFormat removes. With them, a filter would exclude no entry.
+var quotedExclusion = regexp.MustCompile(`!.*[^']'[^'()]+'[^']`)
+
 // validate rejects settings with which no user, or every user, could log in.
 func (d *Directory) validate(expands bool) error {
 	switch {
 	case !strings.Contains(d.users.filter, "{0}"):
 		return errors.New("userSearchMatching has no {0} for the user name: use a filter such as (uid={0})")
+	case slices.ContainsFunc([]string{d.users.filter, d.groupsOf.filter, d.expand}, quotedExclusion.MatchString):
+		return errors.New("a filter with ! has a text in single quotes: remove the quotes, or write an apostrophe as ''")
 	case d.groupName != "" && d.groupsOf.filter == "":
 		return errors.New("the module has roleName but no roleSearchMatching: add a filter such as (member={0})")
 	case expands && !strings.Contains(d.expand, "{0}"):
@@ -199,7 +205,7 @@ func (d *Directory) memberships(c *ldap.Conn, dn, user string) (names []string, 
 // search returns the matching entries. It substitutes the escaped values for {0} and {1} in the
 // filter.
 func (l lookup) search(c *ldap.Conn, attributes []string, values ...string) ([]*ldap.Entry, error) {
-	var places []string
+	places := []string{"''", "'"} // as in Java's MessageFormat
 	for i, v := range values {
 		places = append(places, fmt.Sprintf("{%d}", i), ldap.EscapeFilter(v))
 	}
