@@ -34,11 +34,15 @@ func AskingDirectory(l Login, d *DirectoryMap) *Guard {
 // returns a description of each LDAP entry that was skipped.
 func (g *Guard) Renewed(ctx context.Context) (*Guard, []string, error) {
 	p, skipped, err := g.Directory.Read(ctx)
-	if errors.Is(err, errNoBase) && g.Permissions != nil && !g.Pending() { // the bases were deleted, which withdraws their permissions
-		p, skipped, err = &Permissions{Temp: g.Permissions.Temp, fromLDAP: true}, []string{err.Error()}, nil
+	loaded, noBase := g.Permissions != nil && !g.Pending(), errors.Is(err, errNoBase)
+	if loaded && noBase { // the bases were deleted, which withdraws their permissions
+		p, skipped, err = &Permissions{fromLDAP: true}, []string{err.Error()}, nil
 	}
 	if err != nil {
 		return nil, nil, err
+	}
+	if loaded && g.Permissions.Temp != nil && (noBase || g.Directory.settings.RefreshInterval < 0) {
+		p.Temp = cmp.Or(p.Temp, &Entry{}) // only a polling ActiveMQ admits all users once the last entry is deleted
 	}
 	return &Guard{Login: g.Login, Permissions: p, Directory: g.Directory}, skipped, nil
 }

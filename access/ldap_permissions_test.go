@@ -173,3 +173,24 @@ func TestEmptyDirectoryIsNotPending(t *testing.T) {
 		t.Error("the permissions are pending after a query without entries")
 	}
 }
+
+func TestDeletedTemporaryEntriesAdmitNoUser(t *testing.T) {
+	s := slapdkit.New(t, slapdkit.Permissions("cn=read,cn=a,ou=queue: cn=staff"))
+	staff := &Identity{Groups: []string{"staff"}}
+	for _, c := range []struct {
+		queues   string
+		interval time.Duration
+		want     bool
+	}{{"ou=queue,ou=mq,dc=x", -1, false}, {"ou=none,dc=x", -1, false}, {"ou=none,dc=x", time.Second, false}, {"ou=queue,ou=mq,dc=x", time.Second, true}} {
+		settings := settingsFor(s.Address)
+		settings.QueueSearchBase, settings.TopicSearchBase, settings.TempSearchBase, settings.RefreshInterval = c.queues, c.queues, "ou=none,dc=x", c.interval
+		m, err := NewDirectoryMap(settings, noTrust)
+		if err != nil {
+			t.Fatal(err)
+		}
+		before := &Guard{Directory: m, Permissions: &Permissions{Temp: &Entry{Read: staff.Groups}, fromLDAP: true}}
+		if g, _, err := before.Renewed(t.Context()); err != nil || g.Permissions.Ask(staff, Read, Destination{TempQueue, "x"}).Allowed != c.want {
+			t.Errorf("%+v: wrong permission, or error %v", c, err)
+		}
+	}
+}
