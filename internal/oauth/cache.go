@@ -34,6 +34,16 @@ func NewCache(dir string, log *slog.Logger) *Cache { return &Cache{dir: dir, log
 // Use attaches the remotes of a configuration to the cache, and drops the cached keys that none of
 // these remotes uses.
 func (c *Cache) Use(remotes []*Remote) {
+	sets := c.attach(remotes)
+	names, _ := fs.Glob(os.DirFS(c.dir), "token-keys-*.json") // the pattern is valid
+	for _, name := range names {
+		if sets[name] == nil { // a later configuration must not revive withdrawn keys
+			_ = os.Remove(filepath.Join(c.dir, name)) // keyFile.update reports a directory that cannot be changed
+		}
+	}
+}
+
+func (c *Cache) attach(remotes []*Remote) map[string]*keySet {
 	c.mu.Lock()
 	old, sets := c.sets, map[string]*keySet{}
 	for _, r := range slices.Backward(remotes) { // the timeout of an issuer's first module applies
@@ -62,14 +72,7 @@ func (c *Cache) Use(remotes []*Remote) {
 	for _, s := range old {
 		s.close()
 	}
-	for _, r := range remotes {
-		names, _ := fs.Glob(os.DirFS(c.dir), filePrefix(&r.source)+"*.json") // the pattern is valid
-		for _, name := range names {
-			if sets[name] == nil { // a later configuration must not revive withdrawn keys
-				_ = os.Remove(filepath.Join(c.dir, name)) // keyFile.update reports a directory that cannot be changed
-			}
-		}
-	}
+	return sets
 }
 
 // fileName separates the modules of one issuer by their CAs, because each accepts keys only from a server that it trusts.
@@ -88,7 +91,7 @@ func filePrefix(s *Source) string {
 
 // Run refreshes the keys until ctx ends. No fetch is running when it returns.
 func (c *Cache) Run(ctx context.Context) {
-	defer c.Use(nil)
+	defer c.attach(nil) // the files stay for the next start
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {

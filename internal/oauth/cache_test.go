@@ -1,6 +1,7 @@
 package oauth
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -178,4 +179,18 @@ func TestModuleWithAnotherCALeavesTheCachedKeys(t *testing.T) {
 	expect(t, "the added module", other, login, "no key")
 	expect(t, "after its removal", discovering(i, cache), login, "")
 	expect(t, "after a restart", discovering(i, NewCache(dir, log)), login, "")
+}
+
+func TestRemovedIssuerLosesItsKeys(t *testing.T) {
+	i, dir, log := issuer.New(t), t.TempDir(), slog.New(slog.DiscardHandler)
+	cache, login := NewCache(dir, log), Login{Token: i.Token("ann", nil)}
+	refresh(discovering(i, cache), 0)
+	i.Down.Store(true)
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	cache.Run(stopped)
+	cache = NewCache(dir, log)
+	expect(t, "after a restart", discovering(i, cache), login, "")
+	cache.Use(nil)
+	expect(t, "after it was removed and added", discovering(i, cache), login, "no key")
 }
