@@ -6,6 +6,7 @@ package sslcontext
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
 	"errors"
 	"fmt"
 	"net"
@@ -136,7 +137,25 @@ func (c *Context) config(t *Terms, conn net.Conn) *tls.Config {
 
 // verify verifies a client's certificate chain. The result is that of trustedChain.
 func (m *material) verify(chain []*x509.Certificate, now time.Time) ([]*x509.Certificate, error) {
+	if leaf := chain[0]; !m.trusts(leaf) && !forClients(leaf) {
+		return nil, fmt.Errorf("the certificate of %s is not for TLS clients: its keyUsage lacks digitalSignature, or its nsCertType lacks client", leaf.Subject)
+	}
 	return m.trustedChain(chain, m.pool, now, x509.ExtKeyUsageClientAuth)
+}
+
+// forClients checks the extensions that Java enforces and crypto/x509 ignores [RFC 8446 4.4.2.3].
+// In both, the first bit permits a client's login.
+func forClients(c *x509.Certificate) bool {
+	const keyUsage, nsCertType = "2.5.29.15", "2.16.840.1.113730.1.1"
+	for _, e := range c.Extensions {
+		if id := e.Id.String(); id == keyUsage || id == nsCertType {
+			var bits asn1.BitString
+			if _, err := asn1.Unmarshal(e.Value, &bits); err == nil && bits.At(0) == 0 {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // trustedChain verifies that a certificate chain is trusted, not revoked, and valid for at least one of uses. It

@@ -271,3 +271,27 @@ func TestIssuerInAnotherEncoding(t *testing.T) {
 		}
 	}
 }
+
+// Java refuses these certificates, unless they are in the trust store.
+func TestCertificateThatIsNotForClients(t *testing.T) {
+	root := ca.New(t, "root")
+	for _, c := range []struct {
+		usage      x509.KeyUsage
+		nsCertType byte
+		want       bool
+	}{{x509.KeyUsageDigitalSignature, 0x80, true}, {x509.KeyUsageKeyEncipherment, 0x80, false}, {0, 0x40, false}} {
+		ann := root.Issue(t, "ann", func(cert *x509.Certificate) {
+			cert.KeyUsage = c.usage
+			cert.ExtraExtensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 16, 840, 1, 113730, 1, 1}, Value: []byte{3, 2, 0, c.nsCertType}}}
+		})
+		m := &material{pool: x509.NewCertPool()}
+		m.pool.AddCert(root.Cert)
+		if _, err := m.verify(ann.Chain(), time.Now()); c.want != (err == nil) {
+			t.Errorf("%+v: got %v", c, err)
+		}
+		m.trusted = ann.Chain()
+		if _, err := m.verify(ann.Chain(), time.Now()); err != nil {
+			t.Errorf("%+v in the trust store: %v", c, err)
+		}
+	}
+}
