@@ -336,9 +336,9 @@ func (c *selectorCache) tracks(box *mailbox) bool {
 	})
 }
 
-// consumerAdded records the selector of a new consumer.
+// consumerAdded records the selector of a new consumer. A migration or an import wants no future messages.
 func (c *selectorCache) consumerAdded(l *source) {
-	if !c.tracks(l.box) {
+	if !c.tracks(l.box) || l.sub.conn.migrates() {
 		return
 	}
 	cfg, sel := &c.r.cfg.SelectorCache, l.sub.selector

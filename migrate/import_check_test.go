@@ -249,3 +249,20 @@ func TestSalvagedJobWaitsOnlyForAChangedSubscription(t *testing.T) {
 		}
 	}
 }
+
+// A migration consumes without a selector, and an import selects the messages of an XA branch.
+func TestSelectorCacheIgnoresTheCommands(t *testing.T) {
+	const name, own = "Consumer.A.VirtualTopic.t", "region = 'eu'"
+	cfg := broker.Config{Name: "old", SelectorCache: broker.SelectorCache{Enabled: true}}
+	cfg.Virtual.Topics = []broker.VirtualTopic{broker.DefaultVirtualTopic()}
+	cfg.Virtual.Topics[0].SelectorAware = true
+	b := start(t, cfg)
+	b.consumeAll(b.client(""), &wire.ConsumerInfo{Destination: queue(name), Selector: own})
+	move(t, Options{From: b.Broker, To: start(t, broker.Config{Name: "new"}).Broker})
+	stores := ackAndSend(wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"})
+	stores[0].Branches[0].Acks[0].Queue = name
+	b.importTwice(stores[0])
+	if got, err := b.node.Broker.CachedSelectors(t.Context(), name); err != nil || len(got) != 1 || got[0] != own {
+		t.Errorf("the cache has %q, %v", got, err)
+	}
+}
