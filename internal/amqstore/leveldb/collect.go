@@ -203,7 +203,7 @@ func (c *collector) acknowledge(b *content.Branch, meta []byte) {
 	case from.kind == typeQueue:
 		delete(from.entries, seq)
 		b.Acks = append(b.Acks, content.Operation{Target: content.Target{Queue: c.names[key]}, Message: ref})
-	case s != nil:
+	case s != nil && !c.held[[2]int64{subKey, seq}]: // ActiveMQ delivers a held message again when its subscriber reconnects
 		ref.Part, c.held[[2]int64{subKey, seq}] = c.parts[key], true
 		b.Acks = append(b.Acks, content.Operation{Target: s.Target, Message: ref})
 	}

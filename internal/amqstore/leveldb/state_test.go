@@ -76,6 +76,24 @@ func TestRemovalThatTheSnapshotMissed(t *testing.T) {
 	}
 }
 
+func TestMessageThatTwoBranchesAcknowledge(t *testing.T) {
+	s := newState()
+	records := []record{{kindAddCollection, proto(1, typeTopic, "topic://t")},
+		{kindAddCollection, proto(2, typeSubscription, string(proto(1, "client", "name")))}, {kindAddEntry, proto(1, long(1), 100, 50)}}
+	for key := 3; key <= 4; key++ {
+		records = append(records, record{kindAddCollection, proto(key, typeBranch, fmt.Sprintf("\x00\x00\x00\x07\x70\x00\x00\x00%c\x00\x00", key))},
+			record{kindAddEntry, proto(key, long(1), nil, nil, nil, long(100)+"size"+long(1)+long(1)+long(2))})
+	}
+	for _, r := range records {
+		if err := s.apply(r, false); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if store := collected(s); store.Messages() != 1 || len(store.Damage) > 0 {
+		t.Errorf("%d messages, damage %v", store.Messages(), store.Damage)
+	}
+}
+
 // FuzzRecords calls the decoders directly, because checksums keep a fuzzed file from reaching them.
 func FuzzRecords(f *testing.F) {
 	f.Add(proto(1, typeSubscription, string(proto(2, "client", "name", "a = 1"))), proto(1, "p", 5), []byte("\x00\x01\x01kv\x00\x00\x00\x00\x01\x00\x00\x00"))
