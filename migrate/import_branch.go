@@ -300,7 +300,8 @@ func receive(ctx context.Context, r *consumer, m *wire.Message, skipped map[stri
 		delete(skipped, id)
 		return d, nil
 	}
-	missing := &peer.Refused{Message: fmt.Sprintf("the broker does not deliver the message %s, which the branch has acknowledged: an application may have received it", m.MessageID)}
+	missing := &peer.Refused{Message: fmt.Sprintf("the broker does not deliver the message %s, which the branch has acknowledged: an application may have received it, or its queue is paused or has timeBeforeDispatchStarts. "+
+		"If another branch holds its message group, restart the master and run this again before you start the transaction manager", m.MessageID)}
 	for {
 		wait, cancel := context.WithTimeout(ctx, responseTimeout)
 		var err error

@@ -57,7 +57,7 @@ func (q *Queue) left() Left {
 	if isList(q.Name) {
 		return Left{"queue://" + q.Name, errListQueue.Message}
 	}
-	return Left{"queue://" + q.Name, fmt.Sprintf("%d messages are unacknowledged by consumers of the old broker, or are paused or delayed there", q.Messages)}
+	return Left{"queue://" + q.Name, fmt.Sprintf("%d messages are unacknowledged by consumers of the old broker, or are paused or delayed there; if the queue has timeBeforeDispatchStarts or consumersBeforeDispatchStarts, remove that setting", q.Messages)}
 }
 
 // A Subscription describes a durable subscription.
