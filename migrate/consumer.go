@@ -24,7 +24,13 @@ type consumer struct {
 
 // subscribe starts a consumer.
 func (conn *connection) subscribe(ctx context.Context, info *wire.ConsumerInfo) (_ *consumer, err error) {
-	if d := info.Destination; !conn.isQuorate() && d.Kind == wire.TypeQueue && !isInternal(*d) {
+	d := info.Destination
+	if !conn.isQuorate() && d.Kind == wire.TypeQueue && !isInternal(*d) {
+		// ActiveMQ's selector cache would replace the selector of the queue's application. A list of one queue has its own
+		// entry there. A virtual topic's queue accepts only this spelling, and none if its name has a wildcard.
+		if info.Selector != "" && !strings.ContainsAny(d.Name, "*>,") {
+			d = &wire.Destination{Kind: d.Kind, Name: d.Name + ","}
+		}
 		// With alwaysRetroactive, ActiveMQ replays the recent messages of a virtual topic to the first consumer of its
 		// queue, which would then never become empty. A browser takes that place, and reads nothing.
 		first := &wire.ConsumerInfo{ConsumerID: conn.Consumer(conn.nextNumber()), Destination: d, Selector: info.Selector, Browser: true}
@@ -41,7 +47,9 @@ func (conn *connection) subscribe(ctx context.Context, info *wire.ConsumerInfo) 
 	}
 	conn.mu.consumers[info.ConsumerID.Value] = r
 	conn.mu.Unlock()
-	if err := conn.Ask(ctx, info); err != nil {
+	sent := *info
+	sent.Destination = d // other commands would create a queue that is named after the list
+	if err := conn.Ask(ctx, &sent); err != nil {
 		r.unregister()
 		return nil, err
 	}

@@ -137,20 +137,19 @@ func (m *mover) removeCopies(ctx context.Context, r *record) error {
 	}
 	lines := strings.Split(r.ids, "\n")
 	for _, name := range lines[1:] {
-		if err := m.to.removeSelected(ctx, &wire.Destination{Kind: wire.TypeQueue, Name: name}, lines[0]); err != nil {
+		if err := m.removeSelected(ctx, &wire.Destination{Kind: wire.TypeQueue, Name: name}, lines[0]); err != nil {
 			return fmt.Errorf("remove duplicates from queue://%s at %s: %s", name, m.to, err.Error())
 		}
 	}
 	return m.records.deleteNew(ctx, r.name)
 }
 
-// removeSelected consumes the selected messages of a queue until a browser finds no more of them.
-func (conn *connection) removeSelected(ctx context.Context, queue *wire.Destination, selector string) error {
+// removeSelected consumes the selected messages of a queue at the new broker until a browser finds no more of them.
+func (m *mover) removeSelected(ctx context.Context, queue *wire.Destination, selector string) error {
 	for last := time.Now(); time.Since(last) < responseTimeout; {
-		// The consumer is a network subscription, because ActiveMQ removes the ids that a network
-		// subscription consumes from its duplicate detection. The queue's own messages, which have
-		// the same ids as the copies, can then be moved afterwards.
-		r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, DispatchAsync: true, NetworkSubscription: true})
+		// See sourceConsumer: no bridge may forward the queue's own messages yet, and ActiveMQ must forget
+		// the copies of an earlier release, which have the ids of those messages.
+		r, err := m.to.subscribe(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, DispatchAsync: true, NetworkSubscription: true, BrokerPath: m.from.brokerPath()})
 		if err != nil {
 			return err
 		}
@@ -170,7 +169,7 @@ func (conn *connection) removeSelected(ctx context.Context, queue *wire.Destinat
 		if err := r.close(ctx); err != nil {
 			return err
 		}
-		if left, err := conn.countSelected(ctx, queue, selector); err != nil || left == 0 {
+		if left, err := m.to.countSelected(ctx, queue, selector); err != nil || left == 0 {
 			return err
 		}
 		if err := sleep.For(ctx, 100*time.Millisecond); err != nil {

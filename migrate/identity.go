@@ -141,10 +141,10 @@ func (w *writer) mayBeDuplicate(m *wire.Message) bool {
 	if w.subscribed || mayBeShared(m.MessageID) { // an earlier run may have sent another message with this identity
 		return true
 	}
-	bridged, tagged := pathContains(m.BrokerPath, w.conn), m.MessageID.Untagged() != m.MessageID
-	if len(w.copies) > 0 && (bridged || tagged || w.unmarked) { // the queues that receive copies had the message and may still have its identity
+	if len(w.copies) > 0 { // the queues that receive copies have their own message with this identity, which can arrive at any time
 		return true
 	}
+	tagged := m.MessageID.Untagged() != m.MessageID
 	return w.queue != nil && (w.unmarked && !tagged || len(m.BrokerPath) > 0) // a bridge may forward it again, to a broker that remembers it
 }
 

@@ -29,6 +29,7 @@ func TestWayBack(t *testing.T) {
 		"fan-out of topics": topicFanOut, "fan-out of queues": queueFanOut, "consumer of a copy": consumerOfCopy,
 		"one client": subscriptionsOfOneClient, "protocols": consumersOfEachProtocol, "schedule": scheduleInBothDirections,
 		"wildcards": wildcardQueues, "unlisted queue": unlistedQueue, "routed job": routedJob, "replays": replayedMessages,
+		"queue first": queueBeforeTopic, "selector cache": cachedSelector,
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -86,6 +87,36 @@ func topicFanOut(w *wayBack) {
 		w.expect(w.activemq, "/topic/"+topic, topic, 0, 450)
 		w.expect(w.activemq, "/queue/ActiveMQ.DLQ", "", 0, 0)
 	}
+}
+
+// ActiveMQ dead-letters the unwanted copies if they have the ids of the queue's own messages.
+func queueBeforeTopic(w *wayBack) {
+	const topic, queue = "/topic/VirtualTopic.last", "/queue/Consumer.A.VirtualTopic.last"
+	w.expect(w.quorate, queue, "", 0, 0)
+	w.expect(w.quorate, topic, "last", 0, 0)
+	w.send(w.quorate, topic, 0, 5)
+	_, err := migrate.Run(w.ctx, migrate.Options{From: migrate.Broker{URL: "tcp://" + w.quorate["openwire"]}, To: migrate.Broker{URL: "tcp://" + w.activemq["openwire"]},
+		Takes: func(d string) bool { return d == "queue://Consumer.A.VirtualTopic.last" }})
+	w.check(err)
+	w.expect(w.activemq, queue, "", 0, 5)
+	w.move(w.quorate, w.activemq, 0)
+	w.expect(w.activemq, topic, "last", 0, 5)
+	w.expect(w.activemq, queue, "", 0, 0)
+	w.expect(w.activemq, "/queue/ActiveMQ.DLQ", "", 0, 0)
+}
+
+// The selector that finds the unwanted copies must not replace the application's entry in ActiveMQ's cache.
+func cachedSelector(w *wayBack) {
+	const topic, queue = "/topic/Selected.a", "/queue/Aware.A.Selected.a"
+	w.expect(w.activemq, queue, "", 0, 0)
+	w.expect(w.quorate, topic, "selected", 0, 0)
+	for n := range 2 { // the browser of the second move would remove the entry of a consumer without a selector
+		w.send(w.quorate, topic, n, n+1)
+		w.move(w.quorate, w.activemq, 0)
+	}
+	w.send(w.activemq, topic, 2, 3)
+	w.expect(w.activemq, topic, "selected", 0, 3)
+	w.expect(w.activemq, queue, "", 2, 3)
 }
 
 // ActiveMQ gives a consumer of either queue the messages of both.

@@ -17,6 +17,7 @@
         <virtualDestinations>
           <virtualTopic name="VirtualTopic.&gt;"/>
           <virtualTopic name="Orders.&gt;" prefix="Team.*."/>
+          <virtualTopic name="Selected.&gt;" prefix="Aware.*." selectorAware="true"/>
           <compositeTopic name="news" forwardOnly="false"><forwardTo><queue physicalName="news.archive"/></forwardTo></compositeTopic>
           <compositeQueue name="routed.in"><forwardTo><topic physicalName="routed.out"/></forwardTo></compositeQueue>
           <compositeQueue name="work" forwardOnly="false">
@@ -26,6 +27,7 @@
       </virtualDestinationInterceptor>
     </destinationInterceptors>
     <persistenceAdapter><kahaDB directory="${data}/kahadb"/></persistenceAdapter>
+    <plugins><virtualSelectorCacheBrokerPlugin persistFile="${data}/selectors" singleSelectorPerDestination="true"/></plugins>
     <systemUsage><systemUsage><memoryUsage><memoryUsage limit="64mb"/></memoryUsage></systemUsage></systemUsage>
     <transportConnectors>
       <transportConnector name="stomp" uri="stomp://127.0.0.1:${stomp}"/>
