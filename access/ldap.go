@@ -89,7 +89,8 @@ func (c *Configured) ldap(from Reading) (Checker, []Remark, error) {
 }
 
 // quotedExclusion matches quotes that Java's MessageFormat removes. With them, a filter would exclude no entry.
-var quotedExclusion = regexp.MustCompile(`!.*[^']'[^'()]+'[^']`)
+// Apostrophes in words do not match.
+var quotedExclusion = regexp.MustCompile(`!.*([^'\pL]'[^'()]+|\pL'[^'()\pL]+)'[^']`)
 
 // validate rejects settings with which no user, or every user, could log in.
 func (d *Directory) validate(expands bool) error {

@@ -258,7 +258,7 @@ func TestDirectoryIsRefused(t *testing.T) {
 // Java reads a filter as a MessageFormat, in which an apostrophe is doubled.
 func TestApostropheInFilter(t *testing.T) {
 	s := &slapd{slapdkit.New(t, strings.Replace(people, "sn: A\n", "sn: O'Hara\n", 1)), t}
-	for condition, want := range map[string]bool{"!(sn=O''Hara)": false, "sn=O''Hara": true, "!(sn=O'Hara)": false, "sn=O'Hara": true} {
+	for condition, want := range map[string]bool{"!(sn=O''Hara)": false, "sn=O''Hara": true, "!(sn=O'Hara)": false, "sn=O'Hara": true, "!(ou=Bob's and Al's)": true} {
 		m := s.module(`userSearchMatching="(&(uid={0})(` + condition + `))"`)
 		if got := m.Login(&Attempt{User: "ann", Password: "a"}) != nil; got != want {
 			t.Errorf("%s: logged in %t, want %t", condition, got, want)
