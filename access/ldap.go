@@ -210,7 +210,7 @@ func (l lookup) search(c *ldap.Conn, attributes []string, values ...string) ([]*
 	for i, v := range values {
 		places = append(places, fmt.Sprintf("{%d}", i), ldap.EscapeFilter(v))
 	}
-	filter := parenthesize(strings.NewReplacer(places...).Replace(l.filter))
+	filter := strictFilter(strings.NewReplacer(places...).Replace(l.filter))
 	scope := ldap.ScopeSingleLevel
 	if l.subtree {
 		scope = ldap.ScopeWholeSubtree
@@ -222,10 +222,19 @@ func (l lookup) search(c *ldap.Conn, attributes []string, values ...string) ([]*
 	return r.Entries, nil
 }
 
-// parenthesize adds the outer parentheses of a filter, which are optional in Java.
-func parenthesize(filter string) string {
+// lenientSyntax matches an escaped special character, or the text between two terms of a filter.
+var lenientSyntax = regexp.MustCompile(`\\[\\()*,]|(^|\))[\s()&|!]+`)
+
+// strictFilter converts a filter to RFC 4515. Java needs no outer parentheses, skips spaces between terms, and
+// accepts the escapes of LDAPv2.
+func strictFilter(filter string) string {
 	if filter = strings.TrimSpace(filter); !strings.HasPrefix(filter, "(") {
-		return "(" + filter + ")"
+		filter = "(" + filter + ")"
 	}
-	return filter
+	return lenientSyntax.ReplaceAllStringFunc(filter, func(text string) string {
+		if text[0] == '\\' {
+			return ldap.EscapeFilter(text[1:])
+		}
+		return strings.Join(strings.Fields(text), "")
+	})
 }

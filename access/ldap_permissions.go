@@ -76,7 +76,7 @@ func NewDirectoryMap(s DirectorySettings, trust func(*tls.Config) error) (*Direc
 		return nil, errors.New("connectionUsername and connectionPassword are both required, as in ActiveMQ")
 	}
 	for _, filter := range []*string{&s.AdminPermissionGroupSearchFilter, &s.ReadPermissionGroupSearchFilter, &s.WritePermissionGroupSearchFilter} {
-		*filter = parenthesize(*filter)
+		*filter = strictFilter(*filter)
 	}
 	m := &DirectoryMap{server: at, settings: s, timeout: mapTimeout}
 	for _, b := range []struct {

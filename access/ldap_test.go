@@ -269,3 +269,14 @@ func TestApostropheInFilter(t *testing.T) {
 		t.Error("a quoted exclusion is accepted")
 	}
 }
+
+// The expectations are those of ActiveMQ.
+func TestSpacesAndEscapesInFilter(t *testing.T) {
+	s := &slapd{slapdkit.New(t, strings.Replace(people, "sn: A\n", "sn: a, (b) c\n", 1)), t}
+	for _, filter := range []string{`(& (uid={0}) (! (| (uid=z) ( uid=ann)) ) )`, `(&(uid={0})(!(sn=a\\, \\(b\\) c)))`} {
+		m := s.module(`userSearchMatching="` + filter + `"`)
+		if m.Login(&Attempt{User: "ann", Password: "a"}) != nil || m.Login(&Attempt{User: "a*(b", Password: "o"}) == nil {
+			t.Errorf("%s does not exclude exactly ann", filter)
+		}
+	}
+}
