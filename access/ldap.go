@@ -166,7 +166,7 @@ func (d *Directory) authenticate(ctx context.Context, user, password string) ([]
 		} else if err != nil {
 			return nil, err
 		}
-		if err := d.bind(c); err != nil {
+		if err := d.bind(c.Conn); err != nil {
 			return nil, err
 		}
 	}
@@ -183,7 +183,7 @@ func (d *Directory) authenticate(ctx context.Context, user, password string) ([]
 
 // memberships returns the names of a user's groups, including the parent groups if expandRoles is
 // set.
-func (d *Directory) memberships(c *ldap.Conn, dn, user string) (names []string, err error) {
+func (d *Directory) memberships(c *ldapConn, dn, user string) (names []string, err error) {
 	found, err := d.groupsOf.search(c, []string{d.groupName}, dn, user)
 	seen := map[string]bool{}
 	for err == nil && len(found) > 0 {
@@ -205,7 +205,7 @@ func (d *Directory) memberships(c *ldap.Conn, dn, user string) (names []string, 
 
 // search returns the matching entries. It substitutes the escaped values for {0} and {1} in the
 // filter.
-func (l lookup) search(c *ldap.Conn, attributes []string, values ...string) ([]*ldap.Entry, error) {
+func (l lookup) search(c *ldapConn, attributes []string, values ...string) ([]*ldap.Entry, error) {
 	places := []string{"''", "'"} // as in Java's MessageFormat
 	for i, v := range values {
 		places = append(places, fmt.Sprintf("{%d}", i), ldap.EscapeFilter(v))
@@ -215,9 +215,9 @@ func (l lookup) search(c *ldap.Conn, attributes []string, values ...string) ([]*
 	if l.subtree {
 		scope = ldap.ScopeWholeSubtree
 	}
-	r, err := c.Search(ldap.NewSearchRequest(l.base, scope, ldap.NeverDerefAliases, 0, 0, false, filter, attributes, nil))
+	r, err := c.Search(ldap.NewSearchRequest(c.rebase(l.base), scope, ldap.NeverDerefAliases, 0, 0, false, filter, attributes, nil))
 	if err != nil {
-		return nil, fmt.Errorf("search %s below %q: %w", l.filter, l.base, err)
+		return nil, fmt.Errorf("search %s below %q: %w", l.filter, c.rebase(l.base), err)
 	}
 	return r.Entries, nil
 }

@@ -126,7 +126,7 @@ func (m *DirectoryMap) Read(ctx context.Context) (*Permissions, []string, error)
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	r := mapReader{DirectoryMap: m, c: c, found: map[Destination]*Entry{}, members: map[string]principal{}}
+	r := mapReader{DirectoryMap: m, c: c.Conn, found: map[Destination]*Entry{}, members: map[string]principal{}}
 	for _, b := range m.bases {
 		for _, right := range []Right{Read, Write, Create} {
 			if err := r.search(b, right); err != nil {

@@ -18,8 +18,8 @@ import (
 // A server is an LDAP server with one or more addresses, and the credentials used to query it.
 type server struct {
 	urls     []string
-	latest   *atomic.Int32 // index of the URL that last responded
-	root     string        // path of the first URL; searches are relative to it
+	latest   *atomic.Int32  // index of the URL that last responded
+	roots    map[int]string // by index of the URL: its path, to which searches are relative
 	startTLS bool
 	tls      *tls.Config
 	user     string // bind DN; empty for an anonymous bind
@@ -28,7 +28,7 @@ type server struct {
 
 // newServer parses a space-separated list of URLs. The protocol "ssl" changes every URL to ldaps.
 func newServer(urls, protocol string) (server, error) {
-	s := server{urls: strings.Fields(urls), latest: new(atomic.Int32), tls: new(tls.Config)}
+	s := server{urls: strings.Fields(urls), roots: map[int]string{}, latest: new(atomic.Int32), tls: new(tls.Config)}
 	if len(s.urls) == 0 {
 		return s, errors.New("no connectionURL is set: use ldap://HOST or ldaps://HOST")
 	}
@@ -40,9 +40,7 @@ func newServer(urls, protocol string) (server, error) {
 		if strings.EqualFold(protocol, "ssl") {
 			u.Scheme = "ldaps"
 		}
-		if i == 0 {
-			s.root = strings.TrimPrefix(u.Path, "/")
-		}
+		s.roots[i] = strings.TrimPrefix(u.Path, "/")
 		s.urls[i] = u.Scheme + "://" + u.Host
 	}
 	return s, nil
@@ -60,14 +58,28 @@ func (s *server) checkMechanism(name string) error {
 	return nil
 }
 
-// absoluteDN appends the root to a relative distinguished name.
-func (s *server) absoluteDN(name string) string { return strings.Trim(name+","+s.root, ",") }
+// absoluteDN appends the first root to a relative distinguished name.
+func (s *server) absoluteDN(name string) string { return strings.Trim(name+","+s.roots[0], ",") }
 
 func (s *server) name() string { return strings.Join(s.urls, " ") }
 
+// An ldapConn is a connection to one address of a server.
+type ldapConn struct {
+	*ldap.Conn
+	root, firstRoot string
+}
+
+// rebase moves a result of absoluteDN below the root of this address.
+func (c *ldapConn) rebase(dn string) string {
+	if c.firstRoot == "" { // the configured name is absolute
+		return cmp.Or(dn, c.root)
+	}
+	return strings.TrimSuffix(dn, c.firstRoot) + cmp.Or(c.root, c.firstRoot)
+}
+
 // connect connects to the server, starting with the URL that last responded and then trying the
 // others. The context must have a deadline.
-func (s *server) connect(ctx context.Context) (*ldap.Conn, error) {
+func (s *server) connect(ctx context.Context) (*ldapConn, error) {
 	end, _ := ctx.Deadline()
 	var errs []error
 	latest := int(s.latest.Load())
@@ -77,7 +89,7 @@ func (s *server) connect(ctx context.Context) (*ldap.Conn, error) {
 		c, err := s.connectTo(ctx, s.urls[at], share)
 		if err == nil {
 			s.latest.Store(int32(at))
-			return c, nil
+			return &ldapConn{c, s.roots[at], s.roots[0]}, nil
 		}
 		errs = append(errs, err)
 	}

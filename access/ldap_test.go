@@ -280,3 +280,20 @@ func TestSpacesAndEscapesInFilter(t *testing.T) {
 		}
 	}
 }
+
+func TestBaseOfTheRespondingAddress(t *testing.T) {
+	s, dead := newSlapd(t), directory(t, func(net.Conn) {})
+	for _, c := range []struct {
+		first, second, base string
+		want                bool
+	}{
+		{"dc=x", "ou=groups,dc=x", "", false}, {"dc=y", "dc=x", "ou=people", true}, {"", "dc=x", "", true},
+		{"dc=x", "", "ou=people", true}, {"", "dc=x", "dc=x", true},
+	} {
+		m := s.module(`connectionURL="ldap://` + dead + "/" + c.first + " ldap://" + s.Address + "/" + c.second +
+			`" userSearchSubtree=true userBase="` + c.base + `" roleBase="` + c.base + `"`)
+		if got := m.Login(&Attempt{User: "ann", Password: "a"}) != nil; got != c.want {
+			t.Errorf("%+v: logged in %t", c, got)
+		}
+	}
+}

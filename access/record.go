@@ -62,7 +62,7 @@ func userSource(c Checker) string {
 	case *Certificates:
 		text += cmp.Or(c.source, c.file)
 	case *Directory:
-		text += fmt.Sprint(slices.Sorted(slices.Values(c.urls)), c.root, c.users)
+		text += fmt.Sprint(slices.Sorted(slices.Values(c.urls)), c.roots[0], c.users)
 	case *tokens:
 		text += fmt.Sprint(c.verifier.Issuer, c.verifier.Audiences)
 	}
