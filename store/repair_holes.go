@@ -242,7 +242,7 @@ func (ix *index) fetchHoles(fetch func(keys [][]byte) []bodyCopy, write func([]b
 		defer clear(lost)
 		for len(keys) > 0 || len(changes) > 0 {
 			for _, c := range fetch(keys) {
-				if isShortage(c.err) { // the copy may be the last one
+				if isEnvironmental(c.err) { // the copy may be the last one
 					return c.err
 				}
 				if keys = keys[1:]; c.body != nil || c.lost && !lost[string(c.key)] {
@@ -340,7 +340,8 @@ func (s *Store) keepGoodCopies(ctx context.Context, next *index) error {
 			return err
 		}
 	}
-	return next.fetchHoles(next.alongTrails(s.localCopies), func(copies []bodyCopy) error {
+	search := func(keys [][]byte) []bodyCopy { return s.localCopies(keys, true) } // a read error may pass
+	return next.fetchHoles(next.alongTrails(search), func(copies []bodyCopy) error {
 		for i := range copies {
 			copies[i].lost = false // the other members may still have it
 		}

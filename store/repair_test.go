@@ -35,6 +35,7 @@ type member struct {
 	down       atomic.Bool
 	unreadable atomic.Pointer[string] // path whose reads fail
 	unopenable atomic.Pointer[string] // path for which no file descriptor is free
+	forbidden  atomic.Pointer[string] // path without read permission
 	logged     sync.Map
 	messages   []Enqueue
 }
@@ -119,6 +120,9 @@ func (m *member) fs() vfs.FS {
 	return m.disk.WithFaults(errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if path := m.unreadable.Load(); path != nil && op.Path == *path && op.Kind == errorfs.OpFileReadAt {
 			return syscall.EIO
+		}
+		if path := m.forbidden.Load(); path != nil && op.Path == *path && op.Kind == errorfs.OpOpen {
+			return syscall.EACCES
 		}
 		if path := m.unopenable.Load(); path != nil && op.Path == *path && op.Kind == errorfs.OpOpen {
 			return syscall.EMFILE

@@ -19,7 +19,7 @@ func (ix *index) alongTrails(search func(keys [][]byte) []bodyCopy) func([][]byt
 		for i := range copies {
 			c := &copies[i]
 			for former := range slices.Chunk(ix.trailOf(c.key), posKeyLen) {
-				if c.body == nil && !isShortage(c.err) {
+				if c.body == nil && !isEnvironmental(c.err) {
 					found := search([][]byte{former})[0]
 					c.body, c.err = found.body, found.err
 				}

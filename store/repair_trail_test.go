@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -121,4 +122,31 @@ func TestNewMemberHasLostBody(t *testing.T) {
 			expectHealed(all)
 		})
 	}
+}
+
+func TestPassingReadErrorKeepsTheLastGoodCopy(t *testing.T) {
+	eachLayout(t, 2, func(t *testing.T, l layout) {
+		l.header = false
+		all := withHole(t, l)
+		last := all[1]
+		path, _ := last.locate(l, 30)
+		dir := all[0].stageSnapshot(last)
+		last.unreadable.Store(&path)
+		time.AfterFunc(deviceGrace/4, func() { last.unreadable.Store(nil) })
+		last.must(last.s.Restore(dir))
+		last.down.Store(false)
+		expectHealed(all)
+	})
+}
+
+func TestForbiddenFileKeepsTheLastGoodCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := layout{retained: true}
+		all := withHole(t, l)
+		path, _ := all[1].locate(l, 30)
+		all[1].forbidden.Store(&path)
+		if err := all[1].s.Restore(all[0].stageSnapshot(all[1])); !isEnvironmental(err) {
+			t.Errorf("without permission: %v", err)
+		}
+	})
 }
