@@ -99,6 +99,12 @@ func (n *Node) ContinueAlone() error {
 	case st.Applied < st.Commit: // the remaining entries may add members
 		return errors.New("this node is still replaying its log: run the command again in a moment")
 	}
+	// The other node may have committed a change that is only in this node's log.
+	if latest, err := MemberTable(n.fs, n.cfg.Dir, n.wal, st.Applied, encodeMembership(&pb.ConfState{}, st.Table)); err != nil {
+		return err
+	} else if latest.Replicas != 2 {
+		return fmt.Errorf("%w: the cluster was changing its size", ErrNoSurvivor)
+	}
 	former := st.Table.Cluster
 	return n.writeRecovery(recoveryRecord{next: seat.Successor(former, time.Now()), former: former})
 }

@@ -517,3 +517,29 @@ func TestResizedClusterNeedsNoRecoveryRecord(t *testing.T) {
 		c.converge()
 	})
 }
+
+// The other node can commit a change of the size without telling this one, and then no longer needs it.
+func TestContinueAloneDuringResizeIsRefused(t *testing.T) {
+	inCluster(t, 2, func(t *testing.T, c *cluster) {
+		c.bootstrap()
+		c.converge()
+		master := c.leader()
+		removed := others(c, master)[0]
+		before := removed.node.Status()
+		_ = master.node.do(func(l *loop) error {
+			table, changes := applyAction(l.table, seat.Action{Kind: seat.Resize, Seats: []seat.Member{*l.table.Member(uint64(l.id))}})
+			l.reconfigure(table, changes...)
+			return nil
+		})
+		for seatsOf(master) == 2 {
+			<-time.After(commitNotifyDelay / 100)
+		}
+		removed.kill(100)
+		master.close()
+		removed.start()
+		c.eventually("the log is replayed", func() bool { return removed.node.Status().Applied == before.Commit })
+		if err := removed.node.ContinueAlone(); !errors.Is(err, ErrNoSurvivor) {
+			t.Errorf("the node continues alone: %v", err)
+		}
+	})
+}

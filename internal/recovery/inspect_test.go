@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/internal/storedir"
@@ -166,5 +168,25 @@ func TestRecoverVerifiesBodies(t *testing.T) {
 		}
 		check(t, plan.Discard())
 		plan.Close()
+	}
+}
+
+// Node a has proposed to remove c. Unless that was committed, b and c can have continued without a.
+func TestUncommittedMembershipProvesNothing(t *testing.T) {
+	two := threeNodes
+	two.Replicas, two.Seats = 2, two.Seats[:2]
+	change, err := proto.Marshal(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: new(uint64(3))}}, Context: two.Append(nil)})
+	check(t, err)
+	for commit, complete := range map[wal.Index]bool{10: false, 11: true} {
+		disk := newMemFS(vfs.NewMem(), byExchange)
+		dir := stoppedStore{who: seat.Identity{Cluster: two.Cluster, ID: 1}, index: 10, log: 10}.create(t, disk, "/a")
+		log, err := wal.Open(filepath.Join(dir, storedir.Log), wal.Options{FS: disk})
+		check(t, err)
+		check(t, log.Append(&wal.State{Term: 2, Commit: commit}, []wal.Entry{{Index: 11, Term: 2, Kind: uint8(pb.EntryConfChangeV2), Data: change}}), log.Close())
+		plan, err := Prepare(disk, []string{dir})
+		check(t, err)
+		if plan.Close(); plan.Report.Complete != complete {
+			t.Errorf("with commit index %d, complete is %v", commit, !complete)
+		}
 	}
 }

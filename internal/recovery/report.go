@@ -84,7 +84,7 @@ func newReport(disk FS, best *Store, fresh string, all []*Store) (r *Report, err
 		who.Cluster = table.Cluster
 	}
 	r.findMissing(table, all)
-	r.Complete = r.Complete && best.IndexDamage == ""
+	r.Complete = r.Complete && best.IndexDamage == "" && membersAreCommitted(log, from)
 	s.SetLog(backup.Offline{Log: log})
 	if err := replica.Replay(log, s, log.LastIndex()); err != nil {
 		return nil, err
@@ -117,6 +117,17 @@ func (r *Report) findMissing(t *seat.Table, all []*Store) {
 		}
 	}
 	r.Complete = len(r.Missing) < t.Replicas/2+1 && !r.GivenUp && !r.Diverged
+}
+
+// membersAreCommitted reports whether the last membership change is known to be committed. Otherwise a
+// majority of the former members may have continued without it.
+func membersAreCommitted(log *wal.Log, applied wal.Index) bool {
+	for i := max(applied, log.State().Commit) + 1; i <= log.LastIndex(); i++ {
+		if entries, err := log.Entries(i, i+1, 0); err != nil || entries[0].Kind != 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // backlogs returns the queues and durable subscriptions that have pending messages. A subscription without a client id
