@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/store"
 )
 
@@ -110,10 +111,10 @@ func (n *Node) repairPeers() (peers []store.Peer) {
 		return []store.Peer{failing(store.ErrClosed)}
 	default:
 	}
-	if st.Leader == 0 || st.Table == nil || st.Role != replica.Leader && st.Table.Member(uint64(st.Leader)) == nil {
+	if st.Leader == 0 || st.Table == nil {
 		return []store.Peer{failing(store.ErrNoMaster)}
 	}
-	for _, s := range st.Table.Seats {
+	for _, s := range repairSources(&st) {
 		switch id := replica.ID(s.ID); {
 		case s.Vacant || id == st.ID:
 		case !slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == id && follows(&p, &st) }):
@@ -125,6 +126,21 @@ func (n *Node) repairPeers() (peers []store.Peer) {
 		}
 	}
 	return peers
+}
+
+// repairSources returns the members, the learners that have caught up, and the master. The table may not list the
+// master before the log is replayed, and the replay may wait for the repair.
+func repairSources(st *replica.Status) []seat.Member {
+	all := slices.Clone(st.Table.Seats)
+	for _, p := range st.Peers {
+		if slices.Contains(st.Learners, p.ID) && follows(&p, st) && p.Founded && !p.Behind {
+			all = append(all, seat.Member{ID: uint64(p.ID)})
+		}
+	}
+	if !slices.ContainsFunc(all, func(s seat.Member) bool { return s.ID == uint64(st.Leader) }) {
+		all = append(all, seat.Member{Name: masterName(*st), ID: uint64(st.Leader)})
+	}
+	return all
 }
 
 // follows reports whether p has the same master as this node. A peer whose log has diverged has none.

@@ -12,9 +12,12 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/stomp/frame"
 	"github.com/quorate/quorate/store"
 )
 
@@ -215,5 +218,72 @@ func TestFailedStoreLimitsItsLog(t *testing.T) {
 	}
 	eventually(t, "the node leaves replication", func() bool {
 		return strings.Contains(fmt.Sprint(all[1].replica.Status().Failed), "cannot be truncated")
+	})
+}
+
+// withLearner returns a recovered cluster of three: the only voter, a learner, and an empty node that is down.
+// The tables of the first two have the messages "1" and "2" in queue a, whose headers contain the returned text.
+func withLearner(t *testing.T) (voter, learner, absent *testNode, header string) {
+	all := runPeers(t, 3, World{}, nil)
+	for _, n := range all {
+		n.crash()
+	}
+	voter, learner, absent, header = all[0], all[1], all[2], fmt.Sprintf("%x", blockBody(0)[:500])
+	refound(t, voter.cfg.Store.Dir)
+	if err := errors.Join(os.RemoveAll(learner.cfg.Store.Dir), os.RemoveAll(absent.cfg.Store.Dir)); err != nil {
+		t.Fatal(err)
+	}
+	voter.start()
+	voter.awaitReady()
+	for _, body := range []string{"1", "2"} {
+		m := client.Message{Destination: "/queue/a", Persistent: true, Headers: []frame.Header{{Name: "h", Value: header}}, Body: []byte(body)}
+		if err := voter.client().Send(t.Context(), &m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	learner.start() // its snapshot writes the tables
+	voter.awaitFollower(learner)
+	return voter, learner, absent, header
+}
+
+func (n *testNode) awaitFollower(other *testNode) {
+	eventually(n.t, "the other node has caught up", func() bool {
+		st := n.replica.Status()
+		return slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool {
+			return p.Seat == other.cfg.Store.MemberName() && follows(&p, &st) && p.Founded && !p.Behind && p.Match == st.LastIndex
+		})
+	})
+}
+
+func TestOnlyVoterIsRepairedFromALearner(t *testing.T) {
+	t.Parallel()
+	voter, learner, _, header := withLearner(t)
+	voter.crash()
+	voter.start() // empties the caches
+	voter.awaitReady()
+	voter.awaitFollower(learner)
+	voter.damageBody(header)
+	_ = voter.checkFiles(t.Context())
+	eventually(t, "the file is replaced", func() bool { return voter.damage().Repairs > 0 })
+	if d := voter.damage(); d.Problem != "" {
+		t.Fatal(d.Problem)
+	}
+	voter.client().subscribe("/queue/a")("1", "2")
+}
+
+// The replay waits for the repair, so the repair must not wait for a membership change later in the log.
+func TestRepairAsksAMasterThatTheStateDoesNotList(t *testing.T) {
+	t.Parallel()
+	voter, damaged, newest, header := withLearner(t)
+	c := voter.client()
+	c.subscribe("/queue/a")("1")
+	c.send("/queue/b", strings.Repeat("x", 6<<20)) // more than raft applies at once
+	newest.start()
+	eventually(t, "the newest node is master", func() bool { return voter.Transfer(t.Context(), newest.cfg.Store.MemberName()) == nil })
+	damaged.crash()
+	damaged.damageBody(header)
+	damaged.start()
+	eventually(t, "the master has answered", func() bool {
+		return damaged.repair.linked.Load() && strings.Contains(damaged.damage().Problem, "already removed")
 	})
 }
