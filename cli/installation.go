@@ -151,9 +151,7 @@ func (in *installation) completeNamed(src *config.Sources, h *home.Home) error {
 			src.File = file
 		}
 	}
-	own, errOwn := os.Stat(h.Config)
-	given, err := os.Stat(config.FilePath(src.File))
-	if !asActiveMQ() && (err != nil || errOwn != nil || !os.SameFile(own, given)) {
+	if !asActiveMQ() && !isSameFile(h.Config, config.FilePath(src.File)) {
 		options, err := home.Options(src.Environ)
 		src.Options = options
 		return err
@@ -169,6 +167,12 @@ func (in *installation) completeNamed(src *config.Sources, h *home.Home) error {
 	}
 	*src, in.settings = full, h.Settings
 	return nil
+}
+
+func isSameFile(a, b string) bool {
+	x, errX := os.Stat(a)
+	y, errY := os.Stat(b)
+	return errX == nil && errY == nil && os.SameFile(x, y)
 }
 
 // keepFormerStore changes src to the directories that release 0.3 selects for a named file, if they have a store.

@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/home"
 	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/storedir"
@@ -67,6 +68,9 @@ The exit status is that of 'quorate start'.`,
 			} else if err != nil {
 				return fmt.Errorf("cannot read the node's original command line; specify its flags or --config: %w", err)
 			}
+			if before.src.File == "" && configuredByFlags(&config.Sources{Flags: s.changed()}) { // these flags end the search for a file
+				before.flags.file = before.foundFile(ctx, cfg.AdminSocket)
+			}
 			before.flags.override(s)
 			before.warnOfIgnored(c.ErrOrStderr(), os.Environ())
 			err = before.start(ctx, c.ErrOrStderr(), "--dry-run")
@@ -97,6 +101,17 @@ The exit status is that of 'quorate start'.`,
 		return before.start(ctx, out, "--wait="+wait.String(), "--ready="+strconv.FormatBool(*ready))
 	}
 	return c
+}
+
+// foundFile returns the configuration file that the node has found by itself, or "".
+func (l *launch) foundFile(ctx context.Context, socket string) string {
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
+	defer cancel()
+	var diff console.ConfigDiff
+	if console.NewClient(socket).Ask(ctx, "GET", "/api/v1/configuration/diff", nil, &diff) != nil {
+		return l.config
+	}
+	return diff.File
 }
 
 // checkStart returns the error with which a start would fail, as far as that is known while the node runs.
@@ -161,13 +176,17 @@ func checkOmitted(warnings io.Writer, pid int, src config.Sources, next *config.
 	if refuse {
 		names = append(names, "logins or permissions (see ACTIVEMQ_CONNECTION_*, ACTIVEMQ_WEB_* and the placeholders)")
 	}
-	vital := []string{"tls", "sslContext", "console.restrictions", "usage.binTime", "usage.binLimit"}
+	refuse = refuse || kept.Usage.BinTime > next.Usage.BinTime || kept.Usage.BinLimit > cmp.Or(next.Usage.BinLimit, next.Usage.Store/10)
+	vital := []string{"tls", "sslContext", "console.restrictions"}
 	if kept.Store.Election != config.Alone {
-		vital = append(vital, "store.election", "store.securityToken", "store.tls", "store.certificateName", "store.zkAddress", "store.zkPath", "store.zkPassword", "store.zkSecure")
+		vital = append(vital, "store.securityToken", "store.tls", "store.certificateName")
+		if next.Store.Election != config.Peers { // a list of peers replaces ZooKeeper
+			vital = append(vital, "store.election", "store.zkAddress", "store.zkPath", "store.zkPassword", "store.zkSecure")
+		}
 	}
 	for _, c := range config.Diff(kept, next) {
 		names = append(names, cmp.Or(c.Element, c.Setting))
-		refuse = refuse || slices.Contains(vital, c.Setting) && !slices.Contains([]string{"", "false", "0s"}, c.Old)
+		refuse = refuse || slices.Contains(vital, c.Setting) && c.Old != "" && c.Old != "false"
 	}
 	text := "the restart omits flags or variables of the running node, which changes " + printable(strings.Join(slices.Compact(names), ", "))
 	if refuse {
@@ -229,6 +248,8 @@ type launch struct {
 	dir     string
 	name    string // the name that the program was started with
 	environ []string
+	src     config.Sources // includes the settings file of its installation
+	config  string         // the activemq.xml of that installation, or ""
 }
 
 // launchOf reads the command line, the environment and the working directory of a running node from
@@ -262,20 +283,59 @@ func readLaunch(pid int) (*launch, error) {
 		return nil, err
 	}
 	l.args = c.Flags().Args()
+	search := home.Search{Program: l.name, Environ: l.environ, Defaults: defaultsDir}
+	if ownerOf(proc) != os.Geteuid() { // the search runs a shell, whose input another user must not choose
+		search.Program, search.Environ = os.Args[0], os.Environ()
+	} else if strings.Contains(l.name, "/") {
+		search.Program = l.path(l.name)
+	}
+	l.readSources(search)
 	return l, nil
 }
 
-// complete adds the flags and variables of l to src, whose own values take precedence.
-func (l *launch) complete(src config.Sources) config.Sources {
-	environ, flags := slices.Concat(src.Environ, l.environ), l.flags.changed()
-	for _, k := range config.Keys() {
-		if value, ok := flags[k.Flag]; ok {
-			environ = append(environ, k.Env+"="+value)
-		}
+// path resolves a file name against the working directory of the node.
+func (l *launch) path(name string) string {
+	if name == "" || filepath.IsAbs(name) || isSameFile(l.dir, ".") {
+		return name
 	}
+	return filepath.Join(l.dir, name)
+}
+
+// readSources sets l.src and l.config. A node reads its settings file after its start, so /proc lacks those variables.
+func (l *launch) readSources(search home.Search) {
+	file := l.path(config.FilePath(cmp.Or(l.flags.file, cmp.Or(l.args...), variable(l.environ, config.FileVariable))))
+	options := strings.Fields(variable(l.environ, "ACTIVEMQ_OPTS") + " " + variable(l.environ, "ACTIVEMQ_SSL_OPTS"))
+	l.src = config.Sources{File: file, Flags: l.flags.changed(), Environ: l.environ, Options: options}
+	h, err := home.Find(search)
+	if err != nil || h.Config == "" {
+		return
+	}
+	if isSameFile(h.Config, file) || file == "" && !configuredByFlags(&l.src) || strings.HasPrefix(filepath.Base(l.name), "activemq") {
+		settings := slices.DeleteFunc(h.Environ, func(v string) bool { // another file has its own directories
+			name, _, _ := strings.Cut(v, "=")
+			return slices.Contains([]string{"ACTIVEMQ_HOME", "ACTIVEMQ_BASE", "ACTIVEMQ_CONF", "ACTIVEMQ_DATA"}, name)
+		})
+		l.config, l.src.Environ, l.src.Options = h.Config, slices.Concat(l.environ, settings), append(options, h.Options...)
+	}
+}
+
+// complete adds the flags and variables of l to src, whose new values take precedence, except for the socket.
+func (l *launch) complete(src config.Sources) config.Sources {
+	environ := slices.Concat(src.Environ, l.src.Environ)
 	for _, v := range src.Environ {
 		if _, value, _ := strings.Cut(v, "="); value != "" {
 			environ = append(environ, v)
+		}
+	}
+	delete(src.Flags, "socket")
+	for _, k := range config.Keys() {
+		old := variable(l.src.Environ, k.Env)
+		value := cmp.Or(l.src.Flags[k.Flag], old)
+		if k.Type == "path" {
+			value = l.path(value)
+		}
+		if k.Flag == "socket" || value != "" && variable(environ, k.Env) == old {
+			environ = append(environ, k.Env+"="+value)
 		}
 	}
 	define := map[string]string{}
@@ -284,9 +344,7 @@ func (l *launch) complete(src config.Sources) config.Sources {
 		define[name] = value
 	}
 	maps.Copy(define, src.Define)
-	// home.Options would run a shell in this environment, which may be that of another user.
-	options := strings.Fields(variable(l.environ, "ACTIVEMQ_OPTS") + " " + variable(l.environ, "ACTIVEMQ_SSL_OPTS"))
-	src.Environ, src.Define, src.Options = environ, define, append(options, src.Options...)
+	src.Environ, src.Define, src.Options = environ, define, slices.Concat(l.src.Options, src.Options)
 	return src
 }
 
@@ -296,7 +354,7 @@ func (l *launch) warnOfIgnored(warnings io.Writer, environ []string) {
 		name, value, _ := strings.Cut(v, "=")
 		prefix, key, _ := strings.Cut(name, "_")
 		locates := slices.Contains([]string{"DATA", "SOCKET", "PIDFILE", "HOME", "BASE", "USER"}, key)
-		if (prefix == "QUORATE" || prefix == "ACTIVEMQ") && !locates && value != variable(l.environ, name) {
+		if (prefix == "QUORATE" || prefix == "ACTIVEMQ") && !locates && value != variable(l.environ, name) && value != variable(l.src.Environ, name) {
 			fmt.Fprintf(warnings, "warning: the node keeps its previous environment: to apply %s, stop the node and start it again\n", printable(name))
 		}
 	}

@@ -83,12 +83,8 @@ func TestRestartChecksOmittedSettings(t *testing.T) {
 			}
 		}
 		_, errs, code := quorate(t, args...)
-		answers := func() bool {
-			_, err := console.NewClient(filepath.Join(data, "quorate.sock")).Status(t.Context())
-			return err == nil
-		}
-		if code == 0 && !waitUntil(t.Context(), 2*time.Minute, answers) {
-			t.Fatal("the node has not opened its socket")
+		if code == 0 {
+			awaitSocket(t, data)
 		}
 		return errs, code
 	}
@@ -114,6 +110,64 @@ func TestRestartFindsAnOmittedSocket(t *testing.T) {
 	t.Setenv("QUORATE_SOCKET", "")
 	if _, errs, code := quorate(t, restart...); code != 1 || !strings.Contains(errs, "empty store") {
 		t.Errorf("exit status %d: %s", code, errs)
+	}
+}
+
+func TestRestartKeepsTheInstallation(t *testing.T) {
+	root := t.TempDir()
+	t.Chdir(root)
+	t.Setenv("HOME", root)
+	if err := errors.Join(os.Mkdir("bin", 0o700), os.Mkdir("conf", 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	ca.File(t, "bin", "env", []byte("export ACTIVEMQ_WEB_USER=ann ACTIVEMQ_WEB_PASSWORD=own"))
+	ca.File(t, "conf", "activemq.xml", []byte("<broker/>"))
+	other := ca.File(t, "conf", "other.xml", []byte("<broker/>"))
+	must(t, "start", "--wait=2m", "--console=off")
+	defer quorate(t, "stop")
+	if _, errs, code := quorate(t, "restart", "--console=off", other); code != 1 || !strings.Contains(errs, "logins") {
+		t.Errorf("with another file: exit status %d: %s", code, errs)
+	}
+	t.Setenv("ACTIVEMQ_WEB_USER", "ann")
+	if out, errs, _ := quorate(t, "restart", "--wait=2m", "--stomp=127.0.0.1:0"); errs != "" || !strings.Contains(out, "activemq.xml, with ") {
+		t.Errorf("with an address: %s%s", out, errs)
+	}
+}
+
+func TestRestartFromAnotherDirectory(t *testing.T) {
+	root := t.TempDir()
+	t.Chdir(root)
+	t.Setenv("QUORATE_BIN_TIME", "1h")
+	file := ca.File(t, root, "a.xml", fmt.Appendf(nil, `<broker dataDirectory="%s/data"/>`, root))
+	must(t, "start", file, "--wait=2m", "--console=off", "--data=data", "--store=own", "--bin-time=2h")
+	defer quorate(t, "stop", file)
+	must(t, "message", "send", "q", "text", "--data=data")
+	t.Chdir(t.TempDir())
+	_, errs, code := quorate(t, "restart", file, "--console=off", "--socket=new.sock")
+	if code != 1 || !strings.Contains(errs, "empty store") || !strings.Contains(errs, "usage.binTime: repeat") {
+		t.Errorf("exit status %d: %s", code, errs)
+	}
+}
+
+func TestRestartMayOmitZooKeeperAndASmallBin(t *testing.T) {
+	data := t.TempDir()
+	address := func() string { return fmt.Sprint("127.0.0.1:", freePort(t)) }
+	self := address()
+	restart := []string{"restart", ca.File(t, data, "a.xml", []byte("<broker/>")), "--wait=2m", "--data", data, "--console=off", "--bind", self}
+	must(t, append(restart, "--zk-path=/own", "--bin-time=1h", "--bin-limit=1mb")...)
+	defer quorate(t, "stop", "--data", data)
+	must(t, append(restart, "--wait=1ms", "--peers="+self+","+address()+","+address())...)
+	awaitSocket(t, data)
+}
+
+func awaitSocket(t *testing.T, data string) {
+	t.Helper()
+	answers := func() bool {
+		_, err := console.NewClient(filepath.Join(data, "quorate.sock")).Status(t.Context())
+		return err == nil
+	}
+	if !waitUntil(t.Context(), 2*time.Minute, answers) {
+		t.Fatal("the node has not opened its socket")
 	}
 }
 
