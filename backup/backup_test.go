@@ -568,6 +568,24 @@ func TestPruneAfterLoss(t *testing.T) {
 	}
 }
 
+// The scheduled backup of a former node must not become the one that a restore selects.
+func TestBackupOfReplacedCluster(t *testing.T) {
+	former, fs := start(t, vfs.NewMem()), vfs.NewMem()
+	former.Send(1)
+	r := open(t, fs)
+	c := makeCopy(t, r, former)
+	if err := c.Restore(t.Context(), fs, lone.Dir, c.Position); err != nil {
+		t.Fatal(err)
+	}
+	restored := start(t, fs)
+	restored.Send(1)
+	makeCopy(t, r, restored)
+	if _, err := r.Make(t.Context(), former, Options{}); err == nil {
+		t.Error("the replaced cluster has the latest backup")
+	}
+	copies(t, fs, 2)
+}
+
 // A slowClockSource is a node whose clock is an hour slow.
 type slowClockSource struct{ Source }
 

@@ -85,6 +85,9 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 	}
 	if len(all) > 0 {
 		made.OtherCluster = all[len(all)-1].Cluster != s.Cluster
+		if made.OtherCluster && DescendsFrom(all[len(all)-1].Cluster, s.Cluster) { // a restore would select the outdated state
+			return made, fmt.Errorf("the latest backup in %s belongs to a cluster that has replaced this node's cluster: back up a node of that cluster, or use another directory", r.dir)
+		}
 		made.Gap, err = r.closeGap(ctx, src, all[len(all)-1], &s, o)
 		if errors.Is(err, ErrBehind) {
 			err = fmt.Errorf("the previous backup is more recent than this node: back up another node, or wait until this node has caught up (%w)", err)
