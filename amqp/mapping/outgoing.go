@@ -117,11 +117,14 @@ func (o outgoing) appendKept(b []byte) []byte {
 	return append(b, n.After...)
 }
 
+// rebuilt reports whether a packed message is encoded by appendNative.
+func (o outgoing) rebuilt() bool { return jms.Postponed(o.m) || jms.Packed(o.m) && o.needsUpdate() }
+
 // appendPacked appends a message whose body holds all sections. Unless the broker has changed the
 // message, only the header section is rewritten, and only for a redelivery or a message that
 // expires.
 func (o outgoing) appendPacked(b []byte) []byte {
-	if jms.Postponed(o.m) || jms.Packed(o.m) && o.needsUpdate() {
+	if o.rebuilt() {
 		return o.appendNative(b)
 	}
 	if o.m.Native != nil && o.fired() { // the native transformer omits other changes

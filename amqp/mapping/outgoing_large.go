@@ -3,6 +3,7 @@ package mapping
 import (
 	"encoding/binary"
 	"fmt"
+	"regexp"
 	"time"
 	"unicode/utf8"
 
@@ -81,22 +82,33 @@ func (o outgoing) split(withUser bool) [][]byte {
 	switch packed := o.packed(); {
 	case packed && withUser:
 		return nil
-	case packed && !jms.Postponed(m):
-		if o.failed > 0 || m.Expiration != 0 || jms.Packed(m) && o.needsUpdate() || o.fired() {
+	case packed && !o.rebuilt():
+		if o.failed > 0 || m.Expiration != 0 || o.fired() {
 			return nil
 		}
 		return [][]byte{m.Body}
 	case n == nil || n.Form == message.Lost:
 		return o.splitTranslated()
-	case n.Form != message.Around || o.needsUpdate():
+	case n.Form != message.Around:
 		return nil
 	}
 	head := wire.AppendMessage(nil, &wire.Message{Header: o.header()})
+	kept := [][]byte{n.Before, m.Body, n.After}
 	if jms.Packed(m) {
-		return [][]byte{head, wire.WithoutHeader(m.Body)}
+		kept = [][]byte{wire.WithoutHeader(m.Body)}
 	}
-	return [][]byte{append(head, n.Before...), m.Body, n.After}
+	if first := kept[0]; o.needsUpdate() {
+		at := bodyDescriptor.FindIndex(first[:min(len(first), maxSurrounding)])
+		if at == nil || !wire.HasSections(first[:at[0]]) { // the match can be inside a value
+			return nil
+		}
+		head, kept[0] = append(head, o.update(first[:at[0]])...), first[at[0]:]
+	}
+	return append([][]byte{head}, kept...)
 }
+
+// bodyDescriptor matches the usual encoding of the start of a body section [AMQP 3.2.6 to 3.2.8].
+var bodyDescriptor = regexp.MustCompile(`\x00\x53[\x75-\x77]`)
 
 // splitTranslated encodes the message with a stand-in for its body, and then corrects the length.
 func (o outgoing) splitTranslated() [][]byte {

@@ -181,3 +181,19 @@ func TestConversionRestoresNoRemovedProperty(t *testing.T) {
 		}
 	}
 }
+
+// The copies of a body near the size limit would exceed the node's memory.
+func TestUpdatedMessageSharesItsBody(t *testing.T) {
+	big, now := bytes.Repeat([]byte("x"), 140_000), time.Now()
+	for id, shares := range map[string]bool{"id": true, "\x00Sw": false} { // the second resembles the start of a body
+		for i, body := range []any{wire.Value{Value: string(big)}, wire.Data{big, big}, wire.Value{Value: []any{uint8(1), big}}} {
+			sent := &wire.Message{Properties: &wire.Properties{MessageID: id, ReplyTo: wire.Some("topic://r")}, Body: body}
+			d := &broker.Delivery{Message: JMS.Message(wire.AppendMessage(nil, sent), 0, now).With("added", "v")}
+			want, _ := Append(nil, d, now)
+			got, err := EncodeLarge(ownBudget{}, d, now, false)
+			if err != nil || shares && got.Memory != nil || !bytes.Equal(slices.Concat(got.Parts...), want) {
+				t.Errorf("body %d with the id %q is copied or changed (%v)", i, id, err)
+			}
+		}
+	}
+}
