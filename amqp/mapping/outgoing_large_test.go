@@ -102,7 +102,8 @@ func TestCopiedMessageTypeMustFitTheBody(t *testing.T) {
 		keeps  []int8
 	}{
 		{message.Text, []byte("x"), []int8{3, 5}},
-		{message.Bytes, nil, []int8{1, 2, 3, 4, 5}},
+		{message.Text, nil, []int8{3, 5}},
+		{message.Bytes, nil, []int8{1, 3, 5}},
 		{message.Bytes, bytes.Repeat([]byte("x"), 140_000), []int8{1, 3, 5}},
 		{message.Bytes, bytes.Repeat([]byte{0xff}, 140_000), []int8{1, 3}},
 		{message.Object, []byte{0xac, 0xed}, []int8{1, 3}},
@@ -163,7 +164,8 @@ func TestReplyAddressGetsItsType(t *testing.T) {
 // A STOMP client forwards the annotations of Qpid JMS as strings, and may change the addresses.
 func TestForwardedAnnotationsSuitQpidJMS(t *testing.T) {
 	m := &message.Message{Destination: ParseAddress("q"), ReplyTo: ParseAddress("topic://r"), Format: message.Bytes, Body: []byte("x")}
-	want := wire.Map{{Key: annotationDestination, Value: int8(0)}, {Key: annotationReplyTo, Value: int8(1)}, {Key: annotationType, Value: int8(3)}}
+	want := wire.Map{{Key: annotationDestination, Value: int8(0)}, {Key: annotationReplyTo, Value: int8(1)}, {Key: annotationType, Value: int8(3)},
+		{Key: wire.Symbol("x-opt-delivery-time"), Value: int64(3)}}
 	for _, p := range want {
 		m = m.With(prefixAnnotation+keyText(p.Key), "3")
 	}

@@ -57,8 +57,13 @@ var messageTypes = map[message.Format]int8{message.Plain: 0, message.Map: 2, mes
 // one. An application may have copied the properties from a message of another type.
 func typeFitsBody(m *message.Message) bool {
 	v, ok := m.Property(prefixAnnotation + string(annotationType))
-	if !ok || len(m.Body) == 0 && m.Format != message.Map && m.Format != message.Stream {
+	if !ok {
 		return true
+	}
+	if len(m.Body) == 0 {
+		if body, _ := (outgoing{m: m}).body(); body == nil || body == (wire.Value{}) { // only null suits every type
+			return true
+		}
 	}
 	binary := m.Format == message.Bytes || m.Format == message.Object
 	switch kind, _ := asString(v); kind {
@@ -103,6 +108,11 @@ func (o outgoing) restore(w *wire.Message, name string, v any) bool {
 		w.Properties.ContentEncoding = wire.Some(symbol(text))
 	case propReplyToGroupID:
 		w.Properties.ReplyToGroupID = wire.Some(text)
+	case prefixAnnotation + "x-opt-delivery-time":
+		if at, ok := asInt(text); ok { // Qpid JMS needs a number
+			v = at
+		}
+		fallthrough
 	default:
 		for _, section := range []struct {
 			prefix string
