@@ -213,13 +213,18 @@ func (p *openwire) headers(d *wire.MessageDispatch, content []byte) []frame.Head
 }
 
 // properties appends a header for each property that has a text form. A property must not pass for a
-// statement of the broker, such as the sender's name or the absence of a body.
+// statement of the broker, such as the sender's name or the absence of a body, or replace a field of a forwarded message.
 func properties(hs []frame.Header, encoded []byte, hasBody bool) []frame.Header {
 	all, _ := wire.DecodeMap(encoded) // malformed properties are omitted
 	for _, p := range all {
 		switch p.Name {
-		case "content-length", "persistent", "redelivered", "original-destination", "JMSXUserID", "JMSXDeliveryCount", "JMSXGroupFirstForConsumer":
+		case "content-length", "persistent", "redelivered", "original-destination", "JMSXUserID", "JMSXDeliveryCount", "JMSXGroupFirstForConsumer",
+			"expires", "priority", "JMSDeliveryMode", "JMSXGroupSeq":
 			continue
+		case "correlation-id", "type", "reply-to", "JMSXGroupID":
+			if (&Delivery{Headers: hs}).Header(p.Name) != "" {
+				continue
+			}
 		case "transformation":
 			if p.Value == "jms-byte" && !hasBody {
 				continue

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -51,6 +52,19 @@ func TestCompressedContentLength(t *testing.T) {
 		d := Delivery{Headers: p.headers(&wire.MessageDispatch{Message: m}, body(m))}
 		if got := d.Header("content-length"); got != want {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestForwardedPropertyChangesNoField(t *testing.T) {
+	p := newOpenwire(&Options{}, &Target{})
+	want := wire.Message{MessageID: &wire.MessageID{ProducerID: p.producer}, Priority: 4, CorrelationID: "c", JMSType: "t", GroupID: "g",
+		ReplyTo: &wire.Destination{Kind: wire.TypeQueue, Name: "r"}}
+	for _, name := range []string{"expires", "priority", "JMSDeliveryMode", "JMSXGroupSeq", "JMSXGroupID", "correlation-id", "type", "reply-to"} {
+		received, got := want, wire.Message{MessageID: want.MessageID}
+		received.Properties, _ = wire.AppendMap(nil, []wire.Property{{Name: name, Value: "2"}})
+		if err := p.setHeaders(&got, p.headers(&wire.MessageDispatch{Message: &received}, nil)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("the property %s has changed the message (%v)", name, err)
 		}
 	}
 }
