@@ -49,6 +49,22 @@ func TestSuspectsThatTheClientDroppedComeAgain(t *testing.T) {
 	})
 }
 
+// A rollback can separate two confirmations. The application then commits without having received anything.
+func TestStrayConfirmationsInTwoTransactions(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		p, _ := reconnected(t, "1", "2")
+		id := p.consume("q", 1, 10)
+		now := p.receive("1+", "2+")
+		p.ackEach(1, now[0])
+		p.finish(1, wire.Rollback)
+		p.ackEach(2, now[1])
+		p.mustFail(&wire.TransactionInfo{TransactionID: p.transaction(2), Step: wire.CommitOnePhase})
+		p.ackEach(3, p.receive("1+", "2+")...)
+		p.finish(3, wire.CommitOnePhase)
+		p.closeAndExpect(id)
+	})
+}
+
 func TestPoisonInOrderSparesLaterMessages(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		p, id, pick := prefetched(t, 4, 0, 4, 9)

@@ -17,7 +17,8 @@ import (
 // The broker cannot identify a stray acknowledgement with certainty. It suspects the first
 // acknowledgement from a consumer that was restored after a reconnect, if that acknowledgement
 // names a redelivered message. The broker makes the commit fail if the suspect acknowledgement
-// follows a rollback, or if its transaction acknowledges further messages.
+// follows a rollback, or if its transaction acknowledges further messages. Until the client shows
+// that it holds a rolled-back suspect, the redelivered messages of later transactions are suspects too.
 //
 // After the failed commit, the client redelivers, in order, the messages that it really holds.
 // Messages that it skips go back to their queue. A message also goes back if the client neither
@@ -27,7 +28,8 @@ type strayAcks struct {
 	possible bool // the consumer is restored and has not acknowledged a delivery of this connection
 
 	tx       *broker.Tx
-	suspects []suspect // the acknowledgements of tx, in order
+	suspects []suspect // in order; tx has acknowledged the last
+	cleared  bool      // the client has acknowledged a suspect again
 
 	timer *time.Timer // runs sweepSuspects
 	idle  bool        // the previous sweep found tx ended, and the client has named no suspect since
@@ -58,12 +60,23 @@ func (k *consumer) checkStray(id *wire.MessageID, delivery uint64, tx *broker.Tx
 				k.failStray(tx)
 			}
 		}
-	case tx != s.tx:
+	case tx != s.tx && !k.followsStray(id, delivery):
 		k.clearSuspect(delivery)
 	case len(s.suspects) < maxTracked && !slices.Contains(s.suspects, suspect{delivery, keyOf(id)}):
-		s.suspects = append(s.suspects, suspect{delivery, keyOf(id)})
+		s.tx, s.suspects, s.idle = tx, append(s.suspects, suspect{delivery, keyOf(id)}), false
 		k.failStray(tx)
 	}
+}
+
+// followsStray reports whether an acknowledgement may be a further confirmation by a client that has dropped the suspects.
+func (k *consumer) followsStray(id *wire.MessageID, delivery uint64) bool {
+	s := &k.acks.stray
+	if s.cleared || len(s.suspects) == 0 || k.isOldCopy(id) || k.sub.Fresh(delivery) || slices.Contains(s.suspects, suspect{delivery, keyOf(id)}) {
+		return false
+	}
+	last := s.suspects[len(s.suspects)-1].delivery
+	held := k.unacked(last, last, nil)
+	return len(held) > 0 && !held[0].Retrying
 }
 
 func (k *consumer) failStray(tx *broker.Tx) {
@@ -76,7 +89,7 @@ func (k *consumer) clearSuspect(delivery uint64) {
 	s := &k.acks.stray
 	if i := slices.IndexFunc(s.suspects, func(x suspect) bool { return x.delivery == delivery }); i >= 0 {
 		k.returnSuspects(s.suspects[:i])
-		s.suspects, s.idle = s.suspects[i+1:], false
+		s.suspects, s.idle, s.cleared = s.suspects[i+1:], false, true
 	}
 }
 
