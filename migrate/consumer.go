@@ -26,9 +26,9 @@ type consumer struct {
 func (conn *connection) subscribe(ctx context.Context, info *wire.ConsumerInfo) (_ *consumer, err error) {
 	d := info.Destination
 	if !conn.isQuorate() && d.Kind == wire.TypeQueue && !isInternal(*d) {
-		// ActiveMQ's selector cache would replace the selector of the queue's application. A list of one queue has its own
+		// ActiveMQ's selector cache would change the selectors of the queue's applications. A list of one queue has its own
 		// entry there. A virtual topic's queue accepts only this spelling, and none if its name has a wildcard.
-		if info.Selector != "" && !strings.ContainsAny(d.Name, "*>,") {
+		if d.Name != "" && d.Name == activeMQName(d.Name) && !strings.ContainsAny(d.Name, "*>,") && !strings.Contains(d.Name, "://") {
 			d = &wire.Destination{Kind: d.Kind, Name: d.Name + ","}
 		}
 		// With alwaysRetroactive, ActiveMQ replays the recent messages of a virtual topic to the first consumer of its

@@ -117,6 +117,15 @@ func cachedSelector(w *wayBack) {
 	w.send(w.activemq, topic, 2, 3)
 	w.expect(w.activemq, topic, "selected", 0, 3)
 	w.expect(w.activemq, queue, "", 2, 3)
+
+	c := w.dial(w.activemq, "")
+	defer c.Close()
+	_, err := c.Subscribe(w.ctx, client.Spec{Destination: queue, Selector: "region = 'eu'"})
+	w.check(err)
+	w.move(w.activemq, w.quorate, 0) // beside a second entry, the first would end with any consumer without a selector
+	w.send(w.activemq, topic, 3, 4)
+	w.expect(w.activemq, topic, "selected", 3, 4)
+	w.expect(w.activemq, queue, "", 3, 4)
 }
 
 // ActiveMQ gives a consumer of either queue the messages of both.
