@@ -149,7 +149,7 @@ func (m *mover) removeSelected(ctx context.Context, queue *wire.Destination, sel
 	for last := time.Now(); time.Since(last) < responseTimeout; {
 		// See sourceConsumer: no bridge may forward the queue's own messages yet, and ActiveMQ must forget
 		// the copies of an earlier release, which have the ids of those messages.
-		r, err := m.to.subscribe(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, DispatchAsync: true, NetworkSubscription: true, BrokerPath: m.from.brokerPath()})
+		r, err := m.to.subscribe(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, DispatchAsync: true, NetworkSubscription: true, BrokerPath: m.from.distantPath()})
 		if err != nil {
 			return err
 		}

@@ -125,7 +125,7 @@ func (im *importer) adoptSubscription(ctx context.Context, b *content.Backlog) e
 // the migration may have removed from the old broker, and adds that job to the ledger. The old
 // broker's files have the other jobs.
 func (im *importer) adoptStagedJobs(ctx context.Context) error {
-	r, err := im.to.subscribe(ctx, &wire.ConsumerInfo{Destination: stagingQueue, DispatchAsync: true})
+	r, err := im.to.subscribe(ctx, &wire.ConsumerInfo{Destination: stagingQueue, DispatchAsync: true, BrokerPath: im.to.distantPath()})
 	if err != nil {
 		return err
 	}

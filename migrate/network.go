@@ -20,8 +20,12 @@ var errForwarded = errors.New("a network connector forwards this queue from the 
 // forward the moved messages back. Second, ActiveMQ removes the messages of such a consumer from
 // its duplicate detection, so they can be moved back later.
 func (m *mover) sourceConsumer(queue *wire.Destination) *wire.ConsumerInfo {
-	return &wire.ConsumerInfo{Destination: queue, DispatchAsync: true, NetworkSubscription: true, BrokerPath: m.to.brokerPath()}
+	return &wire.ConsumerInfo{Destination: queue, DispatchAsync: true, NetworkSubscription: true, BrokerPath: m.to.distantPath()}
 }
+
+// distantPath is brokerPath for a queue's consumer. Its length exceeds the consumerTTL of bridges, which would otherwise
+// forward the messages of third brokers to that consumer.
+func (conn *connection) distantPath() []*wire.BrokerID { return slices.Repeat(conn.brokerPath(), 64) }
 
 // brokerPath returns a broker path that contains only the broker of the connection.
 func (conn *connection) brokerPath() []*wire.BrokerID {

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -69,5 +70,33 @@ func TestStoredSchedulerRequestStays(t *testing.T) {
 		if p, err := Run(testContext(t), o); err != nil || len(p.Left) != 1 || len(to.jobs()) != 1 {
 			t.Errorf("%s: the new broker has %d of 1 jobs; %v", place.Name, len(to.jobs()), err)
 		}
+	}
+}
+
+// The command's consumer awaits no dispatch delay, and attracts no messages from a virtual topic or through a bridge.
+func TestSourceConsumerIsNoApplication(t *testing.T) {
+	const name = "Consumer.A.VirtualTopic.t"
+	p := broker.DefaultPolicy()
+	p.TimeBeforeDispatch = time.Hour
+	cfg := broker.Config{Name: "old", Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}
+	cfg.Virtual.Topics = []broker.VirtualTopic{broker.DefaultVirtualTopic()}
+	cfg.Virtual.Topics[0].SelectorAware = true
+	from, to := start(t, cfg), start(t, broker.Config{Name: "new"})
+	from.fill(queue(name), 1)
+	advisories, err := from.client("").subscribe(testContext(t), &wire.ConsumerInfo{Destination: topic("ActiveMQ.Advisory.Consumer.Queue." + name), PrefetchSize: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	publish := sync.OnceFunc(func() { from.send(text(topic("VirtualTopic.t"), "unselected")) })
+	move(t, Options{From: from.Broker, To: to.Broker, Moved: func(string, int, int) { publish() }})
+	if got := to.drain(name); len(got) != 1 {
+		t.Errorf("the new broker has %q", got)
+	}
+	d, err := advisories.next(testContext(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if hops := len(d.Message.DataStructure.(*wire.ConsumerInfo).BrokerPath); hops < 10 {
+		t.Errorf("a bridge with a consumerTTL above %d would serve the command", hops)
 	}
 }

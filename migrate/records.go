@@ -126,7 +126,7 @@ type records struct {
 
 // openRecords starts a consumer of the queue Records and reads all records.
 func openRecords(ctx context.Context, conn *connection) (*records, error) {
-	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: recordQueue, Selector: onlyRecords, DispatchAsync: true})
+	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: recordQueue, Selector: onlyRecords, DispatchAsync: true, BrokerPath: conn.distantPath()})
 	if err != nil {
 		return nil, fmt.Errorf("read the queue %s of %s: %w", Records, conn, err)
 	}

@@ -52,7 +52,7 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r, err := m.to.subscribe(ctx, &wire.ConsumerInfo{Destination: stagingQueue, DispatchAsync: true})
+	r, err := m.to.subscribe(ctx, &wire.ConsumerInfo{Destination: stagingQueue, DispatchAsync: true, BrokerPath: m.to.distantPath()})
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ type Claim struct {
 	GroupsRestored bool // RestoreGroup was called for all groups of the consumer, so the claim adds none
 }
 
-// RestoreStarted ends the wait for consumers, because an earlier machine has ended it.
+// RestoreStarted ends the wait for consumers, for example because an earlier machine has ended it.
 func (m *Machine) RestoreStarted() {
 	if !m.gate.open {
 		m.gate.open = true
