@@ -271,11 +271,11 @@ func (w *branchReplay) consumerOf(ctx context.Context, to *writer, refs []conten
 		}
 		ids = append(ids, "'"+strings.ReplaceAll(m.MessageID.String(), "'", "''")+"'")
 	}
-	info := &wire.ConsumerInfo{Destination: to.queue, Priority: math.MaxInt8, PrefetchSize: int32(len(refs)) + sameIDs}
+	info := &wire.ConsumerInfo{Destination: to.queue, Priority: math.MaxInt8, PrefetchSize: int32(len(refs)) + sameIDs, BrokerPath: to.conn.distantPath()}
 	if selector := "JMSMessageID IN (" + strings.Join(ids, ",") + ")"; len(selector) <= maxBranchSelector {
 		info.Selector = selector
 	} else {
-		info.PrefetchSize = 0
+		info.PrefetchSize, info.Exclusive = 0, true // without a prefetch, the priority does not suffice
 	}
 	r, err := to.conn.subscribe(ctx, info)
 	if err == nil {
@@ -300,8 +300,7 @@ func receive(ctx context.Context, r *consumer, m *wire.Message, skipped map[stri
 		delete(skipped, id)
 		return d, nil
 	}
-	missing := &peer.Refused{Message: fmt.Sprintf("the broker does not deliver the message %s, which the branch has acknowledged: an application may have received it, or its queue is paused or has timeBeforeDispatchStarts. "+
-		"If another branch holds its message group, restart the master and run this again before you start the transaction manager", m.MessageID)}
+	missing := &peer.Refused{Message: fmt.Sprintf("the broker does not deliver the message %s, which the branch has acknowledged: an application may have received it, or its queue is paused", m.MessageID)}
 	for {
 		wait, cancel := context.WithTimeout(ctx, responseTimeout)
 		var err error

@@ -266,3 +266,38 @@ func TestSelectorCacheIgnoresTheCommands(t *testing.T) {
 		t.Errorf("the cache has %q, %v", got, err)
 	}
 }
+
+// An application must not receive the messages that prepared branches have consumed.
+func TestBranchesPrecedeApplications(t *testing.T) {
+	for _, name := range []string{"exclusive", "no priorities", "group", "long selector"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := broker.DefaultPolicy()
+			p.UseConsumerPriority = name != "no priorities"
+			to, ctx := start(t, broker.Config{Name: "new", Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}), testContext(t)
+			app, err := to.client("").subscribe(ctx, &wire.ConsumerInfo{Destination: queue("w"), PrefetchSize: 9, Exclusive: name == "exclusive"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			all := storedCopies{text(queue("w"), "0"), text(queue("w"), "1")}
+			store := &content.Store{Reader: all}
+			for i, id := range []string{"a", "b"} {
+				all[i].GroupID, all[i].CorrelationID = "g", id
+				if app.conn.assignID(all[i]); name == "long selector" {
+					all[i].MessageID.TextView = strings.Repeat(id, maxBranchSelector)
+				}
+				store.Branches = append(store.Branches, &content.Branch{ID: wire.XATransactionID{FormatID: 1, GlobalTransactionID: id},
+					Acks: []content.Operation{{Target: content.Target{Queue: "w"}, Message: content.Ref{Position: int64(i)}}}})
+			}
+			to.importTwice(store)
+			for i, outcome := range []wire.TransactionStep{wire.CommitTwoPhase, wire.Rollback} {
+				if err := app.conn.step(ctx, &store.Branches[i].ID, outcome); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if d, err := app.next(ctx); err != nil || d.Message.CorrelationID != "b" {
+				t.Errorf("the application received %+v, %v", d, err)
+			}
+		})
+	}
+}

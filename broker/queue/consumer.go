@@ -12,7 +12,7 @@ type Consumer struct {
 	Credit    int         // deliveries allowed now; initially the prefetch, then maintained by the machine; negative if overdrawn
 	Pool      *Pool       // credit shared with consumers of other machines, used instead of Credit; may be nil
 	Room      *ByteBudget // byte budget; the consumer receives nothing while it is full; may be nil
-	Priority  int         // consumers with a higher priority are served first
+	Priority  int         // consumers with a higher priority are served first; math.MaxInt also precedes the owners of message groups
 	Exclusive bool        // if there are exclusive consumers, only the first of them is served
 	Resumable bool        // the consumer may continue at another machine, and gets the effects Disowned and Started
 	// Selector is the text of the consumer's selector. Consumers with the same text share a view.

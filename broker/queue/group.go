@@ -99,6 +99,9 @@ func (s *stuck) or(i int) int {
 // index i. c is the member of v whose turn it is. groupConsumer returns nil if it parked e, or if
 // it added e to s because too many entries are parked.
 func (m *Machine) groupConsumer(v *view, c *Consumer, e *Entry, s *stuck, i int) *Consumer {
+	if c.Priority == math.MaxInt {
+		return c
+	}
 	if s.at >= 0 && s.groups[e.Group] {
 		return nil
 	}
