@@ -17,8 +17,8 @@ type dedup struct {
 	direction direction
 	flows     []*flow // flows in this direction, oldest first
 	inFlight  map[dedupKey]*transfer
-	recent    map[dedupKey]struct{} // recently confirmed messages
-	order     []dedupKey            // the keys of recent, in a ring buffer that grows to at most keep elements
+	recent    map[dedupKey]bool // recently confirmed messages; true for an orphan
+	order     []dedupKey        // the keys of recent, in a ring buffer that grows to at most keep elements
 	keep      int
 	next      int
 
@@ -60,7 +60,7 @@ func (a *dedupRegistry) join(f *flow) *dedup {
 	defer a.mu.Unlock()
 	c := a.byDirection[w]
 	if c == nil {
-		c = &dedup{direction: w, inFlight: map[dedupKey]*transfer{}, recent: map[dedupKey]struct{}{}, keep: max(2*f.terms.Prefetch, minDedupHistory)}
+		c = &dedup{direction: w, inFlight: map[dedupKey]*transfer{}, recent: map[dedupKey]bool{}, keep: max(2*f.terms.Prefetch, minDedupHistory)}
 		a.byDirection[w] = c
 	}
 	c.mu.Lock()
@@ -111,7 +111,7 @@ func (c *dedup) send(via *peer.Peer, p *transfer, in *wire.MessageDispatch) erro
 		other.duplicates = append(other.duplicates, p) // settled together with the first copy
 		return nil
 	}
-	if _, ok := c.recent[k]; ok {
+	if orphan, ok := c.recent[k]; ok && (!orphan || p.isOrphan() || !p.demand.durable()) {
 		return errDuplicate
 	}
 	err := c.oldest().transmit(via, p, in)
@@ -138,7 +138,7 @@ func (c *dedup) finish(p *transfer, confirmed bool) []*transfer {
 			c.order = append(c.order, dedupKey{})
 		}
 		delete(c.recent, c.order[c.next])
-		c.recent[k], c.order[c.next] = struct{}{}, k
+		c.recent[k], c.order[c.next] = p.isOrphan(), k
 		c.next = (c.next + 1) % c.keep
 	}
 	return p.duplicates

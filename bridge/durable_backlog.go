@@ -1,10 +1,12 @@
 package bridge
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/orphan"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
@@ -16,7 +18,7 @@ import (
 var (
 	errExcluded     = errors.New("the network connector excludes the topic")
 	errTooManyHops  = errors.New("the message exceeds the lowered messageTTL of the network connector")
-	errNoSubscriber = errors.New("the receiving cluster has no subscriber for the topic: a cluster on the route was restored or replaced, a later bridge has changed, or the subscriber left during an outage")
+	errNoSubscriber = errors.New(orphan.Cause + " for the topic: a cluster on the route was restored or replaced, a later bridge has changed, or the subscriber left during an outage")
 	errNotForTarget = errors.New("the bridge does not send this message to the target")
 	errRerouted     = errors.New("the rule that routed the message to the subscription has changed, so its topic is unknown")
 	errUninformed   = errors.New("the backlog waits until the bridge can read the durable subscriptions and consumer advisories of the receiving broker")
@@ -61,7 +63,7 @@ func (f *flow) admit(p *transfer, in *wire.MessageDispatch) (err error) {
 				return err
 			}
 		case f.isRetried(in.Message) || f.owes(d, name):
-			p.undelivered = errExcluded
+			p.undelivered = cmp.Or(p.undelivered, errExcluded) // errNoSubscriber affects duplicate detection
 		default:
 			f.countUnproven(d)
 		}

@@ -74,12 +74,22 @@ func TestOrphanInFlight(t *testing.T) {
 		l.source.awaitBridgeTopics("t")
 		l.target.consume(l.target.client(), client.Spec{Destination: "/queue/q"})
 		l.source.awaitConsumers("queue://q", 1) // the bridge reads the advisories
+		l.target.subscribe("back_source_inbound_other", "t", wire.ConsumerInfo{SubscriptionName: nextName, NetworkSubscription: true, BrokerPath: []*wire.BrokerID{{Value: "source"}}})
 		l.source.sendNames("t")
 		l.owner().await("the send", func() bool { return l.owner().network.Bridges()[0].UnderWay == 1 })
 		l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName, NetworkSubscription: true, BrokerPath: []*wire.BrokerID{vanished}})
 		l.owner().await("the advisory", func() bool { return !l.owner().anyDemand((*demand).accountedFor) })
 		l.target.unsubscribe(nextClient, nextName)
-		l.source.expectDeadLetters(Durable{}, "t")
+		l.source.awaitBridgeTopics()
+
+		// The target has stored the message for a bridge back to the source, so only a new origin lets the retry pass.
+		l.target.unsubscribe("back_source_inbound_other", nextName)
+		sub := l.target.resume("ann", "t")
+		l.source.awaitBridgeTopics("t")
+		l.source.retry(1)
+		l.source.send(l.source.client(), "/topic/t", "last")
+		l.target.receive(sub, "t", "last")
+		l.source.expectDeadLetters(Durable{})
 	})
 }
 

@@ -68,7 +68,7 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 		err = errRequest
 	} else if err = f.admit(p, in); err == nil {
 		p.dest = in.Destination // another connector may forward the other topics of a list
-		via, err = f.prepare(in.Message, p.demand)
+		via, err = f.prepare(in.Message, p)
 	}
 	switch {
 	case err != nil:
@@ -205,6 +205,8 @@ type transfer struct {
 	duplicates  []*transfer // copies that other subscriptions delivered
 }
 
+func (p *transfer) isOrphan() bool { return errors.Is(p.undelivered, errNoSubscriber) }
+
 // settle applies the target's response to a message and to its duplicates.
 func (p *transfer) settle(err error) {
 	for _, one := range append(p.f.dedup.finish(p, err == nil), p) {
@@ -239,6 +241,9 @@ func (f *flow) settled(p *transfer, err error) {
 			d.warned = true
 			f.near.Logger.Warn("A bridge or its target has changed: pending messages that it cannot deliver go to the dead letter queue",
 				"connector", f.terms.Name, "broker", f.from.Broker().BrokerName, "subscription", d.info.SubscriptionName, "error", p.undelivered)
+			if !isQuorate(f.from) {
+				f.warnOnce("Send a bridge's dead letters at ActiveMQ again as new messages", "ActiveMQ's retry keeps their ids, so it can drop them as duplicates", "from", f.from.Broker().BrokerName)
+			}
 		}
 		f.consume(p)
 		if !p.skipped {

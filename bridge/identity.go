@@ -46,11 +46,17 @@ func (f *flow) toActiveMQ() bool { return !isQuorate(f.to) }
 func (f *flow) returns(m *wire.Message) bool { return contains(m.BrokerPath, f.toID.Value) }
 
 // identify sets the identifier that a message has at the target broker.
-func (f *flow) identify(m *wire.Message, d *demand) error {
+func (f *flow) identify(m *wire.Message, p *transfer) error {
 	if f.toActiveMQ() || !isQuorate(f.from) {
 		m.Cluster = nil // ActiveMQ would pass the origin on to copies of the message
 	}
 	if !f.toActiveMQ() {
+		if id, _, via := m.Origin(); id != nil && *p.dest != p.counted.dest { // the other topics of the list may follow
+			m.SetOrigin(id.TextView, destination(p.dest).String(), via)
+		}
+		if p.isOrphan() { // the target then flags a later copy for a subscriber, instead of dropping it
+			m.SetSender(m.Sender() + "?")
+		}
 		if f.returns(m) {
 			route := "back " + strconv.Itoa(len(m.BrokerPath))
 			m.MessageID = m.MessageID.Tagged(route)
@@ -66,7 +72,7 @@ func (f *flow) identify(m *wire.Message, d *demand) error {
 		return nil
 	}
 	f.mu.Lock()
-	a := d.audience()
+	a := p.demand.audience()
 	f.mu.Unlock()
 	if a == someStomp || a == unknownAudience && m.MessageID.IsCopy() {
 		return m.ShowIdentity()

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -82,22 +83,97 @@ func TestRetryIsNotOwedAtTheNextHop(t *testing.T) {
 	})
 }
 
-// The target has stored the first copy, but only for the opposite bridge.
-func TestRetryOfAnOrphanIsNoResend(t *testing.T) {
-	forEachDirection(t, func(t *testing.T, l link) {
-		l.source.subscribe("bob", "t", wire.ConsumerInfo{})
-		l.target.subscribe("ann", "t", wire.ConsumerInfo{})
-		l.up(duplex)
-		l.source.awaitBridgeTopics("t")
-		l.target.awaitBridgeTopics("t")
-		l.down()
-		l.target.unsubscribe("ann", "ann")
-		l.outage("t", []string{"orphan"}, duplex)
-		l.source.awaitBridgeTopics()
-		sub := l.target.resume("ann", "t")
-		l.source.awaitBridgeTopics("t")
-		l.source.retry(1)
-		l.source.sendNames("t")
-		l.target.receive(sub, "orphan", "t")
+// orphan leaves a message without a subscriber in the backlog. The target will store it, but only for the opposite bridge.
+func (l link) orphan(topic string) {
+	l.source.subscribe("bob", "t.>", wire.ConsumerInfo{})
+	l.target.subscribe("ann", "t.>", wire.ConsumerInfo{})
+	l.up(duplex)
+	l.source.awaitBridgeTopics("t.>")
+	l.target.awaitBridgeTopics("t.>")
+	l.down()
+	l.target.unsubscribe("ann", "ann")
+	l.source.send(l.source.client(), "/topic/"+topic, "orphan")
+}
+
+func (l link) awaitForwarded() {
+	l.owner().await("a confirmation", func() bool {
+		return slices.ContainsFunc(l.owner().network.Bridges(), func(s State) bool { return s.Forwarded+s.Fetched > 0 })
 	})
+}
+
+func TestRetryOfAnOrphanIsNoResend(t *testing.T) {
+	t.Parallel()
+	for _, topic := range []string{"t.a", "t.a,t.b"} {
+		t.Run(topic, func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				l.orphan(topic)
+				l.up(duplex, func(t *Terms) { t.Excluded = topics("t.b") })
+				l.source.awaitBridgeTopics()
+				sub := l.target.resume("ann", "t.>")
+				l.source.awaitBridgeTopics("t.>")
+				l.source.retry(1)
+				l.source.sendNames("t.a")
+				l.target.receive(sub, "orphan", "t.a")
+			})
+		})
+	}
+}
+
+// A failover of the source loses the move to the dead letter queue.
+func TestResendOfAnOrphan(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.orphan("t.a")
+		l.source.Hold(true, false)
+		l.up(duplex)
+		l.awaitForwarded()
+		sub := l.target.resume("ann", "t.>")
+		l.source.Failover()
+		l.source.sendNames("t.a")
+		l.target.receiveFlagged(sub, "orphan", true)
+		l.target.receive(sub, "t.a")
+	})
+}
+
+// The full dead letter queue leaves the message in the backlog, and a second connector keeps the dedup alive.
+func TestRedeliveryOfAnOrphan(t *testing.T) {
+	t.Parallel()
+	cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
+	p.QueueMessages = 1
+	cfg.Policies.Entries = []broker.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
+	l := link{startWith(t, cfg, 0), start(t, "target"), false}
+	l.source.post(queue("ActiveMQ.DLQ"), "", "full")
+	l.orphan("t.a,t.b")
+	l.target.resume("other", "u")
+	both := []Connector{connector(l.target, func(t *Terms) { t.Excluded = topics("u") }), connector(l.target, func(t *Terms) { t.Name, t.Included = "other", topics("u") })}
+	l.source.network.Update(both[1:])
+	l.source.awaitBridgeTopics("t.>", "u")
+	l.source.network.Update(both)
+	l.awaitForwarded()
+	l.source.network.Update(both[1:])
+	sub := l.target.resume("ann", "t.>")
+	l.source.network.Update(both)
+	l.source.awaitPending("NC_target_inbound_source", 0)
+	l.source.sendNames("t.a")
+	l.target.receive(sub, "orphan")
+}
+
+// A rule routes a forwarded message to two topics, and each connector forwards one of them.
+func TestPartsOfAListAreNoResends(t *testing.T) {
+	t.Parallel()
+	rule := broker.Composite{Destination: topics("in")[0], Forward: []broker.Forward{{Destination: topics("t.a")[0]}, {Destination: topics("t.b")[0]}}}
+	first, target := start(t, "first"), start(t, "target")
+	source := startWith(t, broker.Config{Name: "source", Virtual: broker.Virtual{Composites: []broker.Composite{rule}}}, 0)
+	target.subscribe("ann", "t.>", wire.ConsumerInfo{})
+	for _, name := range []string{"t.a", "t.b"} {
+		source.connect(target, twoHops, func(t *Terms) { t.Name, t.Excluded = name, topics(name) })
+	}
+	source.awaitBridgeTopics("t.>", "t.>")
+	a, b, in := target.resume("a", "t.a"), target.resume("b", "t.b"), source.resume("bob", "in")
+	first.connect(source)
+	first.awaitBridgeTopics("in")
+	first.sendNames("in")
+	source.receive(in, "in")
+	source.sendNames("t.a", "t.b")
+	target.receive(a, "in", "t.a")
+	target.receive(b, "in", "t.b")
 }

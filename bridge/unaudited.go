@@ -95,10 +95,10 @@ func (f *flow) outOfSequence(m *wire.Message) bool {
 // prepare sets the identifier that a message has at the target broker. It returns the connection on
 // which to send the message, or nil for the network connection. It blocks while that connection's
 // send queue is full.
-func (f *flow) prepare(m *wire.Message, d *demand) (*peer.Peer, error) {
+func (f *flow) prepare(m *wire.Message, p *transfer) (*peer.Peer, error) {
 	second := f.toActiveMQ() && f.outOfSequence(m)
 	f.watchRisks(m, !second)
-	if err := f.identify(m, d); err != nil || !second {
+	if err := f.identify(m, p); err != nil || !second {
 		return nil, err
 	}
 	first, _ := f.dedup.first() // as in dedup.send, a single connection preserves the order

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/orphan"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
@@ -38,9 +39,9 @@ func (d *registry) bridgeSuccessor(old subscriber, letter *message.Message) *mai
 	return found
 }
 
-// isOrphan reports whether a bridge has forwarded a message and also dead-lettered it; see errNoSubscriber in package bridge.
+// isOrphan reports whether a bridge has forwarded a message and also dead-lettered it.
 func isOrphan(letter *message.Message) bool {
-	return strings.Contains(textProperty(letter, propCause), "the receiving cluster has no subscriber")
+	return strings.Contains(textProperty(letter, propCause), orphan.Cause)
 }
 
 // exceedsBridgeTTL reports whether the bridge of a subscription would skip a message because of its hops.
