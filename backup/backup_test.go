@@ -222,6 +222,10 @@ func TestBackupOfLaggingNode(t *testing.T) {
 	if _, err := r.Make(t.Context(), lagging, Options{}); !errors.Is(err, ErrBehind) {
 		t.Errorf("backup of a lagging node: got %v, want ErrBehind", err)
 	}
+	_, encrypted := newKey(t)
+	if _, err := r.Make(t.Context(), lagging, encrypted); !errors.Is(err, ErrBehind) {
+		t.Errorf("with a new key: got %v, want ErrBehind", err)
+	}
 	copies(t, fs, 1)
 }
 

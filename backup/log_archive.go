@@ -70,9 +70,6 @@ type archiver struct {
 
 // extend opens the archived log of c, calls f to append to it, and saves the new commit times.
 func (r *Repository) extend(c *Copy, src Source, o Options, f func(*archiver) error) error {
-	if !slices.Equal(c.Recipients, o.recipients()) {
-		return errOtherKeys
-	}
 	l, err := r.openLog(c)
 	if err != nil {
 		return fmt.Errorf("log of %s: %w", c.Name, err)
@@ -222,6 +219,9 @@ func (t *archiver) pull(ctx context.Context, upTo wal.Index) (end bool, err erro
 	}
 	if err != nil {
 		return false, err
+	}
+	if !slices.Equal(t.copy.Recipients, t.o.recipients()) { // after Follows, so that new keys do not hide a lagging node
+		return false, errOtherKeys
 	}
 	if upTo > 0 && from > upTo {
 		return true, nil
