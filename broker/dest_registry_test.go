@@ -176,6 +176,16 @@ func TestRetainedConvertsPathSeparators(t *testing.T) {
 	}
 }
 
+func TestRetainedConvertsPathSeparatorsOnAnEdge(t *testing.T) {
+	simulate(t, "a/b", func(t *testing.T) {
+		c := newEdgeRig(t, Virtual{PathSeparators: "/"}).connectToEdge()
+		c.sendRetained("a/b", "1", 0)
+		if c.c.Retained(topicNamed("a/b")) == nil {
+			t.Error("the topic has no retained message")
+		}
+	})
+}
+
 func TestClearingAConvertedTopicClearsItsOlderSpelling(t *testing.T) {
 	r, to := newRig(t, nil), topicNamed("a/b")
 	r.connect("").send(persistent(topicNamed("a/b,other"), "before the separator").With(propRetain, true), nil)

@@ -422,16 +422,6 @@ type retainedPage struct {
 // retainedPageBytes is the size from which a retainedPage takes no further message.
 const retainedPageBytes = 256 << 10
 
-func (c *localConn) retainedTopics(d message.Destination) (t retainedTopics, err error) {
-	select {
-	case <-c.r.retained.loaded:
-	case <-c.ctx.Done():
-		return t, errConnectionClosed
-	}
-	t.Names, t.Last = c.r.retained.topicsOf(d.Name)
-	return t, nil
-}
-
 func (c *localConn) retainedPage(t retainedTopics) (p retainedPage, err error) {
 	for bytes := 0; p.Read < len(t.Names) && bytes < retainedPageBytes; p.Read++ {
 		m, err := c.readRetained(t.Names[p.Read], t.Last)

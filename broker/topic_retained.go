@@ -514,12 +514,13 @@ type Retained struct {
 	Recent bool
 }
 
-func (c *localConn) Retained(d message.Destination) iter.Seq2[Retained, error] {
+// retainedTopics lists the topics whose retained messages a subscriber of d receives.
+func (c *localConn) retainedTopics(d message.Destination) (retainedTopics, error) {
 	ret := &c.r.retained
 	select {
 	case <-ret.loaded:
 	case <-c.ctx.Done():
-		return func(yield func(Retained, error) bool) { yield(Retained{}, closedError("read retained messages")) }
+		return retainedTopics{}, errConnectionClosed
 	}
 	converted := c.r.dotted(d)
 	names, last := ret.topicsOf(converted.Name)
@@ -532,12 +533,20 @@ func (c *localConn) Retained(d message.Destination) iter.Seq2[Retained, error] {
 		slices.Sort(names)
 		names = slices.Compact(names)
 	}
-	if len(names) == 0 {
+	return retainedTopics{names, last}, nil
+}
+
+func (c *localConn) Retained(d message.Destination) iter.Seq2[Retained, error] {
+	topics, err := c.retainedTopics(d)
+	if err != nil {
+		return func(yield func(Retained, error) bool) { yield(Retained{}, closedError("read retained messages")) }
+	}
+	if len(topics.Names) == 0 {
 		return nil
 	}
 	return func(yield func(Retained, error) bool) {
-		for _, name := range names {
-			m, err := c.readRetained(name, last)
+		for _, name := range topics.Names {
+			m, err := c.readRetained(name, topics.Last)
 			if err == nil && m.Message == nil {
 				continue
 			}
