@@ -6,9 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // A hole is a body or chunk that a repair has given up. Its value is empty, which no body is. It moves
@@ -340,7 +344,16 @@ func (s *Store) keepGoodCopies(ctx context.Context, next *index) error {
 			return err
 		}
 	}
-	search := func(keys [][]byte) []bodyCopy { return s.localCopies(keys, true) } // a read error may pass
+	grace := deviceGrace // a read error may pass, and untilRepaired does not cover the log
+	unread := func(c bodyCopy) bool { return platform.Is(c.err, syscall.EIO) }
+	search := func(keys [][]byte) []bodyCopy {
+		for ; ; grace -= repairInterval {
+			if copies := s.localCopies(keys, true); grace <= 0 || !slices.ContainsFunc(copies, unread) {
+				return copies
+			}
+			time.Sleep(repairInterval)
+		}
+	}
 	return next.fetchHoles(next.alongTrails(search), func(copies []bodyCopy) error {
 		for i := range copies {
 			copies[i].lost = false // the other members may still have it

@@ -3,12 +3,15 @@ package store
 import (
 	"fmt"
 	"slices"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/wal"
 )
 
 // The node with the last good copy misses the moves of a hole, and then receives a snapshot.
@@ -149,4 +152,47 @@ func TestForbiddenFileKeepsTheLastGoodCopy(t *testing.T) {
 			t.Errorf("without permission: %v", err)
 		}
 	})
+}
+
+type unreadableLog struct {
+	Log
+	until time.Time
+}
+
+func (l unreadableLog) Entry(i wal.Index) ([]byte, error) {
+	if time.Now().Before(l.until) {
+		return nil, syscall.EIO
+	}
+	return l.Log.Entry(i)
+}
+
+// A passing error must not cost the last good copy, and a lasting one must not block the snapshot.
+func TestSnapshotWaitsBrieflyForAnUnreadableLog(t *testing.T) {
+	for lost, outage := range []time.Duration{deviceGrace / 4, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			all := newMembers(t, 2, layout{})
+			damaged, last := all[0], all[1]
+			last.options.GenerationBodies = 1 // new bodies are only in the log
+			last.restart(func() {})
+			e := Enqueue{Header: []byte("id-new"), Body: last.body(rigBody), Targets: []Target{{Queue: last.a}}}
+			for _, m := range all {
+				m.do(func(b *Batch) { b.Enqueue(e) })
+				m.messages = append(m.messages, e)
+			}
+			damaged.onWriter(func(*index) {})
+			damaged.restart(func() {})
+			last.down.Store(true)
+			damaged.overwrite(damaged.locate(layout{}, memberMessages))
+			damaged.scrub()
+			damaged.pass(repairInterval)
+			dir := damaged.stageSnapshot(last)
+			last.s.SetLog(unreadableLog{*last.s.wlog.Load(), time.Now().Add(outage)})
+			last.must(last.s.Restore(dir))
+			last.down.Store(false)
+			damaged.pass(3 * repairInterval)
+			if d := damaged.s.Damage(); d.Lost != lost || d.Missing != 0 {
+				t.Errorf("after read errors for %v: %+v", outage, d)
+			}
+		})
+	}
 }
