@@ -572,7 +572,7 @@ func TestPruneAfterLoss(t *testing.T) {
 	}
 }
 
-// The scheduled backup of a former node must not become the one that a restore selects.
+// The scheduled backup of a former node must not become the one that a restore selects. Its refusal deletes nothing.
 func TestBackupOfReplacedCluster(t *testing.T) {
 	former, fs := start(t, vfs.NewMem()), vfs.NewMem()
 	former.Send(1)
@@ -584,7 +584,7 @@ func TestBackupOfReplacedCluster(t *testing.T) {
 	restored := start(t, fs)
 	restored.Send(1)
 	makeCopy(t, r, restored)
-	if _, err := r.Make(t.Context(), former, Options{}); err == nil {
+	if _, err := r.Make(t.Context(), former, Options{Keep: 1}); err == nil {
 		t.Error("the replaced cluster has the latest backup")
 	}
 	copies(t, fs, 2)

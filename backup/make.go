@@ -52,7 +52,7 @@ const extraSpace = 64 << 20 // for the log after the checkpoint and for file sys
 // reuses the files that were transferred.
 func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made, err error) {
 	if r.justMade = ""; o.Keep > 0 {
-		if made.Gone, err = r.prune(ctx, o.Keep); err != nil {
+		if made.Gone, err = r.prune(ctx, o.Keep, false); err != nil { // src may be the ancestor of a test restore
 			return made, err
 		}
 	}
@@ -86,7 +86,7 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 	if len(all) > 0 {
 		made.OtherCluster = all[len(all)-1].Cluster != s.Cluster
 		if made.OtherCluster && DescendsFrom(all[len(all)-1].Cluster, s.Cluster) { // a restore would select the outdated state
-			return made, fmt.Errorf("the latest backup in %s belongs to a cluster that has replaced this node's cluster: back up a node of that cluster, or use another directory", r.dir)
+			return made, fmt.Errorf("the latest backup in %s belongs to a cluster that has replaced this node's cluster: back up a node of that cluster, or use another directory. If that cluster is a test restore, move its backups away", r.dir)
 		}
 		made.Gap, err = r.closeGap(ctx, src, all[len(all)-1], &s, o)
 		if errors.Is(err, ErrBehind) {

@@ -310,10 +310,11 @@ func (r *Repository) remove(name string) error {
 // descendant. The cluster may have lost its disks, in which case the later backups come from a new,
 // empty cluster and lack its messages. Nor does an earlier state of the same cluster replace a backup.
 func (r *Repository) Prune(keep int) (removed []string, err error) {
-	return r.prune(context.Background(), keep)
+	return r.prune(context.Background(), keep, true)
 }
 
-func (r *Repository) prune(ctx context.Context, keep int) (removed []string, err error) {
+// prune is Prune, in which a descendant's backup counts only if byDescendants is set.
+func (r *Repository) prune(ctx context.Context, keep int, byDescendants bool) (removed []string, err error) {
 	all, err := r.readable()
 	if err != nil {
 		return nil, err
@@ -323,7 +324,7 @@ func (r *Repository) prune(ctx context.Context, keep int) (removed []string, err
 	replaced := func(i int) bool {
 		_ = all[i].loadTimes(r.fs, false) // a backup with damaged times ends at its checkpoint
 		for _, later := range slices.Backward(all[i+1:]) {
-			if !DescendsFrom(later.Cluster, all[i].Cluster) {
+			if !DescendsFrom(later.Cluster, all[i].Cluster) || !byDescendants && later.Cluster != all[i].Cluster {
 				continue
 			}
 			if _, checked := intact[later.Name]; !checked {
