@@ -26,6 +26,8 @@ var defaultsDir string
 type installation struct {
 	settings string // the settings file that changed environment variables, or ""
 	unread   string // an activemq.xml that exists but is not used, and the reason
+
+	hidden *config.Sources // the installation's node, if address flags select another one without naming its data directory
 }
 
 // applyInstallation completes src with the settings of the installation that contains this program.
@@ -70,6 +72,9 @@ func completeSources(src *config.Sources, h *home.Home, missing error) (*install
 	case configuredByFlags(src) && !asActiveMQ() && !inImage(src):
 		if h.Config != "" {
 			in.unread = h.Config + ": flags or environment variables set the node's addresses. To read this file too, use --config"
+			if src.Flags["data"] == "" && variable(src.Environ, "QUORATE_DATA") == "" {
+				in.hidden = &config.Sources{File: h.Config, Environ: h.Environ, Options: h.Options, Define: src.Define}
+			}
 		}
 		*src = bare
 		return in, nil

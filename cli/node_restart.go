@@ -52,6 +52,9 @@ The exit status is that of 'quorate start'.`,
 		}
 		pid, err := daemon.FindProcess(ctx, cfg)
 		if errors.Is(err, console.ErrNotRunning) {
+			if in := s.installed; in != nil && in.hidden != nil && hasStore(in.hidden) && !exists(cfg.Store.Dir) {
+				return fmt.Errorf("with these addresses, a new node would start without the messages and logins of %s: add --config or --data, or use quorate start", in.hidden.File)
+			}
 			return startResult(start(ctx, out, cfg, s.arguments(args), wait), *ready)
 		}
 		if err != nil {

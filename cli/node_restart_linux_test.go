@@ -132,6 +132,14 @@ func TestRestartKeepsTheInstallation(t *testing.T) {
 	if out, errs, _ := quorate(t, "restart", "--wait=2m", "--stomp=127.0.0.1:0"); errs != "" || !strings.Contains(out, "activemq.xml, with ") {
 		t.Errorf("with an address: %s%s", out, errs)
 	}
+	t.Run("from another directory", func(t *testing.T) {
+		t.Setenv("ACTIVEMQ_HOME", root)
+		t.Chdir(t.TempDir())
+		if _, errs, code := quorate(t, "restart", "--console=off", "--stomp=127.0.0.1:0"); code != 1 || !strings.Contains(errs, "a new node") {
+			t.Errorf("exit status %d: %s", code, errs)
+			quorate(t, "stop", "--data=data")
+		}
+	})
 }
 
 func TestRestartFromAnotherDirectory(t *testing.T) {
