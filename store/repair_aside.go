@@ -66,11 +66,11 @@ func (s *Store) fillFromAside(ctx context.Context, next *index) error {
 	defer old.close()
 	paths, err := s.asideTables()
 	for _, path := range paths {
-		if strings.HasSuffix(path, ".sst") && !isShortage(err) {
+		if strings.HasSuffix(path, ".sst") && !isEnvironmental(err) {
 			err = old.add(path)
 		}
 	}
-	if isShortage(err) {
+	if isEnvironmental(err) {
 		return err
 	}
 	return next.fetchHoles(next.alongTrails(func(keys [][]byte) (copies []bodyCopy) {

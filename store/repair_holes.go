@@ -6,13 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/quorate/quorate/internal/platform"
+	"github.com/quorate/quorate/internal/sleep"
 )
 
 // A hole is a body or chunk that a repair has given up. Its value is empty, which no body is. It moves
@@ -337,23 +335,24 @@ func (ix *index) markHoles(holes bool) error {
 }
 
 // keepGoodCopies fills the holes of a received snapshot from the state that it will replace, which
-// may have the last good copy.
+// may have the last good copy. If holes remain, it searches once more, because a read error may pass.
 func (s *Store) keepGoodCopies(ctx context.Context, next *index) error {
+	if err := s.fillFromOwn(ctx, next); err != nil || !next.hasHoles {
+		return err
+	}
+	if err := sleep.For(ctx, deviceGrace); err != nil {
+		return err
+	}
+	return s.fillFromOwn(ctx, next)
+}
+
+func (s *Store) fillFromOwn(ctx context.Context, next *index) error {
 	if next.hasHoles && s.currentIndex().name == firstIndex { // the first snapshot after SetAside
 		if err := s.fillFromAside(ctx, next); err != nil {
 			return err
 		}
 	}
-	grace := deviceGrace // a read error may pass, and untilRepaired does not cover the log
-	unread := func(c bodyCopy) bool { return platform.Is(c.err, syscall.EIO) }
-	search := func(keys [][]byte) []bodyCopy {
-		for ; ; grace -= repairInterval {
-			if copies := s.localCopies(keys, true); grace <= 0 || !slices.ContainsFunc(copies, unread) {
-				return copies
-			}
-			time.Sleep(repairInterval)
-		}
-	}
+	search := func(keys [][]byte) []bodyCopy { return s.localCopies(keys, true) }
 	return next.fetchHoles(next.alongTrails(search), func(copies []bodyCopy) error {
 		for i := range copies {
 			copies[i].lost = false // the other members may still have it

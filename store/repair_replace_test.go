@@ -17,7 +17,7 @@ import (
 // replace sets the state aside and opens an empty one.
 func (m *member) replace() {
 	m.must(errors.Join(m.s.Close(), SetAside(m.disk, "store")))
-	m.options.FS = m.disk
+	m.options.FS = m.fs()
 	s, err := Open("store", m.options)
 	m.must(err)
 	m.s = s

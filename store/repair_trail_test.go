@@ -154,6 +154,27 @@ func TestForbiddenFileKeepsTheLastGoodCopy(t *testing.T) {
 	})
 }
 
+func TestErrorsKeepACopyThatWasSetAside(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := withHole(t, layout{})
+		last := all[1]
+		path, _ := last.locate(layout{}, 30)
+		path = "store.damaged" + path[len("store"):]
+		last.replace()
+		dir := all[0].stageSnapshot(last)
+		last.forbidden.Store(&path)
+		if err := last.s.Restore(dir); !isEnvironmental(err) {
+			t.Fatalf("without permission: %v", err)
+		}
+		last.forbidden.Store(nil)
+		last.unreadable.Store(&path)
+		time.AfterFunc(deviceGrace/4, func() { last.unreadable.Store(nil) })
+		last.must(last.s.Restore(dir))
+		last.down.Store(false)
+		expectHealed(all)
+	})
+}
+
 type unreadableLog struct {
 	Log
 	until time.Time
