@@ -91,8 +91,9 @@ func (w *World) healthy() bool {
 func (w *World) compareNodes() {
 	began := time.Now()
 	for !w.converged() {
-		if time.Since(began) > recoveryTimeout {
-			w.checker.violation("the nodes did not reach the same entry within %v", recoveryTimeout)
+		// A node that was paused looks healthy until it learns that it needs a snapshot.
+		if limit := recoveryTimeout + w.snapshotTime(); time.Since(began) > limit {
+			w.checker.violation("the nodes did not reach the same entry within %v", limit)
 		}
 		time.Sleep(50 * ms)
 	}
