@@ -167,8 +167,7 @@ every log entry.`,
 // another slave is catching up. If the master does not answer at once, the result is answers and an error.
 func withMaster(ctx context.Context, answers []console.Status, responders []*console.Client) ([]console.Status, error) {
 	st := bestInformed(answers)
-	canAnswer := func(m console.Member) bool { return m.Seat == st.Master && m.Version != "" } // release 0.3 cannot
-	if st.Role != console.Slave || !forwards(st) || !slices.ContainsFunc(st.Members, canAnswer) {
+	if st.Role != console.Slave || !forwards(st) {
 		return answers, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(2*time.Second))
@@ -176,6 +175,9 @@ func withMaster(ctx context.Context, answers []console.Status, responders []*con
 	slave := responders[slices.IndexFunc(answers, func(a console.Status) bool { return a.Node == st.Node })]
 	var master console.Status
 	if slave.Ask(ctx, http.MethodGet, "/api/v1/cluster?on=master", nil, &master) != nil || master.Node != st.Master {
+		if !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Seat == st.Master && m.Version != "" }) {
+			return answers, nil // release 0.3 cannot answer
+		}
 		return answers, fmt.Errorf("the master %s has not reported whether a node is catching up", st.Master)
 	}
 	st.Role, st.Bridges, st.Members = console.Master, master.Bridges, slices.Clone(st.Members) // the role shows the lag
