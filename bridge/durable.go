@@ -140,7 +140,7 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 }
 
 // forwardsTo reports whether the subscription of a bridge certainly forwards to the named broker.
-// The client ID NC_dc_east_inbound can stand for the broker east or dc_east. Without a mark, such a subscription is
+// The client ID NC_dc_east_inbound can name the broker east or dc_east. Without a mark, such a subscription is
 // served until an advisory shows its path, because unwanted topic messages are harmless.
 func (t *table) forwardsTo(s *wire.ConsumerInfo, broker string) bool {
 	connector, owner, ok := strings.Cut(s.ClientID, "_"+broker+inbound)
