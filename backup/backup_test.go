@@ -588,6 +588,10 @@ func TestBackupOfReplacedCluster(t *testing.T) {
 		t.Error("the replaced cluster has the latest backup")
 	}
 	copies(t, fs, 2)
+	makeCopy(t, r, start(t, vfs.NewMem()))
+	if _, err := r.Make(t.Context(), former, Options{}); err == nil {
+		t.Error("the backup of an unrelated cluster hides the replacement")
+	}
 }
 
 // A slowClockSource is a node whose clock is an hour slow.

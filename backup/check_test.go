@@ -231,3 +231,69 @@ func TestPruneKeepsLongerLog(t *testing.T) {
 		}
 	}
 }
+
+// outdatedStore restarts h, and returns its earlier store with a tail of entries that were never committed.
+func outdatedStore(t *testing.T, h *host, tail int) *Stopped {
+	t.Helper()
+	h.Stop()
+	if err := cloneDir(h.FS, lone.Dir, "/outdated"); err != nil {
+		t.Fatal(err)
+	}
+	*h = start(t, h.FS)
+	h.Send(10)
+	s, err := OpenStopped(h.FS, "/outdated", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = s.Close() })
+	term, _ := s.log.Term(s.log.LastIndex())
+	for range tail {
+		if err := s.log.Append(nil, []wal.Entry{{Index: s.log.LastIndex() + 1, Term: term}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return s
+}
+
+func TestOutdatedNodeSupersedesNoBackup(t *testing.T) {
+	for name, tail := range map[string]int{"damaged log": 0, "damaged times": 0, "unrelated backup": 0, "former master": 50} {
+		t.Run(name, func(t *testing.T) {
+			h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+			outdated, r := outdatedStore(t, &h, tail), open(t, fs)
+			c := makeCopy(t, r, &hookedSource{h, func() { h.Send(10) }})
+			switch name {
+			case "damaged log":
+				names, _ := fs.List(fs.PathJoin(c.dir, logDir))
+				flip(t, fs, fs.PathJoin(c.dir, logDir, slices.Min(names)), 100)
+			case "damaged times":
+				flip(t, fs, fs.PathJoin(c.dir, timesFile), 1)
+			case "unrelated backup":
+				makeCopy(t, r, start(t, vfs.NewMem()))
+			}
+			if _, err := r.Make(t.Context(), outdated, Options{}); !errors.Is(err, ErrBehind) {
+				t.Errorf("got %v, want ErrBehind", err)
+			}
+			if removed, err := r.Prune(1); len(removed) > 0 || err != nil {
+				t.Errorf("Prune removed %v: %v", removed, err)
+			}
+			makeCopy(t, r, h)
+			if removed, err := r.Prune(1); !slices.Contains(removed, c.Name) {
+				t.Errorf("after a current backup, Prune removed %v: %v", removed, err)
+			}
+		})
+	}
+}
+
+// The uncommitted entries of a former master neither prevent a backup nor replace one.
+func TestBackupOfFormerMaster(t *testing.T) {
+	h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+	r := open(t, fs)
+	former := makeCopy(t, r, outdatedStore(t, &h, 50))
+	makeCopy(t, r, h)
+	if err := fs.Rename(former.dir, "/backup/99990101T000000.000Z"); err != nil {
+		t.Fatal(err)
+	}
+	if removed, err := r.Prune(1); len(removed) > 0 || err != nil {
+		t.Errorf("Prune removed %v: %v", removed, err)
+	}
+}

@@ -83,14 +83,14 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 			return made, fmt.Errorf("%s has version %s, which cannot verify an encrypted backup: upgrade the node first", s.Node, s.Version)
 		}
 	}
+	if m.required, err = r.requiredEnd(s.Cluster); err != nil {
+		return made, err
+	}
 	if len(all) > 0 {
 		made.OtherCluster = all[len(all)-1].Cluster != s.Cluster
-		if made.OtherCluster && DescendsFrom(all[len(all)-1].Cluster, s.Cluster) { // a restore would select the outdated state
-			return made, fmt.Errorf("the latest backup in %s belongs to a cluster that has replaced this node's cluster: back up a node of that cluster, or use another directory. If that cluster is a test restore, move its backups away", r.dir)
-		}
 		made.Gap, err = r.closeGap(ctx, src, all[len(all)-1], &s, o)
 		if errors.Is(err, ErrBehind) {
-			err = fmt.Errorf("the previous backup is more recent than this node: back up another node, or wait until this node has caught up (%w)", err)
+			err = outdatedSource(err)
 		}
 		if err != nil {
 			return made, err
@@ -116,6 +116,27 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 	return made, nil
 }
 
+// requiredEnd returns the entry that a new backup of cluster must reach, because a restore selects the latest backup.
+// Damaged backups count too, if their manifest is readable.
+func (r *Repository) requiredEnd(cluster string) (logEnd, error) {
+	all, err := loadCopies(r.fs, r.dir, func(*Copy) error { return nil })
+	if err != nil && !errors.Is(err, ErrDamaged) {
+		return logEnd{}, err
+	}
+	for _, c := range slices.Backward(all) {
+		if c.Cluster == cluster {
+			return r.endOf(c)
+		} else if DescendsFrom(c.Cluster, cluster) {
+			return logEnd{}, fmt.Errorf("the backup %s belongs to a cluster that has replaced this node's cluster: back up a node of that cluster, or use another directory. If that cluster is a test restore, move its backups away", c.dir)
+		}
+	}
+	return logEnd{}, nil
+}
+
+func outdatedSource(cause error) error {
+	return fmt.Errorf("the previous backup is more recent than this node: back up another node, wait until this node has caught up, or use another directory (%w)", cause)
+}
+
 func newManifest(s Shot, keys recipients) Manifest {
 	s.ID, s.Verifiable, s.History = "", false, nil
 	for i, f := range s.Files {
@@ -136,7 +157,8 @@ type maker struct {
 	fileList  vfs.File // lists the completed files, for the next attempt
 	leftovers []string // directories of earlier attempts
 
-	previous *Copy // the backup whose log reaches this one; may be nil
+	previous *Copy  // the backup whose log reaches this one; may be nil
+	required logEnd // see requiredEnd
 }
 
 // existingFiles holds the files that are already in the backup directory, keyed by File.Origin.
@@ -170,6 +192,14 @@ func (m *maker) run(ctx context.Context, existing existingFiles, copies int) (er
 	}
 	if err := c.checkLog(fs); err != nil {
 		return err
+	}
+	end, err := m.r.endOf(c)
+	if err != nil {
+		return err
+	}
+	// A later term may end earlier, because the backup of a stopped node can have uncommitted entries.
+	if laterTerm := m.required.exact && end.term > m.required.term; !laterTerm && !end.reaches(m.required) {
+		return outdatedSource(ErrBehind)
 	}
 	c.Verified, c.LogEnd = true, c.End().Position
 	return m.finish()

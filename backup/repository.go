@@ -287,6 +287,33 @@ func (c *Copy) End() Mark {
 	return c.times[len(c.times)-1]
 }
 
+// A logEnd is the last entry of a backup.
+type logEnd struct {
+	index wal.Index
+	term  uint64
+	exact bool // otherwise the backup is damaged, and both numbers are lower bounds
+}
+
+// reaches reports whether e is at least as recent as other, which belongs to the same cluster. The index alone
+// proves nothing, because a former master can have any number of uncommitted entries.
+func (e logEnd) reaches(other logEnd) bool {
+	return e.exact && e.term >= other.term && e.index >= other.index
+}
+
+// endOf reads the end of a backup from its files. It writes nothing, because pruning must work on a full disk.
+func (r *Repository) endOf(c *Copy) (logEnd, error) {
+	log, err := wal.Verify(r.fs, r.fs.PathJoin(c.dir, partName(logDir, c.part)))
+	if err != nil && !errors.Is(err, wal.ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
+		return logEnd{}, fmt.Errorf("log of %s: %w", c.Name, err)
+	}
+	end := logEnd{index: max(log.Last, c.Position, c.LogEnd), term: max(log.Term, c.Term)}
+	if stored := *c; stored.loadTimes(r.fs, false) == nil { // c keeps the times that it has loaded
+		end.index = stored.End().Position
+		end.exact = end.index <= max(log.Last, c.Position)
+	}
+	return end, nil
+}
+
 // remove removes a complete or partial backup. It renames a complete backup first, so that an
 // interrupted removal leaves only a partial one.
 func (r *Repository) remove(name string) error {
@@ -322,7 +349,10 @@ func (r *Repository) prune(ctx context.Context, keep int, byDescendants bool) (r
 	intact := map[string]bool{r.justMade: true}
 	r.justMade = ""
 	replaced := func(i int) bool {
-		_ = all[i].loadTimes(r.fs, false) // a backup with damaged times ends at its checkpoint
+		required, err := r.endOf(all[i])
+		if err != nil {
+			return false
+		}
 		for _, later := range slices.Backward(all[i+1:]) {
 			if !DescendsFrom(later.Cluster, all[i].Cluster) || !byDescendants && later.Cluster != all[i].Cluster {
 				continue
@@ -330,7 +360,10 @@ func (r *Repository) prune(ctx context.Context, keep int, byDescendants bool) (r
 			if _, checked := intact[later.Name]; !checked {
 				intact[later.Name] = later.loadTimes(r.fs, true) == nil && later.Check(ctx, r.fs, io.Discard) == nil
 			}
-			if intact[later.Name] && (later.Cluster != all[i].Cluster || later.End().Position >= all[i].End().Position) {
+			if !intact[later.Name] {
+				continue
+			}
+			if end, err := r.endOf(later); err == nil && (later.Cluster != all[i].Cluster || end.reaches(required)) {
 				return true
 			}
 		}
