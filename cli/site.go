@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/hex"
@@ -11,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -233,10 +235,30 @@ func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (
 	for _, q := range lost.Messages {
 		fmt.Fprintf(out, "  %d pending messages in %s\n", q.Messages, printable(q.Name))
 	}
+	if !sharesEntry(ctx, old, node.Leaders(cfg), wal.Index(s.Position)) {
+		fmt.Fprintln(out, "the primary site's log does not confirm that it has the earlier entries of this store: if this site has ever returned to a disk snapshot, "+
+			"more messages may exist only here, so list all messages with quorate store salvage DIR --after 0")
+	}
 	if cfg.Store.Replicas > 1 {
 		fmt.Fprintf(out, "the other nodes of this site may have later messages: list them there with quorate store salvage DIR --after %d\n", s.Position)
 	}
 	return nil
+}
+
+// sharesEntry reports whether a leader has the entry at of the old store, or its last entry if its log is shorter.
+// It compares the data, because a store that has returned to a disk snapshot can repeat indexes and terms.
+func sharesEntry(ctx context.Context, old backup.Source, leaders []site.Leader, at wal.Index) bool {
+	own, err := old.Log(ctx, at, "")
+	if err == nil && own.Last < at {
+		own, err = old.Log(ctx, own.Last, "")
+	}
+	return err == nil && len(own.Entries) > 0 && slices.ContainsFunc(leaders, func(l site.Leader) bool {
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		e := own.Entries[0]
+		p, err := l.Log(ctx, e.Index, "")
+		return err == nil && len(p.Entries) > 0 && p.Entries[0].Term == e.Term && bytes.Equal(p.Entries[0].Data, e.Data)
+	})
 }
 
 // fetchSuccession asks the primary site which cluster it replaced when it was promoted. It returns

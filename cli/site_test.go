@@ -14,9 +14,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/backup"
+	"github.com/quorate/quorate/backup/site"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/testkit/lone"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
+	"github.com/quorate/quorate/wal"
 )
 
 // The lost+found directory of a mounted disk is not part of the store, and only root may move it. A
@@ -81,5 +85,37 @@ func TestFollowOnLaggingNode(t *testing.T) {
 	err := printUnreplicated(t.Context(), &out, &config.Config{Store: config.Store{Dir: dir, Replicas: 3, Follow: []string{promoted.URL}}})
 	if err != nil || !strings.Contains(out.String(), "salvage DIR --after 7") {
 		t.Errorf("the output does not refer to the other stores: %q, %v", &out, err)
+	}
+}
+
+// A store that has returned to a disk snapshot has other entries than the promoted site, with the same indexes and terms.
+func TestFollowAfterDiskSnapshot(t *testing.T) {
+	h := lone.Start(t, vfs.NewMem())
+	h.Send(1)
+	h.Stop()
+	var at wal.Index
+	continued := func(messages int) *backup.Stopped {
+		disk := vfs.NewMem()
+		if _, err := vfs.Clone(h.FS, disk, lone.Dir, lone.Dir); err != nil {
+			t.Fatal(err)
+		}
+		if messages > 0 {
+			next := lone.Start(t, disk)
+			next.Send(messages)
+			at, _ = next.Digest()
+			next.Stop()
+		}
+		s, err := backup.OpenStopped(disk, lone.Dir, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = s.Close() })
+		return s
+	}
+	lagging, shorter, longer, promoted := continued(0), continued(5), continued(40), continued(20)
+	for i, old := range []*backup.Stopped{promoted, lagging, shorter, longer} {
+		if got := sharesEntry(t.Context(), old, []site.Leader{{Source: promoted}}, at); got != (i < 2) {
+			t.Errorf("store %d: sharesEntry = %v", i, got)
+		}
 	}
 }
