@@ -35,3 +35,28 @@ func TestDeadLetteredProbeDoesNotMove(t *testing.T) {
 		t.Errorf("the queue has %q; left: %v", got, left)
 	}
 }
+
+// A bridge must not forward the queue's own messages to the consumer that removes a rollback's copies.
+func TestRemovalOfCopiesIsNoDemandForBridges(t *testing.T) {
+	from, to, _ := startBrokers(t)
+	ctx := testContext(t)
+	to.send(text(queue("q"), "own"), text(queue("q"), "copy", wire.Property{Name: "copy", Value: true}))
+	advisories, err := to.client("").subscribe(ctx, &wire.ConsumerInfo{Destination: topic("ActiveMQ.Advisory.Consumer.Queue.q"), PrefetchSize: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := &mover{from: from.client(""), to: to.clientWithPrefix(connectionIDPrefix, "")}
+	if err := m.removeSelected(ctx, queue("q"), "copy = true"); err != nil {
+		t.Fatal(err)
+	}
+	d, err := advisories.next(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if path := d.Message.DataStructure.(*wire.ConsumerInfo).BrokerPath; !pathContains(path, m.from) || len(path) < 10 {
+		t.Errorf("a bridge would serve a consumer with the path %v", path)
+	}
+	if got := to.drain("q"); len(got) != 1 || got[0] != "own" {
+		t.Errorf("the queue has %q", got)
+	}
+}
