@@ -66,6 +66,7 @@ type mover struct {
 	listedJobs map[string][]uint32         // the old broker's latest list of jobs: their checksums by job id
 	defined    map[[2]string]*Subscription // durable subscriptions of the new broker
 	emptied    map[[2]string]bool          // durable subscriptions that need no record of an interrupted run any more
+	changedQoS map[[2]string]bool          // see checkQoS
 	missing    missingRecipients
 	prober     prober
 	plan       *Plan
@@ -419,7 +420,7 @@ func (m *mover) pass(ctx context.Context) error {
 func (m *mover) moveQueues(ctx context.Context, state *brokerState) error {
 	// These refusals come first, because a probe or the move of a wildcard queue would create the refused queue.
 	for i, q := range m.plan.Queues {
-		if err := m.checkSessionQueue(state, q.Name); err != nil {
+		if err := m.checkSessionQueue(ctx, state, q.Name); err != nil {
 			m.plan.Queues[i].refused, m.plan.Left = true, append(m.plan.Left, Left{"queue://" + q.Name, err.Error()})
 		}
 	}

@@ -54,7 +54,7 @@ func (a *brokerState) queueFor(name string) string {
 var escapedSessionQueue = regexp.MustCompile(`^Consumer\.[^.]*[\x{2024}\x{FE50}][^.]*:(AT_LEAST|EXACTLY)_ONCE\.VirtualTopic\.`)
 
 // checkSessionQueue refuses a queue that its MQTT client would not read at the new broker, or would read beside another.
-func (m *mover) checkSessionQueue(state *brokerState, name string) error {
+func (m *mover) checkSessionQueue(ctx context.Context, state *brokerState, name string) error {
 	if !m.to.isQuorate() && escapedSessionQueue.MatchString(name) {
 		return &peer.Refused{Message: "ActiveMQ's virtual topics do not serve an MQTT client whose id has a slash or a comma: " +
 			"let that client empty the queue at the old broker, delete the queue, and run this again"}
@@ -63,8 +63,28 @@ func (m *mover) checkSessionQueue(state *brokerState, name string) error {
 		return errOtherQoS
 	}
 	if !m.to.isQuorate() && sessionQueue.MatchString(name) {
-		m.warnOnce(qosWarning)
+		return m.checkQoS(ctx, "", name)
 	}
+	return nil
+}
+
+// checkQoS refuses the rollback of an MQTT subscription whose name does not show the QoS of its client. Quorate keeps the
+// name when the QoS changes. client is empty for a queue. An empty subscription counts too, because it collects a backlog.
+func (m *mover) checkQoS(ctx context.Context, client, name string) error {
+	if m.changedQoS == nil && m.from.isQuorate() {
+		seen := &brokerState{changedQoS: map[[2]string]bool{}}
+		if _, err := m.opt.listDurables(ctx, seen); err != nil {
+			return err
+		}
+		m.changedQoS = seen.changedQoS
+	}
+	if m.changedQoS[[2]string{client, name}] {
+		return &peer.Refused{Message: "its MQTT client has changed its QoS, so ActiveMQ would discard its messages: " +
+			"let that client consume them and unsubscribe at the old broker, then subscribe at the new broker, and run this again"}
+	}
+	// Release 0.3 reports no change, and a client can change its QoS later.
+	m.warnOnce("ActiveMQ discards an MQTT backlog if its client subscribes with another QoS than the name shows (AT_LEAST_ONCE is 1, EXACTLY_ONCE is 2): " +
+		"let a client that has changed its QoS consume the backlog with the former one")
 	return nil
 }
 

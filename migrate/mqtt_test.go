@@ -1,10 +1,16 @@
 package migrate
 
 import (
+	"context"
+	"errors"
+	"io"
+	"net"
 	"slices"
 	"testing"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/mqtt"
 )
 
 // inBothCommands gives test a function that brings the message "0" for the client c, and reports its success.
@@ -88,5 +94,44 @@ func TestRollbackCreatesNoMQTTSubscriptionUnderAWrongName(t *testing.T) {
 	}
 	if left := move(t, o).Left; len(left) != 2 {
 		t.Errorf("Plan.Left = %v", left)
+	}
+}
+
+// subscribeMQTT subscribes the persistent session c.1 to t/+, and disconnects it.
+func (s *testBroker) subscribeMQTT(virtual bool, qos byte) {
+	s.t.Helper()
+	ended := make(chan error, 1)
+	conn, err := net.Dial("tcp", s.node.Serve(func(ctx context.Context, conn net.Conn) {
+		ended <- mqtt.Serve(ctx, conn, s.node.Broker, mqtt.Options{VirtualTopics: virtual})
+	}))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	const connect, subscribe = "\x10\x0f\x00\x04MQTT\x04\x00\x00\x00\x00\x03c.1", "\x82\x08\x00\x01\x00\x03t/+"
+	acks := make([]byte, 9)
+	if _, err = conn.Write(append([]byte(connect+subscribe), qos)); err == nil {
+		_, err = io.ReadFull(conn, acks)
+	}
+	if err := errors.Join(err, conn.Close()); err != nil || acks[8] != qos {
+		s.t.Fatalf("CONNACK and SUBACK: %x, %v", acks, err)
+	}
+	<-ended
+}
+
+func TestRollbackKeepsBacklogAfterChangedQoS(t *testing.T) {
+	for name, virtual := range map[string]bool{"t.a": false, "VirtualTopic.t.a": true} {
+		for history, want := range map[[3]byte]int{{1, 1, 2}: 0, {2, 2, 1}: 0, {1, 1, 0}: 0, {1, 2, 1}: 1, {2, 2, 2}: 1} {
+			cfg := broker.Config{Name: "old"}
+			cfg.Virtual.Topics = []broker.VirtualTopic{broker.DefaultVirtualTopic()}
+			from, to, moved := start(t, cfg), start(t, broker.Config{Name: "new"}), 0
+			for _, qos := range history {
+				from.subscribeMQTT(virtual, qos)
+			}
+			from.fill(topic(name), 1)
+			left := move(t, Options{From: from.Broker, To: to.asActiveMQ("new"), Moved: func(_ string, n, _ int) { moved += n }}).Left
+			if moved != want || len(left) != 1-want {
+				t.Errorf("%s with QoS %v: moved %d messages, want %d; left: %v", name, history, moved, want, left)
+			}
+		}
 	}
 }

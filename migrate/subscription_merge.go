@@ -138,9 +138,6 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 		}
 	}
 	for _, s := range streams {
-		if s.sub.isMQTT() { // an empty subscription collects a backlog until its client connects
-			m.warnOnce(qosWarning)
-		}
 		switch {
 		case s.exists || s.removed:
 		case isList(s.sub.Topic) || s.sub.NoLocal && !s.sub.isMQTT(): // ActiveMQ keeps the spelling of a list, and ignores STOMP's destination options
@@ -153,10 +150,6 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	}
 	return w, nil
 }
-
-// qosWarning applies to every MQTT subscription, because Quorate keeps the name when the QoS changes, and lists only the name.
-const qosWarning = "ActiveMQ discards an MQTT backlog if its client subscribes with another QoS than the name shows (AT_LEAST_ONCE is 1, EXACTLY_ONCE is 2): " +
-	"let a client that has changed its QoS consume the backlog with the former one"
 
 // nothingPending reports whether the old broker is Quorate and has no message for any stream. This
 // is so in the last pass of every run, which must not receive messages at the new broker. ActiveMQ's
@@ -196,6 +189,11 @@ func (m *mover) openStream(ctx context.Context, sub *Subscription, clients map[s
 	}
 	if err := m.checkDefinition(sub); err != nil {
 		return nil, err
+	}
+	if sub.isMQTT() {
+		if err := m.checkQoS(ctx, sub.Client, sub.Name); err != nil {
+			return nil, err
+		}
 	}
 	conns, connected := clients[sub.Client]
 	if !connected {

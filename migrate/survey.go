@@ -175,6 +175,7 @@ type brokerState struct {
 	clients      map[string]string    // client ids by connection id, because ActiveMQ's consumer advisories omit the client id
 	bridges      []*wire.ConsumerInfo // network subscriptions of queues
 	hidden       bool                 // listDurables has found that a subscription, a prepared transaction or a job is hidden
+	changedQoS   map[[2]string]bool   // filled by listDurables unless it is nil; see checkQoS
 }
 
 func newBrokerState() *brokerState {
@@ -260,8 +261,12 @@ func (a *brokerState) apply(m *wire.Message) (added wire.Destination) {
 // listDurables requests the durable subscriptions on a separate connection, as a network bridge
 // does.
 func (o *Options) listDurables(ctx context.Context, seen *brokerState) ([]Subscription, error) {
+	extra := ""
+	if seen.changedQoS != nil {
+		extra = "changedQoS=true\n"
+	}
 	conn, err := o.From.connect(ctx, peer.Options{Broker: &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: clientID}, BrokerName: clientID, NetworkConnection: true,
-		NetworkProperties: handshake.ListInParts + "=true\nconsumerTTL=2\nsyncDurableSubs=true\npendingCounts=true\ndynamicallyIncludedDestinations=[topic\\://>]\nname=" + clientID + "\n"}})
+		NetworkProperties: handshake.ListInParts + "=true\nconsumerTTL=2\nsyncDurableSubs=true\npendingCounts=true\ndynamicallyIncludedDestinations=[topic\\://>]\nname=" + clientID + "\n" + extra}})
 	if err != nil {
 		return nil, err
 	}
@@ -273,6 +278,9 @@ func (o *Options) listDurables(ctx context.Context, seen *brokerState) ([]Subscr
 	var all []Subscription
 	for _, c := range list.SubscriptionInfos {
 		seen.hidden = seen.hidden || c.Destination == nil && conn.isQuorate()
+		if seen.changedQoS != nil && c.Exclusive && c.Destination != nil {
+			seen.changedQoS[[2]string{c.ClientID, cmp.Or(c.SubscriptionName, c.Destination.Name)}] = true
+		}
 		if c.SubscriptionName == "" && !c.BlankSubscription || c.Destination == nil || !o.includes(c.Destination) {
 			continue
 		}

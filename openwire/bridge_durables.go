@@ -3,11 +3,13 @@ package openwire
 import (
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/handshake"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/properties"
@@ -26,6 +28,7 @@ type durablesRequest struct {
 	forced  []string // topics with ?forceDurable=true: every consumer counts as a durable subscriber
 	virtual bool     // useVirtualDestSubs: consumers of virtual destinations also count
 	counts  bool     // pendingCounts: see withCounts
+	qos     bool     // changedQoS: see withChangedQoS
 	inParts bool     // see handshake.ListInParts
 }
 
@@ -45,7 +48,7 @@ func parseDurablesRequest(connectorProperties string) (topics durablesRequest, r
 			}
 		}
 	}
-	topics.virtual = values["useVirtualDestSubs"] == "true"
+	topics.virtual, topics.qos = values["useVirtualDestSubs"] == "true", values["changedQoS"] == "true"
 	topics.counts, topics.inParts = values["pendingCounts"] == "true", values[handshake.ListInParts] == "true"
 	return topics, values["syncDurableSubs"] == "true"
 }
@@ -75,6 +78,34 @@ func (c *connection) withCounts(list []*wire.ConsumerInfo) []*wire.ConsumerInfo 
 	}
 	if hidden {
 		list = append(list, &wire.ConsumerInfo{})
+	}
+	return list
+}
+
+// These patterns match the names in which MQTT stores the first QoS of a subscription.
+var (
+	mqttDurable = regexp.MustCompile(`^(AT_LEAST|EXACTLY)_ONCE:(.*)`)
+	mqttQueue   = regexp.MustCompile(`^Consumer\.([^.]*):(AT_LEAST|EXACTLY)_ONCE\.VirtualTopic\.(.*)`)
+	toMQTT      = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#")
+)
+
+// withChangedQoS is another extension for quorate migrate. It sets Exclusive for each subscription whose MQTT client
+// has changed its QoS, and adds such an entry for each queue of that kind.
+func (c *connection) withChangedQoS(list []*wire.ConsumerInfo) []*wire.ConsumerInfo {
+	changed := func(client, qos, filter string) bool {
+		notes, err := c.bc.Notes(client)
+		s, ok := session.Parse(notes).Subscriptions[filter]
+		return err != nil || ok && s.QoS != map[string]byte{"AT_LEAST": 1, "EXACTLY": 2}[qos]
+	}
+	for _, s := range list {
+		parts := mqttDurable.FindStringSubmatch(s.SubscriptionName)
+		s.Exclusive = parts != nil && changed(s.ClientID, parts[1], parts[2])
+	}
+	for _, name := range c.bc.QueuesWith("Consumer.") {
+		parts := mqttQueue.FindStringSubmatch(name)
+		if parts != nil && changed(toMQTT.Replace(parts[1]), parts[2], toMQTT.Replace(parts[3])) && c.bc.MayRead(message.Destination{Kind: message.Queue, Name: name}, false) == nil {
+			list = append(list, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: name}, Exclusive: true})
+		}
 	}
 	return list
 }
@@ -129,6 +160,9 @@ func (c *connection) sendDurableList(topics durablesRequest, durables []store.Su
 			list = append(list, &wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name},
 				ClientID: s.Client, SubscriptionName: s.Name, BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal})
 		}
+	}
+	if topics.qos {
+		list = c.withChangedQoS(list)
 	}
 	if topics.counts {
 		list = c.withCounts(list)
