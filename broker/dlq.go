@@ -32,6 +32,10 @@ const propUnrouted = "originalUnrouted"
 // subscription if the original destination is none of them.
 const propTopic = "quorate-original-topic"
 
+// propExpiryOf holds the ID of the message for which the MQTT connector has set message.DiscardOnExpiry. An
+// application that forwards both properties has not asked for its own message to be discarded.
+const propExpiryOf = "ActiveMQ.MQTT.ExpiryOf"
+
 // rejectedCause is recorded in a dead letter whose consumer gave no cause.
 const rejectedCause = "Rejected by the consumer"
 
@@ -265,8 +269,8 @@ func (b *mailbox) topicDeadLetter(name string, cause queue.Cause) DeadLetter {
 // end. A dead letter that is already in the shared queue, or that expires in a dead letter queue,
 // has no destination.
 func (b *mailbox) deadLettersTo(p *DeadLetter, e *queue.Entry, m *message.Message, from message.Destination, cause queue.Cause) message.Destination {
-	if cause == queue.Expired {
-		if discard, _ := m.Property(message.DiscardOnExpiry); discard == true {
+	if discard, _ := m.Property(message.DiscardOnExpiry); discard == true && cause == queue.Expired {
+		if id, limited := m.Property(propExpiryOf); !limited || id == m.ID {
 			return message.Destination{}
 		}
 	}

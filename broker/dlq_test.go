@@ -684,3 +684,39 @@ func TestOverflowDoesNotCirculate(t *testing.T) {
 		})
 	}
 }
+
+func TestDiscardOnExpiryIsNotForwarded(t *testing.T) {
+	for name, c := range map[string]struct {
+		properties []message.Property
+		dead       uint64
+	}{
+		"deliberate": {nil, 0},
+		"published":  {[]message.Property{{Name: "ActiveMQ.MQTT.ExpiryOf", Value: "own"}}, 0},
+		"repeated":   {[]message.Property{{Name: "ActiveMQ.MQTT.ExpiryOf", Value: "own"}, {Name: propRepeat, Value: "1"}, {Name: propPeriod, Value: "100"}}, 0},
+		"forwarded":  {[]message.Property{{Name: "ActiveMQ.MQTT.ExpiryOf", Value: "other"}}, 1},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r, m := newRig(t, nil), persistent(queueNamed("q"), "1")
+			r.visit(sharedDLQ.Name, "")
+			m.ID, m.Properties, m.Expiration = "own", c.properties, time.Now().Add(10*time.Second).UnixMilli()
+			r.connect("").send(m.With(message.DiscardOnExpiry, true), nil)
+			advance(2 * time.Minute)
+			if left, dead := r.depth(m.Destination), r.depth(sharedDLQ); left != 0 || dead != c.dead {
+				t.Errorf("%d pending messages and %d dead letters, want 0 and %d", left, dead, c.dead)
+			}
+		})
+	}
+}
+
+func TestResentDeadLetterIsStamped(t *testing.T) {
+	a := newRig(t, func(c *Config) { c.Stamp.On = true }).connect("")
+	for to, want := range map[message.Destination]bool{queueNamed("q"): true, sharedDLQ: false} {
+		m := persistent(to, "1").With(propCause, "failed")
+		m.Timestamp = 1
+		a.send(m, nil)
+		a.subscribe(Spec{Destination: to})
+		if got := a.expect("1")[0].Message.Timestamp != 1; got != want {
+			t.Errorf("%s: stamped %t", to, got)
+		}
+	}
+}

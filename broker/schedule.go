@@ -198,6 +198,9 @@ func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Pla
 	if plan.Repeat != 0 || plan.Cron != "" {
 		c.ID, c.Identity = r.repeatID(), ""
 		c.Properties = slices.DeleteFunc(c.Properties, func(p message.Property) bool { return p.Name == propDuplicate })
+		if id, _ := m.Property(propExpiryOf); id == m.ID {
+			c = *c.With(propExpiryOf, c.ID)
+		}
 		if m.Native != nil {
 			native := *m.Native
 			native.ID, c.Native = "", &native

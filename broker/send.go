@@ -177,7 +177,7 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 		return true, c.answerStatistics(m, done)
 	}
 	if c.r.rules().stamped && s.only == nil && !IsMigrationQueue(m.Destination) {
-		m = c.r.stamp(m)
+		m = c.r.stamp(m, c)
 	}
 	if (s.only == nil || m.Destination.Kind == message.Topic) && c.r.retains(m) { // a fixed queue leads to no topic
 		s.retain, m = true, m.Without(propRetain)

@@ -43,8 +43,9 @@ func (c *localConn) acceptPayload(m *message.Message, inflated *budget.Hold) (*m
 // stamp returns a copy of m with the configured delivery mode, and with its times corrected as by
 // ActiveMQ's timeStampingBrokerPlugin. A message without a timestamp is not corrected, because its
 // sender disabled timestamps. Neither is a dead letter, or a message from another broker unless
-// Stamp.Network is set.
-func (r *master) stamp(m *message.Message) *message.Message {
+// Stamp.Network is set. A dead letter that an application sends to an ordinary destination is a new message.
+func (r *master) stamp(m *message.Message, from *localConn) *message.Message {
+	dead := isDeadLetter(m) && (from.isTool() || !local(m, from) || r.isDLQ(m.Destination))
 	c := *m
 	switch r.cfg.Force {
 	case AlwaysPersistent:
@@ -53,7 +54,7 @@ func (r *master) stamp(m *message.Message) *message.Message {
 		c.Persistent = false
 	}
 	apply := func(s Stamp) {
-		if s.On && m.Timestamp > 0 && !isDeadLetter(m) && (s.Network || local(m, nil)) {
+		if s.On && m.Timestamp > 0 && !dead && (s.Network || local(m, nil)) {
 			s.times(&c, r.now())
 		}
 	}

@@ -88,7 +88,7 @@ func TestStamp(t *testing.T) {
 		r.cfg.Stamp.On = true
 		m := &message.Message{Timestamp: c.sent, Expiration: c.expires}
 		r.ruleSet.Store(&ruleSet{})
-		got := r.stamp(m)
+		got := r.stamp(m, nil)
 		if got.Timestamp != c.wantSent || got.Expiration != c.wantEx {
 			t.Errorf("%s: sent %d expires %d, want %d and %d", c.name, got.Timestamp, got.Expiration, c.wantSent, c.wantEx)
 		}
