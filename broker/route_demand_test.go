@@ -58,3 +58,29 @@ func TestOnlyAMigrationNamesASharedSubscription(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAMigrationOvertakesOtherConsumers(t *testing.T) {
+	for _, user := range []string{"ra", "root"} {
+		for name, awaited := range map[string]int{"exclusive consumer": 0, "delayed dispatch": 3} {
+			simulate(t, user+", "+name, func(t *testing.T) {
+				r := newRig(t, func(c *Config) {
+					withPermissions(c)
+					withPolicy(func(p *Policy) { p.ConsumersBeforeDispatch = awaited })(c)
+					p := c.Access().Permissions
+					p.Entries = append(p.Entries, access.Entry{Kind: access.Queue, Pattern: "Quorate.Migration.>", Write: []string{"root"}})
+				})
+				q, owner := queueNamed("t.q"), r.login("root")
+				owner.subscribe(Spec{Destination: q, Exclusive: awaited == 0})
+				tool := &client{t: t, got: make(chan *Delivery, 1), closed: make(chan error, 1)}
+				var err error
+				tool.c, err = r.b.Connect(ConnInfo{ID: migrationConnPrefix, User: user, Password: "pw"}, tool)
+				r.must(err)
+				tool.subscribe(Spec{Destination: q, Priority: 127})
+				if owner.sends(q, 1, 1); user == "root" {
+					tool.expect("1")
+				}
+				tool.nothing(r)
+			})
+		}
+	}
+}

@@ -181,6 +181,9 @@ func (c *localConn) isTool() bool { return c.info.Protocol == internalProtocol |
 
 func (c *localConn) migrates() bool { return strings.HasPrefix(c.info.ID, migrationConnPrefix) }
 
+// isPermittedMigration guards a migration's precedence over other consumers, because any client can choose its connection id.
+func (c *localConn) isPermittedMigration() bool { return c.migrates() && c.mayMigrate() == nil }
+
 // virtualTopics returns the virtual topics that decide which names are patterns for the connection's
 // consumers. A migration moves one queue at a time, so every name is that of a consumer queue.
 func (c *localConn) virtualTopics() virtualTopics {

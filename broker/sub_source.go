@@ -63,7 +63,7 @@ func (s *Subscription) attach(l *source) bool {
 		l.consumer.Exclusive, l.consumer.Priority = l.rank() // on the shard, so that no reload is missed
 		l.box.open().Add(l.consumer)
 		l.added = true
-		if s.conn.migrates() { // it would take a delayed dispatch for an empty queue
+		if s.conn.isPermittedMigration() { // it would take a delayed dispatch for an empty queue
 			l.box.machine.RestoreStarted()
 		}
 	}})
