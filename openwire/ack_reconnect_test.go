@@ -97,3 +97,16 @@ func TestConfirmationRepeatsThePull(t *testing.T) {
 		p.receive("2+")
 	})
 }
+
+func TestPullClosesAConsumerThatWasNotRestored(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c", func(info *wire.ConnectionInfo) { info.FailoverReconnect = true })
+		id := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
+		p.mustFail(&wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Selector: "("})
+		p.write(&wire.MessagePull{ConsumerID: id})
+		if !p.expect(wire.TypeConsumerControl).(*wire.ConsumerControl).Close || p.next().Message != nil {
+			t.Error("the consumer stays open, or has received a message")
+		}
+	})
+}

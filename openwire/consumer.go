@@ -83,6 +83,9 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	spec.Pull = spec.Prefetch == 0 && !spec.Browser
 	c.blocking(l, func() { k.sub, err = l.conn.Subscribe(spec) })
 	if err != nil {
+		if mustNotAnswer(err) {
+			c.End(err) // before a waiting pull takes a change of master for a refusal
+		}
 		c.removeConsumer(k)
 	}
 	return err
@@ -161,6 +164,7 @@ func (c *connection) control(d *wire.ConsumerControl) error {
 func (c *connection) pull(d *wire.MessagePull) error {
 	k := c.consumer(d.ConsumerID)
 	if k == nil {
+		c.refusePull(d)
 		return nil
 	}
 	wait := time.Duration(d.Timeout) * time.Millisecond
@@ -174,6 +178,7 @@ func (c *connection) pull(d *wire.MessagePull) error {
 	k.calls.Lock()
 	defer k.calls.Unlock()
 	if k.sub == nil {
+		c.refusePull(d)
 		return nil
 	}
 	if k.browser {
@@ -192,6 +197,15 @@ func (c *connection) pull(d *wire.MessagePull) error {
 		return k.sub.Flow(1, wait, func() { c.send(none) })
 	}
 	return k.pull()
+}
+
+// refusePull closes a consumer that has no subscription. After a reconnect, the Java client ignores the refusal of
+// a restored consumer, and would wait forever for the reply to its pull.
+func (c *connection) refusePull(d *wire.MessagePull) {
+	if c.reconnected && d.ConsumerID != nil && !c.IsEnding() {
+		c.send(&wire.ConsumerControl{ConsumerID: d.ConsumerID, Close: true})
+		c.send(&wire.MessageDispatch{ConsumerID: d.ConsumerID, Destination: d.Destination}) // an open transaction postpones the close
+	}
 }
 
 // end closes a subscription and discards its queued deliveries. The application may have seen the
