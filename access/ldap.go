@@ -225,11 +225,18 @@ func (l lookup) search(c *ldapConn, attributes []string, values ...string) ([]*l
 // lenientSyntax matches an escaped special character, or the text between two terms of a filter.
 var lenientSyntax = regexp.MustCompile(`\\[\\()*,]|(^|\))[\s()&|!]+`)
 
+// valueParentheses matches a value up to the end of its first innermost pair of unescaped parentheses.
+var valueParentheses = regexp.MustCompile(`(=(?:\\.|[^)\\])*)\(((?:\\.|[^()\\])*)\)`)
+
 // strictFilter converts a filter to RFC 4515. Java needs no outer parentheses, skips spaces between terms, and
-// accepts the escapes of LDAPv2.
+// accepts the escapes of LDAPv2 and balanced parentheses in values.
 func strictFilter(filter string) string {
 	if filter = strings.TrimSpace(filter); !strings.HasPrefix(filter, "(") {
 		filter = "(" + filter + ")"
+	}
+	unescaped := func(s string) int { return strings.Count(filter, s) - strings.Count(filter, `\`+s) }
+	for unescaped("(") <= unescaped(")") && valueParentheses.MatchString(filter) { // the LDAP library accepts a lone ( in a value
+		filter = valueParentheses.ReplaceAllString(filter, `${1}\28${2}\29`)
 	}
 	return lenientSyntax.ReplaceAllStringFunc(filter, func(text string) string {
 		if text[0] == '\\' {

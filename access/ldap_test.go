@@ -273,7 +273,8 @@ func TestApostropheInFilter(t *testing.T) {
 // The expectations are those of ActiveMQ.
 func TestSpacesAndEscapesInFilter(t *testing.T) {
 	s := &slapd{slapdkit.New(t, strings.Replace(people, "sn: A\n", "sn: a, (b) c\n", 1)), t}
-	for _, filter := range []string{`(& (uid={0}) (! (| (uid=z) ( uid=ann)) ) )`, `(&(uid={0})(!(sn=a\\, \\(b\\) c)))`} {
+	for _, filter := range []string{`(& (uid={0}) (! (| (uid=z) ( uid=ann)) ) )`, `(&(uid={0})(!(sn=a\\, \\(b\\) c)))`,
+		`(&(uid={0})(!(sn=a, (b) c)))`, `(&(!(|(sn=((x) y) (z))(sn=*(b)*)))(uid={0}))`} {
 		m := s.module(`userSearchMatching="` + filter + `"`)
 		if m.Login(&Attempt{User: "ann", Password: "a"}) != nil || m.Login(&Attempt{User: "a*(b", Password: "o"}) == nil {
 			t.Errorf("%s does not exclude exactly ann", filter)
@@ -294,6 +295,19 @@ func TestBaseOfTheRespondingAddress(t *testing.T) {
 			`" userSearchSubtree=true userBase="` + c.base + `" roleBase="` + c.base + `"`)
 		if got := m.Login(&Attempt{User: "ann", Password: "a"}) != nil; got != c.want {
 			t.Errorf("%+v: logged in %t", c, got)
+		}
+	}
+}
+
+func TestParenthesesInFilterValues(t *testing.T) {
+	for filter, want := range map[string]string{
+		`(&(of=cn=a (b),ou=(c))(d=e))`: `(&(of=cn=a \28b\29,ou=\28c\29)(d=e))`,
+		`a=(b\)) (c)`:                  `(a=\28b\29\29 \28c\29)`,
+		`(&(a=b(c)(d=e))`:              `(&(a=b(c)(d=e))`,
+		`(&(a=b\\)(d=e))`:              `(&(a=b\5c)(d=e))`,
+	} {
+		if got := strictFilter(filter); got != want {
+			t.Errorf("%s became %s, want %s", filter, got, want)
 		}
 	}
 }
