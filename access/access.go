@@ -41,8 +41,9 @@ func (g *Guard) Renewed(ctx context.Context) (*Guard, []string, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if loaded && g.Permissions.Temp != nil && (noBase || g.Directory.settings.RefreshInterval < 0) {
-		p.Temp = cmp.Or(p.Temp, &Entry{}) // only a polling ActiveMQ admits all users once the last entry is deleted
+	if loaded && g.Permissions.Temp != nil && p.Temp == nil && (noBase || g.Directory.settings.RefreshInterval < 0) {
+		p.Temp = &Entry{} // only a polling ActiveMQ admits all users once the last entry is deleted
+		skipped = append(skipped, "tempSearchBase has no entries, so every user may use temporary destinations after a restart: add an entry to restrict them")
 	}
 	return &Guard{Login: g.Login, Permissions: p, Directory: g.Directory}, skipped, nil
 }

@@ -189,8 +189,10 @@ func TestDeletedTemporaryEntriesAdmitNoUser(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := &Guard{Directory: m, Permissions: &Permissions{Temp: &Entry{Read: staff.Groups}, fromLDAP: true}}
-		if g, _, err := before.Renewed(t.Context()); err != nil || g.Permissions.Ask(staff, Read, Destination{TempQueue, "x"}).Allowed != c.want {
+		if g, skipped, err := before.Renewed(t.Context()); err != nil || g.Permissions.Ask(staff, Read, Destination{TempQueue, "x"}).Allowed != c.want {
 			t.Errorf("%+v: wrong permission, or error %v", c, err)
+		} else if strings.Contains(strings.Join(skipped, ""), "after a restart") == c.want {
+			t.Errorf("%+v: warnings %q", c, skipped)
 		}
 	}
 }
