@@ -273,9 +273,8 @@ func shareUsers(a, b Checker) bool {
 		b, ok := b.(*tokens)
 		return ok && a.verifier.Issuer == b.verifier.Issuer
 	case *Files:
-		x, errX := os.Stat(a.file)
-		y, errY := os.Stat(b.name())
-		if errX == nil && errY == nil && os.SameFile(x, y) {
+		x, _ := os.Stat(a.file)
+		if y, err := os.Stat(b.name()); err == nil && os.SameFile(x, y) {
 			return true
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -50,7 +51,7 @@ SIGHUP reopens the log file. If the node has no log file or runs in a terminal, 
 			cfg, _, err := s.load(args)
 			return cfg, err
 		}
-		err = runNode(c.Context(), world, cfg, report, s.installed.unread)
+		err = runNode(c.Context(), world, cfg, report, s)
 		if errors.Is(err, node.ErrAgain) {
 			err = daemon.Reexec()
 		}
@@ -72,8 +73,8 @@ func logExit(cfg *config.Config, cause error) {
 	}
 }
 
-// runNode runs a node until it is stopped or fails. unread is installation.unread.
-func runNode(ctx context.Context, world node.World, cfg *config.Config, report *config.Report, unread string) error {
+// runNode runs a node until it is stopped or fails. s has loaded cfg.
+func runNode(ctx context.Context, world node.World, cfg *config.Config, report *config.Report, s *settings) error {
 	if err := durable.MakeDir(vfs.Default, cfg.DataDir, 0o755); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
@@ -101,14 +102,14 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 		return fmt.Errorf("log: %w", err)
 	}
 	defer closeLog()
-	if err := checkAgainstLastStart(cfg); err != nil {
+	if err := errors.Join(checkAgainstLastStart(cfg), s.checkOmitted(io.Discard, cfg, false)); err != nil {
 		return err
 	}
-	if err := recordStart(cfg); err != nil { // a node must start on a full disk
-		log.Warn("Cannot record the store directory", "error", err)
+	if err := s.recordStart(cfg); err != nil { // a node must start on a full disk
+		log.Warn("Cannot record the settings of this start", "error", err)
 	}
 	configLog := log.With(logline.ComponentKey, "quorate.config")
-	if unread != "" {
+	if unread := s.installed.unread; unread != "" {
 		configLog.Warn("A configuration file is not read, so its logins and other settings do not apply", "reason", unread)
 	}
 	for _, f := range report.Warnings() {

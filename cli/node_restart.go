@@ -16,7 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/api"
@@ -50,43 +49,57 @@ The exit status is that of 'quorate start'.`,
 		if err != nil {
 			return err
 		}
+		forget := func() {
+			if *force {
+				_ = os.Remove(recordPath(cfg)) // if the record stays, the start names it
+			}
+		}
 		pid, err := daemon.FindProcess(ctx, cfg)
 		if errors.Is(err, console.ErrNotRunning) {
 			if in := s.installed; in != nil && in.hidden != nil && hasStore(in.hidden) && !exists(cfg.Store.Dir) {
 				return fmt.Errorf("with these addresses, a new node would start without the messages and logins of %s: add --config or --data, or use quorate start", in.hidden.File)
 			}
+			forget()
 			return startResult(start(ctx, out, cfg, s.arguments(args), wait), *ready)
 		}
 		if err != nil {
 			return err
 		}
-		var before *launch
+		endsSearch := configuredByFlags(&config.Sources{Flags: s.changed()}) // these flags end the search for a file
+		before, err := launchOf(pid)
+		if err == nil && !exists(recordPath(cfg)) { // release 0.3 writes none
+			if failed := before.start(ctx, io.Discard, "--dry-run", "--"+recordFlag+"=write"); failed != nil && !s.named && endsSearch {
+				return errors.New("the node keeps running, because its current configuration is invalid: correct it, or add --config")
+			} else if failed != nil {
+				fmt.Fprintln(c.ErrOrStderr(), "warning: cannot check whether the restart omits settings of the running node")
+			}
+		}
+		last := lastStart(cfg)
 		var next *config.Config // nil if the node keeps its configuration file
-		if s.file == "" && len(args) == 0 && os.Getenv(config.FileVariable) == "" {
-			if before, err = launchOf(pid); errors.As(err, new(usageError)) {
+		if !s.named {
+			if errors.As(err, new(usageError)) {
 				return err
 			} else if err != nil {
 				return fmt.Errorf("cannot read the node's original command line; specify its flags or --config: %w", err)
 			}
-			if before.src.File == "" && configuredByFlags(&config.Sources{Flags: s.changed()}) { // these flags end the search for a file
-				before.flags.file = before.foundFile(ctx, cfg.AdminSocket)
+			if before.flags.file == "" && len(before.args) == 0 && endsSearch {
+				before.flags.file = last.File
 			}
 			before.flags.override(s)
-			before.warnOfIgnored(c.ErrOrStderr(), os.Environ())
-			err = before.start(ctx, c.ErrOrStderr(), "--dry-run")
+			before.warnOfIgnored(c.ErrOrStderr(), os.Environ(), last)
+			err = before.start(ctx, c.ErrOrStderr(), "--dry-run", "--"+recordFlag+"=ignore")
 		} else if next, _, err = s.load(args); err == nil {
+			next.AdminSocket = cmp.Or(last.Socket, next.AdminSocket) // the checks ask the running node
 			err = checkStart(ctx, next)
 		}
 		switch {
 		case errors.As(err, new(exit)): // the check has printed the reason
 			err = errors.New("the configuration is invalid")
 		case err != nil || *force:
-		case before != nil: // the files are read in the node's directory and environment
+		case next == nil: // the files are read in the node's directory and environment
 			err = before.start(ctx, c.ErrOrStderr(), "--dry-run", "--"+checkDropsFlag)
 		default:
-			src, _ := s.sources(args) // load has checked them
-			err = checkOmitted(c.ErrOrStderr(), pid, src, next)
-			err = errors.Join(err, checkDrops(ctx, c.ErrOrStderr(), next))
+			err = errors.Join(s.checkOmitted(c.ErrOrStderr(), next, true), checkDrops(ctx, c.ErrOrStderr(), next))
 		}
 		if err != nil {
 			fmt.Fprintln(out, "the node keeps running")
@@ -95,7 +108,7 @@ The exit status is that of 'quorate start'.`,
 		if err := stop(ctx, out, cfg); err != nil {
 			return err
 		}
-		if before == nil {
+		if forget(); next != nil {
 			return startResult(start(ctx, out, cfg, s.arguments(args), wait), *ready)
 		}
 		return before.start(ctx, out, "--wait="+wait.String(), "--ready="+strconv.FormatBool(*ready))
@@ -118,12 +131,15 @@ func checkStart(ctx context.Context, cfg *config.Config) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(2*time.Second))
 	defer cancel()
-	// In a cluster, the master may rightly hold the addresses of this node.
-	if st, err := console.NewClient(cfg.AdminSocket).Status(ctx); err == nil && cfg.Store.Replicas == 1 {
-		if st.Replicas > 1 && len(st.Members) > 0 && st.Store.Directory == cfg.Store.Dir {
-			return fmt.Errorf("the store belongs to a cluster of %d nodes, but the configuration names no other nodes: keep peers or zkAddress", st.Replicas)
-		}
+	st, err := console.NewClient(cfg.AdminSocket).Status(ctx)
+	switch last := lastStart(cfg); {
+	case err != nil:
+	case cfg.Store.Replicas == 1 && st.Replicas > 1 && len(st.Members) > 0 && st.Store.Directory == cfg.Store.Dir:
+		return fmt.Errorf("the store belongs to a cluster of %d nodes, but the configuration names no other nodes: keep peers or zkAddress", st.Replicas)
+	case cfg.Store.Replicas == 1: // in a cluster, the master may rightly hold the client addresses of this node
 		return checkNewPorts(cfg.Transports, st.Connectors)
+	case last.Socket != "" && last.Bind != cfg.Store.Bind:
+		return checkNewPorts([]config.Connector{{Name: "for replication", Bind: cfg.Store.Bind}}, []console.Connector{{Address: last.Bind}})
 	}
 	return nil
 }
@@ -133,7 +149,7 @@ func checkNewPorts(next []config.Connector, held []console.Connector) error {
 	for _, t := range next {
 		port := t.Bind[max(strings.LastIndex(t.Bind, ":"), 0):]
 		if slices.ContainsFunc(held, func(c console.Connector) bool { return strings.HasSuffix(c.Address, port) }) {
-			continue
+			t.Bind = strings.TrimSuffix(t.Bind, port) + ":0" // the host may be new
 		}
 		l, err := net.Listen("tcp", t.Bind)
 		if err == nil {
@@ -146,46 +162,8 @@ func checkNewPorts(next []config.Connector, held []console.Connector) error {
 	return nil
 }
 
-// checkOmitted compares next with the configuration that src yields together with the flags and variables of the
-// running node. It refuses a difference in the access rules, the way to the cluster or the bin, and warns of any other.
-// It sets the socket of next to that of the running node, for checkDrops.
-func checkOmitted(warnings io.Writer, pid int, src config.Sources, next *config.Config) error {
-	running, err := readLaunch(pid)
-	if err != nil {
-		return nil // only Linux shows how a process was started
-	}
-	kept, err := config.Locate(running.complete(src))
-	if err != nil {
-		return nil // the file does not work with the earlier values, so they are omitted on purpose
-	}
-	next.AdminSocket = kept.AdminSocket
-	differ := func(a, b *access.Guard) bool { return a != nil && (b == nil || len(b.Changes(a)) > 0) }
-	var names []string
-	refuse := differ(kept.Access, next.Access) || differ(kept.Console.Users, next.Console.Users)
-	if refuse {
-		names = append(names, "logins or permissions (see ACTIVEMQ_CONNECTION_*, ACTIVEMQ_WEB_* and the placeholders)")
-	}
-	refuse = refuse || kept.Usage.BinTime > next.Usage.BinTime || kept.Usage.BinLimit > cmp.Or(next.Usage.BinLimit, next.Usage.Store/10)
-	vital := []string{"tls", "sslContext", "console.restrictions"}
-	if kept.Store.Election != config.Alone {
-		vital = append(vital, "store.securityToken", "store.tls", "store.certificateName")
-		if next.Store.Election != config.Peers { // a list of peers replaces ZooKeeper
-			vital = append(vital, "store.election", "store.zkAddress", "store.zkPath", "store.zkPassword", "store.zkSecure")
-		}
-	}
-	for _, c := range config.Diff(kept, next) {
-		names = append(names, cmp.Or(c.Element, c.Setting))
-		refuse = refuse || slices.Contains(vital, c.Setting) && c.Old != "" && c.Old != "false"
-	}
-	text := "the restart omits flags or variables of the running node, which changes " + printable(strings.Join(slices.Compact(names), ", "))
-	if refuse {
-		return errors.New(text + ": repeat them, restart with only --data, or add --force")
-	}
-	if names != nil {
-		fmt.Fprintln(warnings, "warning: "+text)
-	}
-	return nil
-}
+// recordFlag is the hidden flag that makes "quorate start --dry-run" ignore or write the startRecord.
+const recordFlag = "last-start"
 
 // checkDropsFlag is the hidden flag that adds checkDrops to "quorate start --dry-run".
 const checkDropsFlag = "check-drops"

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -56,6 +57,22 @@ func TestRestartKeepsLoginVariables(t *testing.T) {
 	}
 }
 
+func TestStartKeepsLoginVariables(t *testing.T) {
+	data := t.TempDir()
+	start := []string{"start", "--wait=2m", "--data", data, "--stomp=127.0.0.1:0", "--console=off"}
+	defer quorate(t, "stop", "--data", data)
+	t.Run("with a login", func(t *testing.T) {
+		t.Setenv("ACTIVEMQ_CONNECTION_USER", "ann")
+		t.Setenv("ACTIVEMQ_CONNECTION_PASSWORD", "own")
+		must(t, start...)
+		must(t, "stop", "--data", data)
+	})
+	if out, _, code := quorate(t, start...); code != 1 || !strings.Contains(out, "repeat ACTIVEMQ_CONNECTION_USER") {
+		t.Fatalf("exit status %d: %s", code, out)
+	}
+	must(t, append([]string{"restart", "--force"}, start[1:]...)...)
+}
+
 func TestRestartChecksOmittedSettings(t *testing.T) {
 	data := t.TempDir()
 	file := ca.File(t, t.TempDir(), "activemq.xml", []byte(`<broker><plugins><simpleAuthenticationPlugin anonymousAccessAllowed="${open:true}"><users>
@@ -94,6 +111,17 @@ func TestRestartChecksOmittedSettings(t *testing.T) {
 		if errs, code := restart(setting); code != 1 || !strings.Contains(errs, want) {
 			t.Fatalf("without %s: exit status %d: %s", setting, code, errs)
 		}
+	}
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	if errs, code := restart("", "--self", self, "--bind", taken.Addr().String()); code != 1 || !strings.Contains(errs, "for replication") {
+		t.Fatalf("with an occupied port: exit status %d: %s", code, errs)
+	}
+	if err := os.Remove(filepath.Join(data, "last-start")); err != nil { // as for a node of release 0.3
+		t.Fatal(err)
 	}
 	if errs, code := restart(""); code != 0 || !strings.Contains(errs, "changes log.level\n") {
 		t.Errorf("without a harmless flag: exit status %d: %s", code, errs)

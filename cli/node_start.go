@@ -54,20 +54,23 @@ an unreachable ZooKeeper; the node then keeps running and retries. In a systemd 
 	dryRun := c.Flags().Bool("dry-run", false, "check the configuration and the flags, but start no node")
 	drops := c.Flags().Bool(checkDropsFlag, false, "with --dry-run, fail if the changes would drop pending messages of the running node")
 	c.Flags().Lookup(checkDropsFlag).Hidden = true
+	record := c.Flags().String(recordFlag, "check", "what --dry-run does with the record of the last start: check, ignore or write")
+	c.Flags().Lookup(recordFlag).Hidden = true
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if *dryRun {
-			cfg, _, err := s.load(args)
-			if err != nil {
-				return err
+		cfg, report, err := s.load(args)
+		switch {
+		case err != nil:
+			return err
+		case *dryRun && *record == "write":
+			return s.writeRecord(cfg)
+		case *dryRun:
+			if err = checkStart(c.Context(), cfg); err == nil && *record == "check" {
+				err = s.checkOmitted(io.Discard, cfg, false)
 			}
-			if err := checkStart(c.Context(), cfg); err != nil || !*drops {
+			if err != nil || !*drops {
 				return err
 			}
 			return checkDrops(c.Context(), c.ErrOrStderr(), cfg)
-		}
-		cfg, report, err := s.load(args)
-		if err != nil {
-			return err
 		}
 		s.printSummary(c.OutOrStdout(), cfg, report)
 		return startResult(start(c.Context(), c.OutOrStdout(), cfg, s.arguments(args), wait), *ready)

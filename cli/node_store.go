@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,41 +17,39 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// These files in the data directory describe the last start.
-const (
-	singleStoreFile  = "single-store"      // the store directory, if the node ran alone
-	guardedStoreFile = "store-with-logins" // the store directory, if a configuration file required logins
-	separatorFile    = storedir.Separators // the path separators, if there were any
-	stopTimeoutFile  = "stop-timeout"      // the time that the node may take to stop
-)
+// separatorFile, in the data directory, has the path separators of the last start, if there were any. Backups copy it.
+const separatorFile = storedir.Separators
 
-// recordStart writes the files that the next stop or start reads, and removes those that no longer apply.
-func recordStart(cfg *config.Config) error {
-	record := func(file, value string, applies bool) error {
-		name := filepath.Join(cfg.DataDir, file)
-		if !applies {
-			return os.RemoveAll(name)
-		}
-		if recorded, _ := os.ReadFile(name); string(recorded) == value {
-			return nil
-		}
-		return os.WriteFile(name, []byte(value), 0o640)
-	}
-	separators := cfg.Messaging.PathSeparators
-	err := errors.Join(record(singleStoreFile, cfg.Store.Dir, cfg.Store.Replicas <= 1), record(separatorFile, separators, separators != ""),
-		record(stopTimeoutFile, cfg.StopTimeout.String(), true))
+// recordStart writes the files that the next stop or start reads.
+func (s *settings) recordStart(cfg *config.Config) error {
+	err := replaceRecord(filepath.Join(cfg.DataDir, separatorFile), cfg.Messaging.PathSeparators)
 	if err == nil {
 		err = os.RemoveAll(copiedSeparatorFile(cfg))
 	}
-	if cfg.File == "" {
+	return errors.Join(err, s.writeRecord(cfg))
+}
+
+func (s *settings) writeRecord(cfg *config.Config) error {
+	text, _ := json.Marshal(s.record(cfg)) // strings and numbers always encode
+	return replaceRecord(recordPath(cfg), string(text))
+}
+
+// replaceRecord removes the file if text is empty. On a full disk, it keeps the earlier content.
+func replaceRecord(name, text string) error {
+	if recorded, _ := os.ReadFile(name); text == "" {
+		return os.RemoveAll(name)
+	} else if string(recorded) == text {
+		return nil
+	}
+	if err := os.WriteFile(name+".new", []byte(text), 0o640); err != nil {
 		return err
 	}
-	return errors.Join(err, record(guardedStoreFile, cfg.Store.Dir, cfg.Access != nil))
+	return os.Rename(name+".new", name)
 }
 
 // checkAgainstLastStart returns an error if the configuration lacks something on which the stored data depends.
 func checkAgainstLastStart(cfg *config.Config) error {
-	return errors.Join(checkStoreKept(cfg), checkLoginsKept(cfg), checkSeparatorsKept(cfg), checkFollowKept(&cfg.Store))
+	return errors.Join(checkStoreKept(cfg), checkSeparatorsKept(cfg), checkFollowKept(&cfg.Store))
 }
 
 // checkFollowKept returns an error if a standby node would start as a member, which sets a log without an identity aside.
@@ -82,26 +81,6 @@ func checkSeparatorsKept(cfg *config.Config) error {
 		"Restore destinationPathSeparatorPlugin. To remove it, drain and delete those whose clients use the separator, and start once with pathSeparator=\"none\"", recorded)
 }
 
-// checkLoginsKept returns an error if a store would lose its logins because no configuration file is read. The file may be
-// missing, or a flag or variable may have ended the search for it.
-func checkLoginsKept(cfg *config.Config) error {
-	if cfg.File != "" || cfg.Access != nil { // variables can define a login too
-		return nil
-	}
-	name := filepath.Join(cfg.DataDir, guardedStoreFile)
-	recorded, err := os.ReadFile(name)
-	if errors.Is(err, fs.ErrNotExist) || !exists(filepath.Join(cfg.Store.Dir, "IDENTITY")) {
-		return nil
-	}
-	// The installation may have moved, so only another store that still exists can be the recorded one.
-	own, _ := os.Stat(cfg.Store.Dir)
-	if other, err := os.Stat(string(recorded)); err == nil && !os.SameFile(own, other) {
-		return nil
-	}
-	return fmt.Errorf("the store in %s last ran with the logins of a configuration file, but no file is read now. "+
-		"Name that file with --config, and check that it selects this store. To run without its logins, delete %s", cfg.Store.Dir, name)
-}
-
 // checkStoreKept returns an error if the node would enter a cluster with a new store, although it has a store in another
 // directory. The other nodes cannot see that store, so they would bootstrap an empty cluster.
 func checkStoreKept(cfg *config.Config) error {
@@ -112,8 +91,8 @@ func checkStoreKept(cfg *config.Config) error {
 	if _, err := replica.Survey(vfs.Default, s.Dir); !errors.Is(err, fs.ErrNotExist) || exists(filepath.Join(s.Dir, storedir.Log)) {
 		return nil
 	}
-	recorded, _ := os.ReadFile(filepath.Join(cfg.DataDir, singleStoreFile)) // version 0.3 has no such file, so the usual directories follow
-	for _, dir := range []string{string(recorded), filepath.Join(cfg.DataDir, "store"), filepath.Join(cfg.DataDir, "kahadb")} {
+	// Release 0.3 has no record, so the usual directories follow.
+	for _, dir := range []string{lastStart(cfg).SingleStore, filepath.Join(cfg.DataDir, "store"), filepath.Join(cfg.DataDir, "kahadb")} {
 		if found, _ := replica.Survey(vfs.Default, dir); dir != "" && found != nil {
 			return fmt.Errorf("this node has a store in %[1]s, but would enter the cluster with an empty store in %[2]s. "+
 				"To keep its messages, set the store's directory to %[1]s. To start without them, stop the node and rename %[1]s", dir, s.Dir)

@@ -3,11 +3,9 @@ package cli
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -23,7 +21,10 @@ type settings struct {
 	set    *pflag.FlagSet
 	starts bool // the command starts a node
 
-	installed *installation // set by sources
+	// These are set by sources.
+	installed *installation
+	src       config.Sources
+	named     bool // the file was given, not found
 }
 
 // settingsOf adds the configuration flags to a command.
@@ -122,7 +123,9 @@ func (s *settings) sources(args []string) (config.Sources, error) {
 		src.Define[name] = value
 	}
 	var err error
+	s.named = src.File != ""
 	s.installed, err = applyInstallation(&src)
+	s.src = src
 	if err == nil && s.starts {
 		err = checkServiceUser(src, os.Geteuid())
 	}
@@ -190,9 +193,7 @@ func (s *settings) locate(args []string) (*config.Config, error) {
 	}
 	cfg, err := config.Locate(src)
 	if err == nil && src.Flags["stop-timeout"] == "" && os.Getenv("QUORATE_STOP_TIMEOUT") == "" {
-		recorded, _ := os.ReadFile(filepath.Join(cfg.DataDir, stopTimeoutFile))
-		own, _ := time.ParseDuration(string(recorded)) // 0 for a node of release 0.3
-		cfg.StopTimeout = max(cfg.StopTimeout, own)
+		cfg.StopTimeout = max(cfg.StopTimeout, lastStart(cfg).StopTimeout)
 	}
 	return cfg, err
 }
