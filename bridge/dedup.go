@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -17,10 +18,11 @@ type dedup struct {
 	direction direction
 	flows     []*flow // flows in this direction, oldest first
 	inFlight  map[dedupKey]*transfer
-	recent    map[dedupKey]bool // recently confirmed messages; true for an orphan
-	order     []dedupKey        // the keys of recent, in a ring buffer that grows to at most keep elements
+	recent    map[dedupKey]uint64 // recently confirmed messages, numbered by confirmed
+	order     []dedupKey          // the keys of recent, in a ring buffer that grows to at most keep elements
 	keep      int
 	next      int
+	confirmed atomic.Uint64
 
 	returning delayLine // delays the messages that return to an ActiveMQ broker that they have already passed
 }
@@ -60,7 +62,7 @@ func (a *dedupRegistry) join(f *flow) *dedup {
 	defer a.mu.Unlock()
 	c := a.byDirection[w]
 	if c == nil {
-		c = &dedup{direction: w, inFlight: map[dedupKey]*transfer{}, recent: map[dedupKey]bool{}, keep: max(2*f.terms.Prefetch, minDedupHistory)}
+		c = &dedup{direction: w, inFlight: map[dedupKey]*transfer{}, recent: map[dedupKey]uint64{}, keep: max(2*f.terms.Prefetch, minDedupHistory)}
 		a.byDirection[w] = c
 	}
 	c.mu.Lock()
@@ -111,7 +113,9 @@ func (c *dedup) send(via *peer.Peer, p *transfer, in *wire.MessageDispatch) erro
 		other.duplicates = append(other.duplicates, p) // settled together with the first copy
 		return nil
 	}
-	if orphan, ok := c.recent[k]; ok && (!orphan || p.isOrphan() || !p.demand.durable()) {
+	// Only the target knows whether a subscriber still needs a resend. A copy from after the subscribe request is an overlap.
+	resend := in.RedeliveryCounter > 0 && p.demand.durable() && isQuorate(p.f.to)
+	if n, ok := c.recent[k]; ok && (!resend || n > p.opened) {
 		return errDuplicate
 	}
 	err := c.oldest().transmit(via, p, in)
@@ -138,7 +142,7 @@ func (c *dedup) finish(p *transfer, confirmed bool) []*transfer {
 			c.order = append(c.order, dedupKey{})
 		}
 		delete(c.recent, c.order[c.next])
-		c.recent[k], c.order[c.next] = p.isOrphan(), k
+		c.recent[k], c.order[c.next] = c.confirmed.Add(1), k
 		c.next = (c.next + 1) % c.keep
 	}
 	return p.duplicates

@@ -61,28 +61,89 @@ func TestOrphansBehindAWitness(t *testing.T) {
 	})
 }
 
-// The second message waits for space at the target while its subscriber vanishes.
-func TestOrphanInFlight(t *testing.T) {
+// vanishInFlight makes a message wait for space at the target while its subscriber vanishes. The target will store it
+// for a bridge back to the source. If overlapping is set, a wider non-durable subscription forwards the message first.
+func (l *link) vanishInFlight(overlapping bool) {
+	cfg, p := broker.Config{Name: "target"}, broker.DefaultPolicy()
+	p.QueueMessages = 1
+	cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+	l.target = startWith(l.source.t, cfg, 0)
+	l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName})
+	l.target.sendNames("t")
+	l.up(twoHops)
+	l.source.awaitBridgeTopics("t")
+	l.target.consume(l.target.client(), client.Spec{Destination: "/queue/q"})
+	l.source.awaitConsumers("queue://q", 1) // the bridge reads the advisories
+	l.target.subscribe("back_source_inbound_other", "t", wire.ConsumerInfo{SubscriptionName: nextName, NetworkSubscription: true, BrokerPath: []*wire.BrokerID{{Value: "source"}}})
+	if overlapping {
+		l.owner().setPaused(true)
+		l.target.consume(l.target.client(), client.Spec{Destination: "/topic/*"})
+		l.owner().await("the wider subscription", func() bool {
+			return l.owner().anyDemand(func(d *demand) bool { return d.info.Destination.Name == "*" && d.phase == open })
+		})
+	}
+	l.source.sendNames("t")
+	l.owner().await("the send", func() bool { return l.owner().network.Bridges()[0].UnderWay == 1 })
+	if overlapping {
+		l.owner().setPaused(false)
+		l.owner().await("the second copy", func() bool { return l.owner().network.Bridges()[0].UnderWay == 2 })
+	}
+	l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName, NetworkSubscription: true, BrokerPath: []*wire.BrokerID{vanished}})
+	l.owner().await("the advisory", func() bool { return !l.owner().anyDemand((*demand).accountedFor) })
+}
+
+// A failover of the source loses the move to the dead letter queue.
+func TestResendOfAnOrphanInFlight(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
-		cfg, p := broker.Config{Name: "target"}, broker.DefaultPolicy()
-		p.QueueMessages = 1
-		cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
-		l.target = startWith(t, cfg, 0)
-		l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName})
-		l.target.sendNames("t")
-		l.up(twoHops)
+		l.vanishInFlight(false)
+		l.source.Hold(true, false)
+		l.target.unsubscribe(nextClient, nextName)
+		l.awaitForwarded()
+		l.target.unsubscribe("back_source_inbound_other", nextName)
+		sub := l.target.resume("ann", "t")
+		l.source.Failover()
+		l.source.send(l.source.client(), "/topic/t", "last")
+		l.target.receiveFlagged(sub, "t", true)
+		l.target.receive(sub, "last")
+	})
+}
+
+// The relay's subscription has had the first copy, which found only another bridge at the last broker.
+func TestResendPassesARelay(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		later := link{l.target, start(t, "last"), true}
+		later.target.subscribe("NC_far_inbound_last", "t", wire.ConsumerInfo{SubscriptionName: nextName})
+		far := func(t *Terms) { t.MessageTTL, t.ConsumerTTL = 3, 3 }
+		later.up(far)
+		l.up(far)
 		l.source.awaitBridgeTopics("t")
-		l.target.consume(l.target.client(), client.Spec{Destination: "/queue/q"})
-		l.source.awaitConsumers("queue://q", 1) // the bridge reads the advisories
-		l.target.subscribe("back_source_inbound_other", "t", wire.ConsumerInfo{SubscriptionName: nextName, NetworkSubscription: true, BrokerPath: []*wire.BrokerID{{Value: "source"}}})
+		l.down()
 		l.source.sendNames("t")
-		l.owner().await("the send", func() bool { return l.owner().network.Bridges()[0].UnderWay == 1 })
-		l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName, NetworkSubscription: true, BrokerPath: []*wire.BrokerID{vanished}})
-		l.owner().await("the advisory", func() bool { return !l.owner().anyDemand((*demand).accountedFor) })
+		l.source.Hold(true, false)
+		l.up(far)
+		later.target.awaitPending("NC_far_inbound_last", 1)
+		sub := later.target.resume("ann", "t")
+		l.source.Failover()
+		l.source.send(l.source.client(), "/topic/t", "last")
+		later.target.receiveFlagged(sub, "t", true)
+		later.target.receive(sub, "last")
+	})
+}
+
+func TestOrphanInFlightThroughAnotherSubscription(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.vanishInFlight(true)
 		l.target.unsubscribe(nextClient, nextName)
 		l.source.awaitBridgeTopics()
+		l.source.expectDeadLetters(Durable{}, "t")
+	})
+}
 
-		// The target has stored the message for a bridge back to the source, so only a new origin lets the retry pass.
+func TestOrphanInFlight(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.vanishInFlight(false)
+		l.target.unsubscribe(nextClient, nextName)
+		l.source.awaitBridgeTopics()
 		l.target.unsubscribe("back_source_inbound_other", nextName)
 		sub := l.target.resume("ann", "t")
 		l.source.awaitBridgeTopics("t")

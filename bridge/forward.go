@@ -67,7 +67,7 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	if broker.IsRequest(destination(in.Destination)) { // a wildcard has matched it
 		err = errRequest
 	} else if err = f.admit(p, in); err == nil {
-		p.dest = in.Destination // another connector may forward the other topics of a list
+		p.admitted, p.dest = true, in.Destination // another connector may forward the other topics of a list
 		via, err = f.prepare(in.Message, p)
 	}
 	switch {
@@ -146,7 +146,7 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 			"the queue gets each message twice if the other broker has the same virtual destination", "topic", sent.Name, "queue", in.Destination.Name)
 	}
 	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
-		hops: len(in.Message.BrokerPath), round: d.round, counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
+		hops: len(in.Message.BrokerPath), round: d.round, opened: d.opened, counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
 }
 
 // mayMeetOtherParts reports whether a subscriber of d may get a message that a rule has routed from another subscription or
@@ -194,18 +194,18 @@ type transfer struct {
 	dest        *wire.Destination
 	id          *wire.MessageID
 	sender      string
-	hops        int // before this bridge
-	round       int // that of the demand at the delivery
+	hops        int    // before this bridge
+	round       int    // that of the demand at the delivery
+	opened      uint64 // likewise
 	counted     inFlightKey
 	follows     bool        // the target must not accept the message ahead of a refused one; see wire.FollowingProducer
 	wildcard    bool        // see sentToWildcard
+	admitted    bool        // this or an overlapping subscription sends the message
 	registered  bool        // tracked by the dedup
 	skipped     bool        // this subscription did not forward the message
 	undelivered error       // if set, the message is dead-lettered with this cause instead of acknowledged
 	duplicates  []*transfer // copies that other subscriptions delivered
 }
-
-func (p *transfer) isOrphan() bool { return errors.Is(p.undelivered, errNoSubscriber) }
 
 // settle applies the target's response to a message and to its duplicates.
 func (p *transfer) settle(err error) {
@@ -234,7 +234,7 @@ func (f *flow) settled(p *transfer, err error) {
 	}
 	switch {
 	case err == nil:
-		if p.undelivered == nil && !p.skipped && f.orphaned(d, p.dest.Name) { // since admit
+		if p.undelivered == nil && p.admitted && f.orphaned(d, p.dest.Name) { // since admit
 			p.undelivered = errNoSubscriber
 		}
 		if p.undelivered != nil && !d.warned {

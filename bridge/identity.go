@@ -54,9 +54,6 @@ func (f *flow) identify(m *wire.Message, p *transfer) error {
 		if id, _, via := m.Origin(); id != nil && *p.dest != p.counted.dest { // the other topics of the list may follow
 			m.SetOrigin(id.TextView, destination(p.dest).String(), via)
 		}
-		if p.isOrphan() { // the target then flags a later copy for a subscriber, instead of dropping it
-			m.SetSender(m.Sender() + "?")
-		}
 		if f.returns(m) {
 			route := "back " + strconv.Itoa(len(m.BrokerPath))
 			m.MessageID = m.MessageID.Tagged(route)

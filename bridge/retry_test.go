@@ -137,12 +137,18 @@ func TestResendOfAnOrphan(t *testing.T) {
 // The full dead letter queue leaves the message in the backlog, and a second connector keeps the dedup alive.
 func TestRedeliveryOfAnOrphan(t *testing.T) {
 	t.Parallel()
+	for _, topic := range []string{"t.a", "t.a,t.b"} {
+		t.Run(topic, func(t *testing.T) { redeliverOrphan(t, topic) })
+	}
+}
+
+func redeliverOrphan(t *testing.T, topic string) {
 	cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
 	p.QueueMessages = 1
 	cfg.Policies.Entries = []broker.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
 	l := link{startWith(t, cfg, 0), start(t, "target"), false}
 	l.source.post(queue("ActiveMQ.DLQ"), "", "full")
-	l.orphan("t.a,t.b")
+	l.orphan(topic)
 	l.target.resume("other", "u")
 	both := []Connector{connector(l.target, func(t *Terms) { t.Excluded = topics("u") }), connector(l.target, func(t *Terms) { t.Name, t.Included = "other", topics("u") })}
 	l.source.network.Update(both[1:])

@@ -28,13 +28,14 @@ const (
 type subscription struct {
 	phase     phase
 	number    int64
-	inFlight  int  // forwarded messages that are not yet confirmed
-	mustClose bool // delivered messages were refused or not forwarded, and return to the source only at the close
-	inDoubt   bool // an unacknowledged message may have reached the target
-	paused    bool // waiting for a retry after a failure
-	refused   bool // the source refused the last subscribe request
-	consumed  bool // the subscribe request named at least one consumer
-	overlaps  bool // another subscription has covered the same topic, so duplicates may arrive even after that subscription has closed
+	opened    uint64 // dedup.confirmed at the subscribe request
+	inFlight  int    // forwarded messages that are not yet confirmed
+	mustClose bool   // delivered messages were refused or not forwarded, and return to the source only at the close
+	inDoubt   bool   // an unacknowledged message may have reached the target
+	paused    bool   // waiting for a retry after a failure
+	refused   bool   // the source refused the last subscribe request
+	consumed  bool   // the subscribe request named at least one consumer
+	overlaps  bool   // another subscription has covered the same topic, so duplicates may arrive even after that subscription has closed
 	delay     time.Duration
 	awaits    int64     // number of the last subscription that may be a predecessor; 0 unless the demand waits
 	waiters   []*demand // they subscribe when this subscription is no longer ending; see predecessor
@@ -197,7 +198,7 @@ func (f *flow) subscribe(d *demand) {
 	t := f.terms
 	f.mu.last++
 	d.phase, d.number, d.consumed, d.mustClose = opening, f.mu.last, d.hasConsumer(), false
-	f.mu.byNumber[d.number] = d
+	f.mu.byNumber[d.number], d.opened = d, f.dedup.confirmed.Load()
 	info := d.info
 	info.ConsumerID, info.PrefetchSize, info.DispatchAsync, info.NetworkSubscription = f.consumer(d), int32(t.Prefetch), true, true
 	info.NetworkConsumerPath = d.consumers()

@@ -44,6 +44,11 @@ func isOrphan(letter *message.Message) bool {
 	return strings.Contains(textProperty(letter, propCause), orphan.Cause)
 }
 
+// ofBridge reports whether b is the durable subscription of a bridge.
+func (b *mailbox) ofBridge() bool {
+	return b.durable != nil && strings.HasPrefix(b.durable.Name, bridgePrefix)
+}
+
 // exceedsBridgeTTL reports whether the bridge of a subscription would skip a message because of its hops.
 func (b *mailbox) exceedsBridgeTTL(m *message.Message) bool {
 	mark, path := bridgeMark.FindStringSubmatch(b.durable.Name), textProperty(m, message.BrokerPath)
@@ -66,7 +71,7 @@ func (b *mailbox) mayOmitTopics() bool {
 // has visited its target, has made too many hops, or is outside the connector's lists.
 func allMaySkip(targets []*mailbox, m *message.Message) bool {
 	return len(targets) > 0 && !slices.ContainsFunc(targets, func(b *mailbox) bool {
-		return b.durable == nil || !strings.HasPrefix(b.durable.Name, bridgePrefix) || local(m, nil) && !b.mayOmitTopics()
+		return !b.ofBridge() || local(m, nil) && !b.mayOmitTopics()
 	})
 }
 
@@ -85,7 +90,7 @@ const retriesNone, retriesAdmitted, retriesRefused = 0, 1, 2
 // admitRetry reports whether a dead letter may return to the durable subscription now.
 func (b *mailbox) admitRetry() bool {
 	state := &b.retryGate.state
-	return !strings.HasPrefix(b.durable.Name, bridgePrefix) || state.CompareAndSwap(retriesNone, retriesAdmitted) || state.Load() == retriesAdmitted
+	return !b.ofBridge() || state.CompareAndSwap(retriesNone, retriesAdmitted) || state.Load() == retriesAdmitted
 }
 
 // close refuses further retries. It fails if one was admitted since the last call, so that the bridge probes again.

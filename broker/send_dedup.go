@@ -139,8 +139,8 @@ func (r *master) isDuplicate(s *outgoing) bool {
 	if !s.logged() {
 		return r.forwarded.has(s) || r.clientKeys.has(s)
 	}
-	stored, bridges := r.otherRoute(s)
-	return stored != nil && len(bridges) == 0 || r.hasStored(&s.producer)
+	stored, boxes, _ := r.unserved(s)
+	return stored != nil && len(boxes) == 0 || r.hasStored(&s.producer)
 }
 
 // hasStored reports whether the store remembers a message with one of the keys of p.

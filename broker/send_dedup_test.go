@@ -390,6 +390,52 @@ func TestBridgeReceivesTopicMessageWithFewerHops(t *testing.T) {
 	}
 }
 
+// A copy without a subscriber suppresses no resend for one, and each queue and subscriber still gets a single copy.
+func TestResendReachesReturnedSubscribers(t *testing.T) {
+	for name, failover := range map[string]bool{"one master": false, "failover": true} {
+		simulate(t, name, func(t *testing.T) {
+			topic, other, q := topicNamed("t"), topicNamed("other"), queueNamed("q")
+			r := newRig(t, func(c *Config) {
+				c.Virtual.Composites = []Composite{{Destination: topic, Forward: []Forward{{Destination: q}, {Destination: other}}}}
+			})
+			subscribe := func(name string, d message.Destination) *client {
+				o := r.connect(name)
+				o.subscribe(Spec{Destination: d, DurableName: name})
+				return o
+			}
+			forward := func(path, text string, resent bool) {
+				forwardOver(r.connect(""), path, withWire(persistent(topic, text), message.Wire{Resent: resent}), nil)
+				synctest.Wait()
+			}
+			expect := func(o *client, texts ...string) {
+				t.Helper()
+				o.expect(texts...)
+				o.nothing(r)
+			}
+			subscribe(bridgePrefix, topic).c.Close()
+			subscribe("bob", other).c.Close()
+			forward("[a, b]", "first", false)
+			forward("[a, c]", "equal route", false)
+			if forward("[a, c, d]", "longer route", true); failover {
+				r.failover()
+			}
+			live := subscribe("", topic)
+			forward("[a, b]", "2", true)
+			forward("[a, b]", "3", true)
+			if expect(live, "2"); failover {
+				r.failover()
+			}
+			ann := subscribe("ann", topic)
+			forward("[a, b]", "4", true)
+			forward("[a, b]", "5", true)
+			expect(ann, "4")
+			expect(subscribe(bridgePrefix, topic), "first", "2", "3", "4")
+			expect(subscribe("bob", other), "first")
+			expect(subscribe("", q), "first")
+		})
+	}
+}
+
 // A new master finds the stored copy of a queue message, whichever user has forwarded that copy.
 func TestOvertakenQueueMessageOfAnotherLoginIsFlagged(t *testing.T) {
 	for name, p := range duplicateKeys {

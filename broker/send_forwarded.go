@@ -48,6 +48,7 @@ type sharedKeys struct {
 	plain   Producer     // the keys of release 0.3, which omit the sender and the hops
 	claimed string       // the Sender in the message
 	own     string       // the Sender of the connection, or "" if its user may remove the messages anyway
+	resent  bool         // the message arrived with Resent
 }
 
 // separate keeps the keys of p apart from those of other users, at this broker and behind its bridges.
@@ -67,7 +68,7 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 	}
 
 	// A master of 0.3 needs its own keys to detect a resend. A message without the flag is no resend.
-	*p = keys.after(c.r, furtherHops(m))
+	*p = keys.after(c.r, furtherHops(m), reachedDurable)
 	otherMessage := again && !w.Resent
 	if *p != keys.plain && !c.r.supports(feature.SenderKeys) && !otherMessage && !c.r.hasStored(p) {
 		*p = keys.plain
@@ -84,7 +85,7 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 // Any client can claim to be a bridge, so a claimed Sender is extended with the client's own, unless
 // the client may remove the messages anyway. A second hop with the same login changes nothing.
 func (c *localConn) sharedKeysOf(p Producer, m *message.Message, first message.Destination) *sharedKeys {
-	k := &sharedKeys{common: p, plain: p, claimed: wireOf(m).Sender}
+	k := &sharedKeys{common: p, plain: p, claimed: wireOf(m).Sender, resent: wireOf(m).Resent}
 	if c.principal.Load() == nil || c.mayDiscard(m.Destination) && c.mayDiscard(first) {
 		return k
 	}
@@ -96,9 +97,11 @@ func (c *localConn) sharedKeysOf(p Producer, m *message.Message, first message.D
 	return k
 }
 
-// after returns the keys of the same sender's copy with that result of furtherHops.
-func (k *sharedKeys) after(r *master, hops int) Producer {
+// after returns the keys of the same sender's copy with that result of furtherHops and that reach.
+func (k *sharedKeys) after(r *master, hops int, reached topicReach) Producer {
 	switch {
+	case reached != reachedDurable:
+		return k.common.variant(k.own + "\x00" + k.claimed + "\x00" + strconv.Itoa(hops) + "/" + strconv.Itoa(int(reached)))
 	case hops > 0:
 		return k.common.variant(k.own + "\x00" + k.claimed + "\x00" + strconv.Itoa(hops))
 	case k.claimed != "" || k.own != "" && !r.hasStored(&k.plain):
@@ -119,14 +122,49 @@ func furtherHops(m *message.Message) int {
 	return strings.Count(path, ",")
 }
 
-// maxMergedHops limits the search of otherRoute. A copy that it misses is delivered with the redelivered flag.
+// A topicReach says which subscribers a stored copy of a topic message has found. It is a part of the stored keys, so that
+// a copy for queues or bridges does not suppress the resend for a subscriber that has returned.
+type topicReach int
+
+const (
+	reachedNone topicReach = iota
+	reachedNonDurable
+	reachedDurable // an application has a durable subscription to each topic in the destination
+)
+
+func (s *outgoing) reach() topicReach {
+	for name := range strings.SplitSeq(s.msg.Destination.Name, ",") {
+		if slices.ContainsFunc(s.boxes, func(b *mailbox) bool { return b.ofDurableSubscriber() && b.subscribesTo(name) }) {
+			continue
+		}
+		if slices.ContainsFunc(s.topics, func(t topicTarget) bool { return t.topic.recipients() != nil }) {
+			return reachedNonDurable
+		}
+		return reachedNone
+	}
+	return reachedDurable
+}
+
+// ofDurableSubscriber reports whether b is the durable subscription of an application.
+func (b *mailbox) ofDurableSubscriber() bool {
+	return b.durable != nil && !b.ofBridge() && !isNonDurableShared(b.durable)
+}
+
+// maxMergedHops limits the search of storedCopies. A copy that it misses is delivered with the redelivered flag.
 const maxMergedHops = 16
 
-// mergeRoutes hides an admitted topic message from the subscribers that have a copy from another route. It flags a
-// message of which a queue has such a copy.
+// mergeRoutes adds the reach to the keys of an admitted topic message, and hides the message from the recipients that have
+// a copy. It flags a message of which a queue has a copy from another route.
 func (r *master) mergeRoutes(s *outgoing) {
-	if stored, bridges := r.otherRoute(s); len(bridges) > 0 {
-		s.boxes, s.stored, s.topics = bridges, len(bridges), nil
+	if s.msg.Destination.Kind == message.Topic && s.msg.Persistent && s.stored > 0 {
+		if reached := s.reach(); reached != reachedDurable && r.supports(feature.SenderKeys) {
+			s.producer = s.shared.after(r, furtherHops(s.msg), reached)
+		}
+	}
+	if stored, boxes, topics := r.unserved(s); len(boxes)+len(topics) > 0 {
+		if s.boxes, s.stored, s.topics = boxes, len(boxes), topics; r.hasStored(&s.producer) {
+			s.producer = Producer{Forwarded: true} // the store must not drop the message
+		}
 	} else if stored != nil {
 		s.producer = *stored // the store drops the message
 	} else if r.meetsRoutedCopy(s) {
@@ -168,23 +206,45 @@ func (s *outgoing) flagResent() {
 	s.msg = withWire(s.msg, w)
 }
 
-// otherRoute returns the keys of a stored copy of a forwarded topic message, or nil. If that copy has made more
-// hops, bridges may have skipped it because of their TTL, so otherRoute also returns their subscriptions.
-func (r *master) otherRoute(s *outgoing) (stored *Producer, bridges []*mailbox) {
+// unserved returns the keys of a stored copy of a forwarded topic message, or nil, and the recipients that may still need
+// the message. Bridges may have skipped a copy with more hops because of their TTL. They also get a resend
+// that has had no durable subscriber here, because only a later broker knows whether it has had one there.
+func (r *master) unserved(s *outgoing) (stored *Producer, boxes []*mailbox, topics []topicTarget) {
 	if s.shared == nil || !s.msg.Destination.Kind.IsTopic() || !wireOf(s.msg).Resent {
-		return nil, nil
+		return nil, nil, nil
 	}
-	for hops := range maxMergedHops {
-		if other := s.shared.after(r, hops); r.hasStored(&other) {
-			if hops > furtherHops(s.msg) {
-				bridges = slices.DeleteFunc(slices.Clone(s.boxes[:s.stored]), func(b *mailbox) bool {
-					return b.durable == nil || !strings.HasPrefix(b.durable.Name, bridgePrefix)
-				})
-			}
-			return new(other), bridges
+	stored, fewest, reached := r.storedCopies(s.shared)
+	if stored == nil {
+		return nil, nil, nil
+	}
+	hops, owed := furtherHops(s.msg), reached != reachedDurable
+	relays := hops < fewest || hops == fewest && owed && s.shared.resent
+	for _, b := range s.boxes[:s.stored] {
+		if relays && b.ofBridge() || owed && b.ofDurableSubscriber() && b.subscribesToAny(s.msg.Destination) {
+			boxes = append(boxes, b)
 		}
 	}
-	return nil, nil
+	if reached == reachedNone && s.reach() != reachedNone {
+		topics = s.topics
+	}
+	return stored, boxes, topics
+}
+
+// storedCopies returns the keys and hops of the stored copy with the fewest hops, or nil, and the widest reach of all copies.
+func (r *master) storedCopies(k *sharedKeys) (stored *Producer, fewest int, widest topicReach) {
+	if !r.storedBefore(k.common) && !r.hasStored(&k.plain) {
+		return nil, 0, reachedNone
+	}
+	for hops := 0; hops < maxMergedHops && widest != reachedDurable; hops++ {
+		for reached := widest; reached <= reachedDurable; reached++ {
+			if p := k.after(r, hops, reached); r.hasStored(&p) {
+				if widest = reached; stored == nil {
+					stored, fewest = new(p), hops
+				}
+			}
+		}
+	}
+	return stored, fewest, widest
 }
 
 // wireOf returns a copy of m.Wire, or the zero value if m has none.
