@@ -1,6 +1,9 @@
 package web_test
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 const textPath = "/api/message/q?type=queue"
 
@@ -82,6 +85,19 @@ func TestReceiveKeepsOtherSubscriptions(t *testing.T) {
 		s.do(r)
 		if _, got := s.do(request{path: news + "5000", user: "user"}); got != "text" || len(s.Broker.Consumers()) != 1 {
 			t.Errorf("after %v: received %q, with %d consumers", r, got, len(s.Broker.Consumers()))
+		}
+	}
+}
+
+// Package net/http would keep a large form in memory, or in a temporary file that is never deleted.
+func TestOnlyASendReadsALargeForm(t *testing.T) {
+	s := open(t, true)
+	for _, method := range []string{"GET", "DELETE"} {
+		for padding, want := range map[int]int{0: 204, 64 << 10: 400} {
+			form := filePart("f") + strings.Repeat("x", padding) + "\r\n--b\r\nContent-Disposition: form-data; name=destination\r\n\r\nq\r\n--b--"
+			if code, text := s.do(request{method: method, path: "/api/message?readTimeout=0", user: "user", contentType: "multipart/form-data; boundary=b", body: form}); code != want {
+				t.Errorf("%s with %d bytes: %d %s, want %d", method, padding, code, text, want)
+			}
 		}
 	}
 }

@@ -331,6 +331,9 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request, commands []string
 func (s *Server) guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r = r.WithContext((&webaccess.Request{Method: r.Method, Path: r.URL.EscapedPath()}).Into(r.Context()))
+		if r.Method != http.MethodPost && r.Method != http.MethodPut { // FormValue would store a multipart body of any size
+			r.Body = http.MaxBytesReader(w, r.Body, int64(s.http.MaxHeaderBytes))
+		}
 		session, caller := s.enter(w, r, nil)
 		if session != nil && strings.HasPrefix(r.URL.Path, jolokiaPath) && len(s.patternsBelow(jolokiaPath)) > 0 {
 			session, caller = s.enter(w, r, jolokia.Commands(r)) // only now, so that the body of a refused client takes no memory
