@@ -320,29 +320,3 @@ func TestSnapshotWaitsForReplay(t *testing.T) {
 		c.converge()
 	})
 }
-
-// A crash loses the last commit index, and the rebuilding of a damaged log loses it completely.
-func TestSnapshotWaitsForEntriesBeyondTheCommitIndex(t *testing.T) {
-	for _, election := range []bool{false, true} {
-		inCluster(t, 3, func(t *testing.T, c *cluster) {
-			l, s := newLaggingSlave(c, false, time.Second)
-			s.start()
-			c.converge()
-			c.load(l, 0, func() bool { st := s.node.Status(); return st.LastIndex > st.Commit })
-			last := s.node.Status().LastIndex
-			s.fallBehind(l)
-			if election {
-				l.restart()
-				l = c.leader()
-				c.load(l, 20*time.Millisecond, func() bool { return l.node.wal.FirstIndex() > last+100 })
-			}
-			s.begun.Store(0)
-			s.start()
-			c.eventually("the snapshot is being prepared", func() bool { return s.begun.Load() > 0 })
-			if applied := s.node.Status().Applied; applied < last {
-				t.Errorf("the state has the entries up to %d of %d", applied, last)
-			}
-			c.converge()
-		})
-	}
-}

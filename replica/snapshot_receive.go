@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -18,7 +17,6 @@ import (
 	"github.com/quorate/quorate/durable"
 	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/replica/link"
-	"github.com/quorate/quorate/wal"
 )
 
 const (
@@ -48,12 +46,6 @@ func (n *Node) receiveSnapshot(p link.Hello, conn net.Conn) {
 		}
 		return
 	}
-	published := make(chan struct{}) // Node.do would block a stop, which waits for this goroutine
-	n.inbox.call(func(l *loop) {
-		l.commitCovered(d.offer)
-		l.replies = append(l.replies, func() { close(published) })
-	})
-	n.pause(retryAfter, published)
 	if err = d.fetch(); err == nil {
 		err = n.prepare(s)
 	}
@@ -133,22 +125,6 @@ func (n *Node) prepare(s stream) error {
 		n.log.Debug("Cannot acknowledge a snapshot", "error", err)
 	}
 	return nil
-}
-
-// commitCovered commits the entries of the log that a snapshot contains, for awaitReplay. The stored commit index
-// can be far behind them, and raft would never raise it.
-func (l *loop) commitCovered(offer *pb.Message) {
-	if l.leader != ID(offer.GetFrom()) || l.agreement.leader != l.leader || l.agreement.term != offer.GetTerm() {
-		return
-	}
-	meta := offer.GetSnapshot().GetMetadata()
-	end, theirs := Position{meta.GetTerm(), wal.Index(meta.GetIndex())}, slices.Clone(l.agreement.history)
-	theirs.add(spanAt(end))
-	common, _ := historyOf(l.n.wal, min(l.n.wal.LastIndex(), end.Index)).compare(theirs)
-	if term, err := l.n.wal.Term(common); err == nil && uint64(common) > l.commit {
-		at := new(uint64(common))
-		l.step(&pb.Message{Type: pb.MsgApp.Enum(), From: offer.From, To: offer.To, Term: offer.Term, LogTerm: &term, Index: at, Commit: at})
-	}
 }
 
 // awaitReplay waits until the Machine has applied the committed entries. They may have the last good copy of

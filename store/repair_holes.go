@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
-
-	"github.com/quorate/quorate/internal/sleep"
 )
 
 // A hole is a body or chunk that a repair has given up. Its value is empty, which no body is. It moves
@@ -38,6 +36,7 @@ type holeCount struct {
 	added         int    // new or moved holes that the current pass may not see
 	example       string // a lost message
 	stalled       bool   // no missing body has arrived for repairPatience
+	kept          bool   // keptDir has data
 }
 
 // readBody reads the body or chunk with the given key, from another node if read finds damage or a
@@ -189,6 +188,7 @@ func (p *holePass) run() error {
 	if p.remain, err = listsAnyHole(p.ix.db); err != nil {
 		return err
 	}
+	p.releaseKept()
 	return p.ix.eachHole(func(key []byte, lost bool, owners []bodyOwner) {
 		if !lost {
 			return
@@ -335,31 +335,25 @@ func (ix *index) markHoles(holes bool) error {
 }
 
 // keepGoodCopies fills the holes of a received snapshot from the state that it will replace, which
-// may have the last good copy. If holes remain, it searches once more, because a read error may pass.
-func (s *Store) keepGoodCopies(ctx context.Context, next *index) error {
-	if err := s.fillFromOwn(ctx, next); err != nil || !next.hasHoles {
-		return err
-	}
-	if err := sleep.For(ctx, deviceGrace); err != nil {
-		return err
-	}
-	return s.fillFromOwn(ctx, next)
-}
-
-func (s *Store) fillFromOwn(ctx context.Context, next *index) error {
+// may have the last good copy. unsure reports a remaining hole that is not a hole in that state too.
+func (s *Store) keepGoodCopies(ctx context.Context, next *index) (unsure bool, err error) {
 	if next.hasHoles && s.currentIndex().name == firstIndex { // the first snapshot after SetAside
 		if err := s.fillFromAside(ctx, next); err != nil {
-			return err
+			return false, err
 		}
 	}
-	search := func(keys [][]byte) []bodyCopy { return s.localCopies(keys, true) }
-	return next.fetchHoles(next.alongTrails(search), func(copies []bodyCopy) error {
-		for i := range copies {
+	err = next.fetchHoles(func(keys [][]byte) []bodyCopy {
+		copies := next.alongTrails(s.localCopies)(keys)
+		for i, c := range copies {
+			unsure = unsure || c.body == nil && !c.lost
 			copies[i].lost = false // the other members may still have it
 		}
+		return copies
+	}, func(copies []bodyCopy) error {
 		_, err := s.fillHoles(ctx, next, copies)
 		return err
 	})
+	return unsure, err
 }
 
 // eachHole calls f for each hole, with the messages outside the bin that need it. A message with

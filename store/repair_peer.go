@@ -60,7 +60,7 @@ func (s *Store) Answer(request []byte) (answer []byte, err error) {
 		for len(r.B) > 0 && len(keys) < maxRequestKeys {
 			keys = append(keys, r.bytes(maxKey))
 		}
-		for _, c := range s.localCopies(keys, false) {
+		for _, c := range s.localCopies(keys) {
 			answer = appendField(append(answer, bit(c.lost)), c.body)
 		}
 	case requestEntries:
@@ -116,14 +116,14 @@ func (s *Store) fetchBodies(ctx context.Context, peers []Peer, keys [][]byte) []
 	return copies
 }
 
-// localCopies searches this store for the first keys, and at least one. patient is as in untilRepaired.
-func (s *Store) localCopies(keys [][]byte, patient bool) (copies []bodyCopy) {
+// localCopies searches this store for the first keys, and at least one.
+func (s *Store) localCopies(keys [][]byte) (copies []bodyCopy) {
 	s.mu.RLock()
 	homes := s.mu.homes()
 	s.mu.RUnlock()
 	for size := 0; len(copies) < len(keys) && size < answerBodies; {
 		c := bodyCopy{key: keys[len(copies)]}
-		c.err = s.untilRepaired(patient, func() (err error) { c.body, err = s.localCopy(homes, c.key); return err })
+		c.err = s.untilRepaired(false, func() (err error) { c.body, err = s.localCopy(homes, c.key); return err })
 		if c.lost = c.err == nil && len(c.body) == 0; c.lost || c.err != nil {
 			c.body = nil
 		}

@@ -3,15 +3,11 @@ package store
 import (
 	"fmt"
 	"slices"
-	"syscall"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/quorate/quorate/wal"
 )
 
 // The node with the last good copy misses the moves of a hole, and then receives a snapshot.
@@ -127,21 +123,6 @@ func TestNewMemberHasLostBody(t *testing.T) {
 	}
 }
 
-func TestPassingReadErrorKeepsTheLastGoodCopy(t *testing.T) {
-	eachLayout(t, 2, func(t *testing.T, l layout) {
-		l.header = false
-		all := withHole(t, l)
-		last := all[1]
-		path, _ := last.locate(l, 30)
-		dir := all[0].stageSnapshot(last)
-		last.unreadable.Store(&path)
-		time.AfterFunc(deviceGrace/4, func() { last.unreadable.Store(nil) })
-		last.must(last.s.Restore(dir))
-		last.down.Store(false)
-		expectHealed(all)
-	})
-}
-
 func TestForbiddenFileKeepsTheLastGoodCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := layout{retained: true}
@@ -168,52 +149,8 @@ func TestErrorsKeepACopyThatWasSetAside(t *testing.T) {
 		}
 		last.forbidden.Store(nil)
 		last.unreadable.Store(&path)
-		time.AfterFunc(deviceGrace/4, func() { last.unreadable.Store(nil) })
 		last.must(last.s.Restore(dir))
-		last.down.Store(false)
-		expectHealed(all)
+		last.must(last.disk.RemoveAll("store.damaged"))
+		last.expectKept("store.damaged")
 	})
-}
-
-type unreadableLog struct {
-	Log
-	until time.Time
-}
-
-func (l unreadableLog) Entry(i wal.Index) ([]byte, error) {
-	if time.Now().Before(l.until) {
-		return nil, syscall.EIO
-	}
-	return l.Log.Entry(i)
-}
-
-// A passing error must not cost the last good copy, and a lasting one must not block the snapshot.
-func TestSnapshotWaitsBrieflyForAnUnreadableLog(t *testing.T) {
-	for lost, outage := range []time.Duration{deviceGrace / 4, time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
-			all := newMembers(t, 2, layout{})
-			damaged, last := all[0], all[1]
-			last.options.GenerationBodies = 1 // new bodies are only in the log
-			last.restart(func() {})
-			e := Enqueue{Header: []byte("id-new"), Body: last.body(rigBody), Targets: []Target{{Queue: last.a}}}
-			for _, m := range all {
-				m.do(func(b *Batch) { b.Enqueue(e) })
-				m.messages = append(m.messages, e)
-			}
-			damaged.onWriter(func(*index) {})
-			damaged.restart(func() {})
-			last.down.Store(true)
-			damaged.overwrite(damaged.locate(layout{}, memberMessages))
-			damaged.scrub()
-			damaged.pass(repairInterval)
-			dir := damaged.stageSnapshot(last)
-			last.s.SetLog(unreadableLog{*last.s.wlog.Load(), time.Now().Add(outage)})
-			last.must(last.s.Restore(dir))
-			last.down.Store(false)
-			damaged.pass(3 * repairInterval)
-			if d := damaged.s.Damage(); d.Lost != lost || d.Missing != 0 {
-				t.Errorf("after read errors for %v: %+v", outage, d)
-			}
-		})
-	}
 }

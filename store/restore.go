@@ -18,10 +18,11 @@ import (
 // A preparedIndex is an opened and verified index, next to the current one, that Restore can switch
 // to.
 type preparedIndex struct {
-	from string // the checkpoint's directory
-	ix   *index
-	st   state
-	used atomic.Bool // set once this is the store's current index
+	from   string // the checkpoint's directory
+	ix     *index
+	st     state
+	unsure bool        // see keepGoodCopies
+	used   atomic.Bool // set once this is the store's current index
 }
 
 // Prepare performs the slow part of Restore while entries are still being applied. It links or
@@ -64,7 +65,14 @@ func (s *Store) Restore(dir string) error {
 	s.next = nil
 	next.used.Store(true)
 	s.writer.stop()
-	if err := writeCurrent(s.fs, s.dir, next.ix.name); err != nil {
+	var err error
+	if next.unsure {
+		err = s.keepReplaced()
+	}
+	if err == nil {
+		err = writeCurrent(s.fs, s.dir, next.ix.name)
+	}
+	if err != nil {
 		// CURRENT may now name either index. Only a restart can determine which.
 		err = errors.Join(fmt.Errorf("restore: %w", err), next.ix.close())
 		s.fail(err)
@@ -138,7 +146,7 @@ func (s *Store) adopt(ctx context.Context, next *preparedIndex, path string) err
 		err = next.ix.checkTables(ctx, s.fs)
 	}
 	if err == nil {
-		err = s.keepGoodCopies(ctx, next.ix)
+		next.unsure, err = s.keepGoodCopies(ctx, next.ix)
 	}
 	if err != nil {
 		return errors.Join(err, next.ix.close())

@@ -79,8 +79,8 @@ func (l *Log) Locate(i Index) (data []byte, offset int64, err error) {
 	return r.out[0].Data, r.offset + dataOffset, nil
 }
 
-// assumeLinked keeps the segments of an earlier process from being recycled, because that process may
-// have linked them. That includes the last segment, whose successor may be lost.
+// assumeLinked keeps segments from being recycled. An earlier process may have linked any of its segments,
+// even the last one, whose successor may be lost.
 func assumeLinked(segments []*segment) {
 	for _, s := range segments {
 		s.linked = true

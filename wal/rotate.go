@@ -18,9 +18,7 @@ func (l *Log) Abandon() error {
 	if err := l.usable(); err != nil {
 		return err
 	}
-	for _, s := range l.mu.segments {
-		s.linked = true
-	}
+	assumeLinked(l.mu.segments)
 	return l.rotateFull(l.mu.state)
 }
 
@@ -138,6 +136,7 @@ func (l *Log) Reset(after Index, term uint64) error {
 	if st.Commit = after; term > st.Term {
 		st.Term, st.Vote = term, 0
 	}
+	assumeLinked(l.mu.segments) // the store may have kept the log that a snapshot replaces
 	return l.replace(0, after+1, term, st)
 }
 

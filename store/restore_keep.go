@@ -1,0 +1,100 @@
+package store
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/storedir"
+)
+
+// keptDir holds the data that snapshots with holes have replaced, as numbered store directories.
+func (s *Store) keptDir() string { return s.dir + ".replaced" }
+
+// keepReplaced links all messages of the node into keptDir, because no search can prove that they lack the body of
+// a hole. The writer must be stopped.
+func (s *Store) keepReplaced() error {
+	fs, ix, node := s.fs, s.currentIndex(), s.fs.PathDir(s.dir)
+	tmp := fs.PathJoin(s.keptDir(), "tmp")
+	if err := fs.RemoveAll(tmp); err != nil {
+		return err
+	}
+	state := fs.PathJoin(tmp, storedir.State)
+	err := errors.Join(fs.MkdirAll(state, 0o750), linkTree(fs, ix.dir, fs.PathJoin(state, ix.name)), writeCurrent(fs, state, ix.name))
+	for _, name := range []string{storedir.Log, storedir.Log + storedir.Damaged, storedir.State + storedir.Damaged} {
+		err = errors.Join(err, linkTree(fs, fs.PathJoin(node, name), fs.PathJoin(tmp, name)))
+	}
+	taken, listErr := fs.List(s.keptDir())
+	if err = errors.Join(err, listErr, durable.SyncDir(fs, tmp)); err != nil {
+		return err
+	}
+	n := 1
+	for slices.Contains(taken, strconv.Itoa(n)) {
+		n++
+	}
+	dir := fs.PathJoin(s.keptDir(), strconv.Itoa(n))
+	s.log.Warn("The snapshot has damaged messages: this node keeps its former data until they are repaired or deleted", "directory", dir)
+	return errors.Join(fs.Rename(tmp, dir), durable.SyncDir(fs, s.keptDir()), durable.SyncDir(fs, node))
+}
+
+// linkTree durably links a file or directory, if it exists. A link also preserves a file that cannot be read.
+func linkTree(fs vfs.FS, from, to string) error {
+	info, err := fs.Stat(from)
+	switch name := fs.PathBase(from); {
+	case err != nil, name == "LOCK", name == "lost+found", strings.HasSuffix(name, ".tmp"):
+	case info.IsDir():
+		return linkDir(fs, from, to)
+	case !strings.HasPrefix(name, catalogManifest) || vfs.Copy(fs, from, to) != nil: // Pebble still appends to the manifest
+		_ = fs.Remove(to) // the link fails if an incomplete copy remains
+		err = vfs.LinkOrCopy(fs, from, to)
+	}
+	if isNotExist(err) {
+		return nil
+	}
+	return err
+}
+
+// linkDir repeats its work until no compaction has changed the directory, so that the manifest matches the tables.
+func linkDir(fs vfs.FS, from, to string) error {
+	for linked := []string(nil); ; {
+		names, err := fs.List(from)
+		if err = errors.Join(err, fs.MkdirAll(to, 0o750)); err != nil {
+			return err
+		}
+		if slices.Sort(names); slices.Equal(names, linked) {
+			return durable.SyncDir(fs, to)
+		}
+		for _, name := range names {
+			if _, done := slices.BinarySearch(linked, name); done && !strings.HasPrefix(name, catalogManifest) {
+				continue
+			}
+			if err := linkTree(fs, fs.PathJoin(from, name), fs.PathJoin(to, name)); err != nil {
+				return err
+			}
+		}
+		linked = names
+	}
+}
+
+// releaseKept removes the kept data once the state has no hole, not even in the bin.
+func (p *holePass) releaseKept() {
+	s := p.s
+	_, absent := s.fs.Stat(s.keptDir())
+	p.kept = absent == nil
+	if !p.kept || p.remain || p.ix.name == firstIndex { // the first index follows SetAside, and does not know the holes yet
+		return
+	}
+	_, err := s.atState(func(ix *index, _ metaRecord) error {
+		if ix.hasHoles { // from a Restore or a move
+			return nil
+		}
+		return s.fs.RemoveAll(s.keptDir())
+	})
+	if err != nil {
+		s.log.Warn("Cannot remove the data that a snapshot has replaced", "error", err)
+	}
+}
