@@ -36,6 +36,7 @@ var errProperty = errors.New("not a header field")
 
 func setField(m *message.Message, name, text string) (err error) {
 	switch name {
+	case message.BrokerPath: // bridges would skip a new message with the path of a browsed one
 	case "JMSCorrelationID":
 		m.CorrelationID = text
 	case "JMSType":

@@ -397,5 +397,5 @@ var reservedHeaders = []string{"accept", "age", "allow", "authorization", "conne
 // mayBeHeader reports whether a message property may be returned as a response header. The check is
 // needed because the producer chose the property's name, which is therefore untrusted.
 func mayBeHeader(name string) bool {
-	return !strings.Contains(name, "-") && !slices.Contains(reservedHeaders, strings.ToLower(name))
+	return name != message.BrokerPath && !strings.Contains(name, "-") && !slices.Contains(reservedHeaders, strings.ToLower(name))
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/issuer"
 	"github.com/quorate/quorate/internal/testkit/station"
 	"github.com/quorate/quorate/internal/webaccess"
+	"github.com/quorate/quorate/message"
 )
 
 // TestSlowLogin checks that a login that hangs on an LDAP server does not block other clients.
@@ -293,5 +294,14 @@ func TestListHoldsNoQueueMessageBetweenRequests(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// The application could forward the path with any protocol.
+func TestResponseOmitsTheBrokerPath(t *testing.T) {
+	w, m := httptest.NewRecorder(), new(message.Message).With(message.BrokerPath, "[east]")
+	writeMessage(w, httptest.NewRequest("GET", messagesPath, nil), &broker.Delivery{Message: m}, m)
+	if path, ok := map[string][]string(w.Header())[message.BrokerPath]; ok {
+		t.Errorf("the response has the path %s", path)
 	}
 }

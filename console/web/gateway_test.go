@@ -3,6 +3,8 @@ package web_test
 import (
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/message"
 )
 
 const textPath = "/api/message/q?type=queue"
@@ -99,5 +101,14 @@ func TestOnlyASendReadsALargeForm(t *testing.T) {
 				t.Errorf("%s with %d bytes: %d %s, want %d", method, padding, code, text, want)
 			}
 		}
+	}
+}
+
+// Bridges would skip a message with the path of another one.
+func TestPostedMessageHasNoBrokerPath(t *testing.T) {
+	s := open(t, true)
+	s.do(request{method: "POST", path: textPath + "&" + message.BrokerPath + "=%5Beast%5D", user: "user", body: "text"})
+	if _, got := s.do(request{path: textPath + "&readTimeout=5000", user: "user", header: map[string]string{"selector": message.BrokerPath + " IS NULL"}}); got != "text" {
+		t.Errorf("received %q", got)
 	}
 }
