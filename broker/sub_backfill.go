@@ -447,7 +447,8 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[[16]byte]*mail
 	if cmp.Or(seen[key], from) != from || m.Expiration != 0 && m.Expiration <= r.now() || !f.takes(from, m) || !box.matcher(box.selector)(&queue.Entry{Value: m}) {
 		return nil
 	}
-	if replayed, _ := m.Property(propRetained); replayed == true || !m.Persistent {
+	record, _ := m.Property(propRetain)
+	if replayed, _ := m.Property(propRetained); replayed == true && record == m.Destination.String() || !m.Persistent {
 		return nil // a copy from another replay, which could follow the newer retained message
 	}
 	if f.repeatsRetry(from, m) {

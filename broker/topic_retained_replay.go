@@ -182,6 +182,9 @@ func (p *retainedReplay) selected(topic string, m *message.Message) *message.Mes
 	if m = r.publishedIn(message.Destination{Kind: message.Topic, Name: topic}, m).With(propRetained, true); !selects(s.selector, m) {
 		return nil
 	}
+	if p.fill != nil { // a later backfill recognizes the copy by this record, because applications can forward propRetained
+		m = m.With(propRetain, recordedPrefix+topic)
+	}
 	if m.Native != nil { // propRetained has replaced propRetain, so the number of properties would show no change
 		native := *m.Native
 		native.Properties, m.Native = 0, &native

@@ -275,6 +275,21 @@ func TestBackfillSkipsReplayedCopies(t *testing.T) {
 	})
 }
 
+func TestBackfillCopiesAForwardedRetainedMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		spec := Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true, Backfill: true}
+		a, b := r.connect("a"), r.connect("b")
+		a.sendRetained("t", "1", 0)
+		a.subscribe(spec)
+		forwarded := persistent(topicNamed("t"), "2")
+		forwarded.Properties = a.expect("1")[0].Message.Properties
+		a.send(forwarded, nil)
+		b.subscribe(spec)
+		b.wantSettled("1! 2!")
+	})
+}
+
 // A message is stored once and in order, whichever entry of the backfill its send overlaps.
 func TestPublishingDuringBackfill(t *testing.T) {
 	for _, source := range []string{"backlog", "transaction", "retained", "buffer"} {
