@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -108,5 +109,20 @@ func TestPullClosesAConsumerThatWasNotRestored(t *testing.T) {
 		if !p.expect(wire.TypeConsumerControl).(*wire.ConsumerControl).Close || p.next().Message != nil {
 			t.Error("the consumer stays open, or has received a message")
 		}
+	})
+}
+
+func TestPlannedDisconnectDuringReplayClosesNoConsumer(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		cluster := new(Cluster)
+		_, address := serve(t, broker.Config{}, Options{Cluster: cluster})
+		p := login(t, address, "c", func(info *wire.ConnectionInfo) { info.Manageable, info.FailoverReconnect = true, true })
+		synctest.Wait()
+		for server := range cluster.clients {
+			server.Quiesce(t.Context())
+		}
+		id, awaited := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, wire.Head{ResponseRequired: true}
+		p.write(&wire.ConsumerInfo{Head: awaited, ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}}, &wire.MessagePull{ConsumerID: id})
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ProducerID{ConnectionID: "c"}}) // no ConsumerControl precedes the response
 	})
 }

@@ -202,7 +202,7 @@ func (c *connection) pull(d *wire.MessagePull) error {
 // refusePull closes a consumer that has no subscription. After a reconnect, the Java client ignores the refusal of
 // a restored consumer, and would wait forever for the reply to its pull.
 func (c *connection) refusePull(d *wire.MessagePull) {
-	if c.reconnected && d.ConsumerID != nil && !c.IsEnding() {
+	if c.reconnected && d.ConsumerID != nil && !c.IsEnding() && !c.Skipped() { // the next connection restores a skipped consumer
 		c.send(&wire.ConsumerControl{ConsumerID: d.ConsumerID, Close: true})
 		c.send(&wire.MessageDispatch{ConsumerID: d.ConsumerID, Destination: d.Destination}) // an open transaction postpones the close
 	}
