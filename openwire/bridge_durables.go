@@ -92,10 +92,17 @@ var (
 // withChangedQoS is another extension for quorate migrate. It sets Exclusive for each subscription whose MQTT client
 // has changed its QoS, and adds such an entry for each queue of that kind.
 func (c *connection) withChangedQoS(list []*wire.ConsumerInfo) []*wire.ConsumerInfo {
+	sessions := map[string]map[string]session.Subscription{} // one client can have thousands of filters
 	changed := func(client, qos, filter string) bool {
-		notes, err := c.bc.Notes(client)
-		s, ok := session.Parse(notes).Subscriptions[filter]
-		return err != nil || ok && s.QoS != map[string]byte{"AT_LEAST": 1, "EXACTLY": 2}[qos]
+		if _, read := sessions[client]; !read {
+			notes, err := c.bc.Notes(client)
+			if err != nil {
+				return true
+			}
+			sessions[client] = session.Parse(notes).Subscriptions
+		}
+		s, ok := sessions[client][filter]
+		return ok && s.QoS != map[string]byte{"AT_LEAST": 1, "EXACTLY": 2}[qos]
 	}
 	for _, s := range list {
 		parts := mqttDurable.FindStringSubmatch(s.SubscriptionName)
