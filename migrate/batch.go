@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/quorate/quorate/openwire/peer"
@@ -116,6 +117,9 @@ type writer struct {
 	unmarked   bool     // see Plan.unmarked
 }
 
+// deadLetterProperty matches the encoded properties of a dead letter.
+var deadLetterProperty = regexp.MustCompile("dlqDeliveryFailureCause|originalExpiration")
+
 // convert returns a copy of a delivered message for sending to the new broker.
 func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 	m := *d.Message
@@ -133,6 +137,9 @@ func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 	}
 	if m.RedeliveryCounter = max(m.RedeliveryCounter, d.RedeliveryCounter); w.resent {
 		m.RedeliveryCounter = max(m.RedeliveryCounter, 1)
+	}
+	if w.conn.restamps && deadLetterProperty.Match(m.Properties) {
+		m.Timestamp = 0 // otherwise ActiveMQ's timeStampingBrokerPlugin can make it expire, which deletes a dead letter
 	}
 	if !w.keepsPath {
 		m.BrokerPath = w.path

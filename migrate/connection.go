@@ -20,6 +20,7 @@ type connection struct {
 	lastNumber int64         // the last number given to a consumer, a transaction or a temporary queue
 	closed     bool          // disconnect has closed the connection, so the connection does not count as lost
 	patience   time.Duration // the limit for one wait; 0 means none
+	restamps   bool          // the broker has changed the timestamp of a probe
 
 	mu struct {
 		sync.Mutex

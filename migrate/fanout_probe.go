@@ -155,7 +155,8 @@ func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, samp
 	if !r.addValues(sample, properties) {
 		return r, nil
 	}
-	reached, err := p.send(ctx, w, &wire.Message{Kind: wire.TypeMessage, Destination: &to, Expiration: 1, BrokerPath: w.path,
+	// With a negative time to live, timeStampingBrokerPlugin changes only the timestamp.
+	reached, err := p.send(ctx, w, &wire.Message{Kind: wire.TypeMessage, Destination: &to, Timestamp: 2, Expiration: 1, BrokerPath: w.path,
 		JMSType: sample.JMSType, Priority: sample.Priority, CorrelationID: sample.CorrelationID, GroupID: sample.GroupID}, properties)
 	if err != nil {
 		delete(p.routes, to)
@@ -197,9 +198,11 @@ func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, propertie
 		if d.Message.Destination == nil {
 			continue
 		}
-		if expired, ok := d.Message.DataStructure.(*wire.Message); !ok || expired.MessageID == nil || expired.MessageID.Identity() != p.id.Identity() {
+		expired, ok := d.Message.DataStructure.(*wire.Message)
+		if !ok || expired.MessageID == nil || expired.MessageID.Identity() != p.id.Identity() {
 			continue
 		}
+		conn.restamps = conn.restamps || expired.Timestamp != m.Timestamp
 		kind, name, _ := strings.Cut(strings.TrimPrefix(d.Message.Destination.Name, expiredAdvisories), ".")
 		switch {
 		case strings.HasPrefix(d.Message.Destination.Name, dlqAdvisories):

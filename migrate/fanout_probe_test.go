@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // A blocked probe ends its connection. The queue still moves, and the job whose route is unknown stays.
@@ -46,5 +47,29 @@ func TestForbiddenSendIsNotFullMemory(t *testing.T) {
 	m := &mover{opt: &Options{Say: func(s string) { warning = s }}, from: from.client(""), to: start(t, broker.Config{}).client(""), plan: &Plan{}, records: &records{}}
 	if err := m.reportRemaining(testContext(t)); err != nil || len(m.plan.Left) > 0 || !strings.Contains(warning, "permission") {
 		t.Errorf("error %v, left %v, warning %q", err, m.plan.Left, warning)
+	}
+}
+
+// ActiveMQ's timeStampingBrokerPlugin gives a time to live to each sent message that has a timestamp.
+func TestDeadLetterAvoidsTimeStamping(t *testing.T) {
+	to, q := start(t, broker.Config{Name: "new"}), queue("ActiveMQ.DLQ")
+	to.Broker = to.asActiveMQ("new")
+	for reported, plugin := range map[int64]bool{2: false, 1000: true} {
+		w := &writer{conn: to.client(""), queue: q}
+		probe := w.conn.assignID(&wire.Message{Timestamp: reported})
+		advisory := &wire.Message{Destination: topic(expiredAdvisories + "Queue." + q.Name), DataStructure: probe}
+		p := prober{id: probe.MessageID, advisories: &consumer{conn: w.conn, inbox: []*wire.MessageDispatch{{Message: advisory}}}}
+		if _, err := p.route(testContext(t), w, *q, &wire.Message{}); err != nil {
+			t.Fatal(err)
+		}
+		for name, dead := range map[string]bool{"dlqDeliveryFailureCause": true, "originalExpiration": true, "other": false} {
+			m, err := w.convert(&wire.MessageDispatch{Message: w.conn.assignID(text(q, "", wire.Property{Name: name, Value: "1"}))})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if (m.Timestamp == 0) != (plugin && dead) {
+				t.Errorf("plugin %v: a message with %s has the timestamp %d", plugin, name, m.Timestamp)
+			}
+		}
 	}
 }
