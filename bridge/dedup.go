@@ -113,8 +113,8 @@ func (c *dedup) send(via *peer.Peer, p *transfer, in *wire.MessageDispatch) erro
 		other.duplicates = append(other.duplicates, p) // settled together with the first copy
 		return nil
 	}
-	// Only the target knows whether a subscriber still needs a resend. A copy from after the subscribe request is an overlap.
-	resend := in.RedeliveryCounter > 0 && p.demand.durable() && isQuorate(p.f.to)
+	// Only the target knows whether a subscriber still needs a resend. A copy from after p.opened is an overlap.
+	resend := in.RedeliveryCounter > 0 && p.demand.durable() && p.undelivered == nil && isQuorate(p.f.to)
 	if n, ok := c.recent[k]; ok && (!resend || n > p.opened) {
 		return errDuplicate
 	}

@@ -72,7 +72,7 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	}
 	switch {
 	case err != nil:
-	case shared || copied:
+	case shared || copied || p.undelivered != nil: // a full dead letter queue returns the message again and again
 		err = f.dedup.send(via, p, in)
 	case f.returns(in.Message) && f.toActiveMQ():
 		f.sendLater(via, p, in)
@@ -283,7 +283,7 @@ func (f *flow) settled(p *transfer, err error) {
 func (f *flow) consume(p *transfer) {
 	ackType := wire.AckIndividual
 	if p.undelivered != nil {
-		ackType = wire.AckPoison
+		ackType, p.demand.opened = wire.AckPoison, f.dedup.confirmed.Load()
 	} else if p.skipped && isQuorate(f.from) {
 		ackType = wire.AckUnmatched
 	}

@@ -1,8 +1,10 @@
 package bridge
 
 import (
+	"errors"
 	"strconv"
 
+	"github.com/quorate/quorate/internal/orphan"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -53,6 +55,9 @@ func (f *flow) identify(m *wire.Message, p *transfer) error {
 	if !f.toActiveMQ() {
 		if id, _, via := m.Origin(); id != nil && *p.dest != p.counted.dest { // the other topics of the list may follow
 			m.SetOrigin(id.TextView, destination(p.dest).String(), via)
+		}
+		if sender := m.Sender(); errors.Is(p.undelivered, errNoSubscriber) {
+			m.SetSender(sender[:min(len(sender), 31)] + orphan.Mark) // the target replaces a longer one with a digest
 		}
 		if f.returns(m) {
 			route := "back " + strconv.Itoa(len(m.BrokerPath))

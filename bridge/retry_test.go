@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -182,4 +183,48 @@ func TestPartsOfAListAreNoResends(t *testing.T) {
 	source.sendNames("t.a", "t.b")
 	target.receive(a, "in", "t.a")
 	target.receive(b, "in", "t.b")
+}
+
+// A full dead letter queue returns an orphan to the open subscription every 30 seconds. After a crash, ActiveMQ
+// returns it without the flag. A later bridge needs one more copy, when there is a subscriber again.
+func TestRepeatedOrphan(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		topic       string
+		redelivered int32
+	}{"topic": {"t.a", 1}, "list": {"t.a,t.b", 1}, "unflagged": {"t.a", 0}} {
+		t.Run(name, func(t *testing.T) {
+			source, target := start(t, "source"), start(t, "target")
+			target.subscribe(nextClient, "t.>", wire.ConsumerInfo{SubscriptionName: nextName}) // beyond consumerTTL
+			target.consume(target.client(), client.Spec{Destination: "/queue/q"})
+			source.connect(target)
+			source.awaitConsumers("queue://q", 1)
+			f := source.network.near.registry.all()[0].lastFlow()
+			source.await("the list", func() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.mu.informed && f.mu.lists > 0 })
+
+			// The test delivers the messages of this subscription, and nothing reopens it.
+			d := &demand{info: wire.ConsumerInfo{Destination: new(protocolDestination(topics("t.>")[0])), SubscriptionName: "held"}}
+			f.update(d, func() { d.phase, d.needed, f.mu.byNumber[0] = open, true, d })
+			deliver := func(redelivered int32, want uint64) {
+				t.Helper()
+				to := new(protocolDestination(topics(c.topic)[0]))
+				m := &wire.Message{Kind: wire.TypeTextMessage, Destination: to, Persistent: true, MessageID: &wire.MessageID{ProducerID: f.from.Producer(1), ProducerSequenceID: 1}}
+				f.forward(&wire.MessageDispatch{ConsumerID: f.consumer(d), Destination: to, Message: m, RedeliveryCounter: redelivered})
+				source.await("the confirmation", func() bool { return source.network.Bridges()[0].UnderWay == 0 })
+				for _, s := range target.Broker.Destinations() {
+					if s.Durable != nil && s.Pending != want {
+						t.Fatalf("the later bridge has %d copies, want %d", s.Pending, want)
+					}
+				}
+			}
+			deliver(0, 1)
+			deliver(c.redelivered, 1)
+			f.dedup.mu.Lock()
+			clear(f.dedup.recent) // as with a long backlog
+			f.dedup.mu.Unlock()
+			deliver(c.redelivered, 1)
+			f.update(d, func() { d.subscribed = "t.>" })
+			deliver(c.redelivered, 2)
+		})
+	}
 }

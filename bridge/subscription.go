@@ -28,7 +28,7 @@ const (
 type subscription struct {
 	phase     phase
 	number    int64
-	opened    uint64 // dedup.confirmed at the subscribe request
+	opened    uint64 // dedup.confirmed at the subscribe request or the last dead letter, after which messages can return
 	inFlight  int    // forwarded messages that are not yet confirmed
 	mustClose bool   // delivered messages were refused or not forwarded, and return to the source only at the close
 	inDoubt   bool   // an unacknowledged message may have reached the target

@@ -436,6 +436,19 @@ func TestResendReachesReturnedSubscribers(t *testing.T) {
 	}
 }
 
+// A bridge takes a message to a wildcard for an orphan unless one subscriber covers the whole wildcard.
+func TestResendToAWildcardPassesAPartialSubscriber(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r := newRig(t, nil)
+		for _, name := range []string{"t.a", "t.>"} {
+			o := r.connect(name)
+			o.subscribe(Spec{Destination: topicNamed(name), DurableName: name})
+			forwardOver(r.connect(""), "[a]", persistent(topicNamed("t.*"), name), nil)
+			o.expect(name)
+		}
+	})
+}
+
 // A new master finds the stored copy of a queue message, whichever user has forwarded that copy.
 func TestOvertakenQueueMessageOfAnotherLoginIsFlagged(t *testing.T) {
 	for name, p := range duplicateKeys {

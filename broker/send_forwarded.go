@@ -9,6 +9,8 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/feature"
+	"github.com/quorate/quorate/internal/orphan"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -49,6 +51,7 @@ type sharedKeys struct {
 	claimed string       // the Sender in the message
 	own     string       // the Sender of the connection, or "" if its user may remove the messages anyway
 	resent  bool         // the message arrived with Resent
+	orphan  bool         // an earlier broker keeps the message, so nobody needs its resend
 }
 
 // separate keeps the keys of p apart from those of other users, at this broker and behind its bridges.
@@ -86,6 +89,7 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 // the client may remove the messages anyway. A second hop with the same login changes nothing.
 func (c *localConn) sharedKeysOf(p Producer, m *message.Message, first message.Destination) *sharedKeys {
 	k := &sharedKeys{common: p, plain: p, claimed: wireOf(m).Sender, resent: wireOf(m).Resent}
+	k.orphan = strings.HasSuffix(k.claimed, orphan.Mark)
 	if c.principal.Load() == nil || c.mayDiscard(m.Destination) && c.mayDiscard(first) {
 		return k
 	}
@@ -134,7 +138,7 @@ const (
 
 func (s *outgoing) reach() topicReach {
 	for name := range strings.SplitSeq(s.msg.Destination.Name, ",") {
-		if slices.ContainsFunc(s.boxes, func(b *mailbox) bool { return b.ofDurableSubscriber() && b.subscribesTo(name) }) {
+		if slices.ContainsFunc(s.boxes, func(b *mailbox) bool { return b.ofDurableSubscriber() && wildcard.Includes(b.matchedTopics(), name) }) {
 			continue
 		}
 		if slices.ContainsFunc(s.topics, func(t topicTarget) bool { return t.topic.recipients() != nil }) {
@@ -217,14 +221,14 @@ func (r *master) unserved(s *outgoing) (stored *Producer, boxes []*mailbox, topi
 	if stored == nil {
 		return nil, nil, nil
 	}
-	hops, owed := furtherHops(s.msg), reached != reachedDurable
+	hops, owed := furtherHops(s.msg), reached != reachedDurable && !s.shared.orphan
 	relays := hops < fewest || hops == fewest && owed && s.shared.resent
 	for _, b := range s.boxes[:s.stored] {
 		if relays && b.ofBridge() || owed && b.ofDurableSubscriber() && b.subscribesToAny(s.msg.Destination) {
 			boxes = append(boxes, b)
 		}
 	}
-	if reached == reachedNone && s.reach() != reachedNone {
+	if owed && reached == reachedNone && s.reach() != reachedNone {
 		topics = s.topics
 	}
 	return stored, boxes, topics
