@@ -16,6 +16,7 @@ import (
 
 // replace sets the state aside and opens an empty one.
 func (m *member) replace() {
+	defer m.down.Store(m.down.Swap(true)) // the other members read m.s
 	m.must(errors.Join(m.s.Close(), SetAside(m.disk, "store")))
 	m.options.FS = m.fs()
 	s, err := Open("store", m.options)

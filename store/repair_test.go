@@ -139,10 +139,12 @@ func (m *member) must(err error) {
 }
 
 func (m *member) restart(stopped func()) {
+	down := m.down.Swap(true) // the other members read m.s
 	m.must(m.s.Close())
 	stopped()
 	m.must(m.disk.RemoveAll("store/log")) // it shares the damaged segments
 	m.s = m.log.open(m.t, m.fs(), "store", m.options)
+	m.down.Store(down)
 	synctest.Wait()
 }
 

@@ -26,8 +26,10 @@ func (p *Peer) reserveInput() error {
 }
 
 func (p *Peer) releaseInput() {
-	p.input.hold.Release()
-	p.input = input{}
+	if p.input.size = 0; p.input.hold != nil {
+		p.input.hold.Release()
+		p.input.hold = nil
+	}
 }
 
 func (p *Peer) evict() { p.fail(budget.ErrStalled) }
