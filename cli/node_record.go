@@ -28,7 +28,7 @@ type startRecord struct {
 	Inputs map[string]string // for each variable, -Dproperty and --flag: the settings file that has set it, or ""
 	Values map[string]string // of the keys that are set
 	Levels map[string]int64  // by safeguard
-	Users  [2]string         // fingerprints for clients and for the console
+	Files  []string          // those that were read besides File, if the node has logins
 }
 
 func recordPath(cfg *config.Config) string { return filepath.Join(cfg.DataDir, "last-start") }
@@ -44,7 +44,12 @@ func lastStart(cfg *config.Config) (r startRecord) {
 // record describes the start with cfg, which s has loaded.
 func (s *settings) record(cfg *config.Config) startRecord {
 	r := startRecord{File: cfg.File, Socket: cfg.AdminSocket, StopTimeout: cfg.StopTimeout, Inputs: map[string]string{}, Values: map[string]string{},
-		Levels: map[string]int64{}, Users: [2]string{cfg.Access.Fingerprint(), cfg.Console.Users.Fingerprint()}}
+		Levels: map[string]int64{}}
+	for _, file := range cfg.Report().Files() {
+		if abs, err := filepath.Abs(file); err == nil && abs != cfg.File && exists(abs) && hasLogins(cfg) {
+			r.Files = append(r.Files, abs)
+		}
+	}
 	if cfg.Store.Replicas <= 1 {
 		r.SingleStore = cfg.Store.Dir
 	}
@@ -77,6 +82,8 @@ func (s *settings) record(cfg *config.Config) startRecord {
 	}
 	return r
 }
+
+func hasLogins(cfg *config.Config) bool { return cfg.Access != nil || cfg.Console.Users != nil }
 
 // omitted returns the inputs that last has and r lacks, among the given alternatives. A key stands for its flag and its
 // variable. An input is not omitted if a new alternative replaces it, or if it was deleted from the settings file.
@@ -155,7 +162,10 @@ func (s *settings) checkOmitted(warnings io.Writer, cfg *config.Config, running 
 	for _, g := range safeguards(cfg, running) {
 		check(g.name, g.level < last.Levels[g.name], omitted(g.inputs), properties, file)
 	}
-	check("the users of another login.config or profile", now.Users != last.Users, omitted("-Djava.security.auth.login.config -Dspring.profiles.active SPRING_PROFILES_ACTIVE ACTIVEMQ_CONF"))
+	unread := func(old string) bool {
+		return !slices.ContainsFunc(now.Files, func(file string) bool { return isSameFile(old, file) })
+	}
+	check("the logins of other files", slices.ContainsFunc(last.Files, unread), omitted("-Djava.security.auth.login.config"), omitted("ACTIVEMQ_CONF"))
 	replaced := cfg.Console.Users == nil && cfg.Access != nil && variable(s.src.Environ, "ACTIVEMQ_CONNECTION_USER") == "" // by the file's users
 	check("the console's logins", !replaced, omitted("ACTIVEMQ_WEB_USER ACTIVEMQ_WEB_ADMIN_NAME"))
 	for _, key := range slices.Sorted(maps.Keys(last.Values)) {
@@ -178,6 +188,11 @@ func (s *settings) checkOmitted(warnings io.Writer, cfg *config.Config, running 
 // propertyReference matches a name in a placeholder, a Spring expression or Jetty's XML.
 var propertyReference = regexp.MustCompile(`(?:\$\{\s*|[\[(]'|(?:systemProperties|[eE]nvironment)\.|<(?:Env|\w*Property) name=")([\w.-]+)`)
 
+// profileInputs select the <beans> that have a profileAttribute.
+const profileInputs = "-Dspring.profiles.active SPRING_PROFILES_ACTIVE"
+
+var profileAttribute = regexp.MustCompile(`\sprofile\s*=`)
+
 // propertiesOf returns, for each property that cfg may depend on, the inputs that can define it.
 func propertiesOf(cfg *config.Config) []string {
 	all := []string{"-Djavax.net.ssl.trustStore"}
@@ -186,6 +201,9 @@ func propertiesOf(cfg *config.Config) []string {
 			continue
 		}
 		text, _ := os.ReadFile(file) // the loader has reported an error
+		if profileAttribute.Match(text) {
+			all = append(all, profileInputs)
+		}
 		for _, m := range propertyReference.FindAllSubmatch(text, -1) {
 			all = append(all, fmt.Sprintf("-D%s %[1]s %s", m[1], strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(string(m[1])))))
 		}
@@ -196,6 +214,9 @@ func propertiesOf(cfg *config.Config) []string {
 // decidesAccess reports whether a property or variable affects the access rules of cfg. Its earlier value may be a
 // password and is not recorded, so an arbitrary value takes its place.
 func decidesAccess(src config.Sources, cfg *config.Config, input string) bool {
+	if slices.Contains(strings.Fields(profileInputs), input) { // an arbitrary value selects nothing
+		return hasLogins(cfg)
+	}
 	src.Define, src.Environ = maps.Clone(src.Define), append(slices.Clip(src.Environ), input+"=1")
 	if name, ok := strings.CutPrefix(input, "-D"); ok {
 		src.Define[name] = "1"

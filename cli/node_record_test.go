@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,6 +18,8 @@ func TestOnlyAnOmissionIsRefused(t *testing.T) {
 		open   = `<broker/>`
 		logins = `<broker brokerName="${name:a}"><plugins><simpleAuthenticationPlugin anonymousAccessAllowed="${open:true}"><users>
 			<authenticationUser username="ann" password="${pw:default}" groups="${group:admins}"/></users></simpleAuthenticationPlugin></plugins></broker>`
+		staged = `<beans><beans profile="live"><bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer">
+			<property name="properties"><props><prop key="pw">s3cret</prop></props></property></bean></beans>` + logins + `</beans>`
 		client = "ACTIVEMQ_CONNECTION_USER=bob ACTIVEMQ_CONNECTION_PASSWORD=s3cret"
 		web    = "ACTIVEMQ_WEB_USER=admin ACTIVEMQ_WEB_PASSWORD=s3cret"
 		zk     = "--zk=127.0.0.1:1 "
@@ -30,6 +33,8 @@ func TestOnlyAnOmissionIsRefused(t *testing.T) {
 		"bin":                  {open, "--bin-time=100h", "", "", ""},
 		"logins into the file": {open, client + " " + web, strings.Replace(logins, ":true", ":false", 1), "", ""},
 		"flag to variable":     {open, zk + "--zk-path=/a", "", zk + "QUORATE_ZK_PATH=/b", ""},
+		"unused profile":       {logins, "SPRING_PROFILES_ACTIVE=live", "", "", ""},
+		"profile":              {staged, "SPRING_PROFILES_ACTIVE=live", "", "", "repeat SPRING_PROFILES_ACTIVE"},
 		"client login":         {open, client, "", "", "ACTIVEMQ_CONNECTION_USER"},
 		"console login":        {open, web, "", "", "ACTIVEMQ_WEB_USER"},
 		"password":             {logins, "pw=s3cret", "", "", "repeat pw"},
@@ -39,32 +44,61 @@ func TestOnlyAnOmissionIsRefused(t *testing.T) {
 		"path":                 {open, zk + "--zk-path=/a", "", zk, "repeat --zk-path"},
 	} {
 		dir := t.TempDir()
-		start := func(xml, inputs, refusal string) {
-			t.Run(name, func(t *testing.T) {
-				args := []string{"--data", dir, "--config", ca.File(t, dir, "a.xml", []byte(xml))}
-				for input := range strings.FieldsSeq(inputs) {
-					if name, value, _ := strings.Cut(input, "="); name[0] != '-' {
-						t.Setenv(name, value)
-					} else {
-						args = append(args, input)
-					}
-				}
-				s := settingsOf(new(cobra.Command))
-				parsed := s.set.Parse(args)
-				cfg, _, err := s.load(nil)
-				if err = cmp.Or(parsed, err); err != nil {
-					t.Fatal(err)
-				}
-				if err := s.checkOmitted(io.Discard, cfg, false); (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
-					t.Errorf("got %v, want %q", err, refusal)
-				}
-				err = s.recordStart(cfg)
-				if text, _ := os.ReadFile(recordPath(cfg)); err != nil || strings.Contains(string(text), "s3cret") {
-					t.Errorf("%v: %s", err, text)
-				}
-			})
-		}
-		start(c.file, c.first, "")
-		start(cmp.Or(c.edited, c.file), c.second, c.refusal)
+		t.Run(name, func(t *testing.T) {
+			startWith(t, dir, c.file, c.first, "")
+			startWith(t, dir, cmp.Or(c.edited, c.file), c.second, c.refusal)
+		})
 	}
+}
+
+// startWith checks and records a start in dir with the file xml, and with the flags and variables in inputs.
+func startWith(t *testing.T, dir, xml, inputs, refusal string) {
+	t.Run("start", func(t *testing.T) {
+		args := []string{"--data", dir, "--config", ca.File(t, dir, "a.xml", []byte(xml))}
+		for input := range strings.FieldsSeq(inputs) {
+			if name, value, _ := strings.Cut(input, "="); name[0] != '-' {
+				t.Setenv(name, value)
+			} else {
+				args = append(args, input)
+			}
+		}
+		s := settingsOf(new(cobra.Command))
+		parsed := s.set.Parse(args)
+		cfg, _, err := s.load(nil)
+		if err = cmp.Or(parsed, err); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.checkOmitted(io.Discard, cfg, false); (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
+			t.Errorf("got %v, want %q", err, refusal)
+		}
+		err = s.recordStart(cfg)
+		if text, _ := os.ReadFile(recordPath(cfg)); err != nil || strings.Contains(string(text), "s3cret") {
+			t.Errorf("%v: %s", err, text)
+		}
+	})
+}
+
+// ActiveMQ's stock files have the user admin too, so the names of the users prove nothing.
+func TestOmissionKeepsThePasswords(t *testing.T) {
+	const (
+		jaas   = `<broker><plugins><jaasAuthenticationPlugin configuration="activemq"/></plugins></broker>`
+		option = "-Djava.security.auth.login.config"
+	)
+	realm := func(users string) string {
+		dir := t.TempDir()
+		ca.File(t, dir, "login.config", []byte(`activemq { org.apache.activemq.jaas.PropertiesLoginModule required
+			org.apache.activemq.jaas.properties.user="users" org.apache.activemq.jaas.properties.group="groups"; };`))
+		ca.File(t, dir, "users", []byte(users))
+		ca.File(t, dir, "groups", []byte("admins=admin"))
+		return dir
+	}
+	own := realm("admin=s3cret")
+	for input, refusal := range map[string]string{option + "=" + filepath.Join(own, "login.config"): option, "ACTIVEMQ_CONF=" + own: "ACTIVEMQ_CONF"} {
+		stock := realm("admin=admin")
+		startWith(t, stock, jaas, input, "")
+		startWith(t, stock, jaas, "", "repeat "+refusal)
+	}
+	startWith(t, own, jaas, option+"="+filepath.Join(own, "login.config"), "")
+	ca.File(t, own, "users", []byte("ann=s3cret"))
+	startWith(t, own, jaas, "", "") // the option named the default
 }
