@@ -261,7 +261,7 @@ func TestRestartKeepsTheStore(t *testing.T) {
 	}
 	must(t, "start", "--wait", "2m", "--data", data, "--config", file, "--console", "off", "--store", dir)
 	defer must(t, "stop", "--data", data)
-	must(t, "start", "--dry-run", "--"+checkDropsFlag, "--data", data, "--config", file) // nothing is stored yet
+	must(t, "start", "--dry-run", "--"+checkDropsFlag, "--data", data, "--config", file, "--store", t.TempDir()) // nothing is stored yet
 	must(t, "message", "send", "q", "text", "--data", data)
 	for _, flag := range []string{"--config=" + file, "--store=" + filepath.Join(data, "new")} {
 		if _, text, code := quorate(t, "restart", "--data", data, "--console", "off", flag); code != 1 || !strings.Contains(text, "empty store") {

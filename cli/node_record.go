@@ -15,13 +15,14 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/storedir"
 )
 
 // A startRecord describes what a node was started with, without secrets. A later start is refused if it omits an
 // input and thereby loses a safeguard. An edited file or another value omits nothing, so a reload needs no record.
 type startRecord struct {
 	File, Socket string
-	SingleStore  string // the store directory, if the node runs alone
+	Data, Store  string // directories; Data differs in a copy of the record
 	Bind         string // the replication address of a cluster member
 	StopTimeout  time.Duration
 
@@ -50,9 +51,7 @@ func (s *settings) record(cfg *config.Config) startRecord {
 			r.Files = append(r.Files, abs)
 		}
 	}
-	if cfg.Store.Replicas <= 1 {
-		r.SingleStore = cfg.Store.Dir
-	}
+	r.Data, r.Store = cfg.DataDir, cfg.Store.Dir
 	if cfg.Store.Election != config.Alone {
 		r.Bind = cfg.Store.Bind
 	}
@@ -162,6 +161,13 @@ func (s *settings) checkOmitted(warnings io.Writer, cfg *config.Config, running 
 	for _, g := range safeguards(cfg, running) {
 		check(g.name, g.level < last.Levels[g.name], omitted(g.inputs), properties, file)
 	}
+	if last.Data == now.Data && exists(filepath.Join(last.Store, storedir.Log)) && !exists(filepath.Join(now.Store, storedir.Log)) &&
+		!exists(filepath.Join(now.Store, storedir.State)) && s.installed.hidden == nil { // address flags select another node on purpose
+		const key = "store.directory"
+		what := "the store in " + last.Store
+		check(what, true, omitted(key), properties, file)
+		check(what, cfg.StoreIsRelative() && now.Values[key] != "" && now.Values[key] == last.Values[key], []string{"the working directory"})
+	}
 	unread := func(old string) bool {
 		return !slices.ContainsFunc(now.Files, func(file string) bool { return isSameFile(old, file) })
 	}
@@ -182,7 +188,7 @@ func (s *settings) checkOmitted(warnings io.Writer, cfg *config.Config, running 
 		return nil
 	}
 	return fmt.Errorf("this start would lose settings, because the node last ran with %s: repeat %s. To run without them, use quorate restart --force, or delete %s",
-		printable(strings.Join(lost, ", ")), printable(strings.Join(slices.Compact(slices.Sorted(slices.Values(causes))), ", ")), recordPath(cfg))
+		printable(strings.Join(slices.Compact(lost), ", ")), printable(strings.Join(slices.Compact(slices.Sorted(slices.Values(causes))), ", ")), recordPath(cfg))
 }
 
 // propertyReference matches a name in a placeholder, a Spring expression or Jetty's XML.

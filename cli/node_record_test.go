@@ -102,3 +102,32 @@ func TestOmissionKeepsThePasswords(t *testing.T) {
 	ca.File(t, own, "users", []byte("ann=s3cret"))
 	startWith(t, own, jaas, "", "") // the option named the default
 }
+
+func TestOmissionKeepsTheStore(t *testing.T) {
+	const xml = `<broker><persistenceAdapter><kahaDB directory="${db:new}"/></persistenceAdapter></broker>`
+	for input, refusal := range map[string]string{"--store=old": "repeat --store", "-Ddb=old": "repeat -Ddb"} {
+		dir := t.TempDir()
+		t.Chdir(dir)
+		if err := os.MkdirAll("old/log", 0o700); err != nil {
+			t.Fatal(err)
+		}
+		startWith(t, dir, xml, input, "")
+		copied := t.TempDir()
+		if err := os.CopyFS(copied, os.DirFS(dir)); err != nil {
+			t.Fatal(err)
+		}
+		startWith(t, copied, xml, "", "")
+		startWith(t, dir, xml, "", refusal)
+
+		startWith(t, dir, xml, input, "")
+		t.Chdir(t.TempDir())
+		startWith(t, dir, xml, input, "repeat the working directory")
+
+		t.Chdir(dir)
+		startWith(t, dir, xml, input, "")
+		if err := os.Rename("old", "new"); err != nil {
+			t.Fatal(err)
+		}
+		startWith(t, dir, xml, "", "")
+	}
+}

@@ -180,7 +180,7 @@ func TestRestartFromAnotherDirectory(t *testing.T) {
 	must(t, "message", "send", "q", "text", "--data=data")
 	t.Chdir(t.TempDir())
 	_, errs, code := quorate(t, "restart", file, "--console=off", "--socket=new.sock")
-	if code != 1 || !strings.Contains(errs, "empty store") || !strings.Contains(errs, "usage.binTime: repeat") {
+	if code != 1 || !strings.Contains(errs, "empty store") || !strings.Contains(errs, "repeat --bin-time") {
 		t.Errorf("exit status %d: %s", code, errs)
 	}
 }

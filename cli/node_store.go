@@ -91,8 +91,12 @@ func checkStoreKept(cfg *config.Config) error {
 	if _, err := replica.Survey(vfs.Default, s.Dir); !errors.Is(err, fs.ErrNotExist) || exists(filepath.Join(s.Dir, storedir.Log)) {
 		return nil
 	}
+	var single string
+	if last := lastStart(cfg); last.Bind == "" {
+		single = last.Store
+	}
 	// Release 0.3 has no record, so the usual directories follow.
-	for _, dir := range []string{lastStart(cfg).SingleStore, filepath.Join(cfg.DataDir, "store"), filepath.Join(cfg.DataDir, "kahadb")} {
+	for _, dir := range []string{single, filepath.Join(cfg.DataDir, "store"), filepath.Join(cfg.DataDir, "kahadb")} {
 		if found, _ := replica.Survey(vfs.Default, dir); dir != "" && found != nil {
 			return fmt.Errorf("this node has a store in %[1]s, but would enter the cluster with an empty store in %[2]s. "+
 				"To keep its messages, set the store's directory to %[1]s. To start without them, stop the node and rename %[1]s", dir, s.Dir)
