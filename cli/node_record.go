@@ -86,6 +86,7 @@ func hasLogins(cfg *config.Config) bool { return cfg.Access != nil || cfg.Consol
 
 // omitted returns the inputs that last has and r lacks, among the given alternatives. A key stands for its flag and its
 // variable. An input is not omitted if a new alternative replaces it, or if it was deleted from the settings file.
+// A variable can be set although the record leaves it out as implied.
 func (r startRecord) omitted(last startRecord, alternatives, settingsFile string) (missing []string) {
 	names := strings.Fields(alternatives)
 	for _, k := range config.Keys() {
@@ -97,7 +98,7 @@ func (r startRecord) omitted(last startRecord, alternatives, settingsFile string
 		origin, had := last.Inputs[name]
 		if _, has := r.Inputs[name]; has && !had {
 			return nil
-		} else if had && !has && (origin == "" || origin != settingsFile) {
+		} else if had && !has && os.Getenv(name) == "" && (origin == "" || origin != settingsFile) {
 			missing = append(missing, name)
 		}
 	}
@@ -197,7 +198,10 @@ var propertyReference = regexp.MustCompile(`(?:\$\{\s*|[\[(]'|(?:systemPropertie
 // profileInputs select the <beans> that have a profileAttribute.
 const profileInputs = "-Dspring.profiles.active SPRING_PROFILES_ACTIVE"
 
-var profileAttribute = regexp.MustCompile(`\sprofile\s*=`)
+var (
+	profileAttribute = regexp.MustCompile(`\sprofile\s*=`)
+	xmlComment       = regexp.MustCompile(`(?s)<!--.*?-->`)
+)
 
 // propertiesOf returns, for each property that cfg may depend on, the inputs that can define it.
 func propertiesOf(cfg *config.Config) []string {
@@ -207,6 +211,7 @@ func propertiesOf(cfg *config.Config) []string {
 			continue
 		}
 		text, _ := os.ReadFile(file) // the loader has reported an error
+		text = xmlComment.ReplaceAll(text, nil)
 		if profileAttribute.Match(text) {
 			all = append(all, profileInputs)
 		}

@@ -30,6 +30,7 @@ func TestOnlyAnOmissionIsRefused(t *testing.T) {
 		"other value":          {logins, "-Dopen=false", "", "-Dopen=true", ""},
 		"other source":         {logins, "-Dpw=s3cret", "", "pw=s3cret", ""},
 		"harmless property":    {logins, "-Dname=b", strings.Replace(logins, "ann", "bob", 1), "", ""},
+		"plugin in a comment":  {logins, "pw=s3cret", "<!--" + logins + "-->" + open, "", ""},
 		"bin":                  {open, "--bin-time=100h", "", "", ""},
 		"logins into the file": {open, client + " " + web, strings.Replace(logins, ":true", ":false", 1), "", ""},
 		"flag to variable":     {open, zk + "--zk-path=/a", "", zk + "QUORATE_ZK_PATH=/b", ""},
@@ -130,4 +131,11 @@ func TestOmissionKeepsTheStore(t *testing.T) {
 		}
 		startWith(t, dir, xml, "", "")
 	}
+}
+
+func TestVariableThatIsSetIsNotOmitted(t *testing.T) {
+	const xml = `<broker><plugins><simpleAuthenticationPlugin><users><authenticationUser username="ann" password="${place}"/></users></simpleAuthenticationPlugin></plugins></broker>`
+	dir := t.TempDir()
+	startWith(t, dir, xml, "place=other", "")
+	startWith(t, dir, xml, "place="+dir, "") // like ACTIVEMQ_CONF, once it contains the file
 }
