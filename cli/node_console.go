@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -102,7 +101,7 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 		return fmt.Errorf("log: %w", err)
 	}
 	defer closeLog()
-	if err := errors.Join(checkAgainstLastStart(cfg), s.checkOmitted(io.Discard, cfg, false)); err != nil {
+	if err := errors.Join(checkAgainstLastStart(cfg), s.checkOmitted(os.Stderr, cfg, false)); err != nil {
 		return err
 	}
 	if err := s.recordStart(cfg); err != nil { // a node must start on a full disk

@@ -25,6 +25,7 @@ type startRecord struct {
 	Data, Store  string // directories; Data differs in a copy of the record
 	Bind         string // the replication address of a cluster member
 	StopTimeout  time.Duration
+	PID          int // release 0.3 leaves the record of another process
 
 	Inputs map[string]string // for each variable, -Dproperty and --flag: the settings file that has set it, or ""
 	Values map[string]string // of the keys that are set
@@ -51,7 +52,7 @@ func (s *settings) record(cfg *config.Config) startRecord {
 			r.Files = append(r.Files, abs)
 		}
 	}
-	r.Data, r.Store = cfg.DataDir, cfg.Store.Dir
+	r.Data, r.Store, r.PID = cfg.DataDir, cfg.Store.Dir, os.Getpid()
 	if cfg.Store.Election != config.Alone {
 		r.Bind = cfg.Store.Bind
 	}
@@ -186,6 +187,10 @@ func (s *settings) checkOmitted(warnings io.Writer, cfg *config.Config, running 
 		}
 	}
 	if lost == nil {
+		return nil
+	}
+	if !running && os.Getenv("KUBERNETES_SERVICE_HOST") != "" { // the chart checks upgrades, and nobody could delete the record in a failing pod
+		fmt.Fprintln(warnings, "warning: this start loses settings, because the node last ran with "+printable(strings.Join(slices.Compact(lost), ", ")))
 		return nil
 	}
 	return fmt.Errorf("this start would lose settings, because the node last ran with %s: repeat %s. To run without them, use quorate restart --force, or delete %s",

@@ -37,6 +37,7 @@ func TestOnlyAnOmissionIsRefused(t *testing.T) {
 		"unused profile":       {logins, "SPRING_PROFILES_ACTIVE=live", "", "", ""},
 		"profile":              {staged, "SPRING_PROFILES_ACTIVE=live", "", "", "repeat SPRING_PROFILES_ACTIVE"},
 		"client login":         {open, client, "", "", "ACTIVEMQ_CONNECTION_USER"},
+		"in a pod":             {open, client, "", "KUBERNETES_SERVICE_HOST=api", ""},
 		"console login":        {open, web, "", "", "ACTIVEMQ_WEB_USER"},
 		"password":             {logins, "pw=s3cret", "", "", "repeat pw"},
 		"group and an edit":    {logins, "-Dgroup=users", logins + "\n", "", "repeat -Dgroup"},

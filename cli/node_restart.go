@@ -67,7 +67,7 @@ The exit status is that of 'quorate start'.`,
 		}
 		endsSearch := configuredByFlags(&config.Sources{Flags: s.changed()}) // these flags end the search for a file
 		before, err := launchOf(pid)
-		if err == nil && !exists(recordPath(cfg)) { // release 0.3 writes none
+		if err == nil && lastStart(cfg).PID != pid { // release 0.3 writes no record
 			if failed := before.start(ctx, io.Discard, "--dry-run", "--"+recordFlag+"=write"); failed != nil && !s.named && endsSearch {
 				return errors.New("the node keeps running, because its current configuration is invalid: correct it, or add --config")
 			} else if failed != nil {

@@ -120,9 +120,7 @@ func TestRestartChecksOmittedSettings(t *testing.T) {
 	if errs, code := restart("", "--self", self, "--bind", taken.Addr().String()); code != 1 || !strings.Contains(errs, "for replication") {
 		t.Fatalf("with an occupied port: exit status %d: %s", code, errs)
 	}
-	if err := os.Remove(filepath.Join(data, "last-start")); err != nil { // as for a node of release 0.3
-		t.Fatal(err)
-	}
+	ca.File(t, data, "last-start", []byte(`{"PID":1}`)) // from before a downgrade to release 0.3
 	if errs, code := restart(""); code != 0 || !strings.Contains(errs, "changes log.level\n") {
 		t.Errorf("without a harmless flag: exit status %d: %s", code, errs)
 	}
