@@ -29,8 +29,9 @@ type dedup struct {
 
 // minDedupHistory is the minimum number of confirmed messages that a dedup remembers. A history of
 // the size of the prefetch would be too short, because one subscription can lag behind another by
-// more than the prefetch.
-const minDedupHistory = 16384
+// more than the prefetch. It must also exceed the rejected messages that a source holds for a full
+// dead letter queue (maxHeld in package broker, and a few pages), because those return again and again.
+const minDedupHistory = 32768
 
 type dedupKey struct {
 	identity string // not the JMSMessageID, which an application may choose

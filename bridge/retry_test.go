@@ -228,3 +228,35 @@ func TestRepeatedOrphan(t *testing.T) {
 		})
 	}
 }
+
+// The dead letter queue is full, so the backlog returns whenever the subscription reopens. It exceeds the target's duplicate detection.
+func TestRepeatedBacklogOfOrphans(t *testing.T) {
+	t.Parallel()
+	const backlog = 20_000
+	cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
+	p.QueueMessages = 1
+	cfg.Policies.Entries = []broker.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
+	l := link{startWith(t, cfg, 0), start(t, "target"), false}
+	l.source.post(queue("ActiveMQ.DLQ"), "", "full")
+	l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName}) // beyond consumerTTL
+	l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+	l.up()
+	l.source.awaitBridgeTopics("t")
+	l.down()
+	l.target.unsubscribe("ann", "ann")
+	c, ctx := l.source.client(), l.source.ctx()
+	for range backlog {
+		if err := c.SendAsync(ctx, &client.Message{Destination: "/topic/t", Persistent: true}, func(error) {}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l.source.awaitPending(l.source.durables()[0].Client, backlog)
+	l.up()
+	l.awaitForwarded()
+	l.source.await("the second attempt to delete the subscription", func() bool {
+		return l.source.anyDemand(func(d *demand) bool { return d.number > firstDemand+2 })
+	})
+	if got := l.source.network.Bridges()[0].Forwarded; got != backlog {
+		t.Errorf("the bridge has forwarded %d messages, want %d", got, backlog)
+	}
+}
