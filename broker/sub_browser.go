@@ -85,7 +85,7 @@ func (b *browser) stop() {
 func (b *browser) leave() {
 	box := b.at.Load()
 	if i := slices.Index(box.browsers, b); i >= 0 {
-		box.browsers = append(box.browsers[:i:i], box.browsers[i+1:]...)
+		box.browsers = slices.Concat(box.browsers[:i], box.browsers[i+1:]) // the old array would keep the browser and its page in memory
 	}
 }
 

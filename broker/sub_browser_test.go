@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"runtime"
 	"testing"
 	"testing/synctest"
+	"weak"
 
 	"github.com/quorate/quorate/internal/budget"
 )
@@ -39,4 +41,18 @@ func TestBrowserReadsLargeBodiesWithinTheBudget(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestQueueDoesNotKeepTheBrowsedPage(t *testing.T) {
+	simulate(t, "stored", func(t *testing.T) {
+		r := newRig(t, nil)
+		r.connect("a").sends(queueNamed("q"), 1, 1)
+		page, err := r.b.Browse(t.Context(), "q", Question{})
+		r.must(err)
+		seen := weak.Make(&page.Messages[0])
+		synctest.Wait()
+		if runtime.GC(); seen.Value() != nil {
+			t.Error("the page is still in memory")
+		}
+	})
 }
