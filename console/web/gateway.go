@@ -208,12 +208,15 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 func postedBody(r *http.Request) ([]byte, error) {
 	contentType := r.Header.Get("Content-Type")
 	kind, _, _ := mime.ParseMediaType(contentType)
+	room := int64(maxMessageBody)
 	switch kind {
 	case "application/x-www-form-urlencoded":
 		err := params.ParseForm(r)
 		for _, values := range r.Form {
-			if !utf8.ValidString(values[0]) {
-				values[0] = string(toUTF8([]byte(values[0]), contentType))
+			if err == nil && !utf8.ValidString(values[0]) {
+				var text []byte
+				text, err = toUTF8([]byte(values[0]), contentType, &room)
+				values[0] = string(text)
 			}
 		}
 		return []byte(r.Form.Get("body")), err
@@ -229,7 +232,10 @@ func postedBody(r *http.Request) ([]byte, error) {
 		if file, part, err := r.FormFile("body"); err == nil {
 			defer file.Close()
 			body, err := io.ReadAll(file)
-			return toUTF8(body, part.Header.Get("Content-Type")), err
+			if err != nil {
+				return nil, err
+			}
+			return toUTF8(body, part.Header.Get("Content-Type"), &room)
 		}
 		return []byte(r.FormValue("body")), nil
 	}
@@ -240,22 +246,30 @@ func postedBody(r *http.Request) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: read request body: %w", model.ErrBad, err)
 	}
-	return toUTF8(body, contentType), nil
+	return toUTF8(body, contentType, &room)
 }
 
 // toUTF8 decodes a text from the charset of its content type. Valid UTF-8 stays unchanged, because many clients
-// declare a default that they do not use. A text that cannot be decoded stays unchanged too.
-func toUTF8(text []byte, contentType string) []byte {
+// declare a default that they do not use. A text that cannot be decoded stays unchanged too. Decoding can triple
+// the size, so toUTF8 first subtracts that size from room.
+func toUTF8(text []byte, contentType string, room *int64) ([]byte, error) {
 	_, parameters, _ := mime.ParseMediaType(contentType)
 	charset, _ := ianaindex.IANA.Encoding(parameters["charset"]) // nil if it is missing or unknown
 	if charset == nil || utf8.Valid(text) {
-		return text
+		return text, nil
 	}
-	decoded, err := charset.NewDecoder().Bytes(text)
-	if err != nil || bytes.ContainsRune(decoded, utf8.RuneError) {
-		return text
+	size, err := io.Copy(io.Discard, charset.NewDecoder().Reader(bytes.NewReader(text)))
+	if err != nil {
+		return text, nil
 	}
-	return decoded
+	if *room -= size; *room < 0 {
+		return nil, fmt.Errorf("%w: the text exceeds %d bytes in UTF-8", model.ErrBad, maxMessageBody)
+	}
+	decoded := make([]byte, size)
+	if _, err := io.ReadFull(charset.NewDecoder().Reader(bytes.NewReader(text)), decoded); err != nil || bytes.ContainsRune(decoded, utf8.RuneError) {
+		return text, nil
+	}
+	return decoded, nil
 }
 
 // setHeaders sets the headers and properties of a message from the request's parameters.

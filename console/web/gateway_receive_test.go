@@ -305,3 +305,14 @@ func TestResponseOmitsTheBrokerPath(t *testing.T) {
 		t.Errorf("the response has the path %s", path)
 	}
 }
+
+func TestDecodedTextsShareOneLimit(t *testing.T) {
+	const contentType = "text/plain; charset=windows-1252"
+	room := int64(8)
+	if text, err := toUTF8([]byte("\x80\x80"), contentType, &room); err != nil || string(text) != "€€" {
+		t.Errorf("got %q, %v", text, err)
+	}
+	if text, err := toUTF8([]byte("\x80"), contentType, &room); err == nil {
+		t.Errorf("got %q beyond the limit", text)
+	}
+}
