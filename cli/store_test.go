@@ -123,7 +123,7 @@ func TestDivergedStore(t *testing.T) {
 	expect(1, "IDENTITY", "store", "verify", storeB)
 }
 
-// A repair has given up the entry of one message and the body of another.
+// The entry of one message and the body of another are damaged.
 func TestSalvageAroundLostMessages(t *testing.T) {
 	data := t.TempDir()
 	t.Setenv("QUORATE_DATA", data)
@@ -148,17 +148,21 @@ func TestSalvageAroundLostMessages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	salvage := func(when string) {
+		out, errs, code := quorate(t, "store", "salvage", data+"/store", "--after", "0")
+		if code != 1 || !strings.Contains(out, "3 messages after") || !strings.Contains(out, "unreadable pending messages: 2") {
+			t.Errorf("%s the repair, status %d: %s%s", when, code, out, errs)
+		}
+	}
+	salvage("before")
 	must(t, start...)
 	quorate(t, "cluster", "verify")
 	if !waitUntil(t.Context(), time.Minute, func() bool { return strings.Contains(must(t, "status", "--json"), "2 messages have no good copy") }) {
 		t.Fatal(must(t, "status", "--json"))
 	}
 	must(t, "stop")
-	out, errs, code := quorate(t, "store", "salvage", data+"/store", "--after", "0")
-	if code != 1 || !strings.Contains(out, "3 messages after") || !strings.Contains(out, "unreadable pending messages: 2") {
-		t.Errorf("status %d: %s%s", code, out, errs)
-	}
-	if out, errs, _ = quorate(t, "cluster", "recover", data+"/store"); !strings.Contains(out, "selected; ") || !strings.Contains(out, "index of this store is damaged") {
+	salvage("after")
+	if out, errs, _ := quorate(t, "cluster", "recover", data+"/store"); !strings.Contains(out, "selected; ") || !strings.Contains(out, "index of this store is damaged") {
 		t.Errorf("the recovery hides the damage: %s%s", out, errs)
 	}
 	interrupted, cancel := context.WithCancel(t.Context())

@@ -99,7 +99,9 @@ func OpenState(disk FS, dir string, at wal.Index) (s *store.Store, remove func()
 	if err != nil {
 		return nil, nil, err
 	}
-	if s, err = store.Open(filepath.Join(c.dir, storedir.State), backup.OfflineOptions(disk)); err != nil {
+	options := backup.OfflineOptions(disk)
+	options.Peers = func() []store.Peer { return nil } // like a standalone node, the clone gives up only the damaged messages
+	if s, err = store.Open(filepath.Join(c.dir, storedir.State), options); err != nil {
 		c.remove()
 		return nil, nil, err
 	}
