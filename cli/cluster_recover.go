@@ -159,6 +159,7 @@ func confirmRecover(dir string) confirmation {
 // that the command can remove its temporary files. Leftover hard links would keep the disk space of
 // tables that the node later deletes.
 func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
+	signal.Ignore(syscall.SIGPIPE) // a closed output fails the write instead of killing the process
 	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -173,5 +174,22 @@ func TestSalvageAroundLostMessages(t *testing.T) {
 		if left, _ := filepath.Glob(data + "/store/compare-*"); code == 0 || len(left) > 0 || strings.Contains(out.String(), "messages") {
 			t.Errorf("%v ignores an interrupt: status %d, left %v: %s", args, code, left, &out)
 		}
+	}
+}
+
+// A reader such as head closes the output. The remaining clone would keep the space of all tables.
+func TestSalvageWithClosedOutput(t *testing.T) {
+	dir := t.TempDir()
+	bin, binErr := os.Executable()
+	reader, writer, pipeErr := os.Pipe()
+	if err := errors.Join(binErr, pipeErr, reader.Close(), os.Mkdir(dir+"/log", 0o750), os.Mkdir(dir+"/store", 0o750)); err != nil {
+		t.Fatal(err)
+	}
+	defer writer.Close()
+	cmd := exec.CommandContext(t.Context(), bin, "store", "salvage", dir, "--after=0")
+	cmd.Env, cmd.Stdout = append(os.Environ(), asBinary+"=1"), writer
+	err := cmd.Run()
+	if left, _ := filepath.Glob(dir + "/compare-*"); err == nil || len(left) > 0 {
+		t.Errorf("left %v: %v", left, err)
 	}
 }
