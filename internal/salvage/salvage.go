@@ -7,11 +7,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 
 	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
@@ -36,6 +38,12 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (*
 	s := &content.Store{Format: "Quorate", Dir: dir, Reader: r}
 	if _, err := replica.VerifyLog(disk, dir); err != nil {
 		s.Warn("the list may be incomplete, so keep this store: %v", err)
+	}
+	for _, part := range []string{storedir.Log, storedir.State} {
+		path := filepath.Join(dir, part+storedir.Damaged)
+		if _, err := disk.Stat(path); err == nil {
+			s.Damage = append(s.Damage, content.Damage{File: path, Reason: "this directory is not searched, and may have more messages: keep a copy of it"})
+		}
 	}
 	if err := state.Failed(); err != nil {
 		applied, _, _ := state.Applied()

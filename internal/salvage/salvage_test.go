@@ -27,6 +27,8 @@ func TestIncompleteListIsReported(t *testing.T) {
 		"failed replay":   {member, storedir.Log, 99, true},
 		"log moved aside": {stranger, "log.lost-1", 1, true},
 		"lost log":        {member, "elsewhere", 1, true},
+		"replaced log":    {seat.Identity{}, "log.damaged/1", 1, true},
+		"replaced state":  {seat.Identity{}, "store.damaged", 1, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
