@@ -139,6 +139,23 @@ func TestMissingTimes(t *testing.T) {
 	}
 }
 
+// The manifest does not know the entries that were archived later.
+func TestMissingTimesOfLaterEntries(t *testing.T) {
+	h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+	r := open(t, fs)
+	c := makeCopy(t, r, h)
+	h.Send(20)
+	_, err := r.Grow(t.Context(), h, c.Copy, 0, Options{})
+	if err = errors.Join(err, fs.Remove(fs.PathJoin(c.dir, timesFile))); err != nil {
+		t.Fatal(err)
+	}
+	for until, want := range map[Until]wal.Index{{}: c.End().Position, {Time: c.Time}: c.Position} {
+		if _, at, err := Find(copies(t, fs, 1), until); at != want || err != nil {
+			t.Errorf("%+v: entry %d, want %d: %v", until, at, want, err)
+		}
+	}
+}
+
 // A stopped store that has lost its log or its index has only intact records.
 func TestBackupOfIncompleteStore(t *testing.T) {
 	for _, name := range []string{storedir.Log, storedir.State} {

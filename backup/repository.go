@@ -229,6 +229,11 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	if end := c.End().Position; end < c.LogEnd {
 		return fmt.Errorf("%w: %s: the commit times end at entry %d, expected %d", ErrDamaged, c.dir, end, c.LogEnd)
 	}
+	if len(c.times) == c.earlierMarks { // the last times file is missing, but its part of the log may have entries
+		if log, _ := wal.Verify(disk, disk.PathJoin(c.dir, partName(logDir, c.part))); log.Last > c.End().Position { // Check reports the error
+			c.times = append(c.times, Mark{log.Last, c.End().Time}) // a repeated time means an unknown time; see at
+		}
+	}
 	return nil
 }
 
