@@ -59,10 +59,8 @@ func (s *Store) Damage() Damage {
 	case d.Missing > 0:
 		d.Problem, d.Replace = fmt.Sprintf("%d damaged message bodies await a good copy from another node", d.Missing), l.holes.stalled
 	case d.Lost > 0:
-		d.Problem = fmt.Sprintf("%d messages have no good copy, such as %s", d.Lost, l.holes.example)
-		if l.holes.kept {
-			d.Problem += "; first search the stores in " + s.keptDir() + " with quorate store salvage"
-		}
+		d.Problem = fmt.Sprintf("%d messages have no good copy, such as %s; if any node has a directory store.replaced, first search it with quorate store salvage",
+			d.Lost, l.holes.example)
 	}
 	return d
 }

@@ -36,7 +36,6 @@ type holeCount struct {
 	added         int    // new or moved holes that the current pass may not see
 	example       string // a lost message
 	stalled       bool   // no missing body has arrived for repairPatience
-	kept          bool   // keptDir has data
 }
 
 // readBody reads the body or chunk with the given key, from another node if read finds damage or a

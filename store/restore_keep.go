@@ -84,8 +84,7 @@ func linkDir(fs vfs.FS, from, to string) error {
 func (p *holePass) releaseKept() {
 	s := p.s
 	_, absent := s.fs.Stat(s.keptDir())
-	p.kept = absent == nil
-	if !p.kept || p.remain || p.ix.name == firstIndex { // the first index follows SetAside, and does not know the holes yet
+	if absent != nil || p.remain || p.ix.name == firstIndex { // the first index follows SetAside, and does not know the holes yet
 		return
 	}
 	_, err := s.atState(func(ix *index, _ metaRecord) error {

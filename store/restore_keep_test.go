@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -38,6 +39,9 @@ func TestUnreadableCopyIsKept(t *testing.T) {
 		last.down.Store(false)
 		last.pass(repairPatience)
 		last.expectKept("store")
+		if problem := all[0].s.Damage().Problem; !strings.Contains(problem, "store.replaced") {
+			t.Errorf("the other node does not refer to the kept data: %q", problem)
+		}
 	})
 }
 
