@@ -352,6 +352,12 @@ func (s *Store) keepGoodCopies(ctx context.Context, next *index) (unsure bool, e
 		_, err := s.fillHoles(ctx, next, copies)
 		return err
 	})
+	placeholders := holeKey([]byte{inEntries}) // no search fills them
+	err = errors.Join(err, scan(next.db, placeholders, after(placeholders), func(k, _ []byte) error {
+		hole, err := s.currentIndex().isHole(bytes.Clone(k[1:]))
+		unsure = unsure || !hole || err != nil
+		return nil
+	}))
 	return unsure, err
 }
 

@@ -45,6 +45,27 @@ func TestUnreadableCopyIsKept(t *testing.T) {
 	})
 }
 
+// The sender had no other member when it gave up the entries.
+func TestCopyOfAPlaceholderIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := layout{header: true}
+		all := newMembers(t, 2, l)
+		m, last := all[0], all[1]
+		m.options.Peers = func() []Peer { return nil }
+		m.restart(func() {})
+		m.overwrite(m.locate(l, 30))
+		m.scrub()
+		m.pass(repairInterval)
+		dir := m.stageSnapshot(last)
+		for range 2 {
+			last.must(last.s.Restore(dir))
+			last.pass(repairPatience)
+			last.expectKeptStores(1)
+		}
+		last.expectKept("store")
+	})
+}
+
 // withMissedMove returns two members. The first has moved its messages before the damage, so its hole has no trail.
 func withMissedMove(t *testing.T) (m, last *member) {
 	all := newMembers(t, 2, layout{})
