@@ -132,7 +132,7 @@ func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 	if err := disableSchedulerRequest(&m); err != nil {
 		return nil, err
 	}
-	if err := w.setMessageID(&m); err != nil {
+	if err := cmp.Or(w.preventScheduling(&m), w.setMessageID(&m)); err != nil {
 		return nil, fmt.Errorf("message %s: %w", m.MessageID, err)
 	}
 	if m.RedeliveryCounter = max(m.RedeliveryCounter, d.RedeliveryCounter); w.resent {

@@ -182,7 +182,7 @@ func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, propertie
 		for p.advisories.poll() != nil { // alwaysRetroactive replays those of earlier probes
 		}
 	}
-	properties = slices.DeleteFunc(properties, func(p wire.Property) bool { return strings.HasPrefix(p.Name, "AMQ_SCHEDULED_") })
+	properties = slices.DeleteFunc(properties, func(p wire.Property) bool { return strings.HasPrefix(p.Name, propScheduled) })
 	if m.Properties, err = wire.AppendMap(nil, append(properties, wire.Property{Name: probeProperty, Value: true})); err != nil {
 		return nil, err
 	}

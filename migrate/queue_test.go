@@ -100,3 +100,16 @@ func TestSourceConsumerIsNoApplication(t *testing.T) {
 		t.Errorf("a bridge with a consumerTTL above %d would serve the command", hops)
 	}
 }
+
+// A broker without a scheduler stores a message with its scheduling properties.
+func TestRollbackSchedulesNoPendingMessage(t *testing.T) {
+	from, to := start(t, broker.Config{Name: "old", NoScheduler: true}), start(t, broker.Config{Name: "new"})
+	from.pending("c", "s", "t")
+	for _, p := range []wire.Property{{Name: propDelay, Value: int64(3_600_000)}, {Name: propPeriod, Value: "3600000"}, {Name: propCron, Value: "0 0 1 1 *"}} {
+		from.send(text(queue("q"), p.Name, p), text(topic("t"), p.Name, p))
+	}
+	left := move(t, Options{From: from.Broker, To: to.asActiveMQ("new")}).Left
+	if queued, published := to.drain("q"), to.pending("c", "s", "t"); len(queued) != 3 || len(published) != 3 || len(to.jobs()) > 0 {
+		t.Errorf("the queue has %q, the subscription %q, and the scheduler %d jobs; left: %v", queued, published, len(to.jobs()), left)
+	}
+}

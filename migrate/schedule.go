@@ -224,6 +224,23 @@ func disableSchedulerRequest(m *wire.Message) error {
 	return nil
 }
 
+// preventScheduling gives a job id to a pending message whose scheduling properties a broker without a scheduler has
+// ignored. ActiveMQ would otherwise postpone or repeat it. Quorate never schedules a message that has a target.
+func (w *writer) preventScheduling(m *wire.Message) error {
+	if w.conn.isQuorate() || !strings.Contains(string(m.Properties), propScheduled) {
+		return nil
+	}
+	all, verbatim, err := wire.DecodeProperties(m.Properties)
+	has := func(names ...string) bool {
+		return slices.ContainsFunc(all, func(p wire.Property) bool { return p.Value != nil && slices.Contains(names, p.Name) })
+	}
+	if err != nil || !has(propDelay, propPeriod, propCron) || has(propJob) {
+		return nil // a scheduler cannot read damaged properties either
+	}
+	m.Properties, err = wire.AppendProperties(nil, append(all, wire.Property{Name: propJob, Value: m.MessageID.String()}), verbatim)
+	return err
+}
+
 // sendSchedulerRequest sends a management request to the broker's scheduler.
 func (conn *connection) sendSchedulerRequest(ctx context.Context, reply *wire.Destination, request ...wire.Property) error {
 	properties, err := wire.AppendMap(nil, request)

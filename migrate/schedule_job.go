@@ -15,6 +15,8 @@ import (
 
 // Properties of scheduled messages.
 const (
+	propScheduled = "AMQ_SCHEDULED_" // the prefix of the next four names
+
 	propDelay  = "AMQ_SCHEDULED_DELAY"
 	propPeriod = "AMQ_SCHEDULED_PERIOD"
 	propRepeat = "AMQ_SCHEDULED_REPEAT"
