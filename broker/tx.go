@@ -353,6 +353,7 @@ func (t *Tx) admit(g *txWork) (err error) {
 				return err
 			}
 		}
+		t.c.r.avoidUsedNumber(s)
 		copies += s.copyBytes()
 		if err := t.c.r.checkCopies("commit", copies); err != nil { // before the lists of targets fill the memory
 			return err
@@ -362,6 +363,19 @@ func (t *Tx) admit(g *txWork) (err error) {
 	defer t.c.admitting.Add(-1)
 	g.admitted, err = t.c.admit("commit", sends, g.acks)
 	return err
+}
+
+// avoidUsedNumber keeps the store from dropping a message with Producer.New, because a transaction cannot repeat one
+// of its sends as op.sendUnchecked does. Another client can use the number of a prepared message before its commit.
+func (r *master) avoidUsedNumber(s *outgoing) {
+	if !s.producer.New {
+		return
+	}
+	if r.hasStored(&Producer{Name: s.producer.Name, Sequence: s.producer.Sequence}) {
+		s.producer, s.msg = Producer{}, r.asCopy(s.msg)
+	} else if s.prepared { // the branch's id detects a replay
+		s.producer = Producer{}
+	}
 }
 
 // applyCommit applies the effects of a commit: the arrivals in send order, and then the

@@ -430,3 +430,52 @@ func TestSalvageConfirmsNoDroppedMessage(t *testing.T) {
 		})
 	}
 }
+
+// A new client reuses the message IDs of an earlier one, as in TestUsedIdentifiers, but sends in a transaction.
+func TestUsedIdentifierInATransaction(t *testing.T) {
+	for _, name := range []string{"local", "XA", "recovered XA"} {
+		solo.Run(t, name, func(t *testing.T) {
+			n, address := serve(t, broker.Config{}, Options{})
+			p := login(t, address, "c", failover(false))
+			p.send("other", "old")
+			p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
+			p = login(t, address, "c", failover(false))
+			x := branchID("x")
+			for _, text := range []string{"1", "2"} {
+				m := p.message("q", text)
+				if m.TransactionID = x; name == "local" {
+					m.TransactionID = p.transaction(1)
+				}
+				p.mustSucceed(m)
+			}
+			if name == "local" {
+				p.finish(1, wire.CommitOnePhase)
+			} else {
+				if p.steps(x, wire.End, "done", wire.Prepare, "vote 0"); name != "XA" {
+					n.Failover()
+					p = login(t, address, "d")
+				}
+				p.steps(x, wire.CommitTwoPhase, "done")
+			}
+			p.consume("q", 1, 10)
+			p.receive("1", "2")
+		})
+	}
+}
+
+// A new client uses the message ID of a prepared message before the transaction manager commits it.
+func TestUsedIdentifierOfAPreparedMessage(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p, x := login(t, address, "c", failover(false)), branchID("x")
+		m := p.message("q", "prepared")
+		m.TransactionID = x
+		p.mustSucceed(m)
+		p.steps(x, wire.End, "done", wire.Prepare, "vote 0")
+		p = login(t, address, "c", failover(false))
+		p.send("other", "new")
+		p.steps(x, wire.CommitTwoPhase, "done")
+		p.consume("q", 1, 10)
+		p.receive("prepared")
+	})
+}
