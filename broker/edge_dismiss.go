@@ -116,6 +116,7 @@ func (ec *edgeConn) abandonBranches() (found bool) {
 		for _, d := range es.outstanding() {
 			if d.tx != nil && d.tx.xid != nil {
 				found, d.remote.Lost, held = true, true, append(held, d)
+				d.remote.Flags &^= relaywire.DeliveryVolatile // it can survive like a stored message, so no later transaction may acknowledge it
 			}
 		}
 		es.sub.unstage(held, !es.sub.spec.Redelivers)

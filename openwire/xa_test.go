@@ -341,3 +341,29 @@ func TestRangeWithTheMessageOfAnotherBranchFails(t *testing.T) {
 		}
 	})
 }
+
+// A planned transfer returns the message of an open branch to its queue, but the client redelivers its own copy
+// after the rollback. Only one of the two consumers may commit it.
+func TestAbandonedBranchKeepsNoNonPersistentMessage(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		if n.KeepClients(); !n.ThroughEdge() {
+			t.Skip("the transfer closes a direct connection")
+		}
+		p, other, x := login(t, address, "c"), login(t, address, "d"), branchID("x")
+		m := p.message("q", "1")
+		m.Persistent = false
+		p.mustSucceed(m)
+		p.consume("q", 1, 1)
+		a := ack(wire.AckStandard, p.receive("1")...)
+		other.consume("q", 1, 1)
+		a.TransactionID = x
+		p.mustSucceed(a)
+		n.Transfer()
+		other.receive("1+")
+		p.steps(x, wire.Rollback, "done")
+		a.TransactionID = p.transaction(1)
+		p.mustSucceed(a)
+		p.mustFail(&wire.TransactionInfo{TransactionID: a.TransactionID, Step: wire.CommitOnePhase})
+	})
+}
