@@ -1,7 +1,8 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
   Runs the former ActiveMQ of this installation on port 61626, so that "quorate migrate" can move the messages back
-  (docs/importing.md). brokerName and <persistenceAdapter> must match activemq.xml; these are ActiveMQ's defaults.
+  (docs/importing.md). brokerName, schedulerSupport and <persistenceAdapter> must match activemq.xml; these are
+  ActiveMQ's defaults. To move scheduled messages, set schedulerSupport="true" in both files.
   Never use <replicatedLevelDB> with Quorate's zkPath here: the cluster would elect no master.
 -->
 <beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
@@ -9,7 +10,7 @@
                            http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">
   <bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"/>
 
-  <broker xmlns="http://activemq.apache.org/schema/core" brokerName="localhost" dataDirectory="${activemq.data}" schedulerSupport="true">
+  <broker xmlns="http://activemq.apache.org/schema/core" brokerName="localhost" dataDirectory="${activemq.data}" schedulerSupport="false">
     <persistenceAdapter>
       <kahaDB directory="${activemq.data}/kahadb"/>
     </persistenceAdapter>
