@@ -8,6 +8,8 @@ import (
 	"strings"
 )
 
+const temporaryLabel = "temporary destinations"
+
 // Changes describes the differences between g and an earlier guard, for the log. It returns one
 // text for each kind of change, and nil if there are none.
 func (g *Guard) Changes(before *Guard) []string {
@@ -40,6 +42,9 @@ func (g *Guard) Changes(before *Guard) []string {
 		all = append(all, "enabled authorization: users may do only what the permissions allow")
 	}
 	added, removed, entries := compare(before.Permissions.byPattern(), g.Permissions.byPattern(), func(a, b string) bool { return a == b })
+	if i := slices.Index(removed, temporaryLabel); i >= 0 {
+		all, removed = append(all, "allowed every user to use "+temporaryLabel), slices.Delete(removed, i, i+1)
+	}
 	add("added permissions for", added)
 	add("removed permissions for", removed)
 	add("changed permissions for", entries)
@@ -89,7 +94,7 @@ func (p *Permissions) byPattern() map[string]string {
 		add("all other destinations", p.Default)
 	}
 	if p.Temp != nil {
-		add("temporary destinations", p.Temp)
+		add(temporaryLabel, p.Temp)
 	}
 	return all
 }

@@ -74,3 +74,12 @@ func TestAgain(t *testing.T) {
 		t.Errorf("a different chain accepted %+v", id)
 	}
 }
+
+// Without an entry for temporary destinations, all users may use them.
+func TestTemporaryPermissionsRemoved(t *testing.T) {
+	with := &Guard{Login: NewUsers(), Permissions: &Permissions{Temp: &Entry{}}}
+	without := &Guard{Login: NewUsers(), Permissions: &Permissions{}}
+	if got, want := without.Changes(with), []string{"allowed every user to use temporary destinations"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
