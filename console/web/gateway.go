@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -258,18 +259,19 @@ func toUTF8(text []byte, contentType string, room *int64) ([]byte, error) {
 	if charset == nil || utf8.Valid(text) {
 		return text, nil
 	}
-	size, err := io.Copy(io.Discard, charset.NewDecoder().Reader(bytes.NewReader(text)))
-	if err != nil {
-		return text, nil
+	size, runes := 0, bufio.NewReader(charset.NewDecoder().Reader(bytes.NewReader(text)))
+	for c, n, err := runes.ReadRune(); !errors.Is(err, io.EOF); c, n, err = runes.ReadRune() {
+		if err != nil || c == utf8.RuneError {
+			return text, nil
+		}
+		size += n
 	}
-	if *room -= size; *room < 0 {
+	if *room -= int64(size); *room < 0 {
 		return nil, fmt.Errorf("%w: the text exceeds %d bytes in UTF-8", model.ErrBad, maxMessageBody)
 	}
 	decoded := make([]byte, size)
-	if _, err := io.ReadFull(charset.NewDecoder().Reader(bytes.NewReader(text)), decoded); err != nil || bytes.ContainsRune(decoded, utf8.RuneError) {
-		return text, nil
-	}
-	return decoded, nil
+	_, err := io.ReadFull(charset.NewDecoder().Reader(bytes.NewReader(text)), decoded)
+	return decoded, err
 }
 
 // setHeaders sets the headers and properties of a message from the request's parameters.

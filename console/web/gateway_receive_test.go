@@ -316,3 +316,13 @@ func TestDecodedTextsShareOneLimit(t *testing.T) {
 		t.Errorf("got %q beyond the limit", text)
 	}
 }
+
+func TestUndecodableTextNeedsNoRoom(t *testing.T) {
+	const binary = "\xff\xff\xff"
+	for _, charset := range []string{"UTF-8", "US-ASCII"} {
+		room := int64(len(binary))
+		if text, err := toUTF8([]byte(binary), "text/plain; charset="+charset, &room); err != nil || string(text) != binary {
+			t.Errorf("%s: got %q, %v", charset, text, err)
+		}
+	}
+}
