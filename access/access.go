@@ -34,15 +34,15 @@ func AskingDirectory(l Login, d *DirectoryMap) *Guard {
 // returns a description of each LDAP entry that was skipped.
 func (g *Guard) Renewed(ctx context.Context) (*Guard, []string, error) {
 	p, skipped, err := g.Directory.Read(ctx)
-	loaded, noBase := g.Permissions != nil && !g.Pending(), errors.Is(err, errNoBase)
-	if loaded && noBase { // the bases were deleted, which withdraws their permissions
+	loaded := g.Permissions != nil && !g.Pending()
+	if loaded && errors.Is(err, errNoBase) { // the bases were deleted, which withdraws their permissions
 		p, skipped, err = &Permissions{fromLDAP: true}, []string{err.Error()}, nil
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	if loaded && g.Permissions.Temp != nil && p.Temp == nil && (noBase || g.Directory.settings.RefreshInterval < 0) {
-		p.Temp = &Entry{} // only a polling ActiveMQ admits all users once the last entry is deleted
+	if loaded && g.Permissions.Temp != nil && p.Temp == nil {
+		p.Temp = &Entry{} // deleting the last entry must not admit all users
 		skipped = append(skipped, "tempSearchBase has no entries, so every user may use temporary destinations after a restart: add an entry to restrict them")
 	}
 	return &Guard{Login: g.Login, Permissions: p, Directory: g.Directory}, skipped, nil

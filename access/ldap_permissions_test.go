@@ -180,8 +180,7 @@ func TestDeletedTemporaryEntriesAdmitNoUser(t *testing.T) {
 	for _, c := range []struct {
 		queues   string
 		interval time.Duration
-		want     bool
-	}{{"ou=queue,ou=mq,dc=x", -1, false}, {"ou=none,dc=x", -1, false}, {"ou=none,dc=x", time.Second, false}, {"ou=queue,ou=mq,dc=x", time.Second, true}} {
+	}{{"ou=queue,ou=mq,dc=x", -1}, {"ou=none,dc=x", -1}, {"ou=none,dc=x", time.Second}, {"ou=queue,ou=mq,dc=x", time.Second}} {
 		settings := settingsFor(s.Address)
 		settings.QueueSearchBase, settings.TopicSearchBase, settings.TempSearchBase, settings.RefreshInterval = c.queues, c.queues, "ou=none,dc=x", c.interval
 		m, err := NewDirectoryMap(settings, noTrust)
@@ -189,9 +188,9 @@ func TestDeletedTemporaryEntriesAdmitNoUser(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := &Guard{Directory: m, Permissions: &Permissions{Temp: &Entry{Read: staff.Groups}, fromLDAP: true}}
-		if g, skipped, err := before.Renewed(t.Context()); err != nil || g.Permissions.Ask(staff, Read, Destination{TempQueue, "x"}).Allowed != c.want {
+		if g, skipped, err := before.Renewed(t.Context()); err != nil || g.Permissions.Ask(staff, Read, Destination{TempQueue, "x"}).Allowed {
 			t.Errorf("%+v: wrong permission, or error %v", c, err)
-		} else if strings.Contains(strings.Join(skipped, ""), "after a restart") == c.want {
+		} else if !strings.Contains(strings.Join(skipped, ""), "after a restart") {
 			t.Errorf("%+v: warnings %q", c, skipped)
 		}
 	}

@@ -86,7 +86,7 @@ func (a *ldapPoller) apply(now time.Time, result ldapResult) {
 		a.n.log.Info(fmt.Sprintf("Loaded permissions from the LDAP server: %s", strings.Join(changes, "; ")))
 		a.n.applyGuard(g)
 		for _, reason := range skipped {
-			a.n.log.Warn("Ignoring an LDAP entry that grants no permission", "reason", reason)
+			a.n.log.Warn("Check the permissions on the LDAP server", "reason", reason)
 		}
 	}
 }
@@ -116,6 +116,9 @@ func (a *ldapPoller) carryOver(g, old *access.Guard) (*access.Guard, error) {
 	renewed, _, err := g.Renewed(a.ctx)
 	if err == nil {
 		a.source, a.next = g.Directory, time.Time{}
+		if old.Directory != nil && !old.Pending() && old.Permissions.Temp != nil && renewed.Permissions.Temp == nil {
+			renewed.Permissions.Temp = old.Permissions.Temp // the next query treats the entries as deleted, and warns
+		}
 	}
 	return renewed, err
 }

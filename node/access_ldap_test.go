@@ -68,6 +68,27 @@ func TestLDAPPermissions(t *testing.T) {
 	}
 }
 
+func TestMisspeltBaseOpensNoTemporaryDestination(t *testing.T) {
+	s := slapd.New(t, slapd.Permissions("cn=read,cn=a,ou=queue: cn=staff\ncn=read,ou=temp: cn=others"))
+	file := fmt.Sprintf(directoryFile, "a", s.Address, "queue")
+	w := watch(t, map[string]string{"activemq.xml": file})
+	w.n.ldapQueried, w.ldap.n, w.ldap.ctx = make(chan struct{}), w.n, t.Context()
+	pollLDAP(w, time.Unix(0, 0))
+	before := w.n.guard.Load().Directory
+	w.write("activemq.xml", strings.Replace(file, "ou=temp,", "ou=tmp,", 1))
+	for _, step := range []func(){func() { w.poll(); w.poll() }, func() { pollLDAP(w, time.Unix(3600, 0)) }} {
+		step()
+		g := w.n.guard.Load()
+		id, err := g.Enter(access.Attempt{User: "ann", Password: "a"})
+		if err != nil || g.Directory.Same(before) {
+			t.Fatalf("the new base is not in use, or error %v", err)
+		}
+		if g.Check(id, access.Read, access.Destination{Kind: access.TempQueue, Name: "x"}) == nil {
+			t.Fatal("every user may read temporary queues")
+		}
+	}
+}
+
 // When the configuration switches from file permissions back to LDAP, the file permissions must not
 // be reused as cached LDAP permissions, even if the LDAP server is down.
 func TestFilePermissionsAreNotCachedAsLDAP(t *testing.T) {
