@@ -60,7 +60,7 @@ func (s *settings) record(cfg *config.Config) startRecord {
 	for _, v := range slices.Concat(s.src.Environ, s.src.Options) {
 		name, value, _ := strings.Cut(v, "=")
 		// An empty variable counts as unset, and the file's place implies the directories of its installation.
-		if !strings.HasPrefix(cfg.File, value) && value != cfg.DataDir {
+		if !strings.HasPrefix(cfg.File, value) && value != cfg.DataDir && !(name == "ACTIVEMQ_CONF" && cfg.File != "" && isSameFile(value, filepath.Dir(cfg.File))) {
 			if r.Inputs[name] = ""; !strings.Contains(own, name+"=") {
 				r.Inputs[name] = s.installed.settings
 			}

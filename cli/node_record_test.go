@@ -140,3 +140,16 @@ func TestVariableThatIsSetIsNotOmitted(t *testing.T) {
 	startWith(t, dir, xml, "place=other", "")
 	startWith(t, dir, xml, "place="+dir, "") // like ACTIVEMQ_CONF, once it contains the file
 }
+
+func TestDirectoryOfTheFileNeedsNoRepetition(t *testing.T) {
+	const xml = `<beans><bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer">
+		<property name="location" value="file:${activemq.conf}/secrets"/></bean>
+		<broker><plugins><simpleAuthenticationPlugin><users><authenticationUser username="ann" password="${pw}"/></users></simpleAuthenticationPlugin></plugins></broker></beans>`
+	dir, other := t.TempDir(), t.TempDir()
+	ca.File(t, dir, "secrets", []byte("pw=stock"))
+	ca.File(t, other, "secrets", []byte("pw=s3cret"))
+	startWith(t, dir, xml, "ACTIVEMQ_CONF="+dir+"/.", "")
+	startWith(t, dir, xml, "", "")
+	startWith(t, dir, xml, "ACTIVEMQ_CONF="+other, "")
+	startWith(t, dir, xml, "", "repeat ACTIVEMQ_CONF")
+}
