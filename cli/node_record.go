@@ -61,7 +61,7 @@ func (s *settings) record(cfg *config.Config) startRecord {
 		name, value, _ := strings.Cut(v, "=")
 		// An empty variable counts as unset, and the file's place implies the directories of its installation.
 		if !strings.HasPrefix(cfg.File, value) && value != cfg.DataDir && !(name == "ACTIVEMQ_CONF" && cfg.File != "" && isSameFile(value, filepath.Dir(cfg.File))) {
-			if r.Inputs[name] = ""; !strings.Contains(own, name+"=") {
+			if r.Inputs[name] = ""; os.Getenv(name) == "" && !(strings.HasPrefix(name, "-") && strings.Contains(own, name+"=")) {
 				r.Inputs[name] = s.installed.settings
 			}
 		}

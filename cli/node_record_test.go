@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
@@ -152,4 +153,12 @@ func TestDirectoryOfTheFileNeedsNoRepetition(t *testing.T) {
 	startWith(t, dir, xml, "", "")
 	startWith(t, dir, xml, "ACTIVEMQ_CONF="+other, "")
 	startWith(t, dir, xml, "", "repeat ACTIVEMQ_CONF")
+}
+
+func TestVariableMayLeaveTheSettingsFile(t *testing.T) {
+	t.Setenv("OTHER_pw", "1")
+	s := settings{installed: &installation{settings: "bin/env"}, src: config.Sources{Environ: []string{"pw=s3cret"}}}
+	if missing := new(startRecord).omitted(s.record(new(config.Config)), "pw", "bin/env"); missing != nil {
+		t.Errorf("omitted: %v", missing)
+	}
 }
