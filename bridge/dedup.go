@@ -18,10 +18,8 @@ type dedup struct {
 	direction direction
 	flows     []*flow // flows in this direction, oldest first
 	inFlight  map[dedupKey]*transfer
-	recent    map[dedupKey]uint64 // recently confirmed messages, numbered by confirmed
-	order     []dedupKey          // the keys of recent, in a ring buffer that grows to at most keep elements
-	keep      int
-	next      int
+	recent    history
+	keep      int // the size of each history
 	confirmed atomic.Uint64
 
 	returning delayLine // delays the messages that return to an ActiveMQ broker that they have already passed
@@ -29,9 +27,29 @@ type dedup struct {
 
 // minDedupHistory is the minimum number of confirmed messages that a dedup remembers. A history of
 // the size of the prefetch would be too short, because one subscription can lag behind another by
-// more than the prefetch. It must also exceed the rejected messages that a source holds for a full
+// more than the prefetch. It must also exceed the rejected messages that one subscription holds for a full
 // dead letter queue (maxHeld in package broker, and a few pages), because those return again and again.
 const minDedupHistory = 32768
+
+// A history holds recently confirmed messages.
+type history struct {
+	numbers map[dedupKey]uint64 // from dedup.confirmed
+	order   []dedupKey          // the keys of numbers, in a ring buffer
+	next    int
+}
+
+// add records a message. It forgets the oldest one if the history already has keep messages.
+func (h *history) add(k dedupKey, number uint64, keep int) {
+	if h.numbers == nil {
+		h.numbers = map[dedupKey]uint64{}
+	}
+	if h.next == len(h.order) {
+		h.order = append(h.order, dedupKey{})
+	}
+	delete(h.numbers, h.order[h.next])
+	h.numbers[k], h.order[h.next] = number, k
+	h.next = (h.next + 1) % keep
+}
 
 type dedupKey struct {
 	identity string // not the JMSMessageID, which an application may choose
@@ -63,7 +81,7 @@ func (a *dedupRegistry) join(f *flow) *dedup {
 	defer a.mu.Unlock()
 	c := a.byDirection[w]
 	if c == nil {
-		c = &dedup{direction: w, inFlight: map[dedupKey]*transfer{}, recent: map[dedupKey]uint64{}, keep: max(2*f.terms.Prefetch, minDedupHistory)}
+		c = &dedup{direction: w, inFlight: map[dedupKey]*transfer{}, keep: max(2*f.terms.Prefetch, minDedupHistory)}
 		a.byDirection[w] = c
 	}
 	c.mu.Lock()
@@ -116,7 +134,7 @@ func (c *dedup) send(via *peer.Peer, p *transfer, in *wire.MessageDispatch) erro
 	}
 	// Only the target knows whether a subscriber still needs a resend. A copy from after p.opened is an overlap.
 	resend := in.RedeliveryCounter > 0 && p.demand.durable() && p.undelivered == nil && isQuorate(p.f.to)
-	if n, ok := c.recent[k]; ok && (!resend || n > p.opened) {
+	if n, ok := c.recent.numbers[k]; ok && (!resend || n > p.opened) || p.undelivered != nil && p.demand.rejected.numbers[k] != 0 {
 		return errDuplicate
 	}
 	err := c.oldest().transmit(via, p, in)
@@ -139,12 +157,10 @@ func (c *dedup) finish(p *transfer, confirmed bool) []*transfer {
 	k := p.key()
 	delete(c.inFlight, k)
 	if confirmed {
-		if c.next == len(c.order) {
-			c.order = append(c.order, dedupKey{})
+		n := c.confirmed.Add(1)
+		if c.recent.add(k, n, c.keep); p.undelivered != nil {
+			p.demand.rejected.add(k, n, c.keep)
 		}
-		delete(c.recent, c.order[c.next])
-		c.recent[k], c.order[c.next] = c.confirmed.Add(1), k
-		c.next = (c.next + 1) % c.keep
 	}
 	return p.duplicates
 }

@@ -220,7 +220,7 @@ func TestRepeatedOrphan(t *testing.T) {
 			deliver(0, 1)
 			deliver(c.redelivered, 1)
 			f.dedup.mu.Lock()
-			clear(f.dedup.recent) // as with a long backlog
+			f.dedup.recent, d.rejected = history{}, history{} // as after a reconnect
 			f.dedup.mu.Unlock()
 			deliver(c.redelivered, 1)
 			f.update(d, func() { d.subscribed = "t.>" })
@@ -229,32 +229,38 @@ func TestRepeatedOrphan(t *testing.T) {
 	}
 }
 
-// The dead letter queue is full, so the backlog returns whenever the subscription reopens. It exceeds the target's duplicate detection.
+// The dead letter queue is full, so the backlog returns whenever the subscription reopens. It exceeds the target's duplicate detection,
+// and the two subscriptions together exceed the history that they share.
 func TestRepeatedBacklogOfOrphans(t *testing.T) {
 	t.Parallel()
-	const backlog = 20_000
+	const backlog = 40_000
 	cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
 	p.QueueMessages = 1
 	cfg.Policies.Entries = []broker.Entry{{Pattern: "ActiveMQ.DLQ", Policy: p}}
 	l := link{startWith(t, cfg, 0), start(t, "target"), false}
 	l.source.post(queue("ActiveMQ.DLQ"), "", "full")
-	l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: nextName}) // beyond consumerTTL
-	l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+	l.target.subscribe(nextClient, "t.>", wire.ConsumerInfo{SubscriptionName: nextName}) // beyond consumerTTL
+	names := []string{"t.a", "t.b"}
+	for _, name := range names {
+		l.target.subscribe(name, name, wire.ConsumerInfo{})
+	}
 	l.up()
-	l.source.awaitBridgeTopics("t")
+	l.source.awaitBridgeTopics(names...)
 	l.down()
-	l.target.unsubscribe("ann", "ann")
+	for _, name := range names {
+		l.target.unsubscribe(name, name)
+	}
 	c, ctx := l.source.client(), l.source.ctx()
-	for range backlog {
-		if err := c.SendAsync(ctx, &client.Message{Destination: "/topic/t", Persistent: true}, func(error) {}); err != nil {
+	for i := range backlog {
+		if err := c.SendAsync(ctx, &client.Message{Destination: "/topic/" + names[i%2], Persistent: true}, func(error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	l.source.awaitPending(l.source.durables()[0].Client, backlog)
+	l.source.send(c, "/queue/q", "confirmed after the backlog")
 	l.up()
 	l.awaitForwarded()
 	l.source.await("the second attempt to delete the subscription", func() bool {
-		return l.source.anyDemand(func(d *demand) bool { return d.number > firstDemand+2 })
+		return l.source.anyDemand(func(d *demand) bool { return d.number > firstDemand+6 })
 	})
 	if got := l.source.network.Bridges()[0].Forwarded; got != backlog {
 		t.Errorf("the bridge has forwarded %d messages, want %d", got, backlog)
