@@ -107,17 +107,21 @@ func TestActiveMQIsProbedTwice(t *testing.T) {
 	}
 }
 
-// ActiveMQ fails the pull of an empty subscription while its memory is above cursorMemoryHighWaterMark.
-func TestFailedProbeKeepsTheConnection(t *testing.T) {
+// fakeActiveMQ returns a flow whose source passes each command to seen. That source fails every pull, and confirms all other requests.
+func fakeActiveMQ(t *testing.T, seen func(wire.Data)) *flow {
 	ours, theirs := net.Pipe()
 	go func() {
 		in, out := wire.NewReader(theirs), wire.NewEncoder()
 		for d, err := in.Read(); err == nil; d, err = in.Read() {
 			if info, ok := d.(*wire.WireFormatInfo); ok {
-				b, _ := out.Append(nil, info)
+				offer := handshake.Offer(time.Minute)
+				offer.ProviderName = "ActiveMQ"
+				own, _ := offer.Info()
+				b, _ := out.Append(nil, own)
 				_, _ = theirs.Write(b)
-				_, _ = handshake.Complete(handshake.Offer(time.Minute), info, out, in)
+				_, _ = handshake.Complete(offer, info, out, in)
 			}
+			seen(d)
 			var reply wire.Data = &wire.BrokerInfo{}
 			_, pull := d.(*wire.MessagePull)
 			switch c, ok := d.(wire.Command); {
@@ -136,13 +140,44 @@ func TestFailedProbeKeepsTheConnection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer source.Close()
+	t.Cleanup(source.Close)
 	f := newFlow(&Near{}, &Terms{}, false)
 	f.from, f.mu.demands = source, newTable(f.terms, "near", "near-id", nil)
+	return f
+}
+
+// ActiveMQ fails the pull of an empty subscription while its memory is above cursorMemoryHighWaterMark.
+func TestFailedProbeKeepsTheConnection(t *testing.T) {
+	f := fakeActiveMQ(t, func(wire.Data) {})
 	f.probe(f.mu.demands.new(&wire.ConsumerInfo{}, protocolDestination(topics("t")[0]), true))
-	if err := source.Ask(t.Context(), &wire.KeepAliveInfo{}); err != nil {
+	if err := f.from.Ask(t.Context(), &wire.KeepAliveInfo{}); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestTemporaryQueueLeavesNoSessionAtActiveMQ(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var sessions atomic.Int32
+		f := fakeActiveMQ(t, func(c wire.Data) {
+			switch c := c.(type) {
+			case *wire.SessionInfo:
+				sessions.Add(1)
+			case *wire.RemoveInfo:
+				if _, ok := c.ObjectID.(*wire.SessionID); ok {
+					sessions.Add(-1)
+				}
+			}
+		})
+		f.dedup = &dedup{}
+		d := f.mu.demands.new(&wire.ConsumerInfo{}, wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:requester:1"}, false)
+		for _, static := range []bool{true, false} {
+			f.update(d, func() { d.static = static })
+			synctest.Wait()
+			if n := sessions.Load(); (n > 1) != static {
+				t.Errorf("%d sessions while the subscription is wanted: %t", n, static)
+			}
+		}
+	})
 }
 
 // A source with too many durable subscriptions sends no list, so the flow cannot know whether it has a backlog there.

@@ -221,21 +221,38 @@ func (f *flow) subscribe(d *demand) {
 	if d.refused {
 		f.createMirror(info.Destination)
 	}
-	if id := info.ConsumerID; id.ConnectionID != f.from.ID().Value {
-		_ = f.from.Send(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: id.ConnectionID, Value: id.SessionID}}, nil) // an error shows in the response to the next command
+	if id := f.ownSession(d); id != nil {
+		_ = f.from.Send(&wire.SessionInfo{SessionID: id}, nil) // an error shows in the response to the next command
 	}
 	_ = f.from.Send(&info, func(err error) { f.onSubscribed(d, err) })
 }
 
 // consumer returns the consumer ID of a demand's subscription. ActiveMQ 6.2 and later lets only the
 // owning connection read a temporary destination, whose name starts with that connection's ID. For
-// such a destination, the consumer ID therefore uses the owner's connection ID.
+// such a destination, the consumer ID therefore uses the owner's connection ID, and a session of its own.
 func (f *flow) consumer(d *demand) *wire.ConsumerID {
 	id, dest := f.from.Consumer(d.number), destination(d.info.Destination)
 	if i := strings.LastIndexByte(dest.Name, ':'); i > 0 && dest.Kind.IsTemp() && !isQuorate(f.from) {
-		id.ConnectionID = dest.Name[:i]
+		id.ConnectionID, id.SessionID = dest.Name[:i], d.number
 	}
 	return id
+}
+
+// ownSession returns the session of a subscription that has one of its own, or nil.
+func (f *flow) ownSession(d *demand) *wire.SessionID {
+	if id := f.consumer(d); id.SessionID == d.number {
+		return &wire.SessionID{ConnectionID: id.ConnectionID, Value: id.SessionID}
+	}
+	return nil
+}
+
+// markClosed records that the source has closed or refused a subscription. mu is held.
+func (f *flow) markClosed(d *demand) {
+	d.phase = closed
+	delete(f.mu.byNumber, d.number)
+	if id := f.ownSession(d); id != nil { // ActiveMQ would keep it until the bridge disconnects
+		_ = f.from.Send(&wire.RemoveInfo{ObjectID: id}, func(error) {})
+	}
 }
 
 // priorityPenalty returns the amount by which the priority of a consumer is lowered for its
@@ -257,8 +274,7 @@ func (f *flow) onSubscribed(d *demand, err error) {
 		return
 	}
 	if d.phase = open; err != nil {
-		d.phase = closed
-		delete(f.mu.byNumber, d.number)
+		f.markClosed(d)
 		if d.durable() && !d.exists && !isWitness(&d.info) && f.mu.restored && isQuorate(f.from) && f.mu.demands.rename(d) {
 			f.mu.demands.touch(d)
 			f.applyChanges()
@@ -330,8 +346,7 @@ func (f *flow) unsubscribe(d *demand) {
 	_ = f.from.Send(&wire.RemoveInfo{ObjectID: f.consumer(d), LastDeliveredSequenceID: last}, func(error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		delete(f.mu.byNumber, d.number)
-		if d.phase = closed; f.from.Err() == nil {
+		if f.markClosed(d); f.from.Err() == nil {
 			f.mu.demands.touch(d)
 			f.applyChanges()
 		}
