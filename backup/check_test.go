@@ -156,6 +156,26 @@ func TestMissingTimesOfLaterEntries(t *testing.T) {
 	}
 }
 
+// The times file shows that the last part of the log has existed.
+func TestMissingLastPart(t *testing.T) {
+	h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+	r := open(t, fs)
+	c := makeCopy(t, r, h)
+	for _, r.partLimit = range []partLimit{{1, 1}, defaultPartLimit} {
+		h.Send(20)
+		if _, err := r.Grow(t.Context(), h, c.Copy, 0, Options{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := fs.RemoveAll(fs.PathJoin(c.dir, partName(logDir, c.part))); err != nil {
+		t.Fatal(err)
+	}
+	if err := checkAll(t.Context(), fs); !errors.Is(err, ErrDamaged) {
+		t.Errorf("got %v, want ErrDamaged", err)
+	}
+	makeCopy(t, r, h)
+}
+
 // A stopped store that has lost its log or its index has only intact records.
 func TestBackupOfIncompleteStore(t *testing.T) {
 	for _, name := range []string{storedir.Log, storedir.State} {

@@ -193,7 +193,7 @@ func load(disk vfs.FS, dir string) (*Copy, error) {
 	}
 	names, err := disk.List(dir)
 	for _, name := range names {
-		if number, ok := strings.CutPrefix(name, logDir+"-"); ok {
+		if kind, number, _ := strings.Cut(name, "-"); kind == logDir || kind == timesFile { // either may be missing
 			if n, err := strconv.Atoi(number); err == nil {
 				c.part = max(c.part, n-1)
 			}
