@@ -65,6 +65,20 @@ func FreeDiskSpace(world World, s *config.Store) error {
 	return nil
 }
 
+// removeClones removes the copies of the store that interrupted commands have left. Their hard links would keep the
+// space of consumed messages. The node must hold the lock of the store directory.
+func (n *Node) removeClones() {
+	names, err := n.env.FS.List(n.cfg.Store.Dir)
+	for _, name := range names {
+		if id, ok := strings.CutPrefix(name, storedir.Clone); ok && len(id) == storedir.CloneID && id == strings.ToUpper(id) {
+			err = errors.Join(err, n.env.FS.RemoveAll(filepath.Join(n.cfg.Store.Dir, name)))
+		}
+	}
+	if err != nil {
+		n.log.Warn("Cannot remove a temporary copy of the store", "error", err)
+	}
+}
+
 func remove(disk vfs.FS, path string) error {
 	if err := disk.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -1,9 +1,12 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
+	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -94,6 +97,20 @@ func TestFreeDiskSpace(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// An interrupted command leaves a clone, whose links would keep the space of consumed messages.
+func TestLeftoverCloneIsRemoved(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	clone, other := filepath.Join(data, "store", "compare-QVC5XNVTNE"), filepath.Join(data, "store", "compare-notes")
+	if err := errors.Join(os.MkdirAll(filepath.Join(clone, "log"), 0o750), os.Mkdir(other, 0o750)); err != nil {
+		t.Fatal(err)
+	}
+	runNode(t, World{}, config.Sources{Flags: map[string]string{"data": data, "stomp": "127.0.0.1:0", "console": "off"}}).awaitReady()
+	if left, _ := filepath.Glob(filepath.Join(data, "store", "compare-*")); len(left) != 1 || left[0] != other {
+		t.Errorf("left %v, want only %s", left, other)
 	}
 }
 

@@ -295,6 +295,7 @@ func (n *Node) open() error {
 	n.store.SetLog(storeLog{Node: n.replica})
 	n.backups = n.newBackupKeeper()
 	n.backups.Tidy()
+	n.removeClones()
 	n.warnLimitsExceedDisk()
 	n.driver, err = n.newDriver()
 	return err

@@ -127,7 +127,7 @@ type clone struct {
 // newClone copies a store into a temporary subdirectory of the store. The index tables are nearly all
 // of the data and are hard-linked, so the clone needs little space.
 func newClone(disk FS, original string) (*clone, error) {
-	c := &clone{disk: disk, original: original, dir: filepath.Join(original, "compare-"+rand.Text()[:10])}
+	c := &clone{disk: disk, original: original, dir: filepath.Join(original, storedir.Clone+rand.Text()[:storedir.CloneID])}
 	if err := mkdir(disk, c.dir, 0o700); err != nil {
 		return nil, err
 	}

@@ -11,6 +11,10 @@ const (
 	Snapshot = "snapshot"
 	// Damaged is the suffix of a directory that was moved aside until its replacement is complete.
 	Damaged = ".damaged"
+	// Clone is the prefix of a command's temporary copy of the store. A node removes such copies at startup.
+	Clone = "compare-"
+	// CloneID is the number of random capital letters and digits that follow Clone.
+	CloneID = 10
 	// Spill holds non-persistent messages that did not fit into memory.
 	Spill = "spill"
 	// Separators is a file with the path separators on which the stored names depend. A backup has it beside the index.
