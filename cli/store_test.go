@@ -116,6 +116,20 @@ func TestDivergedStore(t *testing.T) {
 	}
 	expect(1, "is missing", "store", "verify", logOnly)
 
+	replaced := t.TempDir() // like a directory in store.replaced, it has no identity
+	for _, part := range []string{"log", "store"} {
+		if err := os.CopyFS(filepath.Join(replaced, part), os.DirFS(filepath.Join(storeA, part))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	kept, _ := filepath.Glob(filepath.Join(replaced, "log", "*.wal"))
+	raw, err := os.ReadFile(kept[len(kept)-1])
+	if err = errors.Join(err, os.WriteFile(kept[len(kept)-1], bytes.ReplaceAll(raw, []byte("recipient"), []byte("Recipient")), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	expect(1, "after the damage are left out", "store", "salvage", replaced, "--after", "0")
+	expect(1, "3 messages after", "store", "salvage", replaced, "--after", "0")
+
 	segments, _ := filepath.Glob(filepath.Join(storeA, "log", "*.wal"))
 	if err := errors.Join(os.Truncate(segments[0], 400), os.Truncate(filepath.Join(storeB, "IDENTITY"), 30)); err != nil {
 		t.Fatal(err)

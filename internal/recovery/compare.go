@@ -40,10 +40,13 @@ func Compare(disk FS, dirs []string) (result Comparison, err error) {
 	}()
 	for _, dir := range dirs {
 		c, err := newClone(disk, dir)
+		if err == nil {
+			clones = append(clones, c)
+			err = c.openLog()
+		}
 		if err != nil {
 			return result, fmt.Errorf("%s: %w", dir, err)
 		}
-		clones = append(clones, c)
 		for _, other := range clones[:len(clones)-1] {
 			if common, conflict := replica.CompareLogs(disk, [2]string{other.original, dir}, [2]*wal.Log{other.log, c.log}); conflict {
 				return result, fmt.Errorf("the stores differ: %s and %s have diverged, and each may have confirmed messages that the other lacks. "+
@@ -93,7 +96,7 @@ func UsageAt(disk FS, dir string, at wal.Index) (store.Usage, error) {
 }
 
 // OpenState opens a temporary clone of a stopped store, and replays its log up to an entry or to its end.
-// The replay is incomplete if s has failed. remove discards the clone.
+// The replay is incomplete if s has failed or the log is corrupt. remove discards the clone.
 func OpenState(disk FS, dir string, at wal.Index) (s *store.Store, remove func(), err error) {
 	c, err := newClone(disk, dir)
 	if err != nil {
@@ -109,8 +112,16 @@ func OpenState(disk FS, dir string, at wal.Index) (s *store.Store, remove func()
 		_ = s.Close() // the clone is discarded
 		c.remove()
 	}
-	s.SetLog(backup.Offline{Log: c.log})
-	if err := replica.Replay(c.log, s, min(at, c.log.LastIndex())); err != nil {
+	if err = c.openLog(); errors.Is(err, wal.ErrCorrupt) {
+		index, term, _ := s.Applied()
+		damaged := Store{damagedLog: filepath.Join(dir, storedir.Log)}
+		c.log, err = damaged.openLog(disk, filepath.Join(c.dir, storedir.Log), max(index, 1), max(term, 1)) // the bootstrap has no log entry
+	}
+	if err == nil {
+		s.SetLog(backup.Offline{Log: c.log})
+		err = replica.Replay(c.log, s, min(at, c.log.LastIndex()))
+	}
+	if err != nil {
 		remove()
 		return nil, nil, err
 	}
@@ -131,17 +142,20 @@ func newClone(disk FS, original string) (*clone, error) {
 	if err := mkdir(disk, c.dir, 0o700); err != nil {
 		return nil, err
 	}
-	err := cloneData(disk, original, c.dir)
-	if err == nil {
-		c.log, err = wal.Open(filepath.Join(c.dir, storedir.Log), wal.Options{FS: disk})
-	}
-	if err != nil {
+	if err := cloneData(disk, original, c.dir); err != nil {
 		return nil, errors.Join(err, disk.RemoveAll(c.dir))
 	}
 	return c, nil
 }
 
+func (c *clone) openLog() (err error) {
+	c.log, err = wal.Open(filepath.Join(c.dir, storedir.Log), wal.Options{FS: c.disk})
+	return err
+}
+
 func (c *clone) remove() {
-	_ = c.log.Close()
+	if c.log != nil {
+		_ = c.log.Close()
+	}
 	_ = c.disk.RemoveAll(c.dir)
 }

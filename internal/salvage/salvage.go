@@ -29,14 +29,14 @@ const pageSize, pageBytes = 1000, 1 << 20
 // not changed. The caller must close the result.
 func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (*content.Store, error) {
 	state, remove, err := recovery.OpenState(disk, dir, ^wal.Index(0))
-	if errors.Is(err, wal.ErrCorrupt) {
-		return nil, fmt.Errorf("%w: for the messages before the damage, copy the store, run 'quorate cluster recover' on the copy, and salvage the copy with --after %d. Never start a node on that copy", err, after)
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	r := &reader{state: state, remove: remove, after: after}
 	s := &content.Store{Format: "Quorate", Dir: dir, Reader: r}
-	if _, err := replica.VerifyLog(disk, dir); err != nil {
+	if _, err := wal.Verify(disk, filepath.Join(dir, storedir.Log)); err != nil {
+		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: fmt.Sprintf("the log entries after the damage are left out: %v", err)})
+	} else if _, err := replica.VerifyLog(disk, dir); err != nil {
 		s.Warn("the list may be incomplete, so keep this store: %v", err)
 	}
 	for _, part := range []string{storedir.Log, storedir.State} {
