@@ -108,7 +108,7 @@ func TestDivergedStore(t *testing.T) {
 	if err := errors.Join(os.CopyFS(unchecked, os.DirFS(storeA)), os.Remove(filepath.Join(unchecked, "WATERMARK"))); err != nil {
 		t.Fatal(err)
 	}
-	expect(0, "may be incomplete", "store", "salvage", unchecked, "--after", "0")
+	expect(1, "may be incomplete", "store", "salvage", unchecked, "--after", "0")
 
 	logOnly := filepath.Join(t.TempDir(), "store")
 	if err := errors.Join(os.CopyFS(logOnly, os.DirFS(storeA)), os.RemoveAll(filepath.Join(logOnly, "store"))); err != nil {
@@ -127,7 +127,7 @@ func TestDivergedStore(t *testing.T) {
 	if err = errors.Join(err, os.WriteFile(kept[len(kept)-1], bytes.ReplaceAll(raw, []byte("recipient"), []byte("Recipient")), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	expect(1, "after the damage are left out", "store", "salvage", replaced, "--after", "0")
+	expect(1, "may be incomplete", "store", "salvage", replaced, "--after", "0")
 	expect(1, "3 messages after", "store", "salvage", replaced, "--after", "0")
 
 	segments, _ := filepath.Glob(filepath.Join(storeA, "log", "*.wal"))

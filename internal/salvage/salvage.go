@@ -34,10 +34,8 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (*
 	}
 	r := &reader{state: state, remove: remove, after: after}
 	s := &content.Store{Format: "Quorate", Dir: dir, Reader: r}
-	if _, err := wal.Verify(disk, filepath.Join(dir, storedir.Log)); err != nil {
-		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: fmt.Sprintf("the log entries after the damage are left out: %v", err)})
-	} else if _, err := replica.VerifyLog(disk, dir); err != nil {
-		s.Warn("the list may be incomplete, so keep this store: %v", err)
+	if _, err := replica.VerifyLog(disk, dir); err != nil {
+		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: fmt.Sprintf("the list may be incomplete, so keep this store: %v", err)})
 	}
 	for _, part := range []string{storedir.Log, storedir.State} {
 		path := filepath.Join(dir, part+storedir.Damaged)
