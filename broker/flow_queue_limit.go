@@ -265,6 +265,7 @@ func (r *master) countPrepared(touches []store.Touch, sign int64) {
 			further--
 		}
 		further = max(further, 0)
+		r.branches.countMessage(&t, sign)
 		r.branches.storedBytes.Add(sign * (int64(len(t.Header))*int64(1+further) + int64(t.BodySize)))
 		r.branches.memory.Add(sign * int64(len(t.Header)+ackBytes+further*targetBytes))
 		for _, to := range t.Targets {

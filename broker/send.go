@@ -127,6 +127,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	if err := c.checkSalvaged(s); err != nil {
 		return err
 	}
+	c.r.avoidUsedNumber(s, false)
 	if err := s.checkKeepable(); err != nil {
 		return err
 	}

@@ -353,7 +353,7 @@ func (t *Tx) admit(g *txWork) (err error) {
 				return err
 			}
 		}
-		t.c.r.avoidUsedNumber(s)
+		t.c.r.avoidUsedNumber(s, true)
 		copies += s.copyBytes()
 		if err := t.c.r.checkCopies("commit", copies); err != nil { // before the lists of targets fill the memory
 			return err
@@ -365,16 +365,16 @@ func (t *Tx) admit(g *txWork) (err error) {
 	return err
 }
 
-// avoidUsedNumber keeps the store from dropping a message with Producer.New, because a transaction cannot repeat one
-// of its sends as op.sendUnchecked does. Another client can use the number of a prepared message before its commit.
-func (r *master) avoidUsedNumber(s *outgoing) {
-	if !s.producer.New {
+// avoidUsedNumber gives a message a new identity if an earlier client has used its number. The store learns the number
+// of a prepared message only at its commit, and would then drop that message. Only a transaction looks up the stored
+// numbers, because it cannot repeat one of its sends as op.sendUnchecked does.
+func (r *master) avoidUsedNumber(s *outgoing, transacted bool) {
+	p := &s.producer
+	if p.Name == "" || p.Forwarded {
 		return
 	}
-	if r.hasStored(&Producer{Name: s.producer.Name, Sequence: s.producer.Sequence}) {
+	if r.branches.hasMessage(s.msg) || transacted && p.New && r.hasStored(&Producer{Name: p.Name, Sequence: p.Sequence}) {
 		s.producer, s.msg = Producer{}, r.asCopy(s.msg)
-	} else if s.prepared { // the branch's id detects a replay
-		s.producer = Producer{}
 	}
 }
 

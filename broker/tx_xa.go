@@ -45,6 +45,26 @@ type branches struct {
 	warnedShared sync.Once
 
 	storedBytes, memory atomic.Int64 // of the prepared branches; see countPrepared
+	messages            sync.Map     // the preparedKey of each message that they send
+}
+
+func preparedKey(m *message.Message) forwardedKey { return digestOf(wireOf(m).Sender+m.Key(), 0) }
+
+// countMessage adds (sign 1) or removes (sign -1) the message of a touch, if it has one.
+func (bs *branches) countMessage(t *store.Touch, sign int64) {
+	if m, err := message.DecodeHeader(t.Header); err == nil && sign > 0 {
+		bs.messages.Store(preparedKey(m), nil)
+	} else if err == nil {
+		bs.messages.Delete(preparedKey(m))
+	}
+}
+
+// hasMessage reports whether a prepared branch sends a message with the key of m.
+func (bs *branches) hasMessage(m *message.Message) (found bool) {
+	if bs.memory.Load() > 0 {
+		_, found = bs.messages.Load(preparedKey(m))
+	}
+	return found
 }
 
 // A branch is an XA transaction branch. Like a local transaction, it collects sends and

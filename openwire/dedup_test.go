@@ -479,3 +479,36 @@ func TestUsedIdentifierOfAPreparedMessage(t *testing.T) {
 		p.receive("prepared")
 	})
 }
+
+// Java consumers and bridges drop a message with the key of an earlier one, so a new client that reuses the ID of an
+// XA message needs another key.
+func TestUsedIdentifierOfAnXAMessageGetsANewKey(t *testing.T) {
+	for _, name := range []string{"committed", "prepared", "recovered", "reconnected", "transacted"} {
+		solo.Run(t, name, func(t *testing.T) {
+			n, address := serve(t, broker.Config{}, Options{})
+			p, x := login(t, address, "c", failover(false)), branchID("x")
+			m := p.message("q", "m")
+			m.TransactionID = x
+			p.mustSucceed(m)
+			p.steps(x, wire.End, "done", wire.Prepare, "vote 0")
+			switch name {
+			case "committed":
+				p.steps(x, wire.CommitTwoPhase, "done")
+			case "recovered":
+				n.Failover()
+			}
+			p = login(t, address, "c", failover(name == "reconnected"))
+			if m = p.message("q", "m"); name == "transacted" {
+				m.TransactionID = p.transaction(1)
+			}
+			if p.mustSucceed(m); name == "transacted" {
+				p.finish(1, wire.CommitOnePhase)
+			}
+			p.steps(x, wire.CommitTwoPhase, "done")
+			p.consume("q", 1, 10)
+			if got := p.receive("m", "m"); keyOf(got[0].Message.MessageID) == keyOf(got[1].Message.MessageID) {
+				t.Errorf("both messages have the key %v", got[0].Message.MessageID)
+			}
+		})
+	}
+}
