@@ -46,9 +46,6 @@ var (
 // moveSchedule moves the scheduled messages.
 func (m *mover) moveSchedule(ctx context.Context) error {
 	jobs, err := m.nextJobs(ctx)
-	if err == nil && len(jobs) > 0 {
-		err = m.to.checkScheduler(ctx)
-	}
 	if err != nil {
 		return err
 	}
@@ -259,6 +256,9 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	if err := m.checkImportedJobs(jobs); err != nil {
 		return err
 	}
+	if err := m.to.checkScheduler(ctx); err != nil {
+		return err
+	}
 	if err := m.tryJobs(ctx, jobs); err != nil {
 		return err
 	}
@@ -429,6 +429,11 @@ func (m *mover) moveStagedJobs(ctx context.Context, r *consumer, resumed bool) e
 		b, jobs, err := m.nextStaged(ctx, r)
 		if err != nil || len(jobs) == 0 {
 			return err
+		}
+		if resumed { // stageJobs has checked the other batches
+			if err := m.to.checkScheduler(ctx); err != nil {
+				return err
+			}
 		}
 		moved := 0
 		for i, j := range jobs {

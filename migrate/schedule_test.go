@@ -280,3 +280,43 @@ func TestRunEndsDespiteItsOwnMessages(t *testing.T) {
 	}
 	to.expectPending("c", "s", ">", "m")
 }
+
+// A job can become movable after the first list, because an application schedules it, or because it was due soon.
+func TestLateJobNeedsAScheduler(t *testing.T) {
+	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", NoScheduler: true})
+	delay := wire.Property{Name: propDelay, Value: int64(3_600_000)}
+	from.send(text(queue("excluded"), "stays", delay))
+	m := &mover{plan: new(Plan), opt: &Options{From: from.Broker, To: to.Broker}}
+	m.opt.Takes = func(string) bool { // the first list has been made
+		m.opt.Takes = func(destination string) bool { return destination == "queue://q" }
+		from.send(text(queue("q"), "late", delay))
+		return false
+	}
+	if err := m.open(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	defer m.close()
+	err := m.moveSchedule(testContext(t))
+	if early := to.drain("q"); err == nil || len(early) > 0 || len(from.jobs()) != 2 {
+		t.Errorf("the new broker has delivered %q, and the old broker has %d jobs; error: %v", early, len(from.jobs()), err)
+	}
+}
+
+// The new broker can lose its scheduler in a restart.
+func TestStagedJobNeedsAScheduler(t *testing.T) {
+	from, staging, o := startBrokers(t)
+	from.send(text(queue("q"), "job", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
+	if !runUntilKilled(t, o, "removed", 1) {
+		t.Fatal("the job was not removed")
+	}
+	to := start(t, broker.Config{Name: "new", NoScheduler: true})
+	for _, d := range staging.consumeAll(staging.client(""), &wire.ConsumerInfo{Destination: stagingQueue}) {
+		d.Message.TransactionID = nil
+		to.send(d.Message)
+	}
+	o.To = to.Broker
+	left := move(t, o).Left
+	if early, staged := to.drain("q"), to.drain(Waiting); len(early) > 0 || len(staged) != 1 || len(left) != 1 {
+		t.Errorf("the new broker has delivered %q, and staged %q; left: %v", early, staged, left)
+	}
+}
