@@ -231,25 +231,14 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	return s.flush(ctx)
 }
 
-// checkScheduler returns a refusal if the broker has no scheduler and would deliver scheduled
-// messages immediately. It sends a message with an invalid delay, which only a broker with a
-// scheduler refuses. Unlike connection.checkScheduler, this test needs no advisories and no
+// checkScheduler returns a refusal if the broker has no scheduler. Unlike connection.checkScheduler, it needs no
 // additional permission.
 func (im *importer) checkScheduler(ctx context.Context) error {
-	properties, err := wire.AppendMap(nil, []wire.Property{{Name: propDelay, Value: "invalid"}})
-	if err != nil {
-		return err
-	}
 	tx := im.to.newTransaction()
 	if err := im.to.step(ctx, tx, wire.Begin); err != nil {
 		return err
 	}
-	err = im.to.Ask(ctx, im.to.assignID(&wire.Message{Kind: wire.TypeMessage, Destination: ledgerQueue, Persistent: true, TransactionID: tx, Properties: properties}))
-	if err == nil {
-		err = &peer.Refused{Message: "the broker would deliver the scheduled messages immediately, because its schedulerSupport is off"}
-	} else if refused, ok := errors.AsType[*peer.Refused](err); ok && strings.Contains(refused.Message, propDelay) {
-		err = nil
-	}
+	err := im.to.tryDelay(ctx, &wire.Message{Destination: ledgerQueue, Persistent: true, TransactionID: tx})
 	return errors.Join(err, im.to.step(ctx, tx, wire.Rollback))
 }
 

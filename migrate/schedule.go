@@ -68,17 +68,31 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 	return errors.Join(err, r.close(ctx))
 }
 
-// checkScheduler returns an error if the broker has no scheduler and would deliver scheduled
-// messages immediately. It sends a scheduler request and checks whether the request's topic exists
-// afterwards: without schedulerSupport, ActiveMQ treats the request as an ordinary message and
-// creates that topic.
+// checkScheduler returns an error if the broker has no scheduler, or the user may not send it requests.
 func (conn *connection) checkScheduler(ctx context.Context) error {
-	if err := conn.sendSchedulerRequest(ctx, nil, wire.Property{Name: propAction, Value: ""}); err != nil {
+	temp, err := conn.createTemp(ctx, wire.TypeTempQueue)
+	if err != nil {
 		return err
 	}
-	state, err := conn.readAdvisories(ctx)
-	if err == nil && state.destinations[*schedulerTopic] {
-		err = &peer.Refused{Message: "the new broker would deliver the scheduled messages immediately, because its schedulerSupport is off"}
+	err = conn.tryDelay(ctx, &wire.Message{Destination: temp}) // ActiveMQ would read a transacted delay only after the commit
+	if err == nil {
+		err = conn.sendSchedulerRequest(ctx, nil, wire.Property{Name: propAction, Value: ""})
+	}
+	return errors.Join(err, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: temp, OperationType: wire.RemoveDestination}))
+}
+
+// tryDelay sends m with an invalid delay, and returns a refusal if the broker accepts it. Only a scheduler reads the
+// delay. Quorate's error quotes the property's name and ActiveMQ's its value, so both are the same text.
+func (conn *connection) tryDelay(ctx context.Context, m *wire.Message) (err error) {
+	m.Kind = wire.TypeMessage
+	if m.Properties, err = wire.AppendMap(nil, []wire.Property{{Name: propDelay, Value: propDelay}}); err != nil {
+		return err
+	}
+	if err = conn.Ask(ctx, conn.assignID(m)); err == nil {
+		return &peer.Refused{Message: "the new broker would deliver the scheduled messages immediately, because its schedulerSupport is off"}
+	}
+	if refused, ok := errors.AsType[*peer.Refused](err); ok && strings.Contains(refused.Message, propDelay) {
+		return nil
 	}
 	return err
 }

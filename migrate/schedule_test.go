@@ -320,3 +320,15 @@ func TestStagedJobNeedsAScheduler(t *testing.T) {
 		t.Errorf("the new broker has delivered %q, and staged %q; left: %v", early, staged, left)
 	}
 }
+
+// ActiveMQ keeps the topic that a request has created while its scheduler was off.
+func TestSchedulerIsFoundDespiteItsTopic(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.send(text(queue("q"), "job", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
+	if _, err := to.client("").subscribe(testContext(t), &wire.ConsumerInfo{Destination: schedulerTopic}); err != nil {
+		t.Fatal(err)
+	}
+	if left := move(t, o).Left; len(left) > 0 || len(to.jobs()) != 1 {
+		t.Errorf("the new broker has %d jobs; left: %v", len(to.jobs()), left)
+	}
+}
