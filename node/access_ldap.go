@@ -42,7 +42,7 @@ func (a *ldapPoller) due(now time.Time) *access.Guard {
 	if old == nil || old.Directory == nil || now.Before(a.next) {
 		return nil
 	}
-	if a.source != nil && a.source.Same(old.Directory) && old.Directory.Every() == 0 {
+	if a.source != nil && a.source.Same(old.Directory) && old.Directory.Every() == 0 && !a.next.IsZero() && a.lastErr == "" { // carryOver needs one successful query
 		a.markQueried()
 		return nil
 	}

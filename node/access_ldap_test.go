@@ -89,6 +89,29 @@ func TestMisspeltBaseOpensNoTemporaryDestination(t *testing.T) {
 	}
 }
 
+func TestNewBaseWithdrawsTemporaryPermissionsWithoutRefresh(t *testing.T) {
+	s := slapd.New(t, slapd.Permissions("cn=read,cn=a,ou=queue: cn=staff\ncn=read,ou=temp: cn=staff"))
+	file := strings.Replace(fmt.Sprintf(directoryFile, "a", s.Address, "queue"), "tempSearchBase", `refreshDisabled="true" tempSearchBase`, 1)
+	w := watch(t, map[string]string{"activemq.xml": file})
+	w.n.ldapQueried, w.ldap.n, w.ldap.ctx = make(chan struct{}), w.n, t.Context()
+	pollLDAP(w, time.Unix(0, 0))
+	w.write("activemq.xml", strings.Replace(file, "ou=temp,", "ou=tmp,", 1))
+	w.poll()
+	w.poll()
+	s.Stop()
+	pollLDAP(w, time.Unix(3600, 0))
+	s.Start(t)
+	pollLDAP(w, time.Unix(7200, 0))
+	g := w.n.guard.Load()
+	id, err := g.Enter(access.Attempt{User: "ann", Password: "a"})
+	if err != nil || g.Check(id, access.Read, access.Destination{Kind: access.TempQueue, Name: "x"}) == nil {
+		t.Errorf("the entries of the previous base still apply, or error %v", err)
+	}
+	if w.ldap.due(time.Unix(10800, 0)) != nil {
+		t.Error("the queries continue")
+	}
+}
+
 // When the configuration switches from file permissions back to LDAP, the file permissions must not
 // be reused as cached LDAP permissions, even if the LDAP server is down.
 func TestFilePermissionsAreNotCachedAsLDAP(t *testing.T) {
