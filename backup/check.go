@@ -36,7 +36,7 @@ func (c *Copy) Check(ctx context.Context, disk vfs.FS, w io.Writer) error {
 			return fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
 	}
-	return c.checkLog(disk)
+	return cmp.Or(c.checkLog(disk), c.lostTimes)
 }
 
 func (c *Copy) path(disk vfs.FS, f File) string { return disk.PathJoin(c.dir, stateDir, f.Name) }

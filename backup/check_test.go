@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -332,5 +334,113 @@ func TestBackupOfFormerMaster(t *testing.T) {
 	}
 	if removed, err := r.Prune(1); len(removed) > 0 || err != nil {
 		t.Errorf("Prune removed %v: %v", removed, err)
+	}
+}
+
+// pathsBelow lists the files and directories below dir.
+func pathsBelow(fs vfs.FS, dir string) (paths []string) {
+	names, _ := fs.List(dir) // a file has no names
+	for _, name := range names {
+		path := fs.PathJoin(dir, name)
+		paths = append(append(paths, path), pathsBelow(fs, path)...)
+	}
+	return paths
+}
+
+// Whichever one or two files are lost or shortened, a restore reaches its target or fails, and Check
+// reports every failure.
+func TestLostFiles(t *testing.T) {
+	h := start(t, vfs.NewMem())
+	keys, encrypted := newKey(t)
+	for _, o := range []Options{{}, encrypted} {
+		whole := vfs.NewCrashableMem()
+		r := open(t, whole)
+		c := makeWith(t, r, h, o)
+		want := map[Until]wal.Index{}
+		for _, r.partLimit = range []partLimit{{1, 1}, {1, 1}, defaultPartLimit} {
+			h.Send(3)
+			if _, err := r.Grow(t.Context(), laterSource{h, c.End().Time.Add(time.Minute)}, c.Copy, 0, o); err != nil {
+				t.Fatal(err)
+			}
+			for _, until := range []Until{{}, {Time: c.End().Time}, {Position: c.End().Position}} {
+				want[until] = c.End().Position
+			}
+		}
+		check := func(fs vfs.FS, damage string) {
+			intact := checkAll(t.Context(), fs) == nil
+			all, err := Copies(fs, "/backup")
+			if err != nil {
+				return
+			}
+			for until, end := range want {
+				c, at, err := Find(all, until)
+				if err == nil && intact {
+					c.Identities = keys
+					err = c.assemble(t.Context(), fs, fmt.Sprint("/", until), at, true)
+				}
+				if err == nil && at != end || err != nil && intact {
+					t.Errorf("%s: %+v: intact %v, entry %d, want %d: %v", damage, until, intact, at, end, err)
+				}
+			}
+		}
+		paths := pathsBelow(whole, c.dir)
+		for i, path := range paths {
+			for _, other := range paths[i:] {
+				if other != path && strings.Contains(path+other, stateDir) {
+					continue
+				}
+				fs := whole.CrashClone(vfs.CrashCloneCfg{})
+				_, _ = fs.RemoveAll(path), fs.RemoveAll(other) // path may contain other
+				check(fs, "without "+path+" and "+other)
+			}
+			if info, _ := whole.Stat(path); !info.IsDir() {
+				for _, size := range []int64{0, info.Size() / 2, info.Size() - 1} {
+					fs := whole.CrashClone(vfs.CrashCloneCfg{})
+					from, _ := whole.Open(path)
+					if err := writeFile(fs, path, func(w io.Writer) error { _, err := io.CopyN(w, from, size); return err }); err != nil {
+						t.Fatal(err)
+					}
+					check(fs, fmt.Sprint(path, " with ", size, " bytes"))
+				}
+			}
+		}
+	}
+}
+
+// A laterSource reports that its new entries were committed at one time.
+type laterSource struct {
+	Source
+	now time.Time
+}
+
+func (s laterSource) Log(ctx context.Context, from wal.Index, reader string) (Part, error) {
+	p, err := s.Source.Log(ctx, from, reader)
+	p.Time, p.Marks, p.Stale = s.now, nil, false
+	return p, err
+}
+
+// A run must not report success for a log that cannot be restored, and must not hide the damage.
+func TestDamagedLogIsNotExtended(t *testing.T) {
+	for _, name := range []string{logDir, timesFile} {
+		h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+		r := open(t, fs)
+		c := makeCopy(t, r, h)
+		for _, r.partLimit = range []partLimit{{1, 1}, defaultPartLimit} {
+			h.Send(3)
+			if _, err := r.Grow(t.Context(), h, c.Copy, 0, Options{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := fs.RemoveAll(fs.PathJoin(c.dir, partName(name, c.part))); err != nil {
+			t.Fatal(err)
+		}
+		newest, err := r.Newest()
+		if err == nil {
+			_, err = r.Grow(t.Context(), h, newest, 0, Options{})
+		}
+		if !errors.Is(err, ErrDamaged) {
+			t.Errorf("without %s: got %v, want ErrDamaged", name, err)
+		}
+		makeCopy(t, r, h)
 	}
 }

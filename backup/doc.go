@@ -5,7 +5,7 @@
 //
 //	LOCK                          held by the process that modifies the directory
 //	20261223T193000.123Z/         a backup: the state at one log entry, and the log after it
-//	    BACKUP                    the manifest, written last
+//	    BACKUP                    the manifest, written last and updated when the log grows
 //	    state/                    the files of the checkpoint
 //	    log/                      the archived log, in the format of package wal
 //	    TIMES                     the times at which entries had been committed
@@ -17,6 +17,9 @@
 // immutable, so tables that the previous backup also has are hard-linked instead of transferred.
 // Each backup is self-contained, and removing one does not affect the others. The archived log of
 // the newest backup grows until the next backup starts, so there is no gap between the two.
+//
+// Check finds lost files by starting at the manifest, which every backup must have. It lists
+// the files of the state and the end of each times file, and the times show where the log ends.
 //
 // A Keeper serves backups on the node, and a Repository manages the directory. The Source interface
 // connects them.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/durable"
@@ -42,11 +43,16 @@ func partName(name string, part int) string {
 // openLog opens the last part of a backup's archived log. The first part starts after the backup's
 // checkpoint.
 func (r *Repository) openLog(c *Copy) (*wal.Log, error) {
+	if c.lostTimes != nil { // a new times file would hide the loss
+		return nil, fmt.Errorf("%w: make a new backup without --log", c.lostTimes)
+	}
 	l, err := r.openPart(r.fs.PathJoin(c.dir, partName(logDir, c.part)))
 	if err != nil {
 		return nil, err
 	}
-	if l.LastIndex() == 0 {
+	if l.LastIndex() == 0 && c.part > 0 {
+		err = fmt.Errorf("%w: %s is missing or empty: make a new backup without --log", ErrDamaged, partName(logDir, c.part))
+	} else if l.LastIndex() == 0 {
 		err = l.Reset(c.Position, c.Term)
 	}
 	if err != nil {
@@ -78,7 +84,7 @@ func (r *Repository) extend(c *Copy, src Source, o Options, f func(*archiver) er
 	return errors.Join(f(t), t.close())
 }
 
-// close closes the current part and writes its times file.
+// close closes the current part, writes its times file, and records its end in the manifest.
 func (t *archiver) close() error {
 	c := t.copy
 	if err := t.log.Close(); err != nil || len(c.times) == c.earlierMarks { // after a failed close, the times could name missing entries and make the backup look damaged
@@ -88,7 +94,19 @@ func (t *archiver) close() error {
 	if err != nil {
 		return err
 	}
-	return writeMetaFile(t.r.fs, c.dir, partName(timesFile, c.part), append(text, '\n'))
+	if err := writeMetaFile(t.r.fs, c.dir, partName(timesFile, c.part), append(text, '\n')); err != nil {
+		return err
+	}
+	ends := make([]wal.Index, c.part+1)
+	copy(ends, c.PartEnds)
+	ends[c.part] = max(ends[c.part], c.End().Position)
+	if slices.Equal(ends, c.PartEnds) {
+		return nil
+	}
+	if c.PartEnds = ends; strings.HasSuffix(c.dir, partial) { // finish writes the first manifest
+		return nil
+	}
+	return c.writeManifest(t.r.fs)
 }
 
 // rotate starts the next part if the current part is full.
@@ -177,7 +195,7 @@ func (r *Repository) closeGap(ctx context.Context, src Source, c *Copy, next *Sh
 		return err
 	})
 	// As in readable, a damaged backup must not prevent a new one.
-	if errors.Is(err, ErrCut) || errors.Is(err, wal.ErrCorrupt) || errors.Is(err, errOtherKeys) {
+	if errors.Is(err, ErrCut) || errors.Is(err, wal.ErrCorrupt) || errors.Is(err, ErrDamaged) || errors.Is(err, errOtherKeys) {
 		return true, nil
 	}
 	return false, err

@@ -473,11 +473,7 @@ func (m *maker) checkSpace(existing existingFiles, copies int) error {
 // finish writes the manifest and gives the backup its final name.
 func (m *maker) finish() error {
 	fs, c := m.r.fs, m.copy
-	text, err := json.MarshalIndent(&c.Manifest, "", " ")
-	if err != nil {
-		return err
-	}
-	if err := writeMetaFile(fs, c.dir, manifestFile, append(text, '\n')); err != nil {
+	if err := c.writeManifest(fs); err != nil {
 		return err
 	}
 	whole := fs.PathJoin(m.r.dir, c.Name)

@@ -45,7 +45,7 @@ type Repository struct {
 	justMade     string        // the backup that Make has verified since the last pruning
 }
 
-// A Manifest describes the checkpoint of a backup. The archived log grows after it is written.
+// A Manifest describes a backup. Only PartEnds changes after the backup is complete.
 type Manifest struct {
 	Format int `json:"format"`
 	Shot
@@ -54,6 +54,10 @@ type Manifest struct {
 	Verified   bool      `json:"verified,omitempty"`   // every record was intact when the backup was made
 	LogEnd     wal.Index `json:"logEnd,omitempty"`     // the last archived entry at that time
 	Recipients []string  `json:"recipients,omitempty"` // public keys to which the files are encrypted
+
+	// PartEnds has the last entry in the times file of each part, or 0 if it is unknown. It reveals lost files.
+	// It is written after the times file, so it can lag after a crash or a run of an earlier version.
+	PartEnds []wal.Index `json:"partEnds,omitempty"`
 }
 
 // A Copy is one backup of a store.
@@ -68,6 +72,7 @@ type Copy struct {
 	part         int    // number of the last part of the archived log, counted from 0
 	times        []Mark // commit times of the archived entries; loadTimes may load only those of the last parts
 	earlierMarks int    // number of elements of times that belong to parts before the last
+	lostTimes    error  // set if a times file lacks entries of PartEnds; a restore by entry may still succeed
 }
 
 // Open opens a backup directory, creating it if necessary, and locks it until Close.
@@ -191,6 +196,7 @@ func load(disk vfs.FS, dir string) (*Copy, error) {
 	if c.Manifest, err = decodeManifest(text); err != nil {
 		return nil, fmt.Errorf("%s: %w", dir, err)
 	}
+	c.part = max(len(c.PartEnds)-1, 0)
 	names, err := disk.List(dir)
 	for _, name := range names {
 		if kind, number, _ := strings.Cut(name, "-"); kind == logDir || kind == timesFile { // either may be missing
@@ -206,7 +212,7 @@ func load(disk vfs.FS, dir string) (*Copy, error) {
 // to find the end of the log.
 func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	var parts [][]Mark
-	c.earlierMarks = 0
+	c.earlierMarks, c.lostTimes = 0, nil
 	for n, found := c.part, false; n >= 0 && (all || !found); n-- {
 		name := partName(timesFile, n)
 		text, err := readMetaFile(disk, c.dir, name)
@@ -220,6 +226,9 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 			}
 		}
 		found = len(marks) > 0
+		if n < len(c.PartEnds) && c.PartEnds[n] > 0 && (!found || marks[len(marks)-1].Position < c.PartEnds[n]) {
+			c.lostTimes = fmt.Errorf("%w: %s is missing or outdated", ErrDamaged, disk.PathJoin(c.dir, name))
+		}
 		if parts = append(parts, marks); n < c.part {
 			c.earlierMarks += len(marks)
 		}
@@ -229,10 +238,13 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	if end := c.End().Position; end < c.LogEnd {
 		return fmt.Errorf("%w: %s: the commit times end at entry %d, expected %d", ErrDamaged, c.dir, end, c.LogEnd)
 	}
+	var last wal.Index
 	if len(c.times) == c.earlierMarks { // the last times file is missing, but its part of the log may have entries
-		if log, _ := wal.Verify(disk, disk.PathJoin(c.dir, partName(logDir, c.part))); log.Last > c.End().Position { // Check reports the error
-			c.times = append(c.times, Mark{log.Last, c.End().Time}) // a repeated time means an unknown time; see at
-		}
+		log, _ := wal.Verify(disk, disk.PathJoin(c.dir, partName(logDir, c.part))) // Check reports the error
+		last = log.Last
+	}
+	if last = slices.Max(append([]wal.Index{last}, c.PartEnds...)); last > c.End().Position {
+		c.times = append(c.times, Mark{last, c.End().Time}) // a repeated time means an unknown time; see at
 	}
 	return nil
 }
@@ -247,6 +259,14 @@ func (c *Copy) addMark(m Mark) {
 		c.times = c.times[:n-1]
 	}
 	c.times = append(c.times, m)
+}
+
+func (c *Copy) writeManifest(disk vfs.FS) error {
+	text, err := json.MarshalIndent(&c.Manifest, "", " ")
+	if err != nil {
+		return err
+	}
+	return writeMetaFile(disk, c.dir, manifestFile, append(text, '\n'))
 }
 
 func decodeManifest(text []byte) (Manifest, error) {

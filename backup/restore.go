@@ -46,6 +46,9 @@ func Find(all []*Copy, u Until) (*Copy, wal.Index, error) {
 			}
 			gap = cmp.Or(gap, gapError(all, c, fmt.Sprintf("entry %d", u.Position)))
 		case u.Position == 0 && !c.Time.After(u.Time):
+			if c.lostTimes != nil && u.Time.After(c.Time) {
+				return nil, 0, fmt.Errorf("%w: restore up to a log entry instead of a time", c.lostTimes)
+			}
 			if !u.Time.After(end.Time) {
 				return c, c.at(u.Time), nil
 			}
