@@ -70,8 +70,8 @@ func VerifyLog(fs vfs.FS, dir string) (wal.Report, error) {
 	record, _ := n.readMeta(fileBootstrap)
 	bootstrapping := len(record) > 0 && record[0] == bootstrapPending // the identity is written before the log
 
-	if r.Last == 0 && ident.ID != 0 && !bootstrapping { // the watermark shows nothing after a new identity, and release 0.3 has none
-		if ident.Cluster != [16]byte{} {
+	if r.Last == 0 && !bootstrapping { // the watermark shows nothing after a new identity, and release 0.3 has none
+		if ident.ID == 0 || ident.Cluster != [16]byte{} { // a standby has no identity
 			return r, fmt.Errorf("%w: it is empty", wal.ErrCorrupt)
 		}
 		if lost := LostLog(fs, dir); lost != "" {

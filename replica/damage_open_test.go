@@ -290,3 +290,18 @@ func TestRevertedStateIsReported(t *testing.T) {
 		c.converge()
 	})
 }
+
+// A standby and a directory in store.replaced have no identity, but their log always has a position.
+func TestVerifyEmptyLogWithoutIdentity(t *testing.T) {
+	fs := vfs.NewMem()
+	log, err := wal.Open("/node/log", wal.Options{FS: fs}) // as after a start without the segments
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := log.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := VerifyLog(fs, "/node"); !errors.Is(err, wal.ErrCorrupt) {
+		t.Errorf("got %v, want ErrCorrupt", err)
+	}
+}
