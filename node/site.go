@@ -74,6 +74,7 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	n.removeClones()
 	n.loadCheckResults()
 	n.model = model.New(f, n.env.Now) // the node itself has no replica
 	var wg sync.WaitGroup

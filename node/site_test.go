@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -12,6 +13,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -207,4 +210,27 @@ func TestStandbyReportsMissingSeparator(t *testing.T) {
 	}
 	ca.File(t, index, storedir.Separators, []byte("/"))
 	n.await("it reports the separator", func(st console.Status) bool { return strings.Contains(fmt.Sprint(st.Notes), `separator "/"`) })
+}
+
+// Like a member, a standby node removes the clone of an interrupted command.
+func TestStandbyRemovesLeftoverClone(t *testing.T) {
+	t.Parallel()
+	first := httptest.NewServer(http.NotFoundHandler())
+	defer first.Close()
+	data := t.TempDir()
+	clone := filepath.Join(data, "store", "compare-QVC5XNVTNE")
+	cfg, report, err := config.Load(config.Sources{Flags: map[string]string{"data": data, "stomp": "127.0.0.1:0", "console": "off", "follow": first.URL}})
+	if err = errors.Join(err, os.MkdirAll(clone, 0o750)); err != nil {
+		t.Fatal(err)
+	}
+	n, err := New(World{}, cfg, report, slog.New(slog.DiscardHandler), "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_ = n.Run(ctx) // only the startup matters
+	if _, err := os.Stat(clone); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the clone is left: %v", err)
+	}
 }
