@@ -23,6 +23,7 @@ import (
 type startRecord struct {
 	File, Socket string
 	Data, Store  string // directories; Data differs in a copy of the record
+	Conf         string // the directory of the other configuration files
 	Bind         string // the replication address of a cluster member
 	StopTimeout  time.Duration
 	PID          int // release 0.3 leaves the record of another process
@@ -66,6 +67,12 @@ func (s *settings) record(cfg *config.Config) startRecord {
 			}
 		}
 	}
+	r.Conf, _ = filepath.Abs(cmp.Or(variable(s.src.Environ, "ACTIVEMQ_CONF"), filepath.Dir(cfg.File))) // fails only without a working directory
+	for name := range strings.FieldsSeq(confInputs) {
+		if os.Getenv(name[1:]) != "" {
+			r.Inputs[name] = ""
+		}
+	}
 	for name := range s.src.Define {
 		r.Inputs["-D"+name] = ""
 	}
@@ -82,6 +89,10 @@ func (s *settings) record(cfg *config.Config) startRecord {
 	}
 	return r
 }
+
+// confInputs select the configuration directory. An installation gives these variables defaults, so the prefix $ marks
+// those that the caller has set.
+const confInputs = "$ACTIVEMQ_CONF $ACTIVEMQ_CONFIG_DIR $ACTIVEMQ_BASE $ACTIVEMQ_HOME"
 
 func hasLogins(cfg *config.Config) bool { return cfg.Access != nil || cfg.Console.Users != nil }
 
@@ -173,7 +184,10 @@ func (s *settings) checkOmitted(warnings io.Writer, cfg *config.Config, running 
 	unread := func(old string) bool {
 		return !slices.ContainsFunc(now.Files, func(file string) bool { return isSameFile(old, file) })
 	}
-	check("the logins of other files", slices.ContainsFunc(last.Files, unread), omitted("-Djava.security.auth.login.config"), omitted("ACTIVEMQ_CONF"))
+	otherLogins := slices.ContainsFunc(last.Files, unread)
+	check("the logins of other files", otherLogins, omitted("-Djava.security.auth.login.config"), omitted("ACTIVEMQ_CONF"))
+	otherLogins = otherLogins || file != nil && last.Levels["the logins"] > 0 && !isSameFile(last.File, cfg.File)
+	check("the logins in "+last.Conf, lost == nil && otherLogins && !isSameFile(last.Conf, now.Conf), omitted(confInputs))
 	replaced := cfg.Console.Users == nil && cfg.Access != nil && variable(s.src.Environ, "ACTIVEMQ_CONNECTION_USER") == "" // by the file's users
 	check("the console's logins", !replaced, omitted("ACTIVEMQ_WEB_USER ACTIVEMQ_WEB_ADMIN_NAME"))
 	for _, key := range slices.Sorted(maps.Keys(last.Values)) {

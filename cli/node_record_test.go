@@ -155,6 +155,36 @@ func TestDirectoryOfTheFileNeedsNoRepetition(t *testing.T) {
 	startWith(t, dir, xml, "", "repeat ACTIVEMQ_CONF")
 }
 
+func TestOmissionDoesNotSelectTheStockDirectory(t *testing.T) {
+	const xml = `<broker><plugins><simpleAuthenticationPlugin><users><authenticationUser username="admin" password="PW"/></users></simpleAuthenticationPlugin></plugins></broker>`
+	base, data := t.TempDir(), t.TempDir()
+	stock, own := filepath.Join(base, "conf"), t.TempDir()
+	if err := os.Mkdir(stock, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	ca.File(t, stock, "activemq.xml", []byte(strings.Replace(xml, "PW", "admin", 1)))
+	ca.File(t, own, "activemq.xml", []byte(strings.Replace(xml, "PW", "s3cret", 1)))
+	t.Setenv("ACTIVEMQ_HOME", base)
+	for i, c := range []struct {
+		conf    string
+		refused bool
+	}{{own, false}, {"", true}, {own + "/.", false}, {"", true}, {own, false}, {stock + "/.", false}, {"", false}} {
+		t.Setenv("ACTIVEMQ_CONF", c.conf)
+		s := settingsOf(new(cobra.Command))
+		parsed := s.set.Parse([]string{"--data", data})
+		cfg, _, err := s.load(nil)
+		if err = cmp.Or(parsed, err); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.checkOmitted(io.Discard, cfg, false); (err != nil) != c.refused {
+			t.Errorf("start %d: got %v, want a refusal: %t", i, err, c.refused)
+		}
+		if err := s.recordStart(cfg); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestVariableMayLeaveTheSettingsFile(t *testing.T) {
 	t.Setenv("OTHER_pw", "1")
 	s := settings{installed: &installation{settings: "bin/env"}, src: config.Sources{Environ: []string{"pw=s3cret"}}}
