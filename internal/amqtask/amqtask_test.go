@@ -39,6 +39,7 @@ func TestSelector(t *testing.T) {
 		"JMSPriority>5":                     "JMSPriority>5",
 		"JMSMessageID='ID:*',JMSPriority=4": "(JMSMessageID LIKE 'ID:%') AND (JMSPriority=4)",
 		"name='a,b?'":                       "name LIKE 'a,b_'",
+		"a='k=' AND n*2>3 AND b='c*'":       "a='k=' AND n*2>3 AND b LIKE 'c%'",
 	} {
 		r := &run{Options: Options{selectors: []string{option}}}
 		if got := r.selector(); got != want {

@@ -18,8 +18,8 @@ import (
 )
 
 // wildcardComparison matches a comparison with a string literal that contains * or ?, as --msgsel
-// allows.
-var wildcardComparison = regexp.MustCompile(`\s*=\s*('[^']*[*?][^']*')`)
+// allows. It also matches the other literals, to skip them.
+var wildcardComparison = regexp.MustCompile(`\s*=\s*('[^']*[*?][^']*')|'[^']*'`)
 
 // selector converts the values of --msgsel to a JMS selector. Commas separate conditions that must
 // all be true. In a string literal, * matches any text and ? matches one character.
@@ -34,6 +34,9 @@ func (t *run) selector() string {
 			case r == ',' && (!inside || i == len(s)):
 				if one := strings.TrimSpace(s[start:i]); one != "" {
 					all = append(all, wildcardComparison.ReplaceAllStringFunc(one, func(m string) string {
+						if m[0] == '\'' {
+							return m
+						}
 						return " LIKE " + strings.NewReplacer("*", "%", "?", "_").Replace(wildcardComparison.FindStringSubmatch(m)[1])
 					}))
 				}
