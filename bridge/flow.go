@@ -3,6 +3,7 @@ package bridge
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -39,6 +40,7 @@ type flow struct {
 	unaudited     unaudited     // second connection to an ActiveMQ broker
 	joined        chan struct{} // closed when both connections are set
 	relist        chan struct{} // wakes verifySubscribers
+	sessionBase   int64         // random; see flow.consumer
 
 	mu struct {
 		sync.Mutex
@@ -69,7 +71,7 @@ type flow struct {
 }
 
 func newFlow(near *Near, t *Terms, inward bool) *flow {
-	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), relist: make(chan struct{}, 1)}
+	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), relist: make(chan struct{}, 1), sessionBase: rand.Int64N(1 << 62)}
 	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
 	f.mu.risks = risks{map[string]bool{}, map[wire.ProducerID]int64{}}
 	f.mu.last, f.mu.relistAgain = firstDemand-1, map[*peer.Peer]bool{}

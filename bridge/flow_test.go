@@ -180,6 +180,19 @@ func TestTemporaryQueueLeavesNoSessionAtActiveMQ(t *testing.T) {
 	})
 }
 
+// ActiveMQ ignores a subscription with the consumer ID of another one, even on another connection.
+func TestTemporaryQueuesOfTwoBrokersAtActiveMQ(t *testing.T) {
+	id := func(name string) wire.ConsumerID {
+		f := fakeActiveMQ(t, func(wire.Data) {})
+		d := f.mu.demands.new(&wire.ConsumerInfo{}, wire.Destination{Kind: wire.TypeTempQueue, Name: name}, false)
+		d.number = firstDemand
+		return *f.consumer(d)
+	}
+	if east, west := id("ID:east-1"), id("ID:west-1"); east == west {
+		t.Errorf("both bridges use the consumer ID %v", east)
+	}
+}
+
 // A source with too many durable subscriptions sends no list, so the flow cannot know whether it has a backlog there.
 func TestStaticBacklogWaitsWithoutAList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

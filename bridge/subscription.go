@@ -230,17 +230,18 @@ func (f *flow) subscribe(d *demand) {
 // consumer returns the consumer ID of a demand's subscription. ActiveMQ 6.2 and later lets only the
 // owning connection read a temporary destination, whose name starts with that connection's ID. For
 // such a destination, the consumer ID therefore uses the owner's connection ID, and a session of its own.
+// That session keeps the IDs of different bridges apart, because all names that Quorate generates start with "ID:".
 func (f *flow) consumer(d *demand) *wire.ConsumerID {
 	id, dest := f.from.Consumer(d.number), destination(d.info.Destination)
 	if i := strings.LastIndexByte(dest.Name, ':'); i > 0 && dest.Kind.IsTemp() && !isQuorate(f.from) {
-		id.ConnectionID, id.SessionID = dest.Name[:i], d.number
+		id.ConnectionID, id.SessionID = dest.Name[:i], f.sessionBase+d.number
 	}
 	return id
 }
 
 // ownSession returns the session of a subscription that has one of its own, or nil.
 func (f *flow) ownSession(d *demand) *wire.SessionID {
-	if id := f.consumer(d); id.SessionID == d.number {
+	if id := f.consumer(d); id.SessionID == f.sessionBase+d.number {
 		return &wire.SessionID{ConnectionID: id.ConnectionID, Value: id.SessionID}
 	}
 	return nil
