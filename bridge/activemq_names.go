@@ -13,6 +13,9 @@ var errUndecodable = errors.New("ActiveMQ cannot decode the name of its destinat
 
 func trimAsJava(s string) string { return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' }) }
 
+// misread reports whether ActiveMQ takes a name for that of another destination, which may belong to another user.
+func misread(name string) bool { return strings.ContainsAny(name, "?,") || trimAsJava(name) != name }
+
 // undecodable reports whether ActiveMQ may close a connection that sends d.
 func undecodable(d *wire.Destination) bool {
 	if d == nil {

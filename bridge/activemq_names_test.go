@@ -23,3 +23,23 @@ func TestNamesThatActiveMQCannotDecode(t *testing.T) {
 		}
 	}
 }
+
+// The bridge would read the temporary queue ID:ann:1 for another user, and then delete it.
+func TestNamesThatActiveMQMisreads(t *testing.T) {
+	for name, want := range map[string]int{"ID:ann:1?x=1": 0, "ID:ann:1 ": 0, "ID:bob:1": 1} {
+		f := fakeActiveMQ(t, func(wire.Data) {})
+		f.terms.ConsumerTTL, f.terms.Temporary, f.remote = 1, true, f.from
+		f.inward, f.near.dedups = true, &dedupRegistry{byDirection: map[direction]*dedup{}}
+		f.from.Broker().BrokerID = &wire.BrokerID{Value: "far"}
+		f.join(f.from, "", "", mark{})
+		d := &wire.Destination{Kind: wire.TypeTempQueue, Name: name}
+		f.mu.Lock()
+		f.mirrorTemp(&wire.DestinationInfo{Destination: d})
+		f.mu.demands.foreign = false // the consumer is at Quorate
+		f.mu.demands.add(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{}, Destination: d})
+		if temps, demands := len(f.mu.temps), len(f.mu.demands.byName); temps != want || demands != want {
+			t.Errorf("%q has %d mirrors and %d subscriptions, want %d", name, temps, demands, want)
+		}
+		f.mu.Unlock()
+	}
+}

@@ -93,7 +93,12 @@ type table struct {
 	scoped      bool                              // the source always lists its subscriptions, so their names can have a scope
 	passive     bool                              // see flow.passive
 	foreign     bool                              // the target broker is not Quorate
+
+	foreignSource bool // the source broker is not Quorate
 }
+
+// nameable reports whether a single name means the same destination at the source.
+func (t *table) nameable(name string) bool { return !t.foreignSource || !misread(name) }
 
 func newTable(t *Terms, name, from string, serves func(*wire.ConsumerInfo, message.Destination) bool) table {
 	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{},
@@ -189,7 +194,7 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 			}
 			for _, part := range t.forwardedParts(d) {
 				for _, dest := range t.withReadable(info, protocolDestination(part)) {
-					if !yield(dest) {
+					if t.nameable(dest.Name) && !yield(dest) {
 						return
 					}
 				}

@@ -102,6 +102,7 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string, target mark)
 	f.mu.demands = newTable(f.terms, f.near.Name, f.fromID.Value, f.serves)
 	f.mu.demands.foreign, f.mu.demands.ordinary, f.mu.demands.target = !isQuorate(f.to), f.near.Ordinary, target
 	f.mu.demands.scoped, f.mu.demands.passive, f.mu.demands.source = !f.inward || target.cluster != "", f.passive(), f.fromCluster
+	f.mu.demands.foreignSource = !isQuorate(f.from)
 	f.dedup = f.near.dedups.join(f)
 	close(f.joined)
 }
@@ -240,7 +241,7 @@ func (f *flow) acknowledge(at *peer.Peer, consumer *wire.ConsumerID, dest *wire.
 // source, so that replies can be sent to it. mu is held.
 func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
 	d := info.Destination
-	if d == nil || d.Kind != wire.TypeTempQueue && d.Kind != wire.TypeTempTopic || !f.mu.demands.reachable(info.BrokerPath) {
+	if d == nil || d.Kind != wire.TypeTempQueue && d.Kind != wire.TypeTempTopic || !f.mu.demands.reachable(info.BrokerPath) || !f.mu.demands.nameable(d.Name) {
 		return
 	}
 	if info.OperationType == wire.AddDestination {
