@@ -6,15 +6,24 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-var errUndecodable = errors.New("ActiveMQ cannot decode the name of its destination")
+var errForeignName = errors.New("ActiveMQ cannot decode the name of its destination, or takes it for one that the network connector does not forward")
 
 func trimAsJava(s string) string { return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' }) }
 
 // misread reports whether ActiveMQ takes a name for that of another destination, which may belong to another user.
 func misread(name string) bool { return strings.ContainsAny(name, "?,") || trimAsJava(name) != name }
+
+// evadesLists reports whether ActiveMQ takes a name in d for one that the connector does not forward.
+func (t *Terms) evadesLists(d *wire.Destination) bool {
+	names, _, _ := strings.Cut(d.Name, "?")
+	return misread(d.Name) && slices.ContainsFunc(strings.Split(names, ","), func(name string) bool {
+		return (names != d.Name || misread(name)) && !wildcard.Permits(t.filter(kinds[d.Kind], true), trimAsJava(name))
+	})
+}
 
 // undecodable reports whether ActiveMQ may close a connection that sends d.
 func undecodable(d *wire.Destination) bool {

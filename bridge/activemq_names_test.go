@@ -43,3 +43,14 @@ func TestNamesThatActiveMQMisreads(t *testing.T) {
 		f.mu.Unlock()
 	}
 }
+
+func TestExclusionAppliesToTheNameAtActiveMQ(t *testing.T) {
+	f := fakeActiveMQ(t, func(wire.Data) {})
+	f.to, f.toID, f.terms.Excluded = f.from, &wire.BrokerID{Value: "far"}, topics("t.secret")
+	for name, want := range map[string]bool{"t.secret?x": true, "t.a,t.secret ": true, "t.a?x": false} {
+		p := &transfer{dest: &wire.Destination{Kind: wire.TypeTopic, Name: name}}
+		if _, err := f.prepare(&wire.Message{MessageID: &wire.MessageID{}}, p); p.isPermanent(err) != want {
+			t.Errorf("a message to %q: %v, want a dead letter: %t", name, err, want)
+		}
+	}
+}

@@ -291,11 +291,11 @@ func (f *flow) consume(p *transfer) {
 }
 
 // isPermanent reports whether a retry would fail again: the message is too large, the target's
-// OpenWire version cannot encode it, ActiveMQ cannot decode it, its temporary destination has refused it, or the connector or target
+// OpenWire version cannot encode it, ActiveMQ cannot use its name, its temporary destination has refused it, or the connector or target
 // forbids the wildcard in its name. A pause for such a wildcard would block the names that are allowed.
 func (p *transfer) isPermanent(err error) bool {
 	var refused *peer.Refused
-	if errors.Is(err, wire.ErrTooBig) || errors.Is(err, wire.ErrVersion) || errors.Is(err, errRequest) || errors.Is(err, errTooWide) || errors.Is(err, errUndecodable) {
+	if errors.Is(err, wire.ErrTooBig) || errors.Is(err, wire.ErrVersion) || errors.Is(err, errRequest) || errors.Is(err, errTooWide) || errors.Is(err, errForeignName) {
 		return true
 	}
 	switch {
