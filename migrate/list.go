@@ -36,12 +36,7 @@ func members(kind message.Kind, list string) (names []string) {
 // activeMQName returns a name without the parts that ActiveMQ removes. Only MQTT creates such names at Quorate.
 func activeMQName(name string) string {
 	name, _, _ = strings.Cut(name, "?")
-	return trimName(name)
-}
-
-// trimName is Java's String.trim.
-func trimName(name string) string {
-	return strings.TrimFunc(name, func(r rune) bool { return r <= ' ' })
+	return wire.TrimName(name)
 }
 
 // overlap is wildcard.Overlap for lists as ActiveMQ reports them, such as a,topic://b.

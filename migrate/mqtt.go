@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // An MQTT client identifies a subscription by its filter. The brokers add a QoS to the name, and derive the topic in
@@ -111,7 +112,7 @@ func (m *mover) openAtQuorate(ctx context.Context, conn *connection, s Subscript
 		if err != nil {
 			return nil, err
 		}
-	case topic == s.Topic || activeMQName(topic) != trimName(s.Topic):
+	case topic == s.Topic || activeMQName(topic) != wire.TrimName(s.Topic):
 	case topic == strings.TrimSpace(topic) && s.Topic == strings.TrimSpace(s.Topic):
 		s.Topic += "," + topic
 	default: // a list cannot hold this name

@@ -90,7 +90,7 @@ func (s *stream) create(ctx context.Context) error {
 		return nil
 	}
 	sub := *s.sub
-	sub.Topic, sub.NoLocal = cmp.Or(s.spelling, trimName(sub.Topic)), sub.NoLocal && !sub.isMQTT()
+	sub.Topic, sub.NoLocal = cmp.Or(s.spelling, wire.TrimName(sub.Topic)), sub.NoLocal && !sub.isMQTT()
 	r, err := sub.open(ctx, s.to)
 	if err != nil {
 		return err

@@ -2,7 +2,6 @@ package openwire
 
 import (
 	"net/url"
-	"strings"
 
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
@@ -33,35 +32,17 @@ func toDestination(d message.Destination) *wire.Destination {
 	return &wire.Destination{Kind: destinationTypes[d.Kind], Name: d.Name}
 }
 
-// decodable reports whether the Java client can decode a destination name. Any other name would end each connection
-// that receives it.
-func decodable(name string) bool {
-	trim := func(s string) string { return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' }) } // as Java does
-	names, options, _ := strings.Cut(name, "?")
-	for option := range strings.SplitSeq(options, "&") {
-		if _, err := url.QueryUnescape(option); err != nil && strings.Contains(option, "=") {
-			return false
-		}
-	}
-	for part := range strings.SplitSeq(names, ",") {
-		if part != names && strings.HasSuffix(trim(part), "://") {
-			return false
-		}
-	}
-	return trim(names) != ""
-}
-
-// toReplyDestination is toDestination, but returns nil for a name that is not decodable.
+// toReplyDestination is toDestination, but returns nil for an undecodable name.
 func toReplyDestination(d message.Destination) *wire.Destination {
-	if !decodable(d.Name) {
-		return nil
+	if w := toDestination(d); !w.Undecodable() {
+		return w
 	}
-	return toDestination(d)
+	return nil
 }
 
 // escape makes the name of d decodable, in place. Quorate's own programs need the exact name.
 func (o *outgoing) escape(d *wire.Destination) *wire.Destination {
-	if d != nil && !o.quorateClient && !decodable(d.Name) {
+	if !o.quorateClient && d.Undecodable() {
 		d.Name = url.QueryEscape(d.Name)
 	}
 	return d
