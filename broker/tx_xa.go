@@ -45,17 +45,19 @@ type branches struct {
 	warnedShared sync.Once
 
 	storedBytes, memory atomic.Int64 // of the prepared branches; see countPrepared
-	messages            sync.Map     // the preparedKey of each message that they send
+	messages            sync.Map     // the number of their messages with each preparedKey
 }
 
 func preparedKey(m *message.Message) forwardedKey { return digestOf(wireOf(m).Sender+m.Key(), 0) }
 
 // countMessage adds (sign 1) or removes (sign -1) the message of a touch, if it has one.
 func (bs *branches) countMessage(t *store.Touch, sign int64) {
-	if m, err := message.DecodeHeader(t.Header); err == nil && sign > 0 {
-		bs.messages.Store(preparedKey(m), nil)
-	} else if err == nil {
-		bs.messages.Delete(preparedKey(m))
+	if m, err := message.DecodeHeader(t.Header); err == nil {
+		k := preparedKey(m)
+		n, _ := bs.messages.LoadOrStore(k, new(atomic.Int64))
+		if n.(*atomic.Int64).Add(sign) <= 0 {
+			bs.messages.Delete(k)
+		}
 	}
 }
 

@@ -512,3 +512,22 @@ func TestUsedIdentifierOfAnXAMessageGetsANewKey(t *testing.T) {
 		})
 	}
 }
+
+// A client without failover keeps a used ID, so two prepared messages can have one key.
+func TestUsedIdentifierOfTwoPreparedMessages(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p, x, y := login(t, address, "c", failover(false)), branchID("x"), branchID("y")
+		p.sendInBranch(x, "first")
+		p.steps(x, wire.Prepare, "vote 0")
+		p = login(t, address, "c")
+		p.sendInBranch(y, "second")
+		p.steps(y, wire.Prepare, "vote 0", wire.Rollback, "done")
+		p = login(t, address, "c", failover(false))
+		p.send("out", "third")
+		p.steps(x, wire.CommitTwoPhase, "done")
+		p.send("out", "last")
+		p.consume("out", 1, 10)
+		p.receive("third", "first", "last")
+	})
+}
