@@ -68,17 +68,48 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 	return errors.Join(err, r.close(ctx))
 }
 
-// checkScheduler returns an error if the broker has no scheduler, or the user may not send it requests.
-func (conn *connection) checkScheduler(ctx context.Context) error {
+// checkScheduler returns an error if the broker has no scheduler, refuses the repetitions of one of the jobs, or the
+// user may not send it requests.
+func (conn *connection) checkScheduler(ctx context.Context, jobs []*job) error {
 	temp, err := conn.createTemp(ctx, wire.TypeTempQueue)
 	if err != nil {
 		return err
 	}
 	err = conn.tryDelay(ctx, &wire.Message{Destination: temp}) // ActiveMQ would read a transacted delay only after the commit
 	if err == nil {
+		err = conn.tryRepeat(ctx, temp, jobs)
+	}
+	if err == nil {
 		err = conn.sendSchedulerRequest(ctx, nil, wire.Property{Name: propAction, Value: ""})
 	}
 	return errors.Join(err, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: temp, OperationType: wire.RemoveDestination}))
+}
+
+// tryRepeat returns a refusal if a job exceeds the broker's maxSchedulerRepeatAllowed. The probe is never scheduled,
+// because its cron entry is invalid. A broker reads that entry only after it has checked the limit.
+func (conn *connection) tryRepeat(ctx context.Context, to *wire.Destination, jobs []*job) error {
+	var most int64
+	var id string
+	for _, j := range jobs {
+		if _, left := j.timing(time.Now()); left > most {
+			most, id = left, j.id
+		}
+	}
+	if most == 0 {
+		return nil
+	}
+	properties, err := wire.AppendMap(nil, []wire.Property{{Name: propRepeat, Value: int32(most)}, {Name: propCron, Value: "invalid"}})
+	if err == nil {
+		err = conn.Ask(ctx, conn.assignID(&wire.Message{Kind: wire.TypeMessage, Destination: to, Properties: properties}))
+	}
+	refused, ok := errors.AsType[*peer.Refused](err)
+	if !ok {
+		return err
+	}
+	if strings.Contains(strings.ToLower(refused.Message), "repeat") {
+		return &peer.Refused{Message: fmt.Sprintf("scheduled message %s has %d repetitions: raise the new broker's maxSchedulerRepeatAllowed, or delete that job at the old broker, and run this again", id, most)}
+	}
+	return nil
 }
 
 // tryDelay sends m with an invalid delay, and returns a refusal if the broker accepts it. Only a scheduler reads the
@@ -270,7 +301,7 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	if err := m.checkImportedJobs(jobs); err != nil {
 		return err
 	}
-	if err := m.to.checkScheduler(ctx); err != nil {
+	if err := m.to.checkScheduler(ctx, jobs); err != nil {
 		return err
 	}
 	if err := m.tryJobs(ctx, jobs); err != nil {
@@ -445,7 +476,7 @@ func (m *mover) moveStagedJobs(ctx context.Context, r *consumer, resumed bool) e
 			return err
 		}
 		if resumed { // stageJobs has checked the other batches
-			if err := m.to.checkScheduler(ctx); err != nil {
+			if err := m.to.checkScheduler(ctx, nil); err != nil {
 				return err
 			}
 		}

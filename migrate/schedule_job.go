@@ -202,6 +202,15 @@ func (j *job) isDue(now time.Time) bool {
 	return wait < margin && wait > -maxOverdue.Milliseconds()
 }
 
+// timing returns the delay and the number of repetitions that the job gets at the new broker.
+func (j *job) timing(now time.Time) (delay, left int64) {
+	if j.cron != "" {
+		return j.delay, j.repeat
+	}
+	at, left := j.resume(now)
+	return max(at-now.UnixMilli(), 1), left
+}
+
 // message returns the message that schedules the job at the new broker. ActiveMQ's scheduler
 // reports neither the JMSType nor the delivery mode of a scheduled message. The result therefore
 // has no JMSType. It is persistent, because ActiveMQ keeps all scheduled messages on disk.
@@ -218,12 +227,7 @@ func (j *job) message(now time.Time) (*wire.Message, error) {
 	if j.inDoubt {
 		m.RedeliveryCounter = max(m.RedeliveryCounter, 1)
 	}
-	delay, left := j.delay, j.repeat
-	if j.cron == "" {
-		var at int64
-		at, left = j.resume(now)
-		delay = max(at-now.UnixMilli(), 1)
-	}
+	delay, left := j.timing(now)
 	var scheduling []wire.Property
 	for _, p := range []wire.Property{{Name: propDelay, Value: delay}, {Name: propPeriod, Value: j.period}, {Name: propRepeat, Value: int32(left)}, {Name: propCron, Value: j.cron}} {
 		if p.Value != int64(0) && p.Value != int32(0) && p.Value != "" {

@@ -332,3 +332,16 @@ func TestSchedulerIsFoundDespiteItsTopic(t *testing.T) {
 		t.Errorf("the new broker has %d jobs; left: %v", len(to.jobs()), left)
 	}
 }
+
+// ActiveMQ 6 allows 1,000 repetitions by default, and Quorate any number.
+func TestRollbackChecksTheLimitOfRepetitions(t *testing.T) {
+	for repeat, moved := range map[int32]int{1000: 2, 1001: 0} {
+		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", MaxRepeat: 1000})
+		from.send(text(queue("q"), "later", wire.Property{Name: propDelay, Value: int64(7_200_000)}),
+			text(queue("q"), "repeats", wire.Property{Name: propPeriod, Value: int64(3_600_000)}, wire.Property{Name: propRepeat, Value: repeat}))
+		move(t, Options{From: from.Broker, To: to.asActiveMQ("new")})
+		if staged := to.drain(Waiting); len(staged) > 0 || len(to.jobs()) != moved || len(from.jobs()) != 2-moved {
+			t.Errorf("%d repetitions: the old broker has %d jobs, and the new broker %d; staged: %q", repeat, len(from.jobs()), len(to.jobs()), staged)
+		}
+	}
+}
