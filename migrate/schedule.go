@@ -346,7 +346,7 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 // thus stops the move before its batch has left the old broker.
 func (m *mover) tryJobs(ctx context.Context, jobs []*job) error {
 	if !m.to.isQuorate() {
-		return nil
+		return m.to.tryDestinations(ctx, jobs)
 	}
 	tx := m.to.newTransaction()
 	if err := m.to.step(ctx, tx, wire.Begin); err != nil {
@@ -366,6 +366,23 @@ func (m *mover) tryJobs(ctx context.Context, jobs []*job) error {
 		}
 	}
 	return m.to.step(ctx, tx, wire.Rollback)
+}
+
+// tryDestinations returns a refusal if the user may not write to the destination of a job. It must follow
+// checkScheduler, because a broker without a scheduler would deliver the probes.
+func (conn *connection) tryDestinations(ctx context.Context, jobs []*job) error {
+	tried := map[wire.Destination]bool{}
+	for _, j := range jobs {
+		to := j.listed.OriginalDestination
+		if to == nil || tried[*to] {
+			continue
+		}
+		tried[*to] = true
+		if err := conn.tryDelay(ctx, &wire.Message{Destination: to}); err != nil {
+			return fmt.Errorf("scheduled message %s: %w", j.id, err)
+		}
+	}
+	return nil
 }
 
 // recordStaged adds one record for each job id to a transaction.

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire"
@@ -343,5 +344,20 @@ func TestRollbackChecksTheLimitOfRepetitions(t *testing.T) {
 		if staged := to.drain(Waiting); len(staged) > 0 || len(to.jobs()) != moved || len(from.jobs()) != 2-moved {
 			t.Errorf("%d repetitions: the old broker has %d jobs, and the new broker %d; staged: %q", repeat, len(from.jobs()), len(to.jobs()), staged)
 		}
+	}
+}
+
+func TestRollbackChecksThePermissionsOfJobs(t *testing.T) {
+	users, g := access.NewUsers(), []string{"g"}
+	users.Add("u", "pw", "g")
+	guard := &access.Guard{Login: users, Permissions: &access.Permissions{Default: &access.Entry{Read: g, Admin: g}, Entries: []access.Entry{
+		{Kind: access.Queue, Pattern: "Quorate.>", Write: g}, {Kind: access.Topic, Pattern: "ActiveMQ.>", Write: g},
+	}}}
+	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", Access: func() *access.Guard { return guard }})
+	to.Broker = Broker{URL: to.asActiveMQ("new").URL, User: "u", Password: "pw"}
+	from.send(text(queue("forbidden"), "job", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
+	left := move(t, Options{From: from.Broker, To: to.Broker}).Left
+	if staged := to.drain(Waiting); len(staged) > 0 || len(from.jobs()) != 1 || !strings.Contains(fmt.Sprint(left), "forbidden") {
+		t.Errorf("the old broker has %d jobs; staged: %q; left: %v", len(from.jobs()), staged, left)
 	}
 }
