@@ -423,6 +423,27 @@ func TestEndedSubscriptionHoldsNoMessages(t *testing.T) {
 	})
 }
 
+// ActiveMQ would ignore the acknowledgement, and commit the rest of the transaction.
+func TestLateAckEndsItsTransaction(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		u.send("/queue/q", "a")
+		s := u.subscribe(client.Spec{Destination: "/queue/q"})
+		held := u.receive(s, "a")[0]
+		tx, err := u.Begin(u.ctx)
+		u.must(err)
+		u.must(tx.Send(&client.Message{Destination: "/queue/out", Body: []byte("result")}))
+		u.must(s.Unsubscribe(u.ctx))
+		if err := tx.Ack(held); !errors.Is(err, client.ErrUnsubscribed) {
+			t.Errorf("Ack returns %v", err)
+		}
+		if tx.Commit(u.ctx) == nil {
+			t.Error("the transaction was committed")
+		}
+		u.send("/queue/out", "next")
+		u.receive(u.subscribe(client.Spec{Destination: "/queue/out"}), "next")
+	})
+}
+
 // A header that protects messages has the same spellings with both protocols.
 func TestHeaderSpellings(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {

@@ -52,7 +52,8 @@ func (tx *Tx) Send(m *Message) error {
 }
 
 // Ack adds an acknowledgement to the transaction. It returns [ErrLost] if d was received on a
-// different connection.
+// different connection. If the subscription of d has ended, Ack aborts the transaction and returns
+// [ErrUnsubscribed].
 func (tx *Tx) Ack(d *Delivery) error {
 	if d.conn != tx.conn {
 		return ErrLost
@@ -60,7 +61,11 @@ func (tx *Tx) Ack(d *Delivery) error {
 	if d.browsed || d.End {
 		return nil
 	}
-	return tx.write(tx.c.protocol.settle(d, false, tx, 0))
+	err := tx.write(settlement{d.sub, tx.c.protocol.settle(d, false, tx, 0)})
+	if err != nil && !errors.Is(err, ErrLost) && !tx.ended.Swap(true) { // a commit would keep the sends, although d is back in its queue
+		_ = tx.conn.write(tx.c.protocol.transact(tx, abort, 0)) // a lost connection aborts it too
+	}
+	return err
 }
 
 // Commit commits the transaction atomically and waits for the broker's confirmation. After
