@@ -24,8 +24,9 @@ type missingRecipients struct {
 }
 
 // mayReceive reports whether a missing recipient may be meant to receive the messages of a destination.
+// to is nil if a staged job has lost its destination.
 func (r *missingRecipients) mayReceive(to *wire.Destination) bool {
-	return r.planned || slices.ContainsFunc(strings.Split(to.Name, ","), func(name string) bool {
+	return r.planned || to == nil || slices.ContainsFunc(strings.Split(to.Name, ","), func(name string) bool {
 		name, isTopic := strings.CutPrefix(name, "topic://")
 		return (isTopic || to.Kind == wire.TypeTopic) && (r.unplanned || slices.ContainsFunc(r.queues, func(q string) bool { return mayConsume(q, name) }))
 	})
