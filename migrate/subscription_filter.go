@@ -30,7 +30,7 @@ func (f filter) matches(d *wire.MessageDispatch) bool {
 	if to == nil || !topicsOverlap(f.sub.Topic, to.Name) {
 		return false
 	}
-	return f.selector == nil || f.selector.Match(func(name string) any { return selectorValue(d.Message, name) })
+	return f.selector.MayMatch(func(name string) any { return selectorValue(d.Message, name) })
 }
 
 // selectorValue returns the value of a header or property for the evaluation of a selector.

@@ -5,12 +5,12 @@ import "math"
 // arithmetic applies a binary operator with Java's numeric promotion: the result has the wider
 // operand type of int, long and double [JMS 1.1 §3.8.1.1]. Quotients and remainders are always
 // doubles, as in ActiveMQ. The result is unset if the operation is undefined for the operands.
-func arithmetic(o op, l, r value, convert bool) value {
+func arithmetic(o op, l, r value, convert bool, e *evaluation) value {
 	if r.kind == unset {
 		return value{}
 	}
 	if o == opAdd && l.kind == text {
-		return concatenate(l.s, r)
+		return concatenate(l.s, r, e)
 	}
 	if convert {
 		l, r = coerce(l, long), coerce(r, long)
@@ -72,9 +72,9 @@ func negate(v value, convert bool) value {
 }
 
 // concatenate implements + with a string on the left, as ActiveMQ does.
-func concatenate(s string, r value) value {
+func concatenate(s string, r value, e *evaluation) value {
 	t, ok := r.string()
-	if !ok || len(s)+len(t) > maxText {
+	if !ok || !e.fits(len(s)+len(t)) {
 		return value{}
 	}
 	return str(s + t)

@@ -10,7 +10,14 @@ type evaluation struct {
 	get  func(name string) any
 	left int // remaining work budget; negative once exceeded
 
-	strict bool // see Selector.Strict
+	strict   bool // see Selector.Strict
+	overlong bool // a string was unknown because of maxText
+}
+
+// fits reports whether a function may read or build a string of n bytes.
+func (e *evaluation) fits(n int) bool {
+	e.overlong = e.overlong || n > maxText
+	return n <= maxText
 }
 
 // spend deducts work from the budget and reports whether the budget was sufficient.

@@ -84,7 +84,7 @@ func (n *node) value(e *evaluation) value {
 		if l.kind == text && !e.spend(len(l.s)) {
 			return value{}
 		}
-		return arithmetic(n.op, l, n.args[1].value(e), n.convert)
+		return arithmetic(n.op, l, n.args[1].value(e), n.convert, e)
 	case opReplace:
 		return n.regex.replace(n.args[0].value(e), e)
 	}

@@ -89,7 +89,7 @@ const freeLookahead = 32
 // chargeAll spends the work of finding all matches in s. A search can read far beyond its match, as for ".*z|a",
 // and the next search reads those bytes again. Only a search through a reader shows how far it has read.
 func (x *expression) chargeAll(s string, e *evaluation) bool {
-	if len(s) > maxText || !e.spend(stepWork*len(s)*x.size) {
+	if !e.fits(len(s)) || !e.spend(stepWork*len(s)*x.size) {
 		return false
 	}
 	for at := 0; len(s)-at > freeLookahead; {
@@ -115,7 +115,7 @@ func (x *expression) chargeAll(s string, e *evaluation) bool {
 // find implements REGEX. The expression may match anywhere in v. An unset value never matches.
 func (x *expression) find(v value, e *evaluation) truth {
 	s, ok := v.string()
-	if len(s) > maxText || !e.spend(stepWork*len(s)*x.size) {
+	if !e.fits(len(s)) || !e.spend(stepWork*len(s)*x.size) {
 		return unknown
 	}
 	return truthOf(ok && x.re.MatchString(s))

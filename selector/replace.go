@@ -63,13 +63,13 @@ func (x *expression) replace(v value, e *evaluation) value {
 			} else if from := m[2*part.group]; from >= 0 {
 				out.WriteString(v.s[from:m[2*part.group+1]])
 			}
-			if out.Len() > maxText {
+			if !e.fits(out.Len()) {
 				return value{}
 			}
 		}
 		start = m[1]
 	}
-	if out.WriteString(v.s[start:]); out.Len() > maxText {
+	if out.WriteString(v.s[start:]); !e.fits(out.Len()) {
 		return value{}
 	}
 	return str(out.String())

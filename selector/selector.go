@@ -105,6 +105,16 @@ func (s *Selector) Match(get func(name string) any) bool {
 	return s.root.truth(&e) == yes && e.left >= 0
 }
 
+// MayMatch is like Match, but also returns true if the evaluation has reached a limit. ActiveMQ has no such limits, so
+// it may have selected the message.
+func (s *Selector) MayMatch(get func(name string) any) bool {
+	if s == nil {
+		return true
+	}
+	e := evaluation{get: get, left: maxWork, strict: s.strict}
+	return s.root.truth(&e) == yes || e.left < 0 || e.overlong
+}
+
 // Strict returns a selector for which = and <> are unknown if a value is missing [JMS 1.1 §3.8.1.2].
 // ActiveMQ instead treats a missing value on the right as comparable. Strict returns s itself if no
 // message can show the difference.

@@ -106,7 +106,7 @@ func (v *verifier) matches(text string, m *wire.Message) bool {
 	if sel == nil || err != nil {
 		return true
 	}
-	return sel.Match(func(name string) any {
+	return sel.MayMatch(func(name string) any {
 		if get := headers[name]; get != nil && (name != "JMSXUserID" || get(m) != nil) { // ActiveMQ also takes the user from a property
 			return get(m)
 		}

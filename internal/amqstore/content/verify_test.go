@@ -2,6 +2,7 @@ package content
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -47,6 +48,20 @@ func TestSelectorsSeeAllHeadersOfActiveMQ(t *testing.T) {
 	} {
 		if !v.matches(text, m) || v.matches("NOT ("+text+")", m) {
 			t.Errorf("%s has the wrong result", text)
+		}
+	}
+}
+
+// ActiveMQ evaluates a selector without limits, so these messages are pending there.
+func TestSelectorLimitsDropNoMessage(t *testing.T) {
+	v := verifier{selectors: map[string]*selector.Selector{}}
+	for text, size := range map[string]int{"REGEX('^a.*', p)": 17_000, "REGEX('^[a-z]{1,200}.*', p)": 3_000, "p + p LIKE 'a%'": 9_000, "REPLACE(p, 'a', 'aaaaaaaaaa') LIKE 'a%'": 2_000} {
+		matches := func(value string) bool {
+			p, _ := wire.AppendMap(nil, []wire.Property{{Name: "p", Value: value}})
+			return v.matches(text, &wire.Message{Properties: p})
+		}
+		if !matches(strings.Repeat("a", size)) || matches("0") {
+			t.Errorf("%s: want only the message whose property has %d bytes", text, size)
 		}
 	}
 }
