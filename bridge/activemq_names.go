@@ -6,20 +6,27 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-var errForeignName = errors.New("ActiveMQ cannot decode the name of its destination, or takes it for one that the network connector does not forward")
+var errForeignName = errors.New("ActiveMQ cannot decode the name of its destination, or takes it for one that the sender or the network connector may not be allowed to use")
 
 // misread reports whether ActiveMQ takes a name for that of another destination, which may belong to another user.
 func misread(name string) bool { return strings.ContainsAny(name, "?,") || wire.TrimName(name) != name }
 
-// evadesLists reports whether ActiveMQ takes a name in d for one that the connector does not forward.
-func (t *Terms) evadesLists(d *wire.Destination) bool {
-	names, _, _ := strings.Cut(d.Name, "?")
-	return misread(d.Name) && slices.ContainsFunc(strings.Split(names, ","), func(name string) bool {
-		return (names != d.Name || misread(name)) && !wildcard.Permits(t.filter(kinds[d.Kind], true), wire.TrimName(name))
+// evades reports whether ActiveMQ takes a name in d for one that the connector does not forward, or that may be beyond the
+// sender's permission. A wildcard in a permission covers the changed name only if that loses no element and gains no wildcard.
+func (t *Terms) evades(d *wire.Destination) bool {
+	if !misread(d.Name) {
+		return false
+	}
+	names, options, _ := strings.Cut(d.Name, "?")
+	return strings.ContainsAny(options, ".,") || slices.ContainsFunc(strings.Split(names, ","), func(name string) bool {
+		read := &wire.Destination{Kind: d.Kind, Name: wire.TrimName(name)}
+		return (names != d.Name || misread(name)) && (!wildcard.Permits(t.filter(kinds[d.Kind], true), read.Name) ||
+			wildcard.IsPattern(read.Name) || broker.IsRequest(destination(read)) || isBridgeAdvisory(read))
 	})
 }
 

@@ -54,3 +54,19 @@ func TestExclusionAppliesToTheNameAtActiveMQ(t *testing.T) {
 		}
 	}
 }
+
+// The permissions *.*.pub and b.* allow the refused names, but not those that ActiveMQ reads.
+func TestActiveMQReadsNoNameBeyondTheSendersPermission(t *testing.T) {
+	f := fakeActiveMQ(t, func(wire.Data) {})
+	f.to, f.toID = f.from, &wire.BrokerID{Value: "far"}
+	for name, want := range map[string]bool{
+		"a.secret?.pub": true, "b.>?x": true, "b.> ": true, "b.m?x,b": true,
+		" ActiveMQ.Scheduler.Management": true, " ActiveMQ.Advisory.TempQueue": true,
+		"b.q?v=1/5": false, "b.q ": false, "b.>": false, "a.*.pub,b.l": false, "a.l.pub, b.l": false,
+	} {
+		p := &transfer{dest: &wire.Destination{Kind: wire.TypeTopic, Name: name}}
+		if _, err := f.prepare(&wire.Message{MessageID: &wire.MessageID{}}, p); p.isPermanent(err) != want {
+			t.Errorf("a message to %q: %v, want a dead letter: %t", name, err, want)
+		}
+	}
+}

@@ -97,7 +97,7 @@ func (f *flow) outOfSequence(m *wire.Message) bool {
 // send queue is full.
 func (f *flow) prepare(m *wire.Message, p *transfer) (*peer.Peer, error) {
 	if f.toActiveMQ() {
-		if p.dest.Undecodable() || f.terms.evadesLists(p.dest) {
+		if p.dest.Undecodable() || f.terms.evades(p.dest) {
 			return nil, errForeignName
 		}
 		escapeNames(m)
