@@ -1,33 +1,33 @@
 package bridge
 
 import (
-	"errors"
 	"net/url"
-	"slices"
+	"regexp"
 	"strings"
 
-	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/wire"
 )
-
-var errForeignName = errors.New("ActiveMQ cannot decode the name of its destination, or takes it for one that the sender or the network connector may not be allowed to use")
 
 // misread reports whether ActiveMQ takes a name for that of another destination, which may belong to another user.
 func misread(name string) bool { return strings.ContainsAny(name, "?,") || wire.TrimName(name) != name }
 
-// evades reports whether ActiveMQ takes a name in d for one that the connector does not forward, or that may be beyond the
-// sender's permission. A wildcard in a permission covers the changed name only if that loses no element and gains no wildcard.
-func (t *Terms) evades(d *wire.Destination) bool {
+// specialText matches the parts of a single name that ActiveMQ removes or cannot decode.
+var specialText = regexp.MustCompile(`\?|^[\x00- ]|[\x00- ]$|://$`)
+
+// literal returns a destination that ActiveMQ reads as this broker reads d. The names keep their elements, so the
+// permissions and lists that have admitted them still hold, and wildcard consumers still match.
+func literal(d *wire.Destination) *wire.Destination {
 	if !misread(d.Name) {
-		return false
+		return d
 	}
-	names, options, _ := strings.Cut(d.Name, "?")
-	return strings.ContainsAny(options, ".,") || slices.ContainsFunc(strings.Split(names, ","), func(name string) bool {
-		read := &wire.Destination{Kind: d.Kind, Name: wire.TrimName(name)}
-		return (names != d.Name || misread(name)) && (!wildcard.Permits(t.filter(kinds[d.Kind], true), read.Name) ||
-			wildcard.IsPattern(read.Name) || broker.IsRequest(destination(read)) || isBridgeAdvisory(read))
-	})
+	names := strings.Split(d.Name, ",")
+	for i, name := range names {
+		if len(names) > 1 { // as in message.Destination.Split
+			name = strings.TrimSpace(name)
+		}
+		names[i] = specialText.ReplaceAllStringFunc(name, url.PathEscape)
+	}
+	return &wire.Destination{Kind: d.Kind, Name: strings.Join(names, ",")}
 }
 
 // escapeNames gives the destinations that m mentions the form that a Java client gets from this broker.

@@ -9,17 +9,13 @@ import (
 // ActiveMQ would close the connection at each resend of these messages, and so stop the whole bridge.
 func TestNamesThatActiveMQCannotDecode(t *testing.T) {
 	f := fakeActiveMQ(t, func(wire.Data) {})
-	f.to, f.toID = f.from, &wire.BrokerID{Value: "far"}
-	good := &wire.Destination{Kind: wire.TypeTopic, Name: "t?100%"}
+	f.to = f.from
 	for _, name := range []string{"t?level=100%", " ", "t,queue://"} {
 		bad := &wire.Destination{Kind: wire.TypeTopic, Name: name}
 		about := &wire.DestinationInfo{Destination: bad}
-		m, p := &wire.Message{MessageID: &wire.MessageID{}, ReplyTo: bad, OriginalDestination: bad, DataStructure: about}, &transfer{dest: bad}
-		if _, err := f.prepare(m, p); !p.isPermanent(err) {
-			t.Errorf("a message to %q is not dead-lettered: %v", name, err)
-		}
-		if _, err := f.prepare(m, &transfer{dest: good}); err != nil || m.ReplyTo != nil || m.OriginalDestination.Name == name || about.Destination.Name == name {
-			t.Errorf("a message mentions %q, or is refused: %v", name, err)
+		m := f.outgoing(&wire.MessageDispatch{Destination: bad, Message: &wire.Message{ReplyTo: bad, OriginalDestination: bad, DataStructure: about}})
+		if m.Destination.Undecodable() || m.ReplyTo != nil || m.OriginalDestination.Undecodable() || about.Destination.Undecodable() {
+			t.Errorf("a message mentions %q: %+v", name, m)
 		}
 	}
 }
@@ -44,29 +40,18 @@ func TestNamesThatActiveMQMisreads(t *testing.T) {
 	}
 }
 
-func TestExclusionAppliesToTheNameAtActiveMQ(t *testing.T) {
+// The permissions *.*.pub and b.* allow some of these names, but not those that ActiveMQ would read.
+func TestActiveMQReadsNoOtherName(t *testing.T) {
 	f := fakeActiveMQ(t, func(wire.Data) {})
-	f.to, f.toID, f.terms.Excluded = f.from, &wire.BrokerID{Value: "far"}, topics("t.secret")
-	for name, want := range map[string]bool{"t.secret?x": true, "t.a,t.secret ": true, "t.a?x": false} {
-		p := &transfer{dest: &wire.Destination{Kind: wire.TypeTopic, Name: name}}
-		if _, err := f.prepare(&wire.Message{MessageID: &wire.MessageID{}}, p); p.isPermanent(err) != want {
-			t.Errorf("a message to %q: %v, want a dead letter: %t", name, err, want)
-		}
-	}
-}
-
-// The permissions *.*.pub and b.* allow the refused names, but not those that ActiveMQ reads.
-func TestActiveMQReadsNoNameBeyondTheSendersPermission(t *testing.T) {
-	f := fakeActiveMQ(t, func(wire.Data) {})
-	f.to, f.toID = f.from, &wire.BrokerID{Value: "far"}
-	for name, want := range map[string]bool{
-		"a.secret?.pub": true, "b.>?x": true, "b.> ": true, "b.m?x,b": true,
-		" ActiveMQ.Scheduler.Management": true, " ActiveMQ.Advisory.TempQueue": true,
-		"b.q?v=1/5": false, "b.q ": false, "b.>": false, "a.*.pub,b.l": false, "a.l.pub, b.l": false,
+	f.to = f.from
+	for name, want := range map[string]string{
+		"a.secret?.pub": "a.secret%3F.pub", "b.>?x": "b.>%3Fx", "b.> ": "b.>%20", "b.m?x,b": "b.m%3Fx,b", "b.x\t\n": "b.x\t%0A",
+		" ActiveMQ.Scheduler.Management": "%20ActiveMQ.Scheduler.Management",
+		"b.>":                            "b.>", "b.two words": "b.two words", "a.*.pub, topic://b.l": "a.*.pub,topic://b.l",
 	} {
-		p := &transfer{dest: &wire.Destination{Kind: wire.TypeTopic, Name: name}}
-		if _, err := f.prepare(&wire.Message{MessageID: &wire.MessageID{}}, p); p.isPermanent(err) != want {
-			t.Errorf("a message to %q: %v, want a dead letter: %t", name, err, want)
+		in := &wire.MessageDispatch{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}, Message: &wire.Message{}}
+		if got := f.outgoing(in).Destination.Name; got != want {
+			t.Errorf("%q is sent as %q, want %q", name, got, want)
 		}
 	}
 }

@@ -172,6 +172,10 @@ func isBridgeAdvisory(d *wire.Destination) bool {
 func (f *flow) outgoing(in *wire.MessageDispatch) *wire.Message {
 	m := in.Message
 	m.ProducerID, m.Destination, m.TargetConsumerID, m.RedeliveryCounter, m.FirstForConsumer = f.to.Producer(producerNumber), in.Destination, nil, in.RedeliveryCounter, false
+	if f.toActiveMQ() {
+		m.Destination = literal(m.Destination)
+		escapeNames(m)
+	}
 	if m.OriginalTransactionID == nil {
 		m.OriginalTransactionID = m.TransactionID
 	}
@@ -291,11 +295,11 @@ func (f *flow) consume(p *transfer) {
 }
 
 // isPermanent reports whether a retry would fail again: the message is too large, the target's
-// OpenWire version cannot encode it, ActiveMQ cannot use its name, its temporary destination has refused it, or the connector or target
+// OpenWire version cannot encode it, its temporary destination has refused it, or the connector or target
 // forbids the wildcard in its name. A pause for such a wildcard would block the names that are allowed.
 func (p *transfer) isPermanent(err error) bool {
 	var refused *peer.Refused
-	if errors.Is(err, wire.ErrTooBig) || errors.Is(err, wire.ErrVersion) || errors.Is(err, errRequest) || errors.Is(err, errTooWide) || errors.Is(err, errForeignName) {
+	if errors.Is(err, wire.ErrTooBig) || errors.Is(err, wire.ErrVersion) || errors.Is(err, errRequest) || errors.Is(err, errTooWide) {
 		return true
 	}
 	switch {

@@ -96,12 +96,6 @@ func (f *flow) outOfSequence(m *wire.Message) bool {
 // which to send the message, or nil for the network connection. It blocks while that connection's
 // send queue is full.
 func (f *flow) prepare(m *wire.Message, p *transfer) (*peer.Peer, error) {
-	if f.toActiveMQ() {
-		if p.dest.Undecodable() || f.terms.evades(p.dest) {
-			return nil, errForeignName
-		}
-		escapeNames(m)
-	}
 	second := f.toActiveMQ() && f.outOfSequence(m)
 	f.watchRisks(m, !second)
 	if err := f.identify(m, p); err != nil || !second {
