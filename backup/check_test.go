@@ -201,6 +201,9 @@ func TestBackupOfIncompleteStore(t *testing.T) {
 		if _, err := open(t, vfs.NewMem()).Make(t.Context(), node, Options{}); err == nil || !strings.Contains(err.Error(), "has lost data") {
 			t.Errorf("without the %s: %v", name, err)
 		}
+		if l, err := node.After(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "has lost data") {
+			t.Errorf("without the %s: After returned %+v, %v", name, l, err)
+		}
 		if err := node.Close(); err != nil {
 			t.Error(err)
 		}

@@ -82,17 +82,25 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 // Begin implements Source. It refuses a store that has lost data, because the remaining records would
 // pass the verification. The receiver is a value, because a Stopped value is a Source too.
 func (s Stopped) Begin(ctx context.Context) (Shot, error) {
-	_, err := replica.VerifyLog(s.fs, s.dir)
-	if err == nil && s.log.LastIndex() == 0 {
+	if err := s.checkComplete(); err != nil {
+		return Shot{}, fmt.Errorf("%w\nback up another node, or start this node so that the cluster repairs it", err)
+	}
+	if s.log.LastIndex() == 0 {
 		return Shot{}, fmt.Errorf("the store %s has not received the data of a cluster yet: back up another node", s.dir)
 	}
+	return s.Keeper.Begin(ctx)
+}
+
+// checkComplete returns an error if the log or the index has lost entries.
+func (s *Stopped) checkComplete() error {
+	_, err := replica.VerifyLog(s.fs, s.dir)
 	if applied, _, _ := s.state.Applied(); err == nil && s.log.FirstIndex() > applied+1 {
 		err = fmt.Errorf("the index ends at entry %d, but the log starts at entry %d", applied, s.log.FirstIndex())
 	}
 	if err != nil {
-		return Shot{}, fmt.Errorf("the store %s has lost data: %w\nback up another node, or start this node so that the cluster repairs it", s.dir, err)
+		return fmt.Errorf("the store %s has lost data: %w", s.dir, err)
 	}
-	return s.Keeper.Begin(ctx)
+	return nil
 }
 
 // Close removes the temporary files and unlocks the directory.
@@ -154,8 +162,12 @@ type Lost struct {
 	Messages []store.Newer // pending messages, by queue
 }
 
-// After returns the data that this store has beyond the log entry with index at.
+// After returns the data that this store has beyond the log entry with index at. It refuses a store that has
+// lost data, because the result would omit messages that other nodes may still have.
 func (s *Stopped) After(ctx context.Context, at wal.Index) (l Lost, err error) {
+	if err := s.checkComplete(); err != nil {
+		return l, fmt.Errorf("%w\nuse another node of this site, or move the store away and list its remaining messages with quorate store salvage DIR --after %d", err, at)
+	}
 	last := s.log.LastIndex()
 	if last <= at {
 		return l, nil
