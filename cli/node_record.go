@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/home"
 	"github.com/quorate/quorate/internal/storedir"
 )
 
@@ -73,6 +74,12 @@ func (s *settings) record(cfg *config.Config) startRecord {
 			r.Inputs[name] = ""
 		}
 	}
+	direct := os.Getenv("ACTIVEMQ_CONF")+os.Getenv("ACTIVEMQ_CONFIG_DIR") != ""
+	if direct || !isSameFile(cfg.File, filepath.Join(variable(s.src.Environ, "ACTIVEMQ_HOME"), "conf", home.Configuration)) {
+		if r.Inputs[ownFile] = ""; !direct && !s.named && os.Getenv("ACTIVEMQ_BASE") == "" {
+			r.Inputs[ownFile] = s.installed.settings
+		}
+	}
 	for name := range s.src.Define {
 		r.Inputs["-D"+name] = ""
 	}
@@ -93,6 +100,9 @@ func (s *settings) record(cfg *config.Config) startRecord {
 // confInputs select the configuration directory. An installation gives these variables defaults, so the prefix $ marks
 // those that the caller has set.
 const confInputs = "$ACTIVEMQ_CONF $ACTIVEMQ_CONFIG_DIR $ACTIVEMQ_BASE $ACTIVEMQ_HOME"
+
+// ownFile stands for any input that keeps a node from falling back to the activemq.xml of its installation.
+const ownFile = "--config"
 
 func hasLogins(cfg *config.Config) bool { return cfg.Access != nil || cfg.Console.Users != nil }
 
@@ -187,7 +197,8 @@ func (s *settings) checkOmitted(warnings io.Writer, cfg *config.Config, running 
 	otherLogins := slices.ContainsFunc(last.Files, unread)
 	check("the logins of other files", otherLogins, omitted("-Djava.security.auth.login.config"), omitted("ACTIVEMQ_CONF"))
 	otherLogins = otherLogins || file != nil && last.Levels["the logins"] > 0 && !isSameFile(last.File, cfg.File)
-	check("the logins in "+last.Conf, lost == nil && otherLogins && !isSameFile(last.Conf, now.Conf), omitted(confInputs))
+	check("the logins in "+last.Conf, lost == nil && otherLogins && exists(last.Conf) && !isSameFile(last.Conf, now.Conf), omitted(confInputs))
+	check("the logins of "+last.File, lost == nil && otherLogins && omitted(ownFile) != nil, file)
 	replaced := cfg.Console.Users == nil && cfg.Access != nil && variable(s.src.Environ, "ACTIVEMQ_CONNECTION_USER") == "" // by the file's users
 	check("the console's logins", !replaced, omitted("ACTIVEMQ_WEB_USER ACTIVEMQ_WEB_ADMIN_NAME"))
 	for _, key := range slices.Sorted(maps.Keys(last.Values)) {

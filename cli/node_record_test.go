@@ -155,33 +155,58 @@ func TestDirectoryOfTheFileNeedsNoRepetition(t *testing.T) {
 	startWith(t, dir, xml, "", "repeat ACTIVEMQ_CONF")
 }
 
-func TestOmissionDoesNotSelectTheStockDirectory(t *testing.T) {
+func TestOmissionDoesNotSelectTheStockFile(t *testing.T) {
 	const xml = `<broker><plugins><simpleAuthenticationPlugin><users><authenticationUser username="admin" password="PW"/></users></simpleAuthenticationPlugin></plugins></broker>`
-	base, data := t.TempDir(), t.TempDir()
-	stock, own := filepath.Join(base, "conf"), t.TempDir()
-	if err := os.Mkdir(stock, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	ca.File(t, stock, "activemq.xml", []byte(strings.Replace(xml, "PW", "admin", 1)))
-	ca.File(t, own, "activemq.xml", []byte(strings.Replace(xml, "PW", "s3cret", 1)))
-	t.Setenv("ACTIVEMQ_HOME", base)
-	for i, c := range []struct {
-		conf    string
-		refused bool
-	}{{own, false}, {"", true}, {own + "/.", false}, {"", true}, {own, false}, {stock + "/.", false}, {"", false}} {
-		t.Setenv("ACTIVEMQ_CONF", c.conf)
-		s := settingsOf(new(cobra.Command))
-		parsed := s.set.Parse([]string{"--data", data})
-		cfg, _, err := s.load(nil)
-		if err = cmp.Or(parsed, err); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.checkOmitted(io.Discard, cfg, false); (err != nil) != c.refused {
-			t.Errorf("start %d: got %v, want a refusal: %t", i, err, c.refused)
-		}
-		if err := s.recordStart(cfg); err != nil {
-			t.Fatal(err)
-		}
+	// Each start lists its variables, or moves the installation first. An exclamation mark expects a refusal.
+	for name, starts := range map[string][]string{
+		"directory":             {"ACTIVEMQ_CONF=own", "!", "ACTIVEMQ_CONF=own/.", "!", "ACTIVEMQ_CONF=own", "ACTIVEMQ_CONF=mq/conf/.", ""},
+		"home is no substitute": {"ACTIVEMQ_CONF=own", "! ACTIVEMQ_HOME=mq"},
+		"other home":            {"ACTIVEMQ_HOME=other", "!"},
+		"named file":            {"QUORATE_CONFIG=own/activemq.xml", "!", "QUORATE_CONFIG=mq/conf/live.xml", "!"},
+		"other settings file":   {"HOME=own", "!"},
+		"edited settings file":  {"HOME=own", "edit HOME=own"},
+		"moved":                 {"ACTIVEMQ_HOME=mq QUORATE_CONFIG=mq/conf/activemq.xml", "move"},
+		"moved with own file":   {"QUORATE_CONFIG=mq/conf/live.xml", "! move"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			root, program := t.TempDir(), os.Args[0]
+			t.Chdir(root)
+			t.Cleanup(func() { os.Args[0] = program })
+			for file, text := range map[string]string{"mq/conf/activemq.xml": strings.Replace(xml, "PW", "admin", 1), "mq/conf/live.xml": xml,
+				"other/conf/activemq.xml": xml, "own/activemq.xml": xml, "own/.activemqrc": "ACTIVEMQ_CONF=$HOME"} {
+				if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+					t.Fatal(err)
+				}
+				ca.File(t, root, file, []byte(text))
+			}
+			os.Args[0] = filepath.Join(root, "mq/bin/quorate")
+			for _, inputs := range starts {
+				t.Run(inputs, func(t *testing.T) {
+					var moved error
+					for input := range strings.FieldsSeq(inputs) {
+						if name, value, ok := strings.Cut(input, "="); ok {
+							t.Setenv(name, root+"/"+value)
+						} else if input == "edit" {
+							ca.File(t, root, "own/.activemqrc", nil)
+						} else if input == "move" {
+							os.Args[0], moved = filepath.Join(root, "new/bin/quorate"), os.Rename("mq", "new")
+						}
+					}
+					s := settingsOf(new(cobra.Command))
+					parsed := s.set.Parse([]string{"--data", root})
+					cfg, _, err := s.load(nil)
+					if err = cmp.Or(moved, parsed, err); err != nil {
+						t.Fatal(err)
+					}
+					if err := s.checkOmitted(io.Discard, cfg, false); (err != nil) != strings.HasPrefix(inputs, "!") {
+						t.Errorf("got %v", err)
+					}
+					if err := s.recordStart(cfg); err != nil {
+						t.Fatal(err)
+					}
+				})
+			}
+		})
 	}
 }
 
