@@ -85,6 +85,8 @@ func TestChartWithSeveralClusters(t *testing.T) {
 		k.kubectl.run("delete", "configmap", "mq-quorate-orders") // permits the removal of the previous value
 		upgrade.run("--set", value)
 		upgrade.expect(1, lost)
+		k.kubectl.run("delete", "statefulset", "mq-quorate-orders") // as when the volumes grow
+		upgrade.expect(1, lost)
 		upgrade.run("--reuse-values")
 	}
 

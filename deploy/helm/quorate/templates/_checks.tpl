@@ -59,11 +59,11 @@ earlier values. The check depends on the ConfigMap, because the StatefulSet is d
 {{- with lookup "v1" "ConfigMap" .Release.Namespace $name }}
 {{- $comment := "(?s)<!--.*?-->" }}
 {{- $old := regexReplaceAll $comment (get (.data | default dict) "activemq.xml") "" }}
+{{- $old = print $old (get (.metadata.annotations | default dict) "quorate/env") }}
 {{- $new := regexReplaceAll $comment (include "quorate.config" $) "" }}
-{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}{{/* release 0.3 has no annotation */}}
 {{- range (first .spec.template.spec.containers).env }}{{ if .value }}{{ $old = printf "%s %s=" $old .name }}{{ end }}{{ end }}
 {{- end }}
-{{- range $k, $v := $.Values.env }}{{ if include "quorate.text" $v }}{{ $new = printf "%s %s=" $new $k }}{{ end }}{{ end }}
 {{- $lost := list }}
 {{- range $what, $sign := dict "client logins" "AuthenticationPlugin| ACTIVEMQ_CONNECTION_PASSWORD=" "console logins" "AuthenticationPlugin| ACTIVEMQ_WEB_(ADMIN_)?PASSWORD=" "permissions" "authorizationPlugin" "store directory" " QUORATE_(STORE|DATA)=" }}
 {{- if and (regexMatch $sign $old) (not (regexMatch $sign $new)) }}{{ $lost = append $lost $what }}{{ end }}

@@ -4,6 +4,9 @@ kind: ConfigMap
 metadata:
   name: {{ include "quorate.name" . }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
+  annotations:
+    {{- /* quorate.checkKept compares these names. */}}
+    quorate/env: "{{ range $k, $v := .Values.env }}{{ if include "quorate.text" $v }} {{ $k }}={{ end }}{{ end }}"
 data:
   activemq.xml: |
     <broker xmlns="http://activemq.apache.org/schema/core" brokerName="{{ .Values.brokerName | default .Release.Name | html }}" dataDirectory="/data">
