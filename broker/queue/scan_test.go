@@ -12,7 +12,8 @@ type scanRig struct {
 	t         *testing.T
 	m         *Machine
 	depth     int
-	examined  int // messages that scans have examined
+	examined  int  // messages that scans have examined
+	inherited bool // the messages are from an earlier master
 	delivered map[*Consumer]int
 }
 
@@ -51,7 +52,7 @@ func (r *scanRig) answer(q *Query) {
 	for stop := min(n+cmp.Or(q.Look, q.N), r.depth); n < stop && len(page) < q.N && bytes < q.Bytes && !q.Satisfied(); {
 		n++
 		r.examined++
-		if e := (&Entry{Place: Place{Seq: uint64(n)}, Size: 1000, Value: n}); q.Match == nil || q.Match(e) {
+		if e := (&Entry{Place: Place{Seq: uint64(n)}, Size: 1000, Value: n, Redelivered: r.inherited, Inherited: r.inherited}); q.Match == nil || q.Match(e) {
 			page, bytes = append(page, e), bytes+e.Size
 		}
 	}
@@ -182,5 +183,20 @@ func TestReturnBetweenPurgeAndArrival(t *testing.T) {
 	r.finish()
 	if r.delivered[first] != 1 || r.delivered[second] != 1 {
 		t.Errorf("the consumers have %d and %d deliveries, want 1 each", r.delivered[first], r.delivered[second])
+	}
+}
+
+// After a change of master, every stored message has the redelivered flag.
+func TestDroppedViewsLeaveTheWindowWithinItsLimits(t *testing.T) {
+	r := newScanRig(t, 20*minPage)
+	r.inherited = true
+	for i := range 20 {
+		c := r.add(1, func(n int) bool { return n/minPage == i })
+		r.finish()
+		r.m.Leave(c, Seen)
+	}
+	r.finish()
+	if m := r.m; len(r.delivered) != 20 || m.ready > m.limits.Messages {
+		t.Errorf("%d consumers have a message, and %d messages are ready in a window of %d", len(r.delivered), m.ready, m.limits.Messages)
 	}
 }

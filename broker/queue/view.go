@@ -117,12 +117,14 @@ func (m *Machine) wanted(e *Entry) bool {
 	return false
 }
 
-// adopt turns an island into an ordinary entry.
+// adopt turns an island into an ordinary entry. The next Dispatch evicts any entries above the
+// window's limits.
 func (m *Machine) adopt(e *Entry) {
 	if e.state == Ready {
 		m.islands--
 		e.view.islands--
 		m.ready++
+		m.overLimit = true
 	}
 	if e.counted && !e.Volatile {
 		m.islandBytes -= e.Size
