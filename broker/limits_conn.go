@@ -280,8 +280,10 @@ func (c *localConn) createScheduled(ctx context.Context, m *message.Message) err
 func (r *master) chargeDestination(op string, d message.Destination, by creator) (charge, error) {
 	rs := &r.registry.resources
 	want := destinationCharge(by.user, d)
-	if op == createDLQOp || d.Kind == message.Topic && isAdvisory(d) {
+	if op == createDLQOp {
 		want.user, by.limited = "", false
+	} else if d.Kind == message.Topic && isAdvisory(d) { // any reader may create it, so only its memory counts
+		want.user, want.weight, by.limited = "", 0, false
 	}
 	if !by.limited {
 		return rs.force(want), nil

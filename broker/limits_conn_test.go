@@ -155,3 +155,16 @@ func TestQueueOfADisconnectedClientIsCounted(t *testing.T) {
 		t.Errorf("%d queues are stored, want %d", n, maximum)
 	}
 }
+
+// Advisory topics need no permission and no limit refuses them, so they must not displace other destinations.
+func TestAdvisoryTopicsLeaveRoomForDestinations(t *testing.T) {
+	r, _ := limitedRig(t, limits.Quotas{Destinations: 2})
+	r.connect("a").subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.a,ActiveMQ.Advisory.b")})
+	b := r.connect("b")
+	for _, name := range []string{"x", "y"} {
+		if err := b.trySubscribe(Spec{Destination: queueNamed(name)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wantLimit(t, b.trySubscribe(Spec{Destination: queueNamed("z")}), "maxDestinations")
+}

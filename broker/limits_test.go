@@ -233,6 +233,11 @@ func limitedRig(t *testing.T, q limits.Quotas) (*rig, *clock) {
 		reg.mu.Lock()
 		defer reg.mu.Unlock()
 		want := [resourceKinds]int{resDestination: len(reg.queues) + len(reg.topics), resDurable: len(reg.subs)}
+		for _, topic := range reg.topics {
+			if isAdvisory(topic.dest) {
+				want[resDestination]--
+			}
+		}
 		if rs := &reg.resources; rs.used != want || rs.matches.Load() != 0 || len(reg.watchers) != 0 {
 			t.Errorf("counts %v, %d matches and %d watchers remain, want %v", rs.used, rs.matches.Load(), len(reg.watchers), want)
 		}
