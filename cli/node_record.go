@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/internal/storedir"
 )
 
-// A startRecord describes what a node was started with, without secrets. A later start is refused if it omits an
+// A startRecord describes the settings of a start, without secrets. A later start is refused if it omits an
 // input and thereby loses a safeguard. An edited file or another value omits nothing, so a reload needs no record.
 type startRecord struct {
 	File, Socket string
@@ -101,12 +101,12 @@ func (s *settings) record(cfg *config.Config) startRecord {
 // those that the caller has set.
 const confInputs = "$ACTIVEMQ_CONF $ACTIVEMQ_CONFIG_DIR $ACTIVEMQ_BASE $ACTIVEMQ_HOME"
 
-// ownFile stands for any input that keeps a node from falling back to the activemq.xml of its installation.
+// ownFile is recorded if any input keeps a node from falling back to the activemq.xml of its installation.
 const ownFile = "--config"
 
 func hasLogins(cfg *config.Config) bool { return cfg.Access != nil || cfg.Console.Users != nil }
 
-// omitted returns the inputs that last has and r lacks, among the given alternatives. A key stands for its flag and its
+// omitted returns the inputs that last has and r lacks, among the given alternatives. A key includes its flag and its
 // variable. An input is not omitted if a new alternative replaces it, or if it was deleted from the settings file.
 // A variable can be set although the record leaves it out as implied.
 func (r startRecord) omitted(last startRecord, alternatives, settingsFile string) (missing []string) {
@@ -167,9 +167,9 @@ func (s *settings) checkOmitted(warnings io.Writer, cfg *config.Config, running 
 	last, now := lastStart(cfg), s.record(cfg)
 	omitted := func(inputs string) []string { return now.omitted(last, inputs, s.installed.settings) }
 	var lost, causes, properties, file []string
-	check := func(what string, changed bool, inputs ...[]string) {
+	check := func(setting string, changed bool, inputs ...[]string) {
 		if all := slices.Concat(inputs...); changed && len(all) > 0 {
-			lost, causes = append(lost, what), append(causes, all...)
+			lost, causes = append(lost, setting), append(causes, all...)
 		}
 	}
 	if last.File != "" && last.File != cfg.File && !s.named {
@@ -187,9 +187,9 @@ func (s *settings) checkOmitted(warnings io.Writer, cfg *config.Config, running 
 	if last.Data == now.Data && exists(filepath.Join(last.Store, storedir.Log)) && !exists(filepath.Join(now.Store, storedir.Log)) &&
 		!exists(filepath.Join(now.Store, storedir.State)) && s.installed.hidden == nil { // address flags select another node on purpose
 		const key = "store.directory"
-		what := "the store in " + last.Store
-		check(what, true, omitted(key), properties, file)
-		check(what, cfg.StoreIsRelative() && now.Values[key] != "" && now.Values[key] == last.Values[key], []string{"the working directory"})
+		setting := "the store in " + last.Store
+		check(setting, true, omitted(key), properties, file)
+		check(setting, cfg.StoreIsRelative() && now.Values[key] != "" && now.Values[key] == last.Values[key], []string{"the working directory"})
 	}
 	unread := func(old string) bool {
 		return !slices.ContainsFunc(now.Files, func(file string) bool { return isSameFile(old, file) })
@@ -214,7 +214,7 @@ func (s *settings) checkOmitted(warnings io.Writer, cfg *config.Config, running 
 	if lost == nil {
 		return nil
 	}
-	if !running && os.Getenv("KUBERNETES_SERVICE_HOST") != "" { // the chart checks upgrades, and nobody could delete the record in a failing pod
+	if !running && os.Getenv("KUBERNETES_SERVICE_HOST") != "" { // the chart checks upgrades, and a failing pod has no shell to delete the record
 		fmt.Fprintln(warnings, "warning: this start loses settings, because the node last ran with "+printable(strings.Join(slices.Compact(lost), ", ")))
 		return nil
 	}

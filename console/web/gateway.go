@@ -209,14 +209,14 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 func postedBody(r *http.Request) ([]byte, error) {
 	contentType := r.Header.Get("Content-Type")
 	kind, _, _ := mime.ParseMediaType(contentType)
-	room := int64(maxMessageBody)
+	allowance := int64(maxMessageBody)
 	switch kind {
 	case "application/x-www-form-urlencoded":
 		err := params.ParseForm(r)
 		for _, values := range r.Form {
 			if err == nil && !utf8.ValidString(values[0]) {
 				var text []byte
-				text, err = toUTF8([]byte(values[0]), contentType, &room)
+				text, err = toUTF8([]byte(values[0]), contentType, &allowance)
 				values[0] = string(text)
 			}
 		}
@@ -236,7 +236,7 @@ func postedBody(r *http.Request) ([]byte, error) {
 			if err != nil {
 				return nil, err
 			}
-			return toUTF8(body, part.Header.Get("Content-Type"), &room)
+			return toUTF8(body, part.Header.Get("Content-Type"), &allowance)
 		}
 		return []byte(r.FormValue("body")), nil
 	}
@@ -247,13 +247,13 @@ func postedBody(r *http.Request) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: read request body: %w", model.ErrBad, err)
 	}
-	return toUTF8(body, contentType, &room)
+	return toUTF8(body, contentType, &allowance)
 }
 
 // toUTF8 decodes a text from the charset of its content type. Valid UTF-8 stays unchanged, because many clients
 // declare a default that they do not use. A text that cannot be decoded stays unchanged too. Decoding can triple
-// the size, so toUTF8 first subtracts that size from room.
-func toUTF8(text []byte, contentType string, room *int64) ([]byte, error) {
+// the size, so toUTF8 first subtracts that size from allowance.
+func toUTF8(text []byte, contentType string, allowance *int64) ([]byte, error) {
 	_, parameters, _ := mime.ParseMediaType(contentType)
 	charset, _ := ianaindex.IANA.Encoding(parameters["charset"]) // nil if it is missing or unknown
 	if charset == nil || utf8.Valid(text) {
@@ -266,7 +266,7 @@ func toUTF8(text []byte, contentType string, room *int64) ([]byte, error) {
 		}
 		size += n
 	}
-	if *room -= int64(size); *room < 0 {
+	if *allowance -= int64(size); *allowance < 0 {
 		return nil, fmt.Errorf("%w: the text exceeds %d bytes in UTF-8", model.ErrBad, maxMessageBody)
 	}
 	decoded := make([]byte, size)

@@ -308,20 +308,20 @@ func TestResponseOmitsTheBrokerPath(t *testing.T) {
 
 func TestDecodedTextsShareOneLimit(t *testing.T) {
 	const contentType = "text/plain; charset=windows-1252"
-	room := int64(8)
-	if text, err := toUTF8([]byte("\x80\x80"), contentType, &room); err != nil || string(text) != "€€" {
+	allowance := int64(8)
+	if text, err := toUTF8([]byte("\x80\x80"), contentType, &allowance); err != nil || string(text) != "€€" {
 		t.Errorf("got %q, %v", text, err)
 	}
-	if text, err := toUTF8([]byte("\x80"), contentType, &room); err == nil {
+	if text, err := toUTF8([]byte("\x80"), contentType, &allowance); err == nil {
 		t.Errorf("got %q beyond the limit", text)
 	}
 }
 
-func TestUndecodableTextNeedsNoRoom(t *testing.T) {
+func TestUndecodableTextNeedsNoAllowance(t *testing.T) {
 	const binary = "\xff\xff\xff"
 	for _, charset := range []string{"UTF-8", "US-ASCII"} {
-		room := int64(len(binary))
-		if text, err := toUTF8([]byte(binary), "text/plain; charset="+charset, &room); err != nil || string(text) != binary {
+		allowance := int64(len(binary))
+		if text, err := toUTF8([]byte(binary), "text/plain; charset="+charset, &allowance); err != nil || string(text) != binary {
 			t.Errorf("%s: got %q, %v", charset, text, err)
 		}
 	}
