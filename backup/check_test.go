@@ -141,9 +141,10 @@ func TestMissingTimes(t *testing.T) {
 	}
 }
 
-// The manifest does not know the entries that were archived later.
+// A restore finds the entries that were archived after the backup, even without their times.
 func TestMissingTimesOfLaterEntries(t *testing.T) {
 	h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+	h.Send(1) // the first entry of the term must not arrive during the backup
 	r := open(t, fs)
 	c := makeCopy(t, r, h)
 	h.Send(20)
