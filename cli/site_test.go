@@ -74,7 +74,11 @@ func TestSuccessionNeedsEveryAnswer(t *testing.T) {
 // A slave that lagged has no unreplicated entries, although its master may have confirmed some.
 func TestFollowOnLaggingNode(t *testing.T) {
 	dir, who := t.TempDir(), seat.Identity{Cluster: seat.NewCluster(), ID: 1}
-	if err := errors.Join(who.Save(vfs.Default, dir), os.Mkdir(filepath.Join(dir, "log"), 0o750), os.Mkdir(filepath.Join(dir, "store"), 0o750)); err != nil {
+	log, err := wal.Open(filepath.Join(dir, "log"), wal.Options{})
+	if err == nil {
+		err = errors.Join(log.Append(&wal.State{Term: 1}, []wal.Entry{{Index: 1, Term: 1}}), log.Close())
+	}
+	if err := errors.Join(err, who.Save(vfs.Default, dir), os.Mkdir(filepath.Join(dir, "store"), 0o750)); err != nil {
 		t.Fatal(err)
 	}
 	promoted := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -82,7 +86,7 @@ func TestFollowOnLaggingNode(t *testing.T) {
 	}))
 	defer promoted.Close()
 	var out strings.Builder
-	err := printUnreplicated(t.Context(), &out, &config.Config{Store: config.Store{Dir: dir, Replicas: 3, Follow: []string{promoted.URL}}})
+	err = printUnreplicated(t.Context(), &out, &config.Config{Store: config.Store{Dir: dir, Replicas: 3, Follow: []string{promoted.URL}}})
 	if err != nil || !strings.Contains(out.String(), "salvage DIR --after 7") {
 		t.Errorf("the output does not refer to the other stores: %q, %v", &out, err)
 	}

@@ -45,8 +45,7 @@ var (
 
 // moveSchedule moves the scheduled messages.
 func (m *mover) moveSchedule(ctx context.Context) error {
-	jobs, err := m.nextJobs(ctx)
-	if err != nil {
+	if _, err := m.nextJobs(ctx); err != nil { // moveStagedJobs needs listedJobs
 		return err
 	}
 	r, err := m.to.subscribe(ctx, &wire.ConsumerInfo{Destination: stagingQueue, DispatchAsync: true, BrokerPath: m.to.distantPath()})
@@ -60,6 +59,7 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 		if err = m.moveStagedJobs(ctx, r, resumed); err != nil {
 			break
 		}
+		var jobs []*job
 		if jobs, err = m.nextJobs(ctx); err != nil || len(jobs) == 0 {
 			break
 		}

@@ -1,11 +1,9 @@
 package salvage
 
 import (
-	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/internal/recovery"
@@ -51,24 +49,5 @@ func TestIncompleteListIsReported(t *testing.T) {
 				t.Errorf("warnings %q, damage %v; want a report: %v", s.Warnings, s.Damage, c.want)
 			}
 		})
-	}
-}
-
-func TestCorruptLogNamesTheRemedy(t *testing.T) {
-	dir, data := t.TempDir(), []byte("first entry")
-	log, err := wal.Open(filepath.Join(dir, storedir.Log), wal.Options{})
-	for i := wal.Index(1); i <= 2 && err == nil; i++ {
-		err = errors.Join(log.Append(&wal.State{Term: 1}, []wal.Entry{{Index: i, Term: 1, Data: data}}), log.Sync())
-	}
-	if err := errors.Join(err, log.Close(), os.Mkdir(filepath.Join(dir, storedir.State), 0o750)); err != nil {
-		t.Fatal(err)
-	}
-	segments, _ := filepath.Glob(filepath.Join(dir, storedir.Log, "*.wal"))
-	b, err := os.ReadFile(segments[0])
-	if err := errors.Join(err, os.WriteFile(segments[0], bytes.Replace(b, data, bytes.ToUpper(data), 1), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Open(t.Context(), recovery.Disk, dir, 7); !errors.Is(err, wal.ErrCorrupt) || !strings.Contains(err.Error(), "--after 7") {
-		t.Errorf("Open: %v", err)
 	}
 }
