@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -232,7 +233,9 @@ func TestRepeatedOrphan(t *testing.T) {
 // The dead letter queue is full, so the backlog returns whenever the subscription reopens. It exceeds the target's duplicate detection,
 // and the two subscriptions together exceed the history that they share.
 func TestRepeatedBacklogOfOrphans(t *testing.T) {
-	t.Parallel()
+	if !seed.Long() {
+		t.Skip("make test-store runs this")
+	}
 	const backlog = 40_000
 	cfg, p := broker.Config{Name: "source"}, broker.DefaultPolicy()
 	p.QueueMessages = 1
