@@ -151,10 +151,13 @@ func (b *bursts) send() {
 	b.sent++
 }
 
-// sendRetained sends one burst, and waits until the nodes retain segments. See keepRetained.
+// sendRetained sends until the nodes retain segments. See keepRetained. A node reads the versions of the members
+// twice a second and retains nothing before that, so the first burst can come too early.
 func (b *bursts) sendRetained(nodes ...*proc.Node) {
 	b.t.Helper()
-	b.send()
+	if b.send(); !b.retainedWithin(3*time.Second, nodes) {
+		b.send()
+	}
 	for _, n := range nodes {
 		awaitStatus(b.ctx, b.t, n, "segments are retained", func(st console.Status) bool { return st.Store.RetainedLogBytes > 0 })
 	}
@@ -172,10 +175,7 @@ func (b *bursts) sendUntilRetained(nodes ...*proc.Node) {
 		if time.Since(began) < fastBurst {
 			fast++
 		}
-		wait, cancel := context.WithTimeout(b.ctx, time.Second) // the store writes a generation in the background
-		all := pollUntil(wait, func() bool { return !slices.ContainsFunc(nodes, func(n *proc.Node) bool { return b.retained(n) == 0 }) })
-		cancel()
-		if all {
+		if b.retainedWithin(time.Second, nodes) {
 			return
 		}
 	}
@@ -183,6 +183,13 @@ func (b *bursts) sendUntilRetained(nodes ...*proc.Node) {
 		b.t.Skipf("no segments are retained: %d of %d bursts were fast, and %d MB are free", fast, attempts, free.AvailBytes>>20)
 	}
 	b.t.Fatalf("no segments are retained after %d bursts", attempts)
+}
+
+// retainedWithin waits until all nodes retain segments, because a store writes a generation in the background.
+func (b *bursts) retainedWithin(limit time.Duration, nodes []*proc.Node) bool {
+	wait, cancel := context.WithTimeout(b.ctx, limit)
+	defer cancel()
+	return pollUntil(wait, func() bool { return !slices.ContainsFunc(nodes, func(n *proc.Node) bool { return b.retained(n) == 0 }) })
 }
 
 // sendWithoutRetention sends several bursts, and checks that the nodes retain no segments.
