@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/atomicfile"
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
@@ -41,10 +42,10 @@ func replaceRecord(name, text string) error {
 	} else if string(recorded) == text {
 		return nil
 	}
-	if err := os.WriteFile(name+".new", []byte(text), 0o640); err != nil {
+	if err := atomicfile.Replace(vfs.Default, filepath.Dir(name), filepath.Base(name), []byte(text), vfs.WriteCategoryUnspecified); err != nil {
 		return err
 	}
-	return os.Rename(name+".new", name)
+	return os.Chmod(name, 0o640)
 }
 
 // checkAgainstLastStart returns an error if the configuration lacks something on which the stored data depends.
