@@ -103,7 +103,10 @@ func (c *powerCut) stashAll(path string, d *inode) error {
 		case n.dir:
 			err = c.stashAll(at, n)
 		case n.stashPath == "" && c.placed[n] > 0:
-			err = c.fs.stash(at, n)
+			if err = c.fs.stash(at, n); errors.Is(err, fs.ErrNotExist) { // removed without going through the FS, like a pid file
+				delete(c.result[d], name)
+				err = nil
+			}
 		}
 		if err != nil {
 			return err

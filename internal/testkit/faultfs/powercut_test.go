@@ -1,6 +1,7 @@
 package faultfs
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -270,5 +271,21 @@ func TestCutKeepsFlushedData(t *testing.T) {
 	}
 	if partly == 0 {
 		t.Error("no power cut kept only a part of the unflushed files")
+	}
+}
+
+// A node replaces its start record without the FS, and so removes the temporary file of an interrupted start.
+func TestCutAfterAnUntrackedRemoval(t *testing.T) {
+	root := filepath.Join(t.TempDir(), "disk")
+	leftover := filepath.Join(root, "record.tmp")
+	if err := errors.Join(os.Mkdir(root, 0o755), os.WriteFile(leftover, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	f, err := New(root)
+	if err = errors.Join(err, os.Remove(leftover)); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Cut(0); err != nil {
+		t.Error(err)
 	}
 }
