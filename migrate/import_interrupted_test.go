@@ -383,7 +383,7 @@ func TestImportOfAnIDInABranchAndItsQueue(t *testing.T) {
 		q, x := content.Target{Queue: "q"}, wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 		b := &content.Branch{ID: x, Acks: []content.Operation{{Target: q}}}
 		if step != "application" {
-			from.fill(queue("q"), 2)
+			from.fill(queue("q"), 1) // a second message could miss the first batch
 			runUntilKilled(t, o, step, 1)
 			own, _, err := from.client("").listPrepared(testContext(t))
 			if err != nil || len(own) != 1 {
@@ -393,7 +393,7 @@ func TestImportOfAnIDInABranchAndItsQueue(t *testing.T) {
 		}
 		to.importTwice(&content.Store{Reader: listStore{text(queue("q"), "m")}, Branches: []*content.Branch{b},
 			Backlogs: []*content.Backlog{{Target: q, Messages: []content.Ref{{}}}}})
-		want := map[string]string{"application": "m", "prepared": "m m m", "sent": "0 1 m"}[step]
+		want := map[string]string{"application": "m", "prepared": "m m m", "sent": "0 m"}[step]
 		if got := strings.Join(to.drain("q"), " "); got != want {
 			t.Errorf("%s: the queue has %q, want %q", step, got, want)
 		}
