@@ -51,7 +51,7 @@ type sharedKeys struct {
 	claimed string       // the Sender in the message
 	own     string       // the Sender of the connection, or "" if its user may remove the messages anyway
 	resent  bool         // the message arrived with Resent
-	orphan  bool         // an earlier broker keeps the message, so nobody needs its resend
+	orphan  bool         // an earlier broker keeps the message, so its resend can be dropped
 }
 
 // separate keeps the keys of p apart from those of other users, at this broker and behind its bridges.

@@ -54,7 +54,7 @@ an unreachable ZooKeeper; the node then keeps running and retries. In a systemd 
 	dryRun := c.Flags().Bool("dry-run", false, "check the configuration and the flags, but start no node")
 	drops := c.Flags().Bool(checkDropsFlag, false, "with --dry-run, fail if the changes would drop pending messages of the running node")
 	c.Flags().Lookup(checkDropsFlag).Hidden = true
-	record := c.Flags().String(recordFlag, "check", "what --dry-run does with the record of the last start: check, ignore or write")
+	record := c.Flags().String(recordFlag, "check", "with --dry-run, check, ignore or write the record of the last start")
 	c.Flags().Lookup(recordFlag).Hidden = true
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, report, err := s.load(args)
