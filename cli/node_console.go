@@ -101,13 +101,16 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 		return fmt.Errorf("log: %w", err)
 	}
 	defer closeLog()
-	if err := errors.Join(checkAgainstLastStart(cfg), s.checkOmitted(os.Stderr, cfg, false)); err != nil {
+	if err := checkAgainstLastStart(cfg); err != nil {
 		return err
 	}
-	if err := s.recordStart(cfg); err != nil { // a node must start on a full disk
+	configLog := log.With(logline.ComponentKey, "quorate.config")
+	if lost := lostSinceLastStart(cfg); lost != "" {
+		configLog.Warn("The node lacks or weakens settings of its last start", "settings", lost)
+	}
+	if err := recordStart(cfg); err != nil { // a node must start on a full disk
 		log.Warn("Cannot record the settings of this start", "error", err)
 	}
-	configLog := log.With(logline.ComponentKey, "quorate.config")
 	if unread := s.installed.unread; unread != "" {
 		configLog.Warn("A configuration file is not read, so its logins and other settings do not apply", "reason", unread)
 	}

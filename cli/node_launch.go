@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/daemon"
 )
 
@@ -56,13 +60,44 @@ func launchOf(pid int) (*launch, error) {
 	return l, nil
 }
 
+// printSourcesFlag is the hidden flag that makes "quorate start" print its origin.
+const printSourcesFlag = "print-sources"
+
+// An origin has the sources of a start, including those from its installation.
+type origin struct {
+	config.Sources        // File is absolute
+	Socket         string // empty if the sources are invalid
+}
+
+func (s *settings) printSources(out io.Writer, args []string) error {
+	src, err := s.sources(args)
+	if err != nil {
+		return err
+	}
+	o := origin{Sources: src}
+	if cfg, err := config.Locate(src); err == nil {
+		o.File, o.Socket = cfg.File, cfg.AdminSocket
+	}
+	return gob.NewEncoder(out).Encode(o) // JSON would change values that are not UTF-8
+}
+
+// origin asks a child process, because the installation depends on the directory, name and environment of a process.
+func (l *launch) origin(ctx context.Context) (o origin, err error) {
+	var out bytes.Buffer
+	if err := l.start(ctx, &out, "--"+printSourcesFlag); err != nil {
+		return o, fmt.Errorf("read the settings of the running node: %s", cmp.Or(strings.TrimSpace(out.String()), err.Error()))
+	}
+	err = gob.NewDecoder(&out).Decode(&o)
+	return o, err
+}
+
 // warnOfIgnored names the settings in environ that a repetition of l does not apply, such as a new password.
-func (l *launch) warnOfIgnored(warnings io.Writer, environ []string, last startRecord) {
+func (l *launch) warnOfIgnored(warnings io.Writer, environ []string, old config.Sources) {
 	for _, v := range environ {
 		name, value, _ := strings.Cut(v, "=")
 		prefix, key, _ := strings.Cut(name, "_")
 		locates := slices.Contains([]string{"DATA", "SOCKET", "PIDFILE", "HOME", "BASE", "USER"}, key)
-		if (prefix == "QUORATE" || prefix == "ACTIVEMQ") && !locates && value != variable(l.environ, name) && last.Inputs[name] == "" {
+		if (prefix == "QUORATE" || prefix == "ACTIVEMQ") && !locates && value != variable(l.environ, name) && value != variable(old.Environ, name) {
 			fmt.Fprintf(warnings, "warning: the node keeps its previous environment: to apply %s, stop the node and start it again\n", printable(name))
 		}
 	}

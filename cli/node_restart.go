@@ -49,47 +49,37 @@ The exit status is that of 'quorate start'.`,
 		if err != nil {
 			return err
 		}
-		forget := func() {
-			if *force {
-				_ = os.Remove(recordPath(cfg)) // if the record stays, the start names it
-			}
-		}
 		pid, err := daemon.FindProcess(ctx, cfg)
 		if errors.Is(err, console.ErrNotRunning) {
 			if in := s.installed; in != nil && in.hidden != nil && hasStore(in.hidden) && !exists(cfg.Store.Dir) {
 				return fmt.Errorf("with these addresses, a new node would start without the messages and logins of %s: add --config or --data, or use quorate start", in.hidden.File)
 			}
-			forget()
 			return startResult(start(ctx, out, cfg, s.arguments(args), wait), *ready)
 		}
 		if err != nil {
 			return err
 		}
-		endsSearch := configuredByFlags(&config.Sources{Flags: s.changed()}) // these flags end the search for a file
+		var old origin
 		before, err := launchOf(pid)
-		if err == nil && lastStart(cfg).PID != pid { // release 0.3 writes no record
-			if failed := before.start(ctx, io.Discard, "--dry-run", "--"+recordFlag+"=write"); failed != nil && !s.named && endsSearch {
-				return errors.New("the node keeps running, because its current configuration is invalid: correct it, or add --config")
-			} else if failed != nil {
-				fmt.Fprintln(c.ErrOrStderr(), "warning: cannot check whether the restart omits settings of the running node")
-			}
+		if err == nil {
+			old, err = before.origin(ctx)
 		}
-		last := lastStart(cfg)
+		unknown := err
 		var next *config.Config // nil if the node keeps its configuration file
 		if !s.named {
 			if errors.As(err, new(usageError)) {
 				return err
 			} else if err != nil {
-				return fmt.Errorf("cannot read the node's original command line; specify its flags or --config: %w", err)
+				return fmt.Errorf("cannot repeat the node's original command line; specify its flags or --config: %w", err)
 			}
-			if before.flags.file == "" && len(before.args) == 0 && endsSearch {
-				before.flags.file = last.File
+			if before.flags.file == "" && len(before.args) == 0 && configuredByFlags(&config.Sources{Flags: s.changed()}) {
+				before.flags.file = old.File // these flags would end the search for it
 			}
 			before.flags.override(s)
-			before.warnOfIgnored(c.ErrOrStderr(), os.Environ(), last)
-			err = before.start(ctx, c.ErrOrStderr(), "--dry-run", "--"+recordFlag+"=ignore")
+			before.warnOfIgnored(c.ErrOrStderr(), os.Environ(), old.Sources)
+			err = before.start(ctx, c.ErrOrStderr(), "--dry-run")
 		} else if next, _, err = s.load(args); err == nil {
-			next.AdminSocket = cmp.Or(last.Socket, next.AdminSocket) // the checks ask the running node
+			next.AdminSocket = cmp.Or(old.Socket, cfg.AdminSocket) // the checks ask the running node
 			err = checkStart(ctx, next)
 		}
 		switch {
@@ -98,8 +88,11 @@ The exit status is that of 'quorate start'.`,
 		case err != nil || *force:
 		case next == nil: // the files are read in the node's directory and environment
 			err = before.start(ctx, c.ErrOrStderr(), "--dry-run", "--"+checkDropsFlag)
+		case unknown != nil:
+			fmt.Fprintln(c.ErrOrStderr(), "warning: cannot check whether the restart omits settings: "+printable(unknown.Error()))
+			err = checkDrops(ctx, c.ErrOrStderr(), next)
 		default:
-			err = errors.Join(s.checkOmitted(c.ErrOrStderr(), next, true), checkDrops(ctx, c.ErrOrStderr(), next))
+			err = errors.Join(checkOmitted(c.ErrOrStderr(), old.Sources, s.src), checkDrops(ctx, c.ErrOrStderr(), next))
 		}
 		if err != nil {
 			fmt.Fprintln(out, "the node keeps running")
@@ -108,7 +101,7 @@ The exit status is that of 'quorate start'.`,
 		if err := stop(ctx, out, cfg); err != nil {
 			return err
 		}
-		if forget(); next != nil {
+		if next != nil {
 			return startResult(start(ctx, out, cfg, s.arguments(args), wait), *ready)
 		}
 		return before.start(ctx, out, "--wait="+wait.String(), "--ready="+strconv.FormatBool(*ready))
@@ -138,7 +131,7 @@ func checkStart(ctx context.Context, cfg *config.Config) error {
 		return fmt.Errorf("the store belongs to a cluster of %d nodes, but the configuration names no other nodes: keep peers or zkAddress", st.Replicas)
 	case cfg.Store.Replicas == 1: // in a cluster, the master may rightly hold the client addresses of this node
 		return checkNewPorts(cfg.Transports, st.Connectors)
-	case last.Socket != "" && last.Bind != cfg.Store.Bind:
+	case last.Store != "" && last.Bind != cfg.Store.Bind:
 		return checkNewPorts([]config.Connector{{Name: "for replication", Bind: cfg.Store.Bind}}, []console.Connector{{Address: last.Bind}})
 	}
 	return nil
@@ -161,9 +154,6 @@ func checkNewPorts(next []config.Connector, held []console.Connector) error {
 	}
 	return nil
 }
-
-// recordFlag is the hidden flag that makes "quorate start --dry-run" ignore or write the startRecord.
-const recordFlag = "last-start"
 
 // checkDropsFlag is the hidden flag that adds checkDrops to "quorate start --dry-run".
 const checkDropsFlag = "check-drops"

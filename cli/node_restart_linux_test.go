@@ -57,7 +57,7 @@ func TestRestartKeepsLoginVariables(t *testing.T) {
 	}
 }
 
-func TestStartKeepsLoginVariables(t *testing.T) {
+func TestStartWarnsOfOmittedLogins(t *testing.T) {
 	data := t.TempDir()
 	start := []string{"start", "--wait=2m", "--data", data, "--stomp=127.0.0.1:0", "--console=off"}
 	defer quorate(t, "stop", "--data", data)
@@ -67,10 +67,9 @@ func TestStartKeepsLoginVariables(t *testing.T) {
 		must(t, start...)
 		must(t, "stop", "--data", data)
 	})
-	if out, _, code := quorate(t, start...); code != 1 || !strings.Contains(out, "repeat ACTIVEMQ_CONNECTION_USER") {
-		t.Fatalf("exit status %d: %s", code, out)
+	if out, _, code := quorate(t, start...); code != 0 || !strings.Contains(out, "of its last start: the logins") {
+		t.Errorf("exit status %d: %s", code, out)
 	}
-	must(t, append([]string{"restart", "--force"}, start[1:]...)...)
 }
 
 func TestRestartChecksOmittedSettings(t *testing.T) {
@@ -120,7 +119,7 @@ func TestRestartChecksOmittedSettings(t *testing.T) {
 	if errs, code := restart("", "--self", self, "--bind", taken.Addr().String()); code != 1 || !strings.Contains(errs, "for replication") {
 		t.Fatalf("with an occupied port: exit status %d: %s", code, errs)
 	}
-	ca.File(t, data, "last-start", []byte(`{"PID":1}`)) // from before a downgrade to release 0.3
+	ca.File(t, data, "last-start", nil) // release 0.3 writes no record
 	if errs, code := restart(""); code != 0 || !strings.Contains(errs, "changes log.level\n") {
 		t.Errorf("without a harmless flag: exit status %d: %s", code, errs)
 	}

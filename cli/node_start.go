@@ -54,20 +54,18 @@ an unreachable ZooKeeper; the node then keeps running and retries. In a systemd 
 	dryRun := c.Flags().Bool("dry-run", false, "check the configuration and the flags, but start no node")
 	drops := c.Flags().Bool(checkDropsFlag, false, "with --dry-run, fail if the changes would drop pending messages of the running node")
 	c.Flags().Lookup(checkDropsFlag).Hidden = true
-	record := c.Flags().String(recordFlag, "check", "with --dry-run, check, ignore or write the record of the last start")
-	c.Flags().Lookup(recordFlag).Hidden = true
+	sources := c.Flags().Bool(printSourcesFlag, false, "encode the sources of the configuration for quorate restart, but start no node")
+	c.Flags().Lookup(printSourcesFlag).Hidden = true
 	c.RunE = func(c *cobra.Command, args []string) error {
+		if *sources {
+			return s.printSources(c.OutOrStdout(), args)
+		}
 		cfg, report, err := s.load(args)
 		switch {
 		case err != nil:
 			return err
-		case *dryRun && *record == "write":
-			return s.writeRecord(cfg)
 		case *dryRun:
-			if err = checkStart(c.Context(), cfg); err == nil && *record == "check" {
-				err = s.checkOmitted(io.Discard, cfg, false)
-			}
-			if err != nil || !*drops {
+			if err := checkStart(c.Context(), cfg); err != nil || !*drops {
 				return err
 			}
 			return checkDrops(c.Context(), c.ErrOrStderr(), cfg)
@@ -207,6 +205,9 @@ func (s *settings) printSummary(out io.Writer, cfg *config.Config, report *confi
 	}
 	for _, f := range report.Options() {
 		fmt.Fprintln(out, "  "+report.Text(f))
+	}
+	if lost := lostSinceLastStart(cfg); lost != "" {
+		fmt.Fprintln(out, "  warning: the node lacks or weakens settings of its last start: "+lost)
 	}
 	if _, command := amqstore.Leftover(cfg.Store.Dir, cfg.DataDir); command != "" {
 		fmt.Fprintln(out, "  found an ActiveMQ store; its messages are not served until you import them (docs/importing.md): "+command)

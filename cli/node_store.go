@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -22,17 +21,12 @@ import (
 const separatorFile = storedir.Separators
 
 // recordStart writes the files that the next stop or start reads.
-func (s *settings) recordStart(cfg *config.Config) error {
+func recordStart(cfg *config.Config) error {
 	err := replaceRecord(filepath.Join(cfg.DataDir, separatorFile), cfg.Messaging.PathSeparators)
 	if err == nil {
 		err = os.RemoveAll(copiedSeparatorFile(cfg))
 	}
-	return errors.Join(err, s.writeRecord(cfg))
-}
-
-func (s *settings) writeRecord(cfg *config.Config) error {
-	text, _ := json.Marshal(s.record(cfg)) // strings and numbers always encode
-	return replaceRecord(recordPath(cfg), string(text))
+	return errors.Join(err, writeRecord(cfg))
 }
 
 // replaceRecord removes the file if text is empty. On a full disk, it keeps the earlier content.
@@ -50,7 +44,7 @@ func replaceRecord(name, text string) error {
 
 // checkAgainstLastStart returns an error if the configuration lacks something on which the stored data depends.
 func checkAgainstLastStart(cfg *config.Config) error {
-	return errors.Join(checkStoreKept(cfg), checkSeparatorsKept(cfg), checkFollowKept(&cfg.Store))
+	return errors.Join(checkFileKept(cfg), checkStoreKept(cfg), checkSeparatorsKept(cfg), checkFollowKept(&cfg.Store))
 }
 
 // checkFollowKept returns an error if a standby node would start as a member, which sets a log without an identity aside.
