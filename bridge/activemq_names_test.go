@@ -3,6 +3,7 @@ package bridge
 import (
 	"testing"
 
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -54,4 +55,37 @@ func TestActiveMQReadsNoOtherName(t *testing.T) {
 			t.Errorf("%q is sent as %q, want %q", name, got, want)
 		}
 	}
+}
+
+// ActiveMQ lets its client create a temporary queue that the bridge has mirrored, and both would then share its messages.
+func TestTemporaryNameOfAnActiveMQClient(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, "near"), start(t, "far")
+	far.asActiveMQ()
+	login := func(id string) *peer.Peer {
+		p, err := peer.Open(far.ctx(), far.dial(), peer.Options{Login: wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: id}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(p.Close)
+		return p
+	}
+	early := login("ID:early:1")
+	near.connect(far, duplex)
+	user, _ := near.listen()
+	for i, name := range []string{"ID:early:1:1", "ID:late:1:1", "ID:own:1:1"} {
+		d := &wire.Destination{Kind: wire.TypeTempQueue, Name: name}
+		for _, cmd := range []wire.Command{&wire.DestinationInfo{ConnectionID: user.ID(), Destination: d}, &wire.ConsumerInfo{ConsumerID: user.Consumer(int64(i)), Destination: d}} {
+			if err := user.Ask(t.Context(), cmd); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	far.awaitConsumers("temp-queue://ID:late:1:1", 1)
+	far.awaitConsumers("temp-queue://ID:own:1:1", 1)
+	login("ID:late:1")
+	far.awaitConsumers("temp-queue://ID:late:1:1", 0)
+	far.awaitConsumers("temp-queue://ID:early:1:1", 0)
+	early.Close() // as if a failover: client had moved to near
+	far.awaitConsumers("temp-queue://ID:early:1:1", 1)
 }

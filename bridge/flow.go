@@ -17,7 +17,7 @@ import (
 // demands are numbered from firstDemand.
 const (
 	producerNumber   = 1
-	advisoryConsumer = 1 // reads the advisories of the target broker
+	advisoryConsumer = 1 // reads the advisories of a broker
 	firstDemand      = 2
 )
 
@@ -63,6 +63,7 @@ type flow struct {
 		byNumber       map[int64]*demand                     // by subscription number
 		temps          map[wire.Destination][]*wire.BrokerID // temporary destinations of the target, mirrored at the source, with their broker paths
 		deletedTemps   map[wire.Destination]struct{}         // temps that are deleted at the target but not yet at the source
+		connections    map[string]bool                       // see watchConnections
 		inheriting     bool                                  // notifyClaimants is adding a consumer
 		ending         bool
 		idle           chan struct{} // if not nil, closed when no message is in flight
@@ -74,7 +75,7 @@ func newFlow(near *Near, t *Terms, inward bool) *flow {
 	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), relist: make(chan struct{}, 1), sessionBase: rand.Int64N(1 << 62)}
 	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
 	f.mu.risks = risks{map[string]bool{}, map[wire.ProducerID]int64{}}
-	f.mu.last, f.mu.relistAgain = firstDemand-1, map[*peer.Peer]bool{}
+	f.mu.last, f.mu.relistAgain, f.mu.connections = firstDemand-1, map[*peer.Peer]bool{}, map[string]bool{}
 	f.mu.byNumber, f.mu.temps, f.mu.deletedTemps = map[int64]*demand{}, map[wire.Destination][]*wire.BrokerID{}, map[wire.Destination]struct{}{}
 	return f
 }
@@ -111,6 +112,9 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string, target mark)
 // the target's advisories.
 func (f *flow) start() {
 	_ = f.to.Send(&wire.ProducerInfo{ProducerID: f.to.Producer(producerNumber)}, nil) // Bridge.watch notices a closed connection
+	if f.terms.Temporary && !f.passive() && !isQuorate(f.from) {
+		f.watchConnections()
+	}
 	f.mu.Lock()
 	f.mu.started = true
 	if !f.drains { // otherwise the drainer decides
@@ -163,6 +167,8 @@ const (
 	advisoryPrefetch = 1000 // in messages
 )
 
+var errSlowAdvisories = errors.New("the broker closed the subscription to its advisories as a slow consumer")
+
 // handleTarget handles the commands of the target broker: its advisories and its list of durable
 // subscriptions.
 func (f *flow) handleTarget(c wire.Data) {
@@ -172,7 +178,7 @@ func (f *flow) handleTarget(c wire.Data) {
 	}
 	if control, ok := c.(*wire.ConsumerControl); ok && control.Close {
 		<-f.joined
-		f.to.Break(errors.New("the broker closed the subscription to its advisories as a slow consumer")) // only a new connection corrects the demands
+		f.to.Break(errSlowAdvisories) // only a new connection corrects the demands
 		return
 	}
 	d, ok := c.(*wire.MessageDispatch)
@@ -257,7 +263,7 @@ func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
 // createMirror creates a destination at the source if it is a temporary destination of the target. That fails while
 // another connection has the name, such as the bridge of a second route. mu is held.
 func (f *flow) createMirror(d *wire.Destination) {
-	if path := f.mu.temps[*d]; path != nil {
+	if path := f.mu.temps[*d]; path != nil && !f.belongsToSource(d) {
 		_ = f.from.Send(&wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: d, BrokerPath: path}, func(error) {})
 	}
 }
@@ -266,7 +272,7 @@ func (f *flow) createMirror(d *wire.Destination) {
 // no subscription left. mu is held.
 func (f *flow) deleteTemps() {
 	for d := range f.mu.deletedTemps {
-		if len(f.mu.demands.byName[d]) == 0 {
+		if len(f.mu.demands.byName[d]) == 0 && !f.belongsToSource(&d) {
 			delete(f.mu.deletedTemps, d)
 			delete(f.mu.temps, d)
 			_ = f.from.Send(&wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: &d, OperationType: wire.RemoveDestination}, func(error) {})

@@ -20,7 +20,11 @@ func (f *flow) handleDispatch(c wire.Data) {
 		<-f.joined
 		if c.Message == nil {
 			f.onEmpty(c.ConsumerID)
-		} else if c.ConsumerID != nil && c.Message.MessageID != nil && c.Destination != nil {
+		} else if c.ConsumerID == nil || c.Message.MessageID == nil || c.Destination == nil {
+			return
+		} else if c.ConsumerID.Value == advisoryConsumer {
+			f.onConnection(c)
+		} else {
 			f.forward(c)
 		}
 	case *wire.BrokerSubscriptionInfo:
@@ -28,6 +32,10 @@ func (f *flow) handleDispatch(c wire.Data) {
 	case *wire.BrokerInfo:
 		f.onReadable(c)
 	case *wire.ConsumerControl: // the broker closes a slow consumer
+		if c.Close && c.ConsumerID != nil && c.ConsumerID.Value == advisoryConsumer {
+			<-f.joined
+			f.from.Break(errSlowAdvisories)
+		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if d := f.demandOf(c.ConsumerID); d != nil && c.Close {
@@ -116,7 +124,7 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 	if d == nil {
 		return nil, false
 	}
-	if f.mu.ending || d.phase > open || d.mustClose {
+	if f.mu.ending || d.phase > open || d.mustClose || f.belongsToSource(d.info.Destination) {
 		if d.mustClose = true; !f.mu.ending {
 			f.holdBack(*in.Destination)
 			f.applyChanges()

@@ -105,7 +105,7 @@ func (f *flow) step(d *demand) {
 		f.stepDurable(d)
 		return
 	}
-	wanted := d.wanted() && !d.paused && !d.tooWide()
+	wanted := d.wanted() && !d.paused && !d.tooWide() && !f.belongsToSource(d.info.Destination)
 	switch {
 	case d.phase != closed:
 		f.stepOpen(d, wanted)
@@ -232,9 +232,9 @@ func (f *flow) subscribe(d *demand) {
 // such a destination, the consumer ID therefore uses the owner's connection ID, and a session of its own.
 // That session keeps the IDs of different bridges apart, because all names that Quorate generates start with "ID:".
 func (f *flow) consumer(d *demand) *wire.ConsumerID {
-	id, dest := f.from.Consumer(d.number), destination(d.info.Destination)
-	if i := strings.LastIndexByte(dest.Name, ':'); i > 0 && dest.Kind.IsTemp() && !isQuorate(f.from) {
-		id.ConnectionID, id.SessionID = dest.Name[:i], f.sessionBase+d.number
+	id := f.from.Consumer(d.number)
+	if owner := tempOwner(d.info.Destination); owner != "" && !isQuorate(f.from) {
+		id.ConnectionID, id.SessionID = owner, f.sessionBase+d.number
 	}
 	return id
 }
