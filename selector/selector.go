@@ -97,22 +97,18 @@ func cutPrefixes(text string) (start int, convert bool) {
 //
 // Match does not retain get or its results. It calls get each time a name is evaluated, and
 // allocates only for functions and concatenation.
-func (s *Selector) Match(get func(name string) any) bool {
-	if s == nil {
-		return true
-	}
-	e := evaluation{get: get, left: maxWork, strict: s.strict}
-	return s.root.truth(&e) == yes && e.left >= 0
-}
+func (s *Selector) Match(get func(name string) any) bool { return s.match(get, false) }
 
 // MayMatch is like Match, but also returns true if the evaluation has reached a limit. ActiveMQ has no such limits, so
 // it may have selected the message.
-func (s *Selector) MayMatch(get func(name string) any) bool {
+func (s *Selector) MayMatch(get func(name string) any) bool { return s.match(get, true) }
+
+func (s *Selector) match(get func(name string) any, atLimit bool) bool {
 	if s == nil {
 		return true
 	}
 	e := evaluation{get: get, left: maxWork, strict: s.strict}
-	return s.root.truth(&e) == yes || e.left < 0 || e.overlong
+	return s.root.truth(&e) == yes && e.left >= 0 || atLimit && (e.left < 0 || e.overlong)
 }
 
 // Strict returns a selector for which = and <> are unknown if a value is missing [JMS 1.1 §3.8.1.2].
