@@ -94,7 +94,7 @@ func VerifyLog(fs vfs.FS, dir string) (wal.Report, error) {
 }
 
 // VerifyFiles returns an error for each damaged or missing metadata file of the store in dir. A store
-// without an identity and a watermark is valid, because a standby has neither.
+// without an identity and a watermark is valid, because a standby has no identity.
 func VerifyFiles(fs vfs.FS, dir string) (problems []error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
 	m, markErr := n.readWatermark()

@@ -26,7 +26,7 @@ func ClusterOf(membership []byte) ([16]byte, error) {
 
 // Refound bootstraps a new cluster from the state and log in dir, which were copied from the
 // cluster old. The new cluster starts with one voter and adds empty nodes. dir must not have an
-// identity yet. The identity is written last and is the commit point.
+// identity yet. The identity is the commit point.
 func Refound(fs vfs.FS, dir string, old [16]byte) error {
 	if _, err := seat.LoadIdentity(fs, dir); !isNotExist(err) {
 		return errors.Join(fmt.Errorf("%s already has an identity: %w", dir, ErrFounded), err)
@@ -37,7 +37,10 @@ func Refound(fs vfs.FS, dir string, old [16]byte) error {
 	if err := n.writeRecovery(recoveryRecord{next: ident.Cluster, former: old}); err != nil {
 		return err
 	}
-	return ident.Save(fs, dir)
+	if err := ident.Save(fs, dir); err != nil {
+		return err
+	}
+	return n.adoptWatermark(ident)
 }
 
 // TakeFounding copies the bootstrap record from the store in dir to the store copy in to. It also

@@ -8,7 +8,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/internal/atomicfile"
 	"github.com/quorate/quorate/internal/testkit/lone"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/wal"
 )
 
 // Damaged data is replaced, but never with the data of an unrelated cluster.
@@ -95,4 +98,122 @@ func TestRepairKeepsUncomparedData(t *testing.T) {
 			t.Errorf("interrupted=%v: %d messages were kept, want 20: %v", interrupted, n, err)
 		}
 	}
+}
+
+// A log that has lost its end is valid, and so is the state that precedes it.
+func TestShortenedLogIsNotPromoted(t *testing.T) {
+	for _, repaired := range []bool{true, false} {
+		h, fs := lone.Start(t, vfs.NewMem()), vfs.NewCrashableMem()
+		s, short := followEleven(t, h, fs)
+		disk := fs.CrashClone(vfs.CrashCloneCfg{})
+		s.expectSameState(h)
+		revertLog(t, short, disk)
+		if _, err := replica.VerifyLog(disk, lone.Dir); !errors.Is(err, wal.ErrCorrupt) {
+			t.Errorf("verification: %v", err)
+		}
+
+		cfg := s.cfg
+		cfg.FS, cfg.Store.FS, cfg.Log.FS = disk, disk, disk
+		open := func() *Follower {
+			f, err := Open(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return f
+		}
+		for range 2 { // a restart does not forget the loss
+			f := open()
+			if err := errors.Join(f.CanPromote(), f.Close()); err == nil || !strings.Contains(err.Error(), "WATERMARK") {
+				t.Fatalf("promotion: got %v, want a refusal", err)
+			}
+		}
+		want := uint64(10)
+		if repaired {
+			f := open()
+			if err := errors.Join(f.Run(t.Context()), f.Close()); !errors.Is(err, ErrRepaired) {
+				t.Fatal(err)
+			}
+			if _, err := replica.VerifyLog(disk, lone.Dir+"/former-1"); !errors.Is(err, wal.ErrCorrupt) {
+				t.Errorf("verification of the former data: %v", err)
+			}
+			want = 11
+		} else if err := disk.Remove(lone.Dir + "/WATERMARK"); err != nil {
+			t.Fatal(err)
+		}
+		f := open()
+		if _, err := replica.VerifyLog(disk, lone.Dir); err != nil || f.Status().Messages != want {
+			t.Errorf("got %d messages, want %d: %v", f.Status().Messages, want, err)
+		}
+		_, err := f.Promote()
+		if err = errors.Join(err, f.Close()); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// The watermark holds no messages, so its damage must not obstruct a promotion.
+func TestDamagedWatermark(t *testing.T) {
+	h, fs := lone.Start(t, vfs.NewMem()), vfs.NewMem()
+	h.Send(1)
+	s := follow(t, fs, linkTo(h))
+	s.expectSameState(h)
+	damage := func() error { return atomicfile.Replace(fs, lone.Dir, "WATERMARK", []byte("damaged"), "") }
+	if err := damage(); err != nil {
+		t.Fatal(err)
+	}
+	f, err := Open(s.cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(append(replica.VerifyFiles(fs, lone.Dir), damage())...); err != nil {
+		t.Errorf("after the start: %v", err)
+	}
+	_, err = f.Promote()
+	if err = errors.Join(append(replica.VerifyFiles(fs, lone.Dir), err, f.Close())...); err != nil {
+		t.Errorf("after the promotion: %v", err)
+	}
+}
+
+// The promoted node replays the log on disk, whatever the standby had in memory.
+func TestLogIsShortenedAroundPromotion(t *testing.T) {
+	for _, before := range []bool{true, false} {
+		h, fs := lone.Start(t, vfs.NewMem()), vfs.NewCrashableMem()
+		s, short := followEleven(t, h, fs)
+		s.stop()
+		if before {
+			revertLog(t, short, fs)
+		}
+		_, err := s.Promote()
+		if err = errors.Join(err, s.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if !before {
+			revertLog(t, short, fs)
+		}
+		if _, err := replica.VerifyLog(fs, lone.Dir); !errors.Is(err, wal.ErrCorrupt) {
+			t.Errorf("before=%v: the member's log passes the check: %v", before, err)
+		}
+	}
+}
+
+func revertLog(t *testing.T, earlier, disk vfs.FS) {
+	t.Helper()
+	const log = lone.Dir + "/log"
+	if err := disk.RemoveAll(log); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := vfs.Clone(earlier, disk, log, log); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// followEleven returns a running standby with 11 messages, and a copy of its disk with only 10.
+func followEleven(t *testing.T, h *lone.Host, fs *vfs.MemFS) (*standby, vfs.FS) {
+	h.Send(10)
+	s := follow(t, fs, linkTo(h))
+	s.until("10 messages", func(st Status) bool { return st.Messages == 10 })
+	short := fs.CrashClone(vfs.CrashCloneCfg{})
+	h.Send(1)
+	s.until("11 messages", func(st Status) bool { return st.Messages == 11 })
+	return s, short
 }

@@ -172,6 +172,9 @@ func (f *Follower) install(c *backup.Copy) error {
 			return fmt.Errorf("keep the former data: %w", err)
 		}
 	}
+	if err := disk.RemoveAll(f.path(replica.WatermarkFile)); err != nil {
+		return err
+	}
 	return c.Replace(context.Background(), disk, f.cfg.Dir)
 }
 
@@ -190,7 +193,7 @@ func (f *Follower) keepFormer() error {
 	}
 	f.cfg.Logger.Warn("The primary site was restored or recovered, or this node's data cannot be compared with it: keeping the former data. "+
 		"If the primary site lacks messages, retrieve them with quorate store salvage. Then delete the directory", "directory", to)
-	for _, name := range []string{storedir.Log, storedir.State, primaryFile} {
+	for _, name := range []string{storedir.Log, storedir.State, replica.WatermarkFile, primaryFile} {
 		if err := disk.Rename(f.path(name), disk.PathJoin(to, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -248,7 +251,10 @@ func (f *Follower) open() error {
 	if at, _, _ := s.Applied(); at == 0 || at+1 < log.FirstIndex() || at > log.LastIndex() {
 		return fmt.Errorf("%w: the log or the state has lost entries: the state is at %d, and the log has %d to %d", store.ErrCorrupt, at, log.FirstIndex(), log.LastIndex())
 	}
-	return errors.Join(f.recordPrimary(), f.apply())
+	if err := errors.Join(f.recordPrimary(), replica.CheckLog(f.cfg.FS, f.cfg.Dir, log)); err != nil {
+		return err
+	}
+	return f.apply()
 }
 
 // closeStore closes the store and the log.
@@ -339,6 +345,9 @@ func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
 		err := f.log.Append(&wal.State{Term: last.Term, Commit: last.Index}, part.Entries)
 		if err == nil {
 			err = f.log.Sync()
+		}
+		if err == nil {
+			err = replica.MarkLog(f.cfg.FS, f.cfg.Dir, f.log) // before the status reports the entries
 		}
 		if err == nil {
 			err = f.apply()
