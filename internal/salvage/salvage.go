@@ -28,6 +28,10 @@ const pageSize, pageBytes = 1000, 1 << 20
 // includes entries that are not marked as committed, because that mark lags the confirmation. The store is
 // not changed. The caller must close the result.
 func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (*content.Store, error) {
+	names, err := disk.List(dir)
+	if err != nil {
+		return nil, err
+	}
 	state, remove, err := recovery.OpenState(disk, dir, ^wal.Index(0))
 	if err != nil {
 		return nil, err
@@ -37,10 +41,9 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (*
 	if _, err := replica.VerifyLog(disk, dir); err != nil {
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: fmt.Sprintf("the list may be incomplete, so keep this store: %v", err)})
 	}
-	for _, part := range []string{storedir.Log, storedir.State} {
-		path := filepath.Join(dir, part+storedir.Damaged)
-		if _, err := disk.Stat(path); err == nil {
-			s.Damage = append(s.Damage, content.Damage{File: path, Reason: "this directory is not searched, and may have more messages: keep a copy of it"})
+	for _, name := range names {
+		if suffix := filepath.Ext(name); suffix == storedir.Damaged || suffix == storedir.Replaced || strings.HasPrefix(name, storedir.Log+".lost-") {
+			s.Damage = append(s.Damage, content.Damage{File: filepath.Join(dir, name), Reason: "this directory is not searched, and may have more messages: keep a copy of it"})
 		}
 	}
 	if err := state.Failed(); err != nil {

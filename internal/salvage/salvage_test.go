@@ -25,8 +25,6 @@ func TestIncompleteListIsReported(t *testing.T) {
 		"failed replay":   {member, storedir.Log, 99, true},
 		"log moved aside": {stranger, "log.lost-1", 1, true},
 		"lost log":        {member, "elsewhere", 1, true},
-		"replaced log":    {seat.Identity{}, "log.damaged/1", 1, true},
-		"replaced state":  {seat.Identity{}, "store.damaged", 1, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -49,5 +47,29 @@ func TestIncompleteListIsReported(t *testing.T) {
 				t.Errorf("warnings %q, damage %v; want a report: %v", s.Warnings, s.Damage, c.want)
 			}
 		})
+	}
+}
+
+// The log and the state are intact, but the node has set other data aside.
+func TestUnsearchedDirectoryIsReported(t *testing.T) {
+	for _, name := range []string{"log.damaged", "store.damaged", "store.replaced", "log.lost-2", "snapshot"} {
+		dir := t.TempDir()
+		log, err := wal.Open(filepath.Join(dir, storedir.Log), wal.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = errors.Join(log.Append(&wal.State{Term: 1}, []wal.Entry{{Index: 1, Term: 1}}), log.Close(),
+			os.Mkdir(filepath.Join(dir, storedir.State), 0o750), os.MkdirAll(filepath.Join(dir, name, "1"), 0o750))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := Open(t.Context(), recovery.Disk, dir, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Close()
+		if got := len(s.Damage) == 1 && s.Damage[0].File == filepath.Join(dir, name); got != (name != "snapshot") {
+			t.Errorf("%s: damage %v", name, s.Damage)
+		}
 	}
 }

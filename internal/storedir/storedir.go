@@ -11,6 +11,8 @@ const (
 	Snapshot = "snapshot"
 	// Damaged is the suffix of a directory that was moved aside until its replacement is complete.
 	Damaged = ".damaged"
+	// Replaced is the suffix of the directory with the data that snapshots with damaged messages have replaced.
+	Replaced = ".replaced"
 	// Clone is the prefix of a command's temporary copy of the store. A node removes such copies at startup.
 	Clone = "compare-"
 	// CloneID is the number of random capital letters and digits that follow Clone.
