@@ -148,6 +148,9 @@ func (s *Store) adopt(ctx context.Context, next *preparedIndex, path string) err
 	if err == nil {
 		next.unsure, err = s.keepGoodCopies(ctx, next.ix)
 	}
+	if err == nil && next.unsure {
+		err = s.mayKeep()
+	}
 	if err != nil {
 		return errors.Join(err, next.ix.close())
 	}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,13 +14,28 @@ import (
 )
 
 // keptDir holds the data that snapshots with holes have replaced, as numbered store directories.
-func (s *Store) keptDir() string { return s.dir + ".replaced" }
+func (s *Store) keptDir() string { return s.dir + storedir.Replaced }
+
+const (
+	maxKept  = 4     // directories in keptDir; each can be as large as the store, and one lost message keeps them all
+	keptTemp = "tmp" // the directory in keptDir that is being built
+)
+
+// mayKeep refuses a snapshot that would exceed maxKept. Removing a directory instead could destroy a last good copy.
+func (s *Store) mayKeep() error {
+	names, _ := s.fs.List(s.keptDir()) // keepReplaced reports an error
+	if len(slices.DeleteFunc(names, func(name string) bool { return name == keptTemp })) < maxKept {
+		return nil
+	}
+	return fmt.Errorf("the snapshot has damaged messages, and %s already holds %d former stores: search them with quorate store salvage, "+
+		"and then delete the damaged messages or move those stores away", s.keptDir(), maxKept)
+}
 
 // keepReplaced links all messages of the node into keptDir, because no search can prove that they lack the body of
 // a hole. The writer must be stopped.
 func (s *Store) keepReplaced() error {
 	fs, ix, node := s.fs, s.currentIndex(), s.fs.PathDir(s.dir)
-	tmp := fs.PathJoin(s.keptDir(), "tmp")
+	tmp := fs.PathJoin(s.keptDir(), keptTemp)
 	if err := fs.RemoveAll(tmp); err != nil {
 		return err
 	}

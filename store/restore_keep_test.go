@@ -97,12 +97,7 @@ func TestReplacedDataIsKeptWhileHolesRemain(t *testing.T) {
 		last.pass(repairPatience)
 		last.expectKept("store")
 
-		m.do(func(b *Batch) { b.DeleteQueue(m.b) })
-		m.pass(repairPatience)
-		m.must(errors.Join(m.disk.RemoveAll(dir), last.disk.RemoveAll(dir)))
-		last.must(last.s.Restore(m.stageSnapshot(last)))
-		last.pass(repairPatience)
-		last.expectKeptStores(0)
+		expectRelease(m, last, dir)
 	})
 }
 
@@ -127,4 +122,37 @@ func TestReplacedLogsAreKept(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Each replacement of the state makes the node unsure again. The first kept state has the last good copy.
+func TestReplacedDataIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, last := withMissedMove(t)
+		dir := m.stageSnapshot(last)
+		for range 4 {
+			last.must(last.s.Restore(dir))
+			last.replace()
+		}
+		if err := last.s.Restore(dir); err == nil || !strings.Contains(err.Error(), "store.replaced") {
+			t.Errorf("got %v, want a refusal that names the directory", err)
+		}
+		last.expectKeptStores(4)
+		last.expectKept("store")
+
+		last.must(last.disk.Rename("store.replaced/4", "away"))
+		last.must(last.s.Restore(dir))
+		last.replace()
+
+		expectRelease(m, last, dir)
+	})
+}
+
+// expectRelease deletes the damaged messages on m, and checks that last keeps nothing after a new snapshot in dir.
+func expectRelease(m, last *member, dir string) {
+	m.do(func(b *Batch) { b.DeleteQueue(m.b) })
+	m.pass(repairPatience)
+	m.must(errors.Join(m.disk.RemoveAll(dir), last.disk.RemoveAll(dir)))
+	last.must(last.s.Restore(m.stageSnapshot(last)))
+	last.pass(repairPatience)
+	last.expectKeptStores(0)
 }
