@@ -260,7 +260,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 		return 0, err
 	}
 	done := 0
-	err = r.eachSelected(ctx, op, &s, &bulkOp{box: box, copies: true}, false, func(page []Seen) error {
+	err = r.eachSelected(ctx, op, &s, &bulkOp{box: box, copies: true}, false, func(ctx context.Context, page []Seen) error {
 		var copies []*message.Message
 		for _, seen := range page {
 			copies = append(copies, r.readdressed(seen.Message, box.dest, to))

@@ -72,6 +72,7 @@ type Page struct {
 	Looked   int   // number of stored messages that were scanned
 
 	counted int // see Count
+	bytes   int
 }
 
 // Browse returns one page of a queue's messages. It does not block consumers, and its cost does not
@@ -136,7 +137,6 @@ type browseQuery struct {
 	browser *browser
 	start   queue.Place
 	until   time.Time // the search stops at this time if it has made any progress
-	bytes   int
 	page    Page
 	done    chan browseResult
 }
@@ -170,14 +170,14 @@ func (v *browseQuery) add(e *queue.Entry) {
 		}
 	}
 	v.page.Messages = append(v.page.Messages, s)
-	v.bytes += e.Size
+	v.page.bytes += e.Size
 	v.browser.credit--
 }
 
 // full reports whether the page must be returned although the queue has more messages.
 func (v *browseQuery) full() bool {
 	late := v.browser.cursor != v.start && time.Now().After(v.until) && !(v.Patient && len(v.page.Messages) == 0)
-	return v.browser.credit <= 0 || v.bytes >= maxPageBytes || late
+	return v.browser.credit <= 0 || v.page.bytes >= maxPageBytes || late
 }
 
 // end returns the page to the caller. next is the place at which the next page continues.
@@ -430,7 +430,7 @@ func (r *master) checkSelector(ctx context.Context, op string, s *Selection, z *
 	if err != nil || strict == sel {
 		return err
 	}
-	return r.eachSelected(ctx, op, s, z, true, func(page []Seen) error {
+	return r.eachSelected(ctx, op, s, z, true, func(_ context.Context, page []Seen) error {
 		for i := range page {
 			if !z.box.matcher(strict)(page[i].entry()) {
 				return errorf(KindInvalidSelector, op, "nothing was changed: the selector %q matches message %s only because it compares with a missing property; "+
@@ -443,7 +443,7 @@ func (r *master) checkSelector(ctx context.Context, op string, s *Selection, z *
 
 // eachSelected calls fn with each page of the messages that z would examine. It sets s.UpTo, so that
 // a later pass includes no newer messages.
-func (r *master) eachSelected(ctx context.Context, op string, s *Selection, z *bulkOp, bare bool, fn func([]Seen) error) error {
+func (r *master) eachSelected(ctx context.Context, op string, s *Selection, z *bulkOp, bare bool, fn func(context.Context, []Seen) error) (err error) {
 	match, after, last, err := s.matcher(op, z.box)
 	if err != nil || s.Places != nil && len(s.Places) == 0 {
 		return err
@@ -453,11 +453,17 @@ func (r *master) eachSelected(ctx context.Context, op string, s *Selection, z *b
 		q.After = placeOf(after)
 	}
 	locked := r.lockedPlaces(z.box) // the machine lacks those of an earlier master
+	ctx, turn := r.takeTurns(ctx, op)
+	defer turn.end(&err)
 	for {
+		if err := turn.next(!bare || z.box.stats.spilled.Load() > 0); err != nil {
+			return err
+		}
 		page, err := r.browse(ctx, op, z.box, q)
 		if err != nil {
 			return err
 		}
+		turn.keep(page.bytes)
 		if _, exists := r.cfg.Store.Queue(z.box.id); !exists { // the browser takes a deletion for the end of the queue
 			return errorf(KindInvalidDestination, op, "%s was deleted", z.box.dest)
 		}
@@ -475,7 +481,7 @@ func (r *master) eachSelected(ctx context.Context, op string, s *Selection, z *b
 				}
 			}
 		}
-		if err := fn(selected); err != nil || left == 0 || page.Next == "" {
+		if err := fn(ctx, selected); err != nil || left == 0 || page.Next == "" {
 			return err
 		}
 		if at, err := page.Next.parse(op); err != nil || last.Seq != 0 && last.Less(at) {
@@ -489,7 +495,7 @@ func (r *master) eachSelected(ctx context.Context, op string, s *Selection, z *b
 // latter in the review. If z has a target, ctx must be that of a dry run.
 func (r *master) survey(ctx context.Context, op string, s *Selection, z *bulkOp) (v volume, skipped Change, err error) {
 	review, planned := ReviewOf(ctx), map[plannedTarget]volume{}
-	err = r.eachSelected(ctx, op, s, z, true, func(page []Seen) error {
+	err = r.eachSelected(ctx, op, s, z, true, func(ctx context.Context, page []Seen) error {
 		for i := range page {
 			m := &page[i]
 			if m.busy && !z.copies {

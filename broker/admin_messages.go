@@ -217,7 +217,7 @@ func (s *Selection) matcher(op string, box *mailbox) (match func(*queue.Entry) b
 }
 
 // A bulkOp is an operator's removal, move or retry of messages of one queue. Only the queue's shard
-// uses it.
+// uses it during a step.
 type bulkOp struct {
 	queue.Seizure
 	box       *mailbox
@@ -240,6 +240,8 @@ type bulkOp struct {
 	cancelled bool // the caller has stopped waiting
 	sealed    bool // a planned transfer has ended the operation; constant once done has a value
 	change    Change
+	loaded    chan int      // the bytes that the current step has taken
+	stepped   chan struct{} // a step has ended, and another one is needed
 	done      chan Change
 }
 
@@ -252,7 +254,7 @@ func (r *master) runMove(ctx context.Context, op string, s Selection, z *bulkOp)
 
 // runBulkOp runs z on the selected messages and waits for the result. The caller has set the
 // mailbox and the target of z.
-func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkOp) (Change, error) {
+func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkOp) (_ Change, err error) {
 	box := z.box
 	match, after, last, err := s.matcher(op, z.box)
 	if err != nil || s.Places != nil && len(s.Places) == 0 {
@@ -262,12 +264,17 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 	if err != nil {
 		return Change{}, err
 	}
+	ctx, turn := r.takeTurns(ctx, op)
+	defer turn.end(&err)
+	if err := z.awaitTurn(turn); err != nil {
+		return Change{}, err
+	}
 	if err := r.handover.beginRemoval(op); err != nil {
 		return Change{}, err
 	}
 	defer r.handover.endRemoval()
 	z.actor, z.full = operatorLabel(userOf(ctx)), map[*mailbox]*queueFull{}
-	z.left, z.mark, z.done = s.Most, mark, make(chan Change, 1)
+	z.left, z.mark, z.stepped, z.done = s.Most, mark, make(chan struct{}, 1), make(chan Change, 1)
 	if s.Most <= 0 {
 		z.left = math.MaxInt
 	}
@@ -292,25 +299,46 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 		}
 		z.step()
 	}})
-	select {
-	case c := <-z.done:
-		switch ReviewOf(ctx).Cause = z.cause; {
-		case z.sealed:
-			return c, transferError(op)
-		case z.more && box.deleted.Load():
-			return c, errorf(KindInvalidDestination, op, "%s was deleted", box.dest)
-		case z.left == 0 && c.Left == 0: // as many messages as requested
-			c.Busy = 0
-		case !z.memory:
-			var locked int
-			locked, err = r.countLocked(box, z.Match)
-			c.Busy += locked
+	return z.await(ctx, op, turn)
+}
+
+// awaitTurn waits for the memory of the next step. A removal reads only the bodies in the spill. The broker's own
+// discards run one at a time, and blocked senders wait for them.
+func (z *bulkOp) awaitTurn(turn *turns) error {
+	z.loaded = make(chan int, 1) // the size of the previous step may still be unread
+	return turn.next(z.to != nil || z.box.stats.spilled.Load() > 0 && z.reason != ReasonOfflineSubscriber)
+}
+
+// await starts the further steps of the operation, and returns its result.
+func (z *bulkOp) await(ctx context.Context, op string, turn *turns) (_ Change, err error) {
+	box, r := z.box, z.box.shard.r
+	for {
+		select {
+		case bytes := <-z.loaded:
+			turn.keep(bytes)
+		case <-z.stepped:
+			if z.awaitTurn(turn) == nil { // otherwise ctx has ended
+				box.shard.inbox.post(event{kind: evFunc, box: box, call: z.step})
+			}
+		case c := <-z.done:
+			switch ReviewOf(ctx).Cause = z.cause; {
+			case z.sealed:
+				return c, transferError(op)
+			case z.more && box.deleted.Load():
+				return c, errorf(KindInvalidDestination, op, "%s was deleted", box.dest)
+			case z.left == 0 && c.Left == 0: // as many messages as requested
+				c.Busy = 0
+			case !z.memory:
+				var locked int
+				locked, err = r.countLocked(box, z.Match)
+				c.Busy += locked
+			}
+			return c, err
+		case <-ctx.Done():
+			return z.interrupt(), &Error{Kind: KindInternal, Op: op, Detail: "interrupted before all messages were processed", Err: ctx.Err()}
+		case <-r.ctx.Done():
+			return Change{}, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker is stopping"}
 		}
-		return c, err
-	case <-ctx.Done():
-		return z.interrupt(), &Error{Kind: KindInternal, Op: op, Detail: "interrupted before all messages were processed", Err: ctx.Err()}
-	case <-r.ctx.Done():
-		return Change{}, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker is stopping"}
 	}
 }
 
@@ -358,6 +386,13 @@ func (z *bulkOp) taken(list []*queue.Entry, busy int, next bool) {
 	z.open += len(list)
 	z.box.pendingMoves += len(list)
 	z.more = next && z.left > 0
+	if len(list) > 0 {
+		bytes := 0
+		for _, e := range list {
+			bytes += e.Value.(*message.Message).Size()
+		}
+		z.loaded <- bytes
+	}
 	switch {
 	case len(list) == 0:
 		z.advance()
@@ -445,7 +480,7 @@ func (z *bulkOp) advance() {
 		z.cause, z.more = z.cause+"; the later messages were not examined", false
 	}
 	if z.more {
-		z.box.shard.inbox.post(event{kind: evFunc, box: z.box, call: z.step}) // lets the shard handle other events first
+		z.stepped <- struct{}{}
 		return
 	}
 	z.finish()

@@ -304,11 +304,17 @@ func (r *master) restoreJobs(ctx context.Context, op string, from *store.QueueIn
 	}
 	var after store.Pos
 	space := storeClaim{keepFree: binMinFreeSpace}
+	ctx, turn := r.takeTurns(ctx, op)
+	defer turn.end(&err)
 	for range from.Depth {
+		if err := turn.next(true); err != nil {
+			return c, err
+		}
 		page, err := r.cfg.Store.Load(from.ID, after, 1, 1)
 		if err != nil || len(page) == 0 {
 			return c, err
 		}
+		turn.keep(page[0].BodySize)
 		job, err := r.binnedJob(from.ID, &page[0])
 		if errors.Is(err, store.ErrLost) {
 			after = page[0].Pos

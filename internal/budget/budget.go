@@ -1,5 +1,5 @@
 // Package budget bounds the memory of a node's work on large messages: receiving, browsing, inflating,
-// converting and forwarding them.
+// converting, moving and forwarding them.
 //
 // All such work draws on one pool. A single message may need more than the pool has, so each Stage
 // also has one overdraft, which work that does not fit takes in turns. The total is therefore at most
@@ -43,6 +43,7 @@ const (
 	Fetch Stage = iota // a bridge passes a message to this broker
 	Receive
 	Browse
+	Operate // an operator copies, moves, removes or restores messages
 	Convert
 	Forward // a bridge passes a message to another broker
 )

@@ -1,0 +1,114 @@
+package broker
+
+import (
+	"context"
+	"math"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// occupy takes the overdraft of operators' requests.
+func (r *rig) occupy() *budget.Hold {
+	h := r.b.Budget().Hold(budget.Operate, nil)
+	r.must(h.Resize(math.MaxInt))
+	return h
+}
+
+func inBackground(f func() error) <-chan error {
+	ended := make(chan error, 1)
+	go func() { ended <- f() }()
+	synctest.Wait()
+	return ended
+}
+
+func TestOperatorsReadBodiesWithinTheBudget(t *testing.T) {
+	all, to := Selection{}, queueNamed("to")
+	for name, c := range map[string]struct {
+		stored, waits bool
+		request       func(context.Context, *Broker) error
+	}{
+		"copy":           {true, true, func(ctx context.Context, b *Broker) error { return errorOnly(b.Copy(ctx, "q", all, to)) }},
+		"move":           {true, true, func(ctx context.Context, b *Broker) error { return errorOnly(b.Move(ctx, "q", all, to)) }},
+		"retry":          {true, true, func(ctx context.Context, b *Broker) error { return errorOnly(b.Retry(ctx, "q")) }},
+		"remove stored":  {true, false, func(ctx context.Context, b *Broker) error { return errorOnly(b.Remove(ctx, "q", all)) }},
+		"remove spilled": {false, true, func(ctx context.Context, b *Broker) error { return errorOnly(b.Remove(ctx, "q", all)) }},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r, _ := spillRig(t, 4000, func(c *Config) { c.Limits.Budget = budget.New(0) })
+			a := r.connect("a")
+			for i := range 3 {
+				m := numbered(queueNamed("q"), i)
+				m.Persistent, m.Body = c.stored, make([]byte, browseBytes+1)
+				a.send(m, nil)
+			}
+			r.quiet()
+			other := r.occupy()
+			ctx, cancel := context.WithCancel(t.Context())
+			canceled := inBackground(func() error { return c.request(ctx, r.b) })
+			ended := inBackground(func() error { return c.request(t.Context(), r.b) })
+			if waits := len(ended) == 0; waits != c.waits {
+				t.Errorf("the request waits for memory: %v", waits)
+			}
+			cancel()
+			if err := await(t, canceled); (err != nil) != c.waits {
+				t.Errorf("the canceled request: %v", err)
+			}
+			other.Release()
+			r.must(await(t, ended))
+			r.occupy().Release()
+		})
+	}
+}
+
+func errorOnly[T any](_ T, err error) error { return err }
+
+func TestRestoreReadsJobsWithinTheBudget(t *testing.T) {
+	simulate(t, "job", func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Bin.Keep = time.Hour })
+		m := persistent(queueNamed("q"), "later")
+		m.Properties = append(m.Properties, message.Property{Name: "AMQ_SCHEDULED_DELAY", Value: int64(3_600_000)})
+		r.connect("a").send(m, nil)
+		jobs, err := r.b.Jobs(store.JobPos{}, 1)
+		r.must(err)
+		r.must(r.b.RemoveJob(t.Context(), jobs[0].ID))
+		other := r.occupy()
+		ended := inBackground(func() error { return errorOnly(r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID)) })
+		if len(ended) > 0 {
+			t.Error("the job was read without memory")
+		}
+		other.Release()
+		r.must(await(t, ended))
+	})
+}
+
+// A waiting request may be the one that makes room in a full store.
+func TestBlockedCopyYieldsItsMemory(t *testing.T) {
+	simulate(t, "full store", func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Limits = Limits{Budget: budget.New(0), Store: 150 << 10, SendTimeout: time.Hour} })
+		a := r.connect("a")
+		for range 2 {
+			a.send(persistent(queueNamed("q"), strings.Repeat("x", 70<<10)), nil)
+		}
+		copied := inBackground(func() error {
+			for {
+				if _, err := r.b.Copy(t.Context(), "q", Selection{}, queueNamed("to")); err != nil {
+					return err
+				}
+				time.Sleep(time.Second) // lets the broker measure the store
+			}
+		})
+		if time.Sleep(time.Minute); len(copied) > 0 {
+			t.Fatalf("the copy has ended although no request was waiting: %v", <-copied)
+		}
+		r.occupy().Release()
+		if err := await(t, copied); err == nil || !strings.Contains(err.Error(), "broker.memory") {
+			t.Errorf("the copy: %v", err)
+		}
+	})
+}
