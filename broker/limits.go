@@ -214,7 +214,7 @@ func (rs *resources) checkLocked(op string, c charge) error {
 			return errorf(KindResourceLimit, op, "user %.*s has %d %s, and the limit is %d (usage.%s)", maxLoggedName, c.user, u.used[c.user], u.noun, maximum, u.key)
 		}
 	}
-	if l.max > 0 && rs.used[c.kind]+int(c.weight) > l.max {
+	if l.max > 0 && c.weight > 0 && rs.used[c.kind]+int(c.weight) > l.max {
 		return errorf(KindResourceLimit, op, "the broker has reached its limit of %d %s (usage.%s)", l.max, l.noun, l.key)
 	}
 	if c.kind == resConnection && rs.connectionBytes+int64(c.bytes) <= rs.quotas.ConnectionBytes {

@@ -282,8 +282,9 @@ func (r *master) chargeDestination(op string, d message.Destination, by creator)
 	want := destinationCharge(by.user, d)
 	if op == createDLQOp {
 		want.user, by.limited = "", false
-	} else if d.Kind == message.Topic && isAdvisory(d) { // any reader may create it, so only its memory counts
-		want.user, want.weight, by.limited = "", 0, false
+	} else if d.Kind == message.Topic && isAdvisory(d) { // any reader may create it, so only its memory and matches count
+		fixed := slices.Contains(advisorySubjects[:], strings.TrimPrefix(d.Name, advisoryPrefix)) // Java clients cannot connect without these
+		want.user, want.weight, by.limited = "", 0, by.limited && !fixed
 	}
 	if !by.limited {
 		return rs.force(want), nil

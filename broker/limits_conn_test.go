@@ -156,7 +156,26 @@ func TestQueueOfADisconnectedClientIsCounted(t *testing.T) {
 	}
 }
 
-// Advisory topics need no permission and no limit refuses them, so they must not displace other destinations.
+// Each advisory topic that a client invents is attached to all its wildcard subscriptions.
+func TestInventedAdvisoryTopicsAreLimited(t *testing.T) {
+	for key, quotas := range map[string]limits.Quotas{"maxWildcardMatches": {WildcardMatches: 10}, "broker.memory": {ObjectBytes: 64 << 10}} {
+		t.Run(key, func(t *testing.T) {
+			r, _ := limitedRig(t, quotas)
+			a := r.connect("a")
+			for range 10 {
+				a.subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.x.>"), Selector: "1 = 2"})
+			}
+			var err error
+			for i := 0; i < 1000 && err == nil; i++ {
+				err = a.trySend(volatileMessage(topicNamed(fmt.Sprint("ActiveMQ.Advisory.x.", i)), "m"), nil)
+			}
+			wantLimit(t, err, key)
+			r.connect("java").subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.TempQueue,ActiveMQ.Advisory.TempTopic")})
+		})
+	}
+}
+
+// Advisory topics need no permission and are not counted, so that they displace no other destinations.
 func TestAdvisoryTopicsLeaveRoomForDestinations(t *testing.T) {
 	r, _ := limitedRig(t, limits.Quotas{Destinations: 2})
 	r.connect("a").subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.a,ActiveMQ.Advisory.b")})
