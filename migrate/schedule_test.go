@@ -132,6 +132,14 @@ func TestJobsWaitForTheMembersOfAList(t *testing.T) {
 	}
 }
 
+func TestJobWithoutADestinationMayHaveMissingRecipients(t *testing.T) {
+	for _, missing := range []missingRecipients{{}, {unplanned: true}, {queues: []string{"Consumer.A.VirtualTopic.T"}}} {
+		if !missing.mayReceive(nil) {
+			t.Errorf("the job would move; missing: %+v", missing)
+		}
+	}
+}
+
 func TestJobThatIsOlderThanItsTimeToLiveMoves(t *testing.T) {
 	from, to := start(t, broker.Config{Name: "old", Now: time.Now}), start(t, broker.Config{Name: "new", Now: time.Now})
 	m := text(queue("q"), "reminder", wire.Property{Name: propDelay, Value: int64(3_600_000)})
