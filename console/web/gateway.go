@@ -97,16 +97,18 @@ func nameInPath(path string) string {
 // destination parses the destination of a request. A name without a type is a topic. b may be nil.
 func (g *gateway) destination(r *http.Request, b *broker.Broker) (message.Destination, error) {
 	name := cmp.Or(r.FormValue("destination"), nameInPath(r.URL.Path))
-	patterns, separators := g.patterns(), ""
+	patterns, separators, respelled := g.patterns(), "", false
 	if b != nil {
 		separators = strings.NewReplacer(".", "", "/", "").Replace(b.PathSeparators())
+		changes := func(element string) bool { return element == "" || element != strings.TrimSpace(element) }
+		respelled = strings.Contains(b.PathSeparators(), ".") && slices.ContainsFunc(strings.Split(name, "."), changes) // the broker reads a..b as a.b
 	}
 	for _, p := range patterns {
 		if strings.ContainsAny(strings.TrimPrefix(string(p), messagesPath), separators) {
 			return message.Destination{}, fmt.Errorf("%w: the pattern %s in jetty.xml contains the broker's pathSeparator: write it with dots", model.ErrForbidden, p)
 		}
 	}
-	if len(patterns) > 0 && (name != nameInPath(r.URL.Path) || strings.ContainsAny(name, severalNames+separators)) {
+	if len(patterns) > 0 && (name != nameInPath(r.URL.Path) || respelled || strings.ContainsAny(name, severalNames+separators)) {
 		return message.Destination{}, fmt.Errorf("%w: jetty.xml restricts single destinations, so use %s/NAME, without a list, a wildcard, the broker's pathSeparator or the parameter destination", model.ErrForbidden, messagesPath)
 	}
 	prefix, rest, typed := strings.Cut(name, "://")

@@ -38,17 +38,22 @@ func TestIndependentRestrictionsCoverEverySpelling(t *testing.T) {
 	})
 }
 
-// With <destinationPathSeparatorPlugin pathSeparator=":"/>, pay:out is another spelling of pay.out.
-func TestConstraintCoversThePathSeparator(t *testing.T) {
-	s := restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("/api/message/pay/*", "admin", "true", ""), "")
-	s.Station = station.New(t, broker.Config{Name: "localhost", Virtual: broker.Virtual{PathSeparators: ":"}})
-	s.Send(t, "pay.out", "secret")
+// usePathSeparator replaces the broker with one that has a path separator and no logins.
+func (s *restricted) usePathSeparator(t *testing.T, separator string) {
+	s.Station = station.New(t, broker.Config{Name: "localhost", Virtual: broker.Virtual{PathSeparators: separator}})
 	server := web.New(web.Config{Model: s.Model, Scheme: "http", Logger: slog.New(slog.DiscardHandler), Policy: s.slaveConfig.Policy,
 		Realm: s.slaveConfig.Realm, Guard: func() *access.Guard { return nil }})
 	s.servers[0] = server
 	var running sync.WaitGroup
 	running.Go(func() { server.Run(t.Context()) })
 	t.Cleanup(running.Wait)
+}
+
+// With <destinationPathSeparatorPlugin pathSeparator=":"/>, pay:out is another spelling of pay.out.
+func TestConstraintCoversThePathSeparator(t *testing.T) {
+	s := restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("/api/message/pay/*", "admin", "true", ""), "")
+	s.usePathSeparator(t, ":")
+	s.Send(t, "pay.out", "secret")
 	for _, request := range []string{
 		"GET /api/message/pay.out?type=queue&readTimeout=500",
 		"GET /api/message/pay:out?type=queue&readTimeout=500",
@@ -57,6 +62,19 @@ func TestConstraintCoversThePathSeparator(t *testing.T) {
 	} {
 		if got, body := s.send(by("viewer", request, 0)); got != 403 {
 			t.Errorf("%s: got %d %q, want 403", request, got, body)
+		}
+	}
+}
+
+// With pathSeparator=".", the broker drops the empty elements of a name, and the spaces around the others.
+func TestConstraintCoversADotAsThePathSeparator(t *testing.T) {
+	s := restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("/api/message/pay/out", "admin", "true", ""), "")
+	s.usePathSeparator(t, ".")
+	for name, want := range map[string]int{"pay.out": 403, "pay..out": 403, ".pay.out": 403, "pay.out.": 403, "pay.%20out": 403, "pay.in": 200} {
+		s.Send(t, "pay.out", "secret")
+		s.Send(t, "pay.in", "public")
+		if got, body := s.send(by("viewer", "GET /api/message/"+name+"?type=queue&readTimeout=500", 0)); got != want {
+			t.Errorf("%s: got %d %q, want %d", name, got, body, want)
 		}
 	}
 }
@@ -81,14 +99,8 @@ func TestStockSuffixPatternsKeepTheDestinationParameter(t *testing.T) {
 // With pathSeparator="_", a constraint on pay_out protects the queue pay.out.
 func TestConstraintWrittenWithThePathSeparator(t *testing.T) {
 	s := restrictedBy(t, mapping("/", "user,admin", "true", "")+mapping("/api/message/pay_out", "admin", "true", ""), "")
-	s.Station = station.New(t, broker.Config{Name: "localhost", Virtual: broker.Virtual{PathSeparators: "_"}})
+	s.usePathSeparator(t, "_")
 	s.Send(t, "pay_out", "secret")
-	server := web.New(web.Config{Model: s.Model, Scheme: "http", Logger: slog.New(slog.DiscardHandler), Policy: s.slaveConfig.Policy,
-		Realm: s.slaveConfig.Realm, Guard: func() *access.Guard { return nil }})
-	s.servers[0] = server
-	var running sync.WaitGroup
-	running.Go(func() { server.Run(t.Context()) })
-	t.Cleanup(running.Wait)
 	for _, request := range []string{
 		"GET /api/message/pay_out?type=queue&readTimeout=500",
 		"GET /api/message/pay.out?type=queue&readTimeout=500",
