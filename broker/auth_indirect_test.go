@@ -130,6 +130,23 @@ func TestForgedDeadLetter(t *testing.T) {
 	}
 }
 
+// A BROWSE reply names the destination of its job as its origin. The user may only read that destination.
+func TestBrowseReplyForgesNoDeadLetter(t *testing.T) {
+	for _, mark := range []string{propCause, propExpiration} {
+		simulate(t, mark, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withPermissions(c)
+				p := c.Access().Permissions
+				p.Entries = append(p.Entries, access.Entry{Kind: access.Queue, Pattern: "hidden.there", Read: []string{"r"}})
+			})
+			r.login("root").send(scheduledTo(queueNamed("hidden.there"), "x").With(mark, "0"), nil)
+			r.must(r.login("rwa").manage(actionBrowse))
+			r.wantBodies("t.replies", "x")
+			r.retry("t.replies", 0)
+		})
+	}
+}
+
 // Creating a queue needs no permission for its mirror topic. Subscribing to the mirror needs its
 // own read permission.
 func TestMirrorIsCreatedByTheBroker(t *testing.T) {

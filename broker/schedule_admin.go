@@ -522,7 +522,7 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 func (c *localConn) sendReply(m *message.Message) error {
 	m = c.stripForgedAdvisory(m)                       // the client chooses the destination, and the properties of its own jobs
 	if c.authEnabled() && !c.ownsTemp(m.Destination) { // others may take the reply for a message of the job's sender
-		if isDeadLetter(m) {
+		if hasFailed(m) {
 			m = c.stripForgedOrigin(m)
 		}
 		if c.r.cfg.UserIDs {
