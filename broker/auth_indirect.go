@@ -502,7 +502,8 @@ func lookUpGroups(r *master, record string) *groupLookup {
 // errPermissionsPending postpones deferred work until the permissions are known.
 var errPermissionsPending = errors.New("the permissions have not been loaded from the LDAP server yet")
 
-// maySend returns an error if the owner of the job m may no longer send its occurrence due.
+// maySend returns an error if the owner of the job m may no longer send its occurrence due. It removes
+// from due an origin to which the owner may no longer write.
 func (s *jobSender) maySend(r *master, m, due *message.Message) error {
 	value, _ := m.Property(propOwner)
 	sender, _ := value.([]byte)
@@ -552,6 +553,7 @@ func (s *jobSender) maySend(r *master, m, due *message.Message) error {
 	if err := s.conn.mayAll(access.Write, m.Destination); err != nil {
 		return err
 	}
+	*due = *s.conn.stripForgedOrigin(due)
 	return s.conn.mayRoute(m.Destination, due)
 }
 

@@ -794,3 +794,28 @@ func TestTopicsOfADurableListAreParsedOnce(t *testing.T) {
 	r.must(unsubscribe("t.a,topic://t.http://x"))
 	wantKind(t, unsubscribe("topic://temp-topic://a,topic://temp-topic://b"), KindSecurity)
 }
+
+// The sender may write to the origin of the dead letter only until the message is scheduled.
+func TestScheduledDeadLetterAfterLossOfWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var now atomic.Pointer[access.Guard]
+		var later *access.Guard
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			later, c.Access = c.Access(), now.Load
+			wider := append(slices.Clone(later.Permissions.Entries), access.Entry{Kind: access.Queue, Pattern: "hidden.there", Write: []string{"w"}})
+			now.Store(&access.Guard{Login: later.Login, Permissions: &access.Permissions{Entries: wider}})
+		})
+		r.must(r.login("root").c.Create(queueNamed("hidden.there")))
+		m := scheduledTo(queueNamed("t.dead"), "x").With(propCause, "forged").With(propPeriod, time.Hour.Milliseconds()).With(propRepeat, int64(1))
+		m.Original = queueNamed("hidden.there")
+		r.login("wa").send(m, nil)
+		time.Sleep(90 * time.Minute)
+		r.retry("t.dead", 1)
+		now.Store(later)
+		r.b.AccessChanged()
+		time.Sleep(time.Hour)
+		r.wantBodies("t.dead", "x")
+		r.retry("t.dead", 0)
+	})
+}
