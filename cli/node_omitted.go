@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/home"
 )
 
 // An omission is a flag, property or variable that the running node has, and that a restart does not repeat.
@@ -30,9 +31,12 @@ func omissions(old, next config.Sources) (all []omission) {
 			all = append(all, omission{"--" + name, func(s *config.Sources) { s.Flags[name] = value }})
 		}
 	}
+	own, _ := home.Options(os.Environ()) // an option of the settings file is a default, which replaces nothing
 	defined := func(name string) bool {
 		_, has := next.Define[name]
-		return has || variable(next.Options, "-D"+name) != "" || variable(next.Environ, name) != "" && variable(old.Environ, name) == ""
+		option := "-D" + name
+		return has || variable(own, option) != "" && variable(next.Options, option) != variable(old.Options, option) ||
+			variable(next.Environ, name) != "" && variable(old.Environ, name) == ""
 	}
 	for name, value := range old.Define {
 		if !defined(name) {

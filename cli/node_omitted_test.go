@@ -42,6 +42,9 @@ func TestOnlyAnOmissionIsRefused(t *testing.T) {
 		"password":             {logins, "pw=s3cret name=b", "", "repeat pw,"},
 		"password of two ways": {logins, "pw=s3cret -Dpw=s3cret", "", "repeat them,"},
 		"one of two options":   {logins, "ACTIVEMQ_OPTS=-Dpw=s3cret", "ACTIVEMQ_OPTS=-Dname=b", "repeat -Dpw,"},
+		"unchanged default":    {logins, "ACTIVEMQ_OPTS=-Dpw=stock -Dpw=s3cret", "ACTIVEMQ_OPTS=-Dpw=stock", "repeat -Dpw,"},
+		"other option":         {logins, "ACTIVEMQ_OPTS=-Dpw=s3cret", "ACTIVEMQ_OPTS=-Dpw=new", ""},
+		"property to option":   {logins, "-Dpw=s3cret", "ACTIVEMQ_OPTS=-Dpw=new", ""},
 		"group":                {logins, "-Dgroup=users", "", "repeat -Dgroup,"},
 		"anonymous access":     {logins, "open=false", "", "repeat open,"},
 		"token":                {open, zk + "QUORATE_SECURITY_TOKEN=s3cret0123456789", zk, "repeat QUORATE_SECURITY_TOKEN,"},
@@ -105,6 +108,17 @@ func TestOmissionKeepsThePasswords(t *testing.T) {
 		restartWith(t, realm("admin=admin"), jaas, input, "", "repeat "+refusal)
 	}
 	restartWith(t, own, jaas, option+"="+filepath.Join(own, "login.config"), "", "") // the option named the default
+
+	root := realm("admin=admin")
+	t.Setenv("HOME", root)
+	ca.File(t, root, ".activemqrc", []byte(`: ${ACTIVEMQ_OPTS:=`+option+`=$HOME/login.config}`)) // as in ActiveMQ's bin/env
+	program := os.Args[0]
+	defer func() { os.Args[0] = program }()
+	os.Args[0] = "activemq"
+	restartWith(t, root, jaas, "", "", "")
+	for _, prefix := range []string{"", "ACTIVEMQ_OPTS="} {
+		restartWith(t, root, jaas, prefix+option+"="+filepath.Join(own, "login.config"), "", "repeat "+option)
+	}
 }
 
 func TestDirectoryOfTheFileNeedsNoRepetition(t *testing.T) {
