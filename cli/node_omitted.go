@@ -102,7 +102,12 @@ func checkOmitted(warnings io.Writer, old, src config.Sources) error {
 // lostSafeguards names the safeguards that are weaker in next, and the credentials that differ.
 func lostSafeguards(kept, next *config.Config) []string {
 	lost := weakened(safeguards(kept), safeguards(next))
-	differ := func(a, b *access.Guard) bool { return a != nil && (b == nil || len(b.Changes(a)) > 0) }
+	differ := func(a, b *access.Guard) bool {
+		if a == nil { // its files may be unreadable here, for example if their paths are relative
+			return b != nil && len(kept.Report().Refused()) > 0
+		}
+		return b == nil || len(b.Changes(a)) > 0
+	}
 	if differ(kept.Access, next.Access) {
 		lost = append(lost, logins)
 	}

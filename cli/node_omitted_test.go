@@ -108,6 +108,14 @@ func TestOmissionKeepsThePasswords(t *testing.T) {
 		restartWith(t, realm("admin=admin"), jaas, input, "", "repeat "+refusal)
 	}
 	restartWith(t, own, jaas, option+"="+filepath.Join(own, "login.config"), "", "") // the option named the default
+	t.Run("relative to another directory", func(t *testing.T) {
+		dir := realm("admin=admin")
+		next := config.Sources{File: ca.File(t, dir, "a.xml", []byte(jaas)), Define: map[string]string{}}
+		old := config.Sources{Define: map[string]string{option[2:]: "own/login.config"}}
+		if err := checkOmitted(io.Discard, old, next); err == nil || !strings.Contains(err.Error(), "the logins") {
+			t.Errorf("got %v, want a refusal", err)
+		}
+	})
 
 	root := realm("admin=admin")
 	t.Setenv("HOME", root)
