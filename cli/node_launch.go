@@ -26,6 +26,7 @@ type launch struct {
 	flags   *settings
 	args    []string
 	dir     string
+	link    string // leads to dir, even after its removal
 	name    string // the name that the program was started with
 	environ []string
 }
@@ -44,11 +45,11 @@ func launchOf(pid int) (*launch, error) {
 	if len(line) < 2 || line[1] != consoleName {
 		return nil, fmt.Errorf("process %d runs %q, expected quorate %s", pid, strings.Join(line, " "), consoleName)
 	}
-	l := &launch{name: line[0]}
+	l := &launch{name: line[0], link: filepath.Join(proc, "cwd")}
 	if l.environ, err = readNULSeparated(filepath.Join(proc, "environ")); err != nil {
 		return nil, err
 	}
-	if l.dir, err = os.Readlink(filepath.Join(proc, "cwd")); err != nil {
+	if l.dir, err = os.Readlink(l.link); err != nil {
 		return nil, err
 	}
 	c := &cobra.Command{}
@@ -83,9 +84,9 @@ func (s *settings) printSources(out io.Writer, args []string) error {
 
 // origin asks a child process, because the installation depends on the directory, name and environment of a process.
 func (l *launch) origin(ctx context.Context) (o origin, err error) {
-	var out bytes.Buffer
-	if err := l.start(ctx, &out, "--"+printSourcesFlag); err != nil {
-		return o, fmt.Errorf("read the settings of the running node: %s", cmp.Or(strings.TrimSpace(out.String()), err.Error()))
+	var out, errs bytes.Buffer
+	if err := l.startIn(ctx, l.link, &out, &errs, "--"+printSourcesFlag); err != nil {
+		return o, fmt.Errorf("read the settings of the running node: %s", cmp.Or(strings.TrimSpace(errs.String()), err.Error()))
 	}
 	err = gob.NewDecoder(&out).Decode(&o)
 	return o, err
@@ -114,6 +115,10 @@ func readNULSeparated(name string) ([]string, error) {
 
 // start runs "quorate start" in the same way as l, with additional flags.
 func (l *launch) start(ctx context.Context, out io.Writer, flags ...string) error {
+	return l.startIn(ctx, l.dir, out, out, flags...)
+}
+
+func (l *launch) startIn(ctx context.Context, dir string, out, errs io.Writer, flags ...string) error {
 	bin, err := daemon.Executable()
 	if err != nil {
 		return err
@@ -121,7 +126,7 @@ func (l *launch) start(ctx context.Context, out io.Writer, flags ...string) erro
 	args := slices.Concat([]string{"start"}, flags, l.flags.arguments(l.args))
 	cmd := exec.CommandContext(ctx, bin, args...)
 	cmd.Args[0] = l.name
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = l.dir, l.environ, out, out
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, l.environ, out, errs
 	err = cmd.Run()
 	var ended *exec.ExitError
 	if errors.As(err, &ended) && ended.Exited() {

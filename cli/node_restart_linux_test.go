@@ -211,3 +211,20 @@ func TestRestartKeepsAMemberInItsCluster(t *testing.T) {
 		t.Errorf("exit status %d: %s", code, errs)
 	}
 }
+
+func TestRestartReadsTheSettingsOfAnyNode(t *testing.T) {
+	data, dir := t.TempDir(), t.TempDir()
+	restart := []string{"restart", ca.File(t, data, "a.xml", []byte("<broker/>")), "--wait=2m", "--data", data, "--console=off"}
+	defer quorate(t, "stop", "--data", data)
+	t.Run("start", func(t *testing.T) {
+		t.Chdir(dir)
+		t.Setenv("GODEBUG", "inittrace=1") // writes to standard error
+		must(t, append(restart, "--bin-time=100h")...)
+	})
+	if err := os.Remove(dir); err != nil {
+		t.Fatal(err)
+	}
+	if _, errs, code := quorate(t, restart...); code != 1 || !strings.Contains(errs, "repeat --bin-time") {
+		t.Errorf("exit status %d: %s", code, errs)
+	}
+}
