@@ -160,3 +160,13 @@ func TestStartReportsWhatItLoses(t *testing.T) {
 		})
 	}
 }
+
+func TestOmissionThatChangesAConnectorIsReported(t *testing.T) {
+	const xml = `<broker><transportConnectors><transportConnector name="stomp" uri="stomp://0.0.0.0:61613"/></transportConnectors></broker>`
+	next := config.Sources{File: ca.File(t, t.TempDir(), "a.xml", []byte(xml)), Flags: map[string]string{}}
+	var warnings strings.Builder
+	err := checkOmitted(&warnings, config.Sources{Flags: map[string]string{"stomp": "127.0.0.1:61613"}}, next)
+	if err != nil || !strings.Contains(warnings.String(), `changes transportConnector name="stomp" bind`) {
+		t.Errorf("got %v and the warnings %q", err, warnings.String())
+	}
+}
