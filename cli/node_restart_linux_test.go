@@ -58,17 +58,19 @@ func TestRestartKeepsLoginVariables(t *testing.T) {
 }
 
 func TestStartWarnsOfOmittedLogins(t *testing.T) {
-	data := t.TempDir()
-	start := []string{"start", "--wait=2m", "--data", data, "--stomp=127.0.0.1:0", "--console=off"}
-	defer quorate(t, "stop", "--data", data)
-	t.Run("with a login", func(t *testing.T) {
-		t.Setenv("ACTIVEMQ_CONNECTION_USER", "ann")
-		t.Setenv("ACTIVEMQ_CONNECTION_PASSWORD", "own")
-		must(t, start...)
-		must(t, "stop", "--data", data)
-	})
-	if out, _, code := quorate(t, start...); code != 0 || !strings.Contains(out, "of its last start: the logins") {
-		t.Errorf("exit status %d: %s", code, out)
+	for _, command := range []string{"start", "restart"} {
+		data := t.TempDir()
+		start := []string{command, "--wait=2m", "--data", data, "--stomp=127.0.0.1:0", "--console=off"}
+		defer quorate(t, "stop", "--data", data)
+		t.Run("with a login", func(t *testing.T) {
+			t.Setenv("ACTIVEMQ_CONNECTION_USER", "ann")
+			t.Setenv("ACTIVEMQ_CONNECTION_PASSWORD", "own")
+			must(t, start...)
+			must(t, "stop", "--data", data)
+		})
+		if out, _, code := quorate(t, start...); code != 0 || !strings.Contains(out, "of its last start: the logins") {
+			t.Errorf("%s: exit status %d: %s", command, code, out)
+		}
 	}
 }
 

@@ -206,9 +206,6 @@ func (s *settings) printSummary(out io.Writer, cfg *config.Config, report *confi
 	for _, f := range report.Options() {
 		fmt.Fprintln(out, "  "+report.Text(f))
 	}
-	if lost := lostSinceLastStart(cfg); lost != "" {
-		fmt.Fprintln(out, "  warning: the node lacks or weakens settings of its last start: "+lost)
-	}
 	if _, command := amqstore.Leftover(cfg.Store.Dir, cfg.DataDir); command != "" {
 		fmt.Fprintln(out, "  found an ActiveMQ store; its messages are not served until you import them (docs/importing.md): "+command)
 	}
@@ -224,6 +221,9 @@ func start(ctx context.Context, out io.Writer, cfg *config.Config, args []string
 	defer cancel()
 	if st, err := console.NewClient(cfg.AdminSocket).Status(ask); err == nil { // its answers would count as those of the new node
 		return &daemon.RunningError{PID: st.PID, Path: cfg.AdminSocket}
+	}
+	if lost := lostSinceLastStart(cfg); lost != "" {
+		fmt.Fprintln(out, "warning: the node lacks or weakens settings of its last start: "+lost)
 	}
 	if err := durable.MakeDir(vfs.Default, cfg.DataDir, 0o755); err != nil {
 		return fmt.Errorf("data directory: %w", err)
