@@ -140,6 +140,23 @@ func TestDirectoryOfTheFileNeedsNoRepetition(t *testing.T) {
 	restartWith(t, dir, xml, "ACTIVEMQ_CONF="+other, "", "repeat ACTIVEMQ_CONF")
 }
 
+func TestSilentNodeKeepsItsStore(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.MkdirAll("old/log", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	withInputs(t, "--data=. --store=old", func(_ *settings, cfg *config.Config) {
+		if err := cmp.Or(recordStart(cfg), checkDrops(t.Context(), io.Discard, cfg)); err != nil {
+			t.Error(err)
+		}
+	})
+	withInputs(t, "--data=.", func(_ *settings, cfg *config.Config) {
+		if err := checkDrops(t.Context(), io.Discard, cfg); err == nil || !strings.Contains(err.Error(), "empty store") {
+			t.Errorf("got %v, want a refusal", err)
+		}
+	})
+}
+
 func TestStartReportsWhatItLoses(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.MkdirAll("old/log", 0o700); err != nil {

@@ -163,7 +163,7 @@ func checkDrops(ctx context.Context, warnings io.Writer, next *config.Config) er
 	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
 	defer cancel()
 	socket := console.NewClient(next.AdminSocket)
-	if dir := abandonedStore(ctx, socket, next.Store); dir != "" {
+	if dir := abandonedStore(ctx, socket, next); dir != "" {
 		return fmt.Errorf("the node would leave its messages in %s, and use an older or empty store in %s: "+
 			"specify the --config and the flags that it runs with, or add --force", dir, next.Store.Dir)
 	}
@@ -182,8 +182,12 @@ func checkDrops(ctx context.Context, warnings io.Writer, next *config.Config) er
 }
 
 // abandonedStore returns the running node's store directory if next replaces it, unless the store is known to be empty.
-func abandonedStore(ctx context.Context, socket *console.Client, next config.Store) string {
+func abandonedStore(ctx context.Context, socket *console.Client, cfg *config.Config) string {
 	st, err := socket.Status(ctx)
+	if last := lastStart(cfg); err != nil && last.Data == cfg.DataDir && last.Bind == "" { // a single node hangs, or is opening its store
+		st, err = console.Status{Store: console.Store{Directory: last.Store}}, nil
+	}
+	next := cfg.Store
 	if err != nil || st.Store.Directory == next.Dir || st.Replicas > 1 && next.Replicas > 1 { // a cluster member receives a snapshot
 		return ""
 	}
