@@ -6,12 +6,14 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/home"
+	"github.com/quorate/quorate/sslcontext"
 )
 
 // An omission is a flag, property or variable that the running node has, and that a restart does not repeat.
@@ -114,7 +116,10 @@ func lostSafeguards(kept, next *config.Config) []string {
 	if differ(kept.Console.Users, next.Console.Users) {
 		lost = append(lost, "the console's logins")
 	}
-	credentials := []string{"console.restrictions", "sslContext"}
+	if tlsFiles(kept) != tlsFiles(next) {
+		lost = append(lost, "sslContext")
+	}
+	credentials := []string{"console.restrictions"}
 	if next.Store.Election != config.Alone {
 		credentials = append(credentials, "store.securityToken", "store.certificateName")
 	}
@@ -128,4 +133,18 @@ func lostSafeguards(kept, next *config.Config) []string {
 	}
 	slices.Sort(lost)
 	return slices.Compact(lost)
+}
+
+// tlsFiles returns the settings of the sslContext. An installation is often reached through a link, so it resolves the paths.
+func tlsFiles(cfg *config.Config) (s sslcontext.Settings) {
+	if cfg.SSL != nil {
+		s = cfg.SSL.Settings()
+	}
+	for _, path := range []*string{&s.KeyStore.Path, &s.TrustStore.Path, &s.Revoked} {
+		if abs, err := filepath.Abs(*path); err == nil && *path != "" {
+			resolved, _ := filepath.EvalSymlinks(abs)
+			*path = cmp.Or(resolved, abs)
+		}
+	}
+	return s
 }

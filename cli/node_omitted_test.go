@@ -140,6 +140,20 @@ func TestDirectoryOfTheFileNeedsNoRepetition(t *testing.T) {
 	restartWith(t, dir, xml, "ACTIVEMQ_CONF="+other, "", "repeat ACTIVEMQ_CONF")
 }
 
+func TestKeyStoreMayHaveTwoNames(t *testing.T) {
+	const xml = `<broker><sslContext><sslContext keyStore="${activemq.conf}/keys" keyStorePassword="s3cret"/></sslContext>
+		<transportConnectors><transportConnector name="tls" uri="ssl://127.0.0.1:0"/></transportConnectors></broker>`
+	dir, other, link := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(dir, link); err != nil {
+		t.Skip(err)
+	}
+	for _, conf := range []string{dir, other} {
+		ca.File(t, conf, "keys", ca.New(t, "ca").Issue(t, "localhost").Store(t, "s3cret"))
+	}
+	restartWith(t, dir, xml, "ACTIVEMQ_CONF="+link, "", "")
+	restartWith(t, dir, xml, "ACTIVEMQ_CONF="+other, "", "sslContext")
+}
+
 func TestSilentNodeKeepsItsStore(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.MkdirAll("old/log", 0o700); err != nil {
