@@ -32,6 +32,12 @@ func (g *Guard) Changes(before *Guard) []string {
 	if !slices.EqualFunc(before.tokenModules(), g.tokenModules(), sameTokens) {
 		all = append(all, "changed the settings or keys for tokens")
 	}
+	if !slices.EqualFunc(before.passwordModules(), g.passwordModules(), sameModule) {
+		all = append(all, "changed the login modules or their settings")
+	}
+	if (g.Directory != nil || before.Directory != nil) && (g.Directory == nil || !g.Directory.Same(before.Directory)) {
+		all = append(all, "changed the LDAP source of the permissions")
+	}
 	if before.Open() != g.Open() {
 		all = append(all, "changed whether a password is required")
 	}
@@ -49,6 +55,22 @@ func (g *Guard) Changes(before *Guard) []string {
 	add("removed permissions for", removed)
 	add("changed permissions for", entries)
 	return all
+}
+
+// sameModule compares the settings of two modules, except their lists of users and their settings for tokens.
+func sameModule(a, b Module) bool {
+	settings := func(c Checker) any {
+		switch c := c.(type) {
+		case *Directory:
+			d := *c
+			d.latest, d.tls = nil, nil
+			return d
+		case Guest:
+			return c
+		}
+		return reflect.TypeOf(c)
+	}
+	return a.Flag == b.Flag && reflect.DeepEqual(settings(a.Check), settings(b.Check))
 }
 
 // compare returns the keys that were added, removed and changed between two maps.

@@ -33,6 +33,27 @@ func TestChanges(t *testing.T) {
 	}
 }
 
+// LDAP has no list of users, so its settings are compared.
+func TestChangedDirectory(t *testing.T) {
+	guard := func(users, queues string) *Guard {
+		at, err := newServer("ldap://127.0.0.1:1", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		login := Modules{{Required, &Directory{server: at, users: lookup{base: users}}}}
+		return AskingDirectory(login, &DirectoryMap{settings: DirectorySettings{QueueSearchBase: queues}})
+	}
+	for next, want := range map[*Guard]string{
+		guard("ou=live", "ou=live"): "",
+		guard("ou=test", "ou=live"): "changed the login modules or their settings",
+		guard("ou=live", "ou=test"): "changed the LDAP source of the permissions",
+	} {
+		if got := strings.Join(next.Changes(guard("ou=live", "ou=live")), "\n"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 // Removing the authorization plugin allows everything, so no permission is reported as removed.
 func TestPermissionsRemoved(t *testing.T) {
 	with := &Guard{Login: NewUsers(), Permissions: &Permissions{Entries: []Entry{{Kind: Queue, Pattern: "q"}}}}
