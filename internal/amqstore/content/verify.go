@@ -59,7 +59,7 @@ func (v *verifier) shouldKeep(selector string, r Ref) bool {
 func (v *verifier) resolveSkipped(b *Backlog, doubtful bool) {
 	consumed := func(r Ref) bool {
 		m, err := v.store.Read(r)
-		return err == nil && m.Expiration == 0 && v.matches(b.Selector, m) // the broker itself acknowledges an expired message
+		return err == nil && m.Expiration == 0 && v.evaluate(b.Selector, m, false) // the broker itself acknowledges an expired or rejected message
 	}
 	found, omitted, unproven := &Backlog{}, 0, false
 	unwanted := func(r Ref) bool {
@@ -91,9 +91,12 @@ func (v *verifier) resolveSkipped(b *Backlog, doubtful bool) {
 	}
 }
 
-// matches reports whether a message matches the selector text. A selector that cannot be parsed
+// matches reports whether a message may match the selector text. A selector that cannot be parsed
 // matches every message here; the target broker later refuses the subscription with that selector.
-func (v *verifier) matches(text string, m *wire.Message) bool {
+func (v *verifier) matches(text string, m *wire.Message) bool { return v.evaluate(text, m, true) }
+
+// evaluate is like matches, but returns ifUnknown if it cannot determine ActiveMQ's result.
+func (v *verifier) evaluate(text string, m *wire.Message, ifUnknown bool) bool {
 	if text == "" {
 		return true
 	}
@@ -104,9 +107,13 @@ func (v *verifier) matches(text string, m *wire.Message) bool {
 	}
 	properties, err := wire.DecodeMap(m.Properties)
 	if sel == nil || err != nil {
-		return true
+		return ifUnknown
 	}
-	return sel.MayMatch(func(name string) any {
+	match := sel.Match
+	if ifUnknown {
+		match = sel.MayMatch
+	}
+	return match(func(name string) any {
 		if get := headers[name]; get != nil && (name != "JMSXUserID" || get(m) != nil) { // ActiveMQ also takes the user from a property
 			return get(m)
 		}

@@ -65,3 +65,21 @@ func TestSelectorLimitsDropNoMessage(t *testing.T) {
 		}
 	}
 }
+
+type longProperty struct{ Reader }
+
+func (longProperty) Read(Ref) (*wire.Message, error) {
+	p, err := wire.AppendMap(nil, []wire.Property{{Name: "p", Value: strings.Repeat("b", 17_000)}})
+	return &wire.Message{Properties: p}, err
+}
+
+// ActiveMQ itself acknowledges a message that the selector rejects, so only a certain match proves a consumption.
+func TestUncertainMatchProvesNoConsumption(t *testing.T) {
+	for text, proven := range map[string]bool{"p LIKE 'b%'": true, "REGEX('^a.*', p)": false, "XPATH '/a'": false} {
+		b := &Backlog{Target: Target{Selector: text}, Skipped: []Skipped{{BeforeGap: []Ref{{Position: 1}}, Incomplete: true, Acknowledged: []Ref{{Position: 2}}}}}
+		s := &Store{Reader: longProperty{}, Backlogs: []*Backlog{b}}
+		if err := s.Verify(t.Context(), true, true); err != nil || (len(b.Messages) == 0) != proven || (len(s.Unproven) == 0) != proven {
+			t.Errorf("%s: messages %v, unproven %q, error %v", text, b.Messages, s.Unproven, err)
+		}
+	}
+}
