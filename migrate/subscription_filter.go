@@ -24,13 +24,14 @@ func newFilter(s *Subscription) filter {
 	return filter{s, compiled}
 }
 
-// matches reports whether the subscription would receive the message if it were published again.
+// matches reports whether the subscription would receive the message if it were published again. If the selector
+// reaches a limit, the result is false, and checkSelectors still finds an unwanted copy.
 func (f filter) matches(d *wire.MessageDispatch) bool {
 	to := cmp.Or(d.Message.Destination, d.Destination)
 	if to == nil || !topicsOverlap(f.sub.Topic, to.Name) {
 		return false
 	}
-	return f.selector.MayMatch(func(name string) any { return selectorValue(d.Message, name) })
+	return f.selector.Match(func(name string) any { return selectorValue(d.Message, name) })
 }
 
 // selectorValue returns the value of a header or property for the evaluation of a selector.

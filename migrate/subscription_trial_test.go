@@ -86,3 +86,21 @@ func TestTrialUsesSmallTransactions(t *testing.T) {
 		t.Errorf("trial = %v, %v, want every second message", accepted, err)
 	}
 }
+
+// A selector that reaches a limit has no result here, so only the trial can tell whether there would be a copy.
+func TestTrialDecidesForSelectorAtItsLimit(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.asActiveMQ = true
+	consume := func(b *testBroker) []string {
+		conn := b.client("c")
+		defer conn.disconnect()
+		return b.texts(conn, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "selective", Selector: "REGEX('^a.*', p)"})
+	}
+	consume(from)
+	from.pending("c", "all", "t")
+	from.send(text(topic("t"), "1", wire.Property{Name: "p", Value: "a"}), text(topic("t"), "2", wire.Property{Name: "p", Value: strings.Repeat("b", 17_000)}))
+	if left, got := move(t, o).Left, consume(to); len(left) > 0 || !slices.Equal(got, []string{"1"}) {
+		t.Errorf("the subscription has %q; left: %v", got, left)
+	}
+	to.expectPending("c", "all", "t", "1", "2")
+}
