@@ -139,7 +139,7 @@ func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 
 var overdueJobs = Left{"scheduled messages", "some repeating messages are overdue at the old broker, for example because their queue is full: let that broker deliver them, and run this again"}
 
-var cronRepetitions = Left{"scheduled messages", "the old broker is still repeating the last run of a cron schedule: let it finish, or delete that job there, and run this again"}
+var cronRepetitions = Left{"scheduled messages", "the old broker may still be repeating the last run of a cron schedule: let it finish, or delete that job there, and run this again"}
 
 var unknownRepetitions = Left{"scheduled messages", "ActiveMQ does not report how many repetitions of some messages remain: let it finish them and run this again, or stop it and run quorate import"}
 
@@ -176,7 +176,7 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			leave(j, m.missing.left())
 		case hasWildcardTopic(j.listed.OriginalDestination) && !m.to.isQuorate():
 			leave(j, wildcardJobs)
-		case j.repeatsCronRun():
+		case j.repeatsCronRun(time.Now()):
 			leave(j, cronRepetitions)
 		case j.hasUnknownCount(time.Now()):
 			leave(j, unknownRepetitions)
@@ -443,7 +443,7 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 	}
 	listed := len(sums) > 0
 	stays := func() bool {
-		return j.isDue(time.Now()) || j.hasUnknownCount(time.Now()) || m.missing.mayReceive(j.listed.OriginalDestination)
+		return j.isDue(time.Now()) || j.hasUnknownCount(time.Now()) || j.repeatsCronRun(time.Now()) || m.missing.mayReceive(j.listed.OriginalDestination)
 	}
 	if untouched := m.records.byName[j.id]; untouched != nil {
 		if !listed || stays() {

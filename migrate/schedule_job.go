@@ -97,9 +97,11 @@ func (j *job) checksum() uint32 {
 var repetitionID = regexp.MustCompile(`^ID:.*-\d+-\d+-\d+:\d+$`)
 
 // repeatsCronRun reports whether ActiveMQ has created the job for the repetitions of one run of a cron job. ActiveMQ
-// lists it with the properties of the cron job, and without its remaining deliveries.
-func (j *job) repeatsCronRun() bool {
-	return j.cron != "" && j.repeat != 0 && repetitionID.MatchString(j.id)
+// lists it with the properties of the cron job, and without its remaining deliveries. Quorate reports only the next due
+// time, so it may be repeating a run unless that time is further away than the next repetition could be.
+func (j *job) repeatsCronRun(now time.Time) bool {
+	near := j.due != 0 && j.due <= now.Add(dueMargin).UnixMilli()+max(j.delay, j.period)
+	return j.cron != "" && j.repeat != 0 && (near || repetitionID.MatchString(j.id))
 }
 
 // hasUnknownCount reports whether ActiveMQ may have begun a limited number of repetitions. It does not report how many

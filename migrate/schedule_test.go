@@ -369,3 +369,25 @@ func TestRollbackChecksThePermissionsOfJobs(t *testing.T) {
 		t.Errorf("the old broker has %d jobs; staged: %q; left: %v", len(from.jobs()), staged, left)
 	}
 }
+
+// The new broker would start with the next cron time, and omit the rest of a running series.
+func TestRunningCronSeriesStays(t *testing.T) {
+	from, to := start(t, broker.Config{Name: "old", Now: time.Now}), start(t, broker.Config{Name: "new", Now: time.Now})
+	from.send(text(queue("q"), "job", wire.Property{Name: propCron, Value: "0 0 29 2 *"}, wire.Property{Name: propDelay, Value: int64(1)},
+		wire.Property{Name: propPeriod, Value: int64(3_600_000)}, wire.Property{Name: propRepeat, Value: int32(5)}))
+	ctx := testContext(t)
+	r, err := from.client("").subscribe(ctx, &wire.ConsumerInfo{Destination: queue("q"), PrefetchSize: 1})
+	if err == nil {
+		err = from.node.Broker.Reschedule(ctx, from.jobs()[0].id, time.Now()) // starts the series
+	}
+	if err == nil {
+		_, err = r.next(ctx)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	left := move(t, Options{From: from.Broker, To: to.Broker, asActiveMQ: true}).Left
+	if len(from.jobs()) != 1 || !slices.Contains(left, cronRepetitions) {
+		t.Errorf("the old broker has %d jobs, and the new broker %d; left: %v", len(from.jobs()), len(to.jobs()), left)
+	}
+}
