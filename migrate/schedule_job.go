@@ -150,7 +150,8 @@ func (j *job) resume(now time.Time) (at, left int64) {
 // skips reports whether an endless job may have missed a delivery while no broker had it.
 func (j *job) skips(now time.Time) bool {
 	if j.cron != "" {
-		return j.removed.IsZero() // an interrupted run has removed it
+		interrupted := j.removed.IsZero()
+		return interrupted || cmp.Or(j.due, j.held.Truncate(time.Minute).Add(time.Minute).UnixMilli()) <= now.UnixMilli()
 	}
 	if j.repeat >= 0 || j.held.IsZero() {
 		return false
@@ -192,8 +193,8 @@ func (j *job) isDue(now time.Time) bool {
 	if j.behind(now) > 0 {
 		return true
 	}
-	if j.cron != "" {
-		return false
+	if j.cron != "" { // ActiveMQ reports no due time, so any whole minute may be one
+		return time.UnixMilli(cmp.Or(j.due, now.Round(time.Minute).UnixMilli())).Sub(now).Abs() < dueMargin
 	}
 	at, left := j.next(now)
 	margin := dueMargin.Milliseconds()

@@ -78,11 +78,32 @@ func TestSkippedDeliveriesAreReported(t *testing.T) {
 		"endless and due":    {job{period: 60_000, repeat: -1}, true},
 		"endless, not due":   {job{period: day, repeat: -1}, false},
 		"interrupted cron":   {job{cron: "* * * * *"}, true},
-		"uninterrupted cron": {job{cron: "* * * * *", removed: staged}, false},
+		"uninterrupted cron": {job{cron: "* * * * *", removed: staged}, true},
+		"cron, not due":      {job{cron: "0 6 * * *", removed: staged, due: staged.UnixMilli() + day}, false},
 	} {
 		c.held, c.listed = staged, &wire.Message{Timestamp: staged.UnixMilli()}
 		if got := c.skips(time.Now()); got != c.want {
 			t.Errorf("%s: skips is %v", name, got)
+		}
+	}
+}
+
+// A cron time that passes between the removal and the new schedule would be delivered by neither broker.
+func TestCronJobStaysNearItsTime(t *testing.T) {
+	six := time.Date(2030, 1, 1, 6, 0, 0, 0, time.UTC)
+	for _, c := range []struct {
+		due  int64 // 0 at ActiveMQ
+		now  time.Duration
+		want bool
+	}{
+		{six.UnixMilli(), -2 * time.Second, true},
+		{six.UnixMilli(), -time.Minute, false},
+		{0, -2 * time.Second, true},
+		{0, time.Second, true},
+		{0, 30 * time.Second, false},
+	} {
+		if j := (&job{cron: "0 6 * * *", due: c.due}); j.isDue(six.Add(c.now)) != c.want {
+			t.Errorf("%+v: wrong result", c)
 		}
 	}
 }
