@@ -149,7 +149,7 @@ var wildcardJobs = Left{"scheduled messages", "some are for a topic with a wildc
 // jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
 // by that id removes an arbitrary one of those jobs, so they move together or not at all.
 func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jobs []*job, err error) {
-	m.dueSoon, m.listedJobs = 0, map[string][]uint32{}
+	m.dueSoon, m.listedJobs, m.takenJobs = 0, map[string][]uint32{}, map[string]bool{}
 	shared, excluded, stays := false, map[string]bool{}, map[string]bool{}
 	bytes := 0
 	moves := func(j *job) bool { // a temporary destination stays with its connection
@@ -442,7 +442,11 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 		return !slices.Contains(sums, own) && m.records.byName[j.id] == nil, nil
 	}
 	listed := len(sums) > 0
+	defer func() { m.takenJobs[j.id] = taken }()
 	stays := func() bool {
+		if taken, decided := m.takenJobs[j.id]; decided { // a removal hits any job with this id
+			return !taken
+		}
 		return j.isDue(time.Now()) || j.hasUnknownCount(time.Now()) || j.repeatsCronRun(time.Now()) || m.missing.mayReceive(j.listed.OriginalDestination)
 	}
 	if untouched := m.records.byName[j.id]; untouched != nil {

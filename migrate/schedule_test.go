@@ -391,3 +391,25 @@ func TestRunningCronSeriesStays(t *testing.T) {
 		t.Errorf("the old broker has %d jobs, and the new broker %d; left: %v", len(from.jobs()), len(to.jobs()), left)
 	}
 }
+
+// A removal hits any job with the id, so a job that stays could be the one that was removed in place of another.
+func TestStagedJobsWithOneIDShareTheirFate(t *testing.T) {
+	for _, waits := range [][]time.Duration{{time.Hour, 0}, {0, time.Hour}} {
+		_, _, o := startBrokers(t)
+		ctx, m := testContext(t), &mover{opt: &o, plan: &Plan{}}
+		if err := m.open(ctx); err != nil {
+			t.Fatal(err)
+		}
+		defer m.close()
+		var jobs []*job
+		for _, wait := range waits {
+			jobs = append(jobs, &job{id: "same", from: m.from.String(), due: time.Now().Add(wait).UnixMilli(), listed: &wire.Message{OriginalDestination: queue("q")}})
+		}
+		_, err := m.chooseJobs(ctx, func(f func(*job)) error { f(jobs[0]); f(jobs[1]); return nil })
+		first, err1 := m.takeJob(ctx, jobs[0], false)
+		second, err2 := m.takeJob(ctx, jobs[1], false)
+		if err := errors.Join(err, err1, err2); err != nil || first != second {
+			t.Errorf("due in %v: taken %t and %t; %v", waits, first, second, err)
+		}
+	}
+}
