@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -88,9 +89,10 @@ The exit status is that of 'quorate start'.`,
 		case err != nil || *force:
 		case next == nil: // the files are read in the node's directory and environment
 			err = before.start(ctx, c.ErrOrStderr(), "--dry-run", "--"+checkDropsFlag)
-		case unknown != nil:
-			fmt.Fprintln(c.ErrOrStderr(), "warning: cannot check whether the restart omits settings: "+printable(unknown.Error()))
+		case errors.Is(unknown, fs.ErrNotExist): // only Linux shows the inputs of a process
 			err = checkDrops(ctx, c.ErrOrStderr(), next)
+		case unknown != nil:
+			err = fmt.Errorf("cannot check whether the restart omits settings, so it needs --force: %s", printable(unknown.Error()))
 		default:
 			err = errors.Join(checkOmitted(c.ErrOrStderr(), old.Sources, s.src), checkDrops(ctx, c.ErrOrStderr(), next))
 		}

@@ -230,3 +230,11 @@ func TestRestartReadsTheSettingsOfAnyNode(t *testing.T) {
 		t.Errorf("exit status %d: %s", code, errs)
 	}
 }
+
+func TestRestartRefusesWhatItCannotCheck(t *testing.T) {
+	data, _ := serve(t, console.Status{PID: os.Getpid()}) // this process has no command line of a node
+	_, errs, code := quorate(t, "restart", ca.File(t, data, "a.xml", []byte("<broker/>")), "--data", data, "--stomp=127.0.0.1:0")
+	if code != 1 || !strings.Contains(errs, "so it needs --force") {
+		t.Errorf("exit status %d: %s", code, errs)
+	}
+}
