@@ -22,9 +22,6 @@ func literal(d *wire.Destination) *wire.Destination {
 	}
 	names := strings.Split(d.Name, ",")
 	for i, name := range names {
-		if len(names) > 1 { // as in message.Destination.Split
-			name = strings.TrimSpace(name)
-		}
 		names[i] = specialText.ReplaceAllStringFunc(name, url.PathEscape)
 	}
 	return &wire.Destination{Kind: d.Kind, Name: strings.Join(names, ",")}

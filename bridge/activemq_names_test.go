@@ -48,7 +48,7 @@ func TestActiveMQReadsNoOtherName(t *testing.T) {
 	for name, want := range map[string]string{
 		"a.secret?.pub": "a.secret%3F.pub", "b.>?x": "b.>%3Fx", "b.> ": "b.>%20", "b.m?x,b": "b.m%3Fx,b", "b.x\t\n": "b.x\t%0A",
 		" ActiveMQ.Scheduler.Management": "%20ActiveMQ.Scheduler.Management",
-		"b.>":                            "b.>", "b.two words": "b.two words", "a.*.pub, topic://b.l": "a.*.pub,topic://b.l",
+		"b.>":                            "b.>", "b.two words": "b.two words", "a, b,queue://c": "a,%20b,topic://queue://c",
 	} {
 		in := &wire.MessageDispatch{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}, Message: &wire.Message{}}
 		if got := f.outgoing(in).Destination.Name; got != want {

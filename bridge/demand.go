@@ -184,7 +184,11 @@ func (t *table) add(info *wire.ConsumerInfo) {
 // destinations returns the destinations of a consumer that the connector forwards.
 func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination] {
 	return func(yield func(wire.Destination) bool) {
-		all, err := destination(info.Destination).Split()
+		named := info.Destination
+		if isListed(info) && !t.foreign {
+			named = withPrefixes(named)
+		}
+		all, err := destination(named).Split()
 		if err != nil {
 			return
 		}

@@ -184,12 +184,28 @@ func (f *flow) outgoing(in *wire.MessageDispatch) *wire.Message {
 		m.Destination = literal(m.Destination)
 		escapeNames(m)
 	}
+	m.Destination = withPrefixes(m.Destination)
 	if m.OriginalTransactionID == nil {
 		m.OriginalTransactionID = m.TransactionID
 	}
 	m.TransactionID = nil
 	m.BrokerPath = append(slices.Clone(m.BrokerPath), f.fromID)
 	return m
+}
+
+// withPrefixes returns a destination that a broker splits into the listed topics. A delivery and a stored subscription list
+// them without prefixes, so the topic "queue://a" would become a queue, and " a" another topic.
+func withPrefixes(d *wire.Destination) *wire.Destination {
+	if d.Kind != wire.TypeTopic || !strings.Contains(d.Name, ",") {
+		return d
+	}
+	names := strings.Split(d.Name, ",")
+	for i, name := range names {
+		if strings.Contains(name, "://") || strings.TrimSpace(name) != name {
+			names[i] = "topic://" + name
+		}
+	}
+	return &wire.Destination{Kind: d.Kind, Name: strings.Join(names, ",")}
 }
 
 type inFlightKey struct {

@@ -538,3 +538,38 @@ func TestRefusedPatternHidesNoDistantSubscriber(t *testing.T) {
 		})
 	}
 }
+
+// The permission for the topics *.pub allows all these names, but not the queue q.pub.
+func TestListedTopicsKeepTheirNames(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		names := []string{"a.pub", "queue://q.pub", "topic://secret.pub", " secret.pub", "http://x.pub"}
+		l.target.consume(l.target.app("wide"), client.Spec{Destination: "/topic/*.pub", Durable: "d"})
+		l.up(func(t *Terms) { t.Excluded = topics("secret.pub") })
+		l.source.awaitBridgeTopics("*.pub")
+		for _, name := range names[1:] {
+			l.source.post(message.Destination{Kind: message.Topic, Name: "a.pub,topic://" + name}, "", "m")
+		}
+		l.owner().await("the messages", func() bool {
+			s := l.owner().network.Bridges()[0]
+			return s.Trouble != "" || int(s.Forwarded+s.Fetched) == len(names[1:])
+		})
+		var got []string
+		for _, d := range l.target.Broker.Destinations() {
+			if d.Durable == nil && !strings.HasPrefix(d.Destination.Name, advisories) {
+				got = append(got, strings.TrimPrefix(d.Destination.String(), "topic://"))
+			}
+		}
+		if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(names))) {
+			t.Errorf("the target has %q, want the topics %q", got, names)
+		}
+	})
+}
+
+// ActiveMQ would accept a durable subscription to the queue, and the bridge would dead-letter all its messages.
+func TestListedSubscriberReadsOnlyTopics(t *testing.T) {
+	all := newTable(&Terms{ConsumerTTL: 1}, "near", "far", func(*wire.ConsumerInfo, message.Destination) bool { return true })
+	all.list([]*wire.ConsumerInfo{{ClientID: "c", SubscriptionName: "d", Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "a.pub,queue://q.pub"}}}, "far")
+	if len(all.byName) != 2 || all.byName[wire.Destination{Kind: wire.TypeTopic, Name: "queue://q.pub"}] == nil {
+		t.Errorf("the bridge subscribes to %v, want two topics", slices.Collect(maps.Keys(all.byName)))
+	}
+}
