@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/store"
@@ -72,7 +73,7 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	p.wildcard = sentToWildcard(in, p.subscribed)
 	var via *peer.Peer
 	var err error
-	if broker.IsRequest(destination(in.Destination)) { // a wildcard has matched it
+	if namesRequest(in.Destination) { // a wildcard has matched it
 		err = errRequest
 	} else if err = f.admit(p, in); err == nil {
 		p.admitted, p.dest = true, in.Destination // another connector may forward the other topics of a list
@@ -100,6 +101,16 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 }
 
 var errRequest = errors.New("scheduler and statistics requests are not forwarded, because they would run with the permissions of the bridge's user")
+
+// namesRequest is broker.IsRequest for each name of a list, which ActiveMQ splits before its scheduler sees it.
+func namesRequest(d *wire.Destination) bool {
+	for name := range strings.SplitSeq(d.Name, ",") {
+		if broker.IsRequest(message.Destination{Name: name}) {
+			return true
+		}
+	}
+	return false
+}
 
 // sendLater forwards a message after returnDelay.
 func (f *flow) sendLater(via *peer.Peer, p *transfer, in *wire.MessageDispatch) {

@@ -573,3 +573,19 @@ func TestListedSubscriberReadsOnlyTopics(t *testing.T) {
 		t.Errorf("the bridge subscribes to %v, want two topics", slices.Collect(maps.Keys(all.byName)))
 	}
 }
+
+// ActiveMQ would execute the request, and a Quorate target would refuse the list for ever.
+func TestRequestInAListIsNotForwarded(t *testing.T) {
+	t.Parallel()
+	near, far := startWith(t, broker.Config{Name: "near", NoScheduler: true}, 0), start(t, "far")
+	sub := far.consume(far.app("wide"), client.Spec{Destination: "/topic/>", Durable: "d"})
+	near.connect(far)
+	near.awaitBridgeTopics(">")
+	near.post(message.Destination{Kind: message.Topic, Name: "a,ActiveMQ.Scheduler.Management"}, "", "request")
+	near.await("a problem", func() bool { return near.network.Bridges()[0].Trouble != "" })
+	if trouble := near.network.Bridges()[0].Trouble; !strings.Contains(trouble, errRequest.Error()) {
+		t.Fatalf("the bridge has forwarded the request: %s", trouble)
+	}
+	near.post(message.Destination{Kind: message.Topic, Name: "a"}, "", "next")
+	far.receive(sub, "next")
+}
