@@ -89,3 +89,13 @@ func TestTemporaryNameOfAnActiveMQClient(t *testing.T) {
 	early.Close() // as if a failover: client had moved to near
 	far.awaitConsumers("temp-queue://ID:early:1:1", 1)
 }
+
+// A static inclusion can forward the connection advisories of near, which then return to the bridge.
+func TestForwardedConnectionAdvisory(t *testing.T) {
+	f := fakeActiveMQ(t, func(wire.Data) {})
+	about := &wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "ID:ann:1"}}
+	f.onConnection(&wire.MessageDispatch{Message: &wire.Message{BrokerPath: []*wire.BrokerID{{Value: "near"}}, DataStructure: about}})
+	if f.belongsToSource(&wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:ann:1:1"}) {
+		t.Error("a client of near gets no replies from ActiveMQ")
+	}
+}

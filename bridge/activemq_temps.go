@@ -40,6 +40,9 @@ func (f *flow) watchConnections() {
 // onConnection applies a connection advisory of the source.
 func (f *flow) onConnection(in *wire.MessageDispatch) {
 	f.acknowledge(f.from, in.ConsumerID, in.Destination, in.Message.MessageID, wire.AckStandard, nil)
+	if len(in.Message.BrokerPath) > 0 { // a static inclusion has forwarded it from another broker
+		return
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var id *wire.ConnectionID
