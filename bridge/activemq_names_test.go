@@ -99,3 +99,20 @@ func TestForwardedConnectionAdvisory(t *testing.T) {
 		t.Error("a client of near gets no replies from ActiveMQ")
 	}
 }
+
+// Only a deletion that ActiveMQ must still get may wait for the end of its client's connection.
+func TestDeletedTemporaryNameIsForgotten(t *testing.T) {
+	f := fakeActiveMQ(t, func(wire.Data) {})
+	f.terms.ConsumerTTL, f.toID = 1, &wire.BrokerID{Value: "near"}
+	apply := func(name string, operation byte) {
+		f.applyAdvisory(&wire.DestinationInfo{Destination: &wire.Destination{Kind: wire.TypeTempQueue, Name: name}, OperationType: operation})
+	}
+	apply("ID:ann:1:mirrored", wire.AddDestination)
+	f.mu.connections["ID:ann:1"] = true
+	apply("ID:ann:1:later", wire.AddDestination)
+	apply("ID:ann:1:later", wire.RemoveDestination)
+	apply("ID:ann:1:mirrored", wire.RemoveDestination)
+	if len(f.mu.temps) != 1 || len(f.mu.deletedTemps) != 1 {
+		t.Errorf("the flow keeps %v, want only the mirrored queue", f.mu.deletedTemps)
+	}
+}

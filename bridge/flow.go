@@ -63,6 +63,7 @@ type flow struct {
 		byNumber       map[int64]*demand                     // by subscription number
 		temps          map[wire.Destination][]*wire.BrokerID // temporary destinations of the target, mirrored at the source, with their broker paths
 		deletedTemps   map[wire.Destination]struct{}         // temps that are deleted at the target but not yet at the source
+		mirrored       map[wire.Destination]bool             // temps that the flow has created at the source
 		connections    map[string]bool                       // see watchConnections
 		inheriting     bool                                  // notifyClaimants is adding a consumer
 		ending         bool
@@ -77,6 +78,7 @@ func newFlow(near *Near, t *Terms, inward bool) *flow {
 	f.mu.risks = risks{map[string]bool{}, map[wire.ProducerID]int64{}}
 	f.mu.last, f.mu.relistAgain, f.mu.connections = firstDemand-1, map[*peer.Peer]bool{}, map[string]bool{}
 	f.mu.byNumber, f.mu.temps, f.mu.deletedTemps = map[int64]*demand{}, map[wire.Destination][]*wire.BrokerID{}, map[wire.Destination]struct{}{}
+	f.mu.mirrored = map[wire.Destination]bool{}
 	return f
 }
 
@@ -264,6 +266,7 @@ func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
 // another connection has the name, such as the bridge of a second route. mu is held.
 func (f *flow) createMirror(d *wire.Destination) {
 	if path := f.mu.temps[*d]; path != nil && !f.belongsToSource(d) {
+		f.mu.mirrored[*d] = true
 		_ = f.from.Send(&wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: d, BrokerPath: path}, func(error) {})
 	}
 }
@@ -272,9 +275,13 @@ func (f *flow) createMirror(d *wire.Destination) {
 // no subscription left. mu is held.
 func (f *flow) deleteTemps() {
 	for d := range f.mu.deletedTemps {
-		if len(f.mu.demands.byName[d]) == 0 && !f.belongsToSource(&d) {
-			delete(f.mu.deletedTemps, d)
-			delete(f.mu.temps, d)
+		if len(f.mu.demands.byName[d]) > 0 || f.mu.mirrored[d] && f.belongsToSource(&d) {
+			continue
+		}
+		delete(f.mu.deletedTemps, d)
+		delete(f.mu.temps, d)
+		if f.mu.mirrored[d] {
+			delete(f.mu.mirrored, d)
 			_ = f.from.Send(&wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: &d, OperationType: wire.RemoveDestination}, func(error) {})
 		}
 	}
