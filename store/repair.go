@@ -159,14 +159,19 @@ func (r *fileRepair) giveUp(key []byte, err error) error {
 	e, ok := errors.AsType[*fileError](err)
 	device := ok && e.device
 	_, age := r.ix.damage.paths()
-	if len(r.s.o.Peers()) == 0 {
+	if peers := r.s.o.Peers(); len(peers) == 0 {
 		if info, absent := r.s.fs.Stat(r.path); device && age < deviceGraceAlone {
 			return errRetryRead
 		} else if device || absent != nil || info.Size() == 0 { // openDamaged creates empty files
 			return errOnlyCopy
 		}
-	} else if device && len(r.holes) == 0 && age < deviceGrace {
-		return errRetryRead
+	} else if device && len(r.holes) == 0 {
+		if age < deviceGrace {
+			return errRetryRead
+		}
+		if err := r.checkOtherCopy(peers, key); err != nil {
+			return err
+		}
 	}
 	if len(r.holes) == 0 {
 		if err := r.ix.markHoles(true); err != nil {
@@ -175,6 +180,22 @@ func (r *fileRepair) giveUp(key []byte, err error) error {
 	}
 	r.holes = append(r.holes, bytes.Clone(key))
 	return r.ix.db.Set(holeKey(key), append([]byte{holeMissing}, r.ix.trailOf(key)...), noSync)
+}
+
+// checkOtherCopy returns an error unless a peer has reached the log entry of this index, and can read key.
+// Otherwise the unreadable file may have the last copy.
+func (r *fileRepair) checkOtherCopy(peers []Peer, key []byte) error {
+	var st state
+	err := readMeta(r.ix.db, &st)
+	if err != nil {
+		return err
+	}
+	for _, peer := range peers {
+		if _, _, err = r.s.askEntries(r.ctx, peer, st.applied, pebble.KeyRange{Start: key, End: successor(key)}); err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("no other node is known to have a copy: %w", err)
 }
 
 // segment releases the generations that use a retained segment.

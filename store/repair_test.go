@@ -372,6 +372,30 @@ func TestPassingReadErrorLosesNothing(t *testing.T) {
 	})
 }
 
+// The unreadable file has the only copy, because the other member is lost or has never received the message.
+func TestReadErrorKeepsLastCopy(t *testing.T) {
+	for _, lagging := range []bool{false, true} {
+		eachLayout(t, 2, func(t *testing.T, l layout) {
+			l.header = false
+			all := newMembers(t, 2, l)
+			m := all[0]
+			all[1].down.Store(!lagging)
+			e := Enqueue{Header: []byte("id-new"), Body: m.body(rigBody), Targets: m.messages[0].Targets}
+			m.do(func(b *Batch) { b.Enqueue(e) })
+			m.messages = append(m.messages, e)
+			m.onWriter(func(*index) {})
+			m.restart(func() {})
+			path, _ := m.locate(l, memberMessages)
+			m.unreadable.Store(&path)
+			m.scrub()
+			m.pass(2 * repairPatience)
+			m.unreadable.Store(nil)
+			m.pass(2 * repairPatience)
+			expectHealed(all[:1])
+		})
+	}
+}
+
 // Pebble installs the result of an excision before it makes the ingested keys visible.
 func TestReadsDuringRepair(t *testing.T) {
 	eachLayout(t, 1, func(t *testing.T, l layout) {
