@@ -41,5 +41,6 @@ func (n *Node) adoptWatermark(ident seat.Identity) error {
 		return nil
 	}
 	m.ID, m.Cluster, m.Incarnation = ident.ID, ident.Cluster, ident.Incarnation
+	m.Stopped = err == nil // a standby's watermark does not lag
 	return n.writeMeta(fileWatermark, m.encode())
 }

@@ -196,6 +196,37 @@ func TestLogIsShortenedAroundPromotion(t *testing.T) {
 	}
 }
 
+// The state has the damaged entry, and the rest of the log reaches the watermark.
+func TestPromotionSurvivesHarmlessDamage(t *testing.T) {
+	h, fs := lone.Start(t, vfs.NewMem()), vfs.NewMem()
+	s := follow(t, fs, linkTo(h))
+	s.until("a response", func(st Status) bool { return !st.Heard.IsZero() })
+	h.Send(10)
+	s.until("10 messages", func(st Status) bool { return st.Messages == 10 })
+	if _, _, _, err := s.store.Checkpoint("/flushed"); err != nil {
+		t.Fatal(err)
+	}
+	h.Send(1)
+	s.until("11 messages", func(st Status) bool { return st.Messages == 11 })
+	s.stop()
+	segment, err := fs.OpenReadWrite(lone.Dir+"/log/0000000000000002.wal", vfs.WriteCategoryUnspecified)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, damageErr := segment.WriteAt([]byte("damage"), 5000)
+	_, err = s.Promote()
+	if err = errors.Join(damageErr, err, segment.Close(), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := replica.VerifyLog(fs, lone.Dir); !errors.Is(err, wal.ErrCorrupt) {
+		t.Fatalf("the log is not damaged: %v", err)
+	}
+	promoted := lone.Start(t, fs)
+	if promoted.Send(1); promoted.Store.Usage().Messages != 12 {
+		t.Errorf("got %d messages, want 12", promoted.Store.Usage().Messages)
+	}
+}
+
 func revertLog(t *testing.T, earlier, disk vfs.FS) {
 	t.Helper()
 	const log = lone.Dir + "/log"
