@@ -336,3 +336,23 @@ func TestOversizedMessageThatItsDLQRefusesIsDelivered(t *testing.T) {
 		})
 	}
 }
+
+// The message of an XA branch arrives without its body, and a backlog in another queue evicts it.
+func TestSelectorContinuesAfterMemoryPressure(t *testing.T) {
+	simulate(t, "XA", func(t *testing.T) {
+		r, _ := spillRig(t, 4<<20, func(c *Config) { c.Limits.Memory = 1 << 20 })
+		a, q, large := r.connect("a"), queueNamed("q"), strings.Repeat("x", 100<<10)
+		a.subscribe(Spec{Destination: q, Selector: "JMSType = 'mine'"})
+		a.send(persistent(q, large), nil)
+		a.send(persistent(q, "other"), a.begin(branchName))
+		r.must(errorOnly(a.prepare(branchName)))
+		r.must(a.commit(branchName, false))
+		for i := range 100 {
+			a.send(persistent(queueNamed(fmt.Sprint("backlog.", i)), large), nil)
+		}
+		m := persistent(q, "mine")
+		m.Type = "mine"
+		a.send(m, nil)
+		a.expect("mine")
+	})
+}

@@ -325,6 +325,7 @@ func (m *Machine) evict() {
 				b := &v.seen[Stored]
 				if v.match != nil && (b.loading || b.covers(e.Place)) && (e.Value == nil || v.match(e)) {
 					b.exclude(e.Place)
+					m.activate(v) // an idle view gets no further arrival until it has scanned again
 				}
 			}
 			m.sweeps[Stored].track(e)

@@ -200,3 +200,23 @@ func TestDroppedViewsLeaveTheWindowWithinItsLimits(t *testing.T) {
 		t.Errorf("%d consumers have a message, and %d messages are ready in a window of %d", len(r.delivered), m.ready, m.limits.Messages)
 	}
 }
+
+// An entry without a Value may match any view, so its eviction makes an idle view scan again.
+func TestIdleViewContinuesAfterAnEviction(t *testing.T) {
+	r := newScanRig(t, 0)
+	c := r.add(1, only(3))
+	arrive := func(bare bool) {
+		r.depth++
+		r.m.Arrive(&Entry{Place: Place{Seq: uint64(r.depth)}, Size: 1000, Value: r.depth, Bare: bare})
+		r.finish()
+	}
+	r.finish()
+	arrive(false)
+	arrive(true)
+	r.m.SetLimits(Limits{Messages: 200, Bytes: 500, MaxWaiting: -1})
+	r.finish()
+	arrive(false)
+	if r.delivered[c] != 1 {
+		t.Errorf("the consumer has %d deliveries, want 1", r.delivered[c])
+	}
+}
