@@ -229,6 +229,7 @@ type bulkOp struct {
 	bin       store.QueueID               // bin entry for removed messages; 0: they are destroyed
 	memory    bool                        // select only non-persistent messages
 	forced    bool                        // a non-persistent message that the bin cannot keep is destroyed
+	urgent    bool                        // senders or withheld messages wait for the removal, so it waits for no turn
 	filter    func(*message.Message) bool // nil: all messages
 	open      int                         // messages that are taken and not yet moved or put back
 	unspilled int                         // non-persistent messages that were put back; see maxUnspilled
@@ -302,11 +303,10 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 	return z.await(ctx, op, turn)
 }
 
-// awaitTurn waits for the memory of the next step. A removal reads only the bodies in the spill. The broker's own
-// discards run one at a time, and blocked senders wait for them.
+// awaitTurn waits for the memory of the next step. A removal reads only the bodies in the spill.
 func (z *bulkOp) awaitTurn(turn *turns) error {
 	z.loaded = make(chan int, 1) // the size of the previous step may still be unread
-	return turn.next(z.to != nil || z.box.stats.spilled.Load() > 0 && z.reason != ReasonOfflineSubscriber)
+	return turn.next(z.to != nil || z.box.stats.spilled.Load() > 0 && !z.urgent)
 }
 
 // await starts the further steps of the operation, and returns its result.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -110,5 +111,34 @@ func TestBlockedCopyYieldsItsMemory(t *testing.T) {
 		if err := await(t, copied); err == nil || !strings.Contains(err.Error(), "broker.memory") {
 			t.Errorf("the copy: %v", err)
 		}
+	})
+}
+
+// A transfer does not pass on withheld messages, and other senders wait for them.
+func TestDeletionWithholdsNoMessageWhileItWaitsForMemory(t *testing.T) {
+	simulate(t, "transfer", func(t *testing.T) {
+		r, _ := spillRig(t, 1, withBin)
+		c, q := r.connect(""), queueNamed("q")
+		c.sendVolatile(q, "1")
+		r.must(r.b.current().activate(t.Context(), "delete", feature.Bin))
+		defer r.occupy().Release()
+		resume := r.log.pause()
+		ended := inBackground(func() error { return r.b.Delete(t.Context(), "q") })
+		r.log.step() // creates the bin entry
+		synctest.Wait()
+		c.sendVolatile(q, "2", "3") // are spilled during the first pass
+		synctest.Wait()
+		resume()
+		synctest.Wait()
+		c.sendVolatile(q, "4")
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if report, err := r.b.HandOver(ctx); err != nil || report.Discarded > 0 {
+			t.Fatalf("the transfer: %+v, %v", report, err)
+		}
+		r.failover()
+		r.wantBodies("q", "4")
+		r.wantInBin(3)
+		r.must(await(t, ended))
 	})
 }

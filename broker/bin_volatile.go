@@ -16,7 +16,7 @@ import (
 //   - A deletion is proposed only while the mailbox has none and withholds new ones, unless the
 //     request is forced or a subscription owner's.
 func (r *master) binVolatile(ctx context.Context, op string, x *exit, propose func(*exit) error) error {
-	if err := r.moveVolatileToBin(ctx, op, x); err != nil {
+	if err := r.moveVolatileToBin(ctx, op, x, false); err != nil {
 		return err
 	}
 	if x.reason == ReasonPurged {
@@ -26,7 +26,7 @@ func (r *master) binVolatile(ctx context.Context, op string, x *exit, propose fu
 		const passes = 100
 		review := ReviewOf(ctx)
 		for range passes { // a move or a dead letter can fail and return its message
-			if err := r.moveVolatileToBin(ctx, op, x); err != nil {
+			if err := r.moveVolatileToBin(ctx, op, x, true); err != nil {
 				return err
 			}
 			if x.box.stats.volatile.Load() <= 0 || review.mayDestroy() {
@@ -41,14 +41,14 @@ func (r *master) binVolatile(ctx context.Context, op string, x *exit, propose fu
 
 // moveVolatileToBin moves the waiting non-persistent messages to the bin. If the mailbox has any, it
 // sets x.bin and x.mark.
-func (r *master) moveVolatileToBin(ctx context.Context, op string, x *exit) (err error) {
+func (r *master) moveVolatileToBin(ctx context.Context, op string, x *exit, urgent bool) (err error) {
 	if x.box.stats.volatile.Load() <= 0 {
 		return nil
 	}
 	if x.bin, err = r.removalBins.find(ctx, r, x.box); err != nil {
 		return err
 	}
-	z := &bulkOp{box: x.box, reason: x.reason, memory: true, bin: x.bin, forced: ReviewOf(ctx).mayDestroy()}
+	z := &bulkOp{box: x.box, reason: x.reason, memory: true, urgent: urgent, bin: x.bin, forced: ReviewOf(ctx).mayDestroy()}
 	c, err := r.runBulkOp(ctx, op, Selection{}, z)
 	if err != nil {
 		return err

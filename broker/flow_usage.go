@@ -755,7 +755,7 @@ func (r *master) discardOffline(keep int64) {
 		}
 		if excess -= p.B / 2; box.stats.consumers.Load() == 0 {
 			half := Selection{Most: int(box.stats.volatile.Load()/2 + 1)}
-			_, _ = r.runBulkOp(r.ctx, "discard", half, &bulkOp{box: box, reason: ReasonOfflineSubscriber, memory: true}) // fails only if the mailbox or the term ends
+			_, _ = r.runBulkOp(r.ctx, "discard", half, &bulkOp{box: box, reason: ReasonOfflineSubscriber, memory: true, urgent: true}) // fails only if the mailbox or the term ends
 		}
 	}
 }
