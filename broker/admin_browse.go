@@ -226,6 +226,12 @@ func (b *mailbox) place(at queue.Place) Place {
 	return Place(p)
 }
 
+// keepPlaces keeps the numbering until end is called, because a request can wait long for its turn.
+func (b *mailbox) keepPlaces() (end func()) {
+	b.selections.Add(1)
+	return func() { b.selections.Add(-1) }
+}
+
 // checkPlaces refuses the places of another numbering, which may belong to newer messages now.
 // Those of release 0.3 have no suffix.
 func (s *Selection) checkPlaces(op string, box *mailbox) error {
@@ -453,6 +459,7 @@ func (r *master) eachSelected(ctx context.Context, op string, s *Selection, z *b
 		q.After = placeOf(after)
 	}
 	locked := r.lockedPlaces(z.box) // the machine lacks those of an earlier master
+	defer z.box.keepPlaces()()
 	ctx, turn := r.takeTurns(ctx, op)
 	defer turn.end(&err)
 	for {

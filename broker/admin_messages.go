@@ -265,6 +265,7 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 	if err != nil {
 		return Change{}, err
 	}
+	defer box.keepPlaces()()
 	ctx, turn := r.takeTurns(ctx, op)
 	defer turn.end(&err)
 	if err := z.awaitTurn(turn); err != nil {

@@ -142,3 +142,32 @@ func TestDeletionWithholdsNoMessageWhileItWaitsForMemory(t *testing.T) {
 		r.must(await(t, ended))
 	})
 }
+
+// A new machine would give the selected place to another non-persistent message.
+func TestWaitingRequestKeepsItsPlaces(t *testing.T) {
+	for _, name := range []string{"move", "copy"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, nil)
+			c, q, to := r.connect("c"), queueNamed("q"), queueNamed("to")
+			r.must(r.b.Create(t.Context(), to))
+			c.sendVolatile(q, "selected")
+			page, err := r.b.Browse(t.Context(), "q", Question{})
+			r.must(err)
+			s, other := Selection{Places: []Place{page.Messages[0].Place}}, r.occupy()
+			ended := inBackground(func() error {
+				if name == "copy" {
+					return errorOnly(r.b.Copy(t.Context(), "q", s, to))
+				}
+				return errorOnly(r.b.Move(t.Context(), "q", s, to))
+			})
+			c.subscribe(Spec{Destination: q})
+			ack(t, c.expect("selected")[0], false)
+			c.c.Close()
+			time.Sleep(expiryPeriod + time.Second)
+			r.connect("d").sendVolatile(q, "later")
+			other.Release()
+			r.must(await(t, ended))
+			r.wantBodies("to")
+		})
+	}
+}

@@ -73,7 +73,7 @@ const spareMachines = 1024
 // doubled, so that a wave of short connections does not leave a machine for each of them.
 func (s *shard) releaseIdle() {
 	for box := range s.boxes {
-		if box.machine.Idle() && !box.dirty && len(box.browsers) == 0 && len(box.pulls) == 0 {
+		if box.machine.Idle() && !box.dirty && len(box.browsers) == 0 && len(box.pulls) == 0 && box.selections.Load() == 0 {
 			box.countGroups(0)
 			box.machine = nil
 			box.released.Add(1)
