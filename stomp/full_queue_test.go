@@ -34,6 +34,29 @@ func TestDisconnectWaitsForABlockedSend(t *testing.T) {
 	})
 }
 
+// The messages of a subscription follow its receipt, and thus the receipt of the SEND.
+func TestSubscribeBehindABlockedSendHoldsNoMessages(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := fillQueue(t)
+		c, other := h.login(), h.login()
+		other.send("SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
+		other.want("MESSAGE")
+		other.send("UNSUBSCRIBE\nid:1\nreceipt:1\n\n^@")
+		other.want("RECEIPT")
+		c.send("SEND\ndestination:/queue/q\npersistent:true\nreceipt:2\n\n2^@")
+		c.want("RECEIPT") // an edge now pipelines the sends to q
+		c.send("SEND\ndestination:/queue/q\npersistent:true\nreceipt:3\n\n3^@SUBSCRIBE\nid:1\ndestination:/queue/q\nreceipt:4\n\n^@")
+		time.Sleep(time.Second)
+		other.send("SUBSCRIBE\nid:1\ndestination:/queue/q\n\n^@")
+		other.want("MESSAGE")
+		for _, want := range []string{"3", "4"} {
+			if got := c.want("RECEIPT").Value("receipt-id"); got != want {
+				t.Fatalf("receipt %s, want %s", got, want)
+			}
+		}
+	})
+}
+
 func TestNoMessageOvertakesACommitThatALimitRefuses(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		h := fillQueue(t)

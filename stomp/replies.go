@@ -61,6 +61,18 @@ func (s *session) addPending(r *reply) {
 	s.mu.Unlock()
 }
 
+// awaitEarlierReplies waits until r, which may be nil, is the next reply. On an edge, a SUBSCRIBE could otherwise
+// overtake a blocked SEND, and hold back the messages whose consumption would unblock it.
+func (s *session) awaitEarlierReplies(r *reply) {
+	s.Turns.Blocking(&s.requests, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for r != nil && s.mu.replies[0] != r && !s.Broken && !s.Ending {
+			s.Room.Wait()
+		}
+	})
+}
+
 // ready marks r as ready and sends all replies that are now due. r may be nil.
 func (s *session) ready(r *reply) {
 	if r == nil {
@@ -94,8 +106,8 @@ func (s *session) sendReply(r *reply) {
 		answer = item{receipt: r.receipt, frame: r.refusal, answer: true}
 	} else {
 		s.Owed--
-		s.Room.Broadcast()
 	}
+	s.Room.Broadcast()
 	switch {
 	case r.last: // the writer releases the client id before it writes the last item
 		s.AddLast(answer)

@@ -53,6 +53,7 @@ func (s *session) subscribe(f *frame.Frame) error {
 	r := s.receiptFor(f, false)
 	sub.receipt, spec.Value, spec.Redelivers = r, sub, true
 	s.awaitCloses()
+	s.awaitEarlierReplies(r)
 	s.register(sub) // messages may be delivered and acknowledged before Subscribe returns
 	if sub.source, err = s.bc.Subscribe(spec); err != nil {
 		s.unregister(sub)
