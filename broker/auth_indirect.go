@@ -54,7 +54,8 @@ func (c *localConn) mayRoute(d message.Destination, m *message.Message) error {
 // stripForgedOrigin returns m without its original destination if the sender may not write to that
 // destination. Otherwise the sender could forge a dead letter, and an operator's retry would
 // deliver it to the forbidden destination. Path separators in the name are converted to dots before
-// the check, because a retry does not convert them.
+// the check, because a retry does not convert them. Only a migration may claim that a dead letter has been routed, because
+// its retry then skips the copies for other queues and subscriptions.
 func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 	if !c.authEnabled() {
 		return m
@@ -64,6 +65,9 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 	}
 	if m.Original.IsZero() {
 		return m
+	}
+	if _, named := m.Property(propSubscription); hasFailed(m) && (named || !m.Original.Kind.IsTopic()) && c.mayMigrate() != nil {
+		m = m.With(propUnrouted, true)
 	}
 	original := c.r.dotted(m.Original)
 	retried := *m

@@ -819,3 +819,45 @@ func TestScheduledDeadLetterAfterLossOfWrite(t *testing.T) {
 		r.retry("t.dead", 0)
 	})
 }
+
+// Every message in t.q must have a copy in the audit queue or subscription, which its sender cannot use.
+func TestForgedDeadLetterSkipsNoCopy(t *testing.T) {
+	for _, rule := range []string{"composite", "mirror"} {
+		simulate(t, rule, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withPermissions(c)
+				if rule == "composite" {
+					c.Virtual.Composites = []Composite{{Destination: queueNamed("t.q"), Forward: []Forward{{Destination: queueNamed("hidden.audit")}}}}
+					return
+				}
+				c.Virtual.Mirror = &Mirror{Prefix: "mirror."}
+				c.Virtual.Composites = []Composite{{Destination: topicNamed("mirror.t.q"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("hidden.audit")}}}}
+			})
+			root, writer := r.login("root"), r.login("w")
+			for _, name := range []string{"t.dead", "t.q", "hidden.audit"} {
+				r.must(root.c.Create(queueNamed(name)))
+			}
+			writer.send(persistent(queueNamed("t.q"), "plain"), nil)
+			m := persistent(queueNamed("t.dead"), "forged").With(propCause, "forged")
+			m.Original = queueNamed("t.q")
+			writer.send(m, nil)
+			_, err := r.b.SendBack(t.Context(), "t.dead", Selection{})
+			r.must(err)
+			r.quiet()
+			r.wantBodies("hidden.audit", r.bodies("t.q", Question{})...)
+		})
+	}
+}
+
+// A publisher must not reach one durable subscription without the others.
+func TestForgedDeadLetterSkipsNoSubscription(t *testing.T) {
+	r := newRig(t, withPermissions)
+	root := r.connectAs(ConnInfo{User: "root", Password: "pw", ClientID: "app"})
+	r.must(root.c.Create(queueNamed("t.dead")))
+	root.subscribe(Spec{Destination: topicNamed("t.news"), DurableName: "sub", Pull: true})
+	m := persistent(queueNamed("t.dead"), "forged").With(propCause, "x").With(propSubscription, "app:sub")
+	m.Original = topicNamed("t.news")
+	r.login("w").send(m, nil)
+	r.must(errorOf(r.b.Retry(t.Context(), "t.dead")))
+	r.wantBodies("t.dead", "forged")
+}

@@ -22,8 +22,8 @@ const (
 // retry returns it only to that subscription. ActiveMQ has no such property.
 const propSubscription = "originalSubscription"
 
-// propUnrouted marks the dead letter of a scheduled message that could not be routed. No rule has
-// copied that message, so a retry routes it. ActiveMQ has no such property.
+// propUnrouted marks the dead letter of a scheduled message that could not be routed, or one that a client has
+// sent. No rule is known to have copied that message, so a retry routes it. ActiveMQ has no such property.
 const propUnrouted = "originalUnrouted"
 
 // propTopic names the topic of a dead letter from a consumer queue with wildcards, because the name of

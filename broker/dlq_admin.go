@@ -306,9 +306,11 @@ func hasFailed(m *message.Message) bool {
 }
 
 // retryable reports whether a message is a dead letter whose original destination is known and not
-// temporary.
+// temporary. A subscription's dead letter must have been routed, or the other subscribers may or may not have it.
 func retryable(m *message.Message) bool {
-	return hasFailed(m) && !m.Original.IsZero() && !onlyTemporary(m.Original)
+	_, named := m.Property(propSubscription)
+	_, unrouted := m.Property(propUnrouted)
+	return hasFailed(m) && !m.Original.IsZero() && !onlyTemporary(m.Original) && !(named && unrouted)
 }
 
 // onlyTemporary reports whether d is a temporary destination, or a list of them. A list has the kind of its first part.
