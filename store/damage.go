@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -108,6 +109,8 @@ type damageList struct {
 	fail func(error)   // nil if the index repairs itself
 	wake chan struct{} // wakes the writer
 
+	readErrors atomic.Uint64 // counts the reports with fileError.device
+
 	mu        sync.Mutex
 	files     map[string]*fileError // by path
 	since     time.Time             // when the repair of files began
@@ -130,6 +133,7 @@ func (l *damageList) report(e *fileError) error {
 		l.fail(e)
 		return e
 	}
+	l.readErrors.Add(uint64(bit(e.device)))
 	l.mu.Lock()
 	known := l.files[e.path] != nil
 	if !known {

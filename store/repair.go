@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,7 +89,7 @@ func (w *writer) repair(ctx context.Context) (retry time.Duration) {
 		if s.Failed() != nil {
 			break
 		}
-		r, fetched := fileRepair{ctx: ctx, s: s, ix: ix, path: path}, s.fetched.Load()
+		r, fetched := fileRepair{ctx: ctx, s: s, ix: ix, path: path, readErrors: l.readErrors.Load()}, s.fetched.Load()
 		if err := r.run(); err != nil {
 			failure = err
 			continue
@@ -134,6 +135,15 @@ type fileRepair struct {
 	ix    *index
 	path  string
 	holes [][]byte // keys whose values were given up
+
+	readErrors uint64 // damageList.readErrors at the start
+}
+
+// unreadable reports whether the data that a read with the error err has missed may still exist. The
+// error names one file, but the data may be in another one that this attempt could not read.
+func (r *fileRepair) unreadable(err error) bool {
+	e, ok := errors.AsType[*fileError](err)
+	return ok && e.device || r.ix.damage.readErrors.Load() != r.readErrors
 }
 
 func (r *fileRepair) run() error {
@@ -156,8 +166,7 @@ func (r *fileRepair) giveUp(key []byte, err error) error {
 	if !isDamage(err) {
 		return err
 	}
-	e, ok := errors.AsType[*fileError](err)
-	device := ok && e.device
+	device := r.unreadable(err)
 	_, age := r.ix.damage.paths()
 	if peers := r.s.o.Peers(); len(peers) == 0 {
 		if info, absent := r.s.fs.Stat(r.path); device && age < deviceGraceAlone {
@@ -165,11 +174,11 @@ func (r *fileRepair) giveUp(key []byte, err error) error {
 		} else if device || absent != nil || info.Size() == 0 { // openDamaged creates empty files
 			return errOnlyCopy
 		}
-	} else if device && len(r.holes) == 0 {
+	} else if device {
 		if age < deviceGrace {
 			return errRetryRead
 		}
-		if err := r.checkOtherCopy(peers, key); err != nil {
+		if err := r.checkRemoved(peers, key); err != nil {
 			return err
 		}
 	}
@@ -182,20 +191,44 @@ func (r *fileRepair) giveUp(key []byte, err error) error {
 	return r.ix.db.Set(holeKey(key), append([]byte{holeMissing}, r.ix.trailOf(key)...), noSync)
 }
 
-// checkOtherCopy returns an error unless a peer has reached the log entry of this index, and can read key.
-// Otherwise the unreadable file may have the last copy.
-func (r *fileRepair) checkOtherCopy(peers []Peer, key []byte) error {
+// checkRemoved returns an error unless a peer has consumed or moved the body with the given key, and has no
+// hole that the move may have brought along. Otherwise the unreadable file may have the last copy.
+func (r *fileRepair) checkRemoved(peers []Peer, key []byte) error {
 	var st state
 	err := readMeta(r.ix.db, &st)
 	if err != nil {
 		return err
 	}
+	lacks := func(peer Peer, prefix []byte) bool {
+		var found map[string][]byte
+		found, _, err = r.s.askEntries(r.ctx, peer, st.applied, pebble.KeyRange{Start: prefix, End: after(prefix)})
+		return err == nil && len(found) == 0
+	}
 	for _, peer := range peers {
-		if _, _, err = r.s.askEntries(r.ctx, peer, st.applied, pebble.KeyRange{Start: key, End: successor(key)}); err == nil {
+		if lacks(peer, appendOwnerKey(nil, key)) && lacks(peer, []byte{keyHole}) {
 			return nil
 		}
 	}
-	return fmt.Errorf("no other node is known to have a copy: %w", err)
+	return fmt.Errorf("no other node has supplied a copy: %w", cmp.Or(err, errOnlyCopy))
+}
+
+// replaceUnreadable calls set for keys whose reads have failed with cause, in order. It takes the bodies from the
+// peers at once, because a hole would rely on copies that nobody has read.
+func (r *fileRepair) replaceUnreadable(keys [][]byte, cause error, set func(k, v []byte) error) (err error) {
+	for len(keys) > 0 {
+		for _, c := range r.s.fetchBodies(r.ctx, r.s.o.Peers(), keys) {
+			if keys = keys[1:]; c.body == nil {
+				err = r.giveUp(c.key, cause)
+			}
+			if err != nil {
+				return err
+			}
+			if err := set(c.key, c.body); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // segment releases the generations that use a retained segment.
@@ -209,9 +242,24 @@ func (r *fileRepair) segment(name string) error {
 	users := slices.DeleteFunc(slices.Clone(r.ix.retained.generations), func(g *retainedGeneration) bool {
 		return !slices.ContainsFunc(g.files, func(f retainedFile) bool { return f.name == name })
 	})
+	var keys [][]byte // in the order of the release, so that one request serves many
+	for _, g := range users {
+		if err := r.ix.eachLive(r.ctx, g, func(key []byte, _ location) error { keys = append(keys, bytes.Clone(key)); return nil }); err != nil {
+			return err
+		}
+	}
+	var fetched []bodyCopy // of the first keys
 	return r.s.releaseGenerations(r.ctx, r.ix, users, func(key []byte, cause error) ([]byte, error) {
 		if body, err := r.ix.get(key); err == nil && len(body) > 0 { // from an interrupted release
 			return body, nil
+		}
+		if i := slices.IndexFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }); i >= 0 && r.unreadable(cause) {
+			if keys, fetched = keys[i:], fetched[min(i, len(fetched)):]; len(fetched) == 0 {
+				fetched = r.s.fetchBodies(r.ctx, r.s.o.Peers(), keys[:min(len(keys), maxRequestKeys)])
+			}
+			if fetched[0].body != nil {
+				return fetched[0].body, nil
+			}
 		}
 		return nil, r.giveUp(key, cause)
 	})
@@ -365,7 +413,12 @@ func (r *fileRepair) fill(gap pebble.KeyRange, cause error, set func(k, v []byte
 		return err
 	}
 	defer others.close()
-	return r.ix.eachBodyKey(&st, gap, func(key []byte) error {
+	var unread [][]byte // consecutive keys, which share a request
+	flush := func() error {
+		defer func() { unread = nil }()
+		return r.replaceUnreadable(unread, cause, set)
+	}
+	err = r.ix.eachBodyKey(&st, gap, func(key []byte) error {
 		if body, err := r.ix.retainedBody(key); body != nil || isEnvironmental(err) { // after damage, the key becomes a hole
 			return err
 		}
@@ -373,16 +426,30 @@ func (r *fileRepair) fill(gap pebble.KeyRange, cause error, set func(k, v []byte
 		if errors.Is(err, pebble.ErrNotFound) {
 			return nil
 		}
-		if cause := err; isDamage(cause) {
+		if isDamage(err) {
+			cause = err
 			if body, err = others.get(key); body == nil && err == nil {
+				if r.unreadable(cause) {
+					if unread = append(unread, key); len(unread) < maxRequestKeys {
+						return nil
+					}
+					return flush()
+				}
 				err = r.giveUp(key, cause)
 			}
+		}
+		if err == nil {
+			err = flush()
 		}
 		if err != nil {
 			return err
 		}
 		return set(key, body)
 	})
+	if err != nil {
+		return err
+	}
+	return flush()
 }
 
 // eachBodyKey derives the needed keys in a range of bodies or chunks from their owners.

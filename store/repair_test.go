@@ -36,8 +36,14 @@ type member struct {
 	unreadable atomic.Pointer[string] // path whose reads fail
 	unopenable atomic.Pointer[string] // path for which no file descriptor is free
 	forbidden  atomic.Pointer[string] // path without read permission
+	badSector  atomic.Pointer[sector] // reads that start shortly before it fail
 	logged     sync.Map
 	messages   []Enqueue
+}
+
+type sector struct {
+	path   string
+	offset int64
 }
 
 func (m *member) Write(line []byte) (int, error) {
@@ -119,6 +125,9 @@ func (m *member) answer(_ context.Context, request []byte) ([]byte, error) {
 func (m *member) fs() vfs.FS {
 	return m.disk.WithFaults(errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if path := m.unreadable.Load(); path != nil && op.Path == *path && op.Kind == errorfs.OpFileReadAt {
+			return syscall.EIO
+		}
+		if s := m.badSector.Load(); s != nil && op.Path == s.path && op.Kind == errorfs.OpFileReadAt && op.Offset <= s.offset && s.offset-op.Offset < 32<<10 {
 			return syscall.EIO
 		}
 		if path := m.forbidden.Load(); path != nil && op.Path == *path && op.Kind == errorfs.OpOpen {
@@ -392,6 +401,60 @@ func TestReadErrorKeepsLastCopy(t *testing.T) {
 			m.unreadable.Store(nil)
 			m.pass(2 * repairPatience)
 			expectHealed(all[:1])
+		})
+	}
+}
+
+// Each body of the unreadable file needs another copy, and not only the first one.
+func TestReadErrorKeepsCopyThatPeerLacks(t *testing.T) {
+	for name, prepare := range map[string]func(m, peer *member, l layout){
+		"damage": func(_, _ *member, _ layout) {},
+		"hole":   func(_, peer *member, _ layout) { peer.scrub() },
+		"moved hole": func(_, peer *member, _ layout) {
+			peer.scrub()
+			peer.moveAll()
+			peer.onWriter(func(*index) {})
+		},
+		"own damage": func(m, _ *member, l layout) { m.overwrite(m.locate(l, 10)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachLayout(t, 2, func(t *testing.T, l layout) {
+				l.header = false
+				all := newMembers(t, 2, l)
+				m, peer := all[0], all[1]
+				path, offset := m.locate(l, 30)
+				m.down.Store(true)
+				peer.overwrite(peer.locate(l, 30))
+				prepare(m, peer, l)
+				m.badSector.Store(&sector{path, int64(offset)})
+				m.down.Store(false)
+				m.scrub()
+				m.pass(2 * repairPatience)
+				m.badSector.Store(nil)
+				m.pass(2 * repairPatience)
+				if ids := m.readable(m.a); !slices.Contains(ids, "id-030") {
+					t.Errorf("only %v are readable", ids)
+				}
+			})
+		})
+	}
+}
+
+// The bodies that a peer has consumed or moved do not obstruct the repair of an unreadable file.
+func TestReadErrorWithPeerAhead(t *testing.T) {
+	for _, advance := range []func(*member){func(m *member) { m.consume(m.a, 20, 40) }, (*member).moveAll} {
+		eachLayout(t, 1, func(t *testing.T, l layout) {
+			l.header = false
+			all := newMembers(t, 2, l)
+			m, ahead := all[0], all[1]
+			advance(ahead)
+			ahead.onWriter(func(*index) {})
+			path, _ := m.locate(l, 30)
+			m.unreadable.Store(&path)
+			m.scrub()
+			m.pass(deviceGrace + 2*repairInterval)
+			advance(m)
+			expectHealed(all)
 		})
 	}
 }
