@@ -31,6 +31,11 @@ func (s *Store) Scrub(ctx context.Context, p *scrub.Pass) error {
 	return c.withIndex(func() error { return nil }) // the pass says nothing about another index
 }
 
+// ScrubCatalog is like Scrub for only the files that list the others. No store opens without them.
+func (s *Store) ScrubCatalog(ctx context.Context, p *scrub.Pass) error {
+	return (&scrubber{ctx: ctx, s: s, ix: s.currentIndex(), pass: p}).catalog()
+}
+
 // LacksIndex reports whether dir is missing or has no index. Open then creates an empty store.
 func LacksIndex(fs vfs.FS, dir string) bool {
 	names, err := fs.List(dir)

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/atomicfile"
+	"github.com/quorate/quorate/internal/scrub"
 	"github.com/quorate/quorate/internal/testkit/lone"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/wal"
@@ -224,6 +225,50 @@ func TestPromotionSurvivesHarmlessDamage(t *testing.T) {
 	promoted := lone.Start(t, fs)
 	if promoted.Send(1); promoted.Store.Usage().Messages != 12 {
 		t.Errorf("got %d messages, want 12", promoted.Store.Usage().Messages)
+	}
+}
+
+// A promotion cannot be undone, so known damage refuses it if the promoted node could not start.
+func TestPromotionWithKnownDamage(t *testing.T) {
+	for _, c := range []struct {
+		file             string
+		flushed, refused bool
+	}{
+		{file: "log/0000000000000002.wal", refused: true},
+		{file: "log/0000000000000002.wal", flushed: true},
+		{file: "store/CURRENT", refused: true},
+	} {
+		h, fs := lone.Start(t, vfs.NewMem()), vfs.NewMem()
+		s := follow(t, fs, linkTo(h))
+		s.until("a response", func(st Status) bool { return !st.Heard.IsZero() })
+		h.Send(10)
+		s.until("10 messages", func(st Status) bool { return st.Messages == 10 })
+		if c.flushed {
+			if _, _, _, err := s.store.Checkpoint("/flushed"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		h.Send(1)
+		s.until("11 messages", func(st Status) bool { return st.Messages == 11 })
+		s.stop()
+		file, err := fs.OpenReadWrite(lone.Dir+"/"+c.file, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = file.WriteAt([]byte("damage"), 5000)
+		pass := scrub.NewPass(t.Context(), 1<<40, func(_ string, err error) { s.Damaged(err) })
+		if err = errors.Join(err, file.Close(), s.Scrub(t.Context(), pass)); err != nil || s.Status().Damage == "" {
+			t.Fatalf("%+v: the damage was not found: %v", c, err)
+		}
+		if _, err = s.Promote(); (err != nil) != c.refused {
+			t.Errorf("%+v: got %v", c, err)
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if err == nil && lone.Start(t, fs).Store.Usage().Messages < 10 {
+			t.Errorf("%+v: the promoted node lacks messages", c)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package site
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,7 +12,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/atomicfile"
+	"github.com/quorate/quorate/internal/scrub"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -35,19 +39,36 @@ func Member(disk vfs.FS, dir string) (bool, error) {
 	return !errors.Is(err, fs.ErrNotExist), nil // opening the member reports or repairs any other error
 }
 
-// CanPromote returns an error if the node has no data to promote. It may be called during Run.
+// CanPromote returns an error if the node has no data to promote, or knows of damage with which it
+// could not start. It may be called during Run.
 func (f *Follower) CanPromote() error {
 	f.mu.Lock()
-	defer f.mu.Unlock()
+	s, log, st := f.store, f.log, f.st
+	f.mu.Unlock()
 	switch {
-	case f.store != nil:
+	case s != nil && (st.Damage == "" || f.canRestart(s, log)):
 		return nil
-	case f.st.Damage != "":
-		return fmt.Errorf("its data is damaged (%s): wait for the repair, promote another standby node, or restore a backup", f.st.Damage)
-	case f.st.Position > 0:
+	case st.Damage != "":
+		return fmt.Errorf("its data is damaged (%s): wait for the repair, promote another standby node, or restore a backup", st.Damage)
+	case st.Position > 0:
 		return errors.New("it is installing a checkpoint: try again")
 	}
 	return errors.New("it has not received any data from the primary site yet")
+}
+
+// canRestart reports whether the disk has the catalog of the store, and the entries that are not in its tables yet.
+// Damaged messages do not count, because the promoted node serves the others.
+func (f *Follower) canRestart(s *store.Store, log *wal.Log) bool {
+	ctx, intact := context.Background(), true
+	if s.ScrubCatalog(ctx, scrub.NewPass(ctx, checkpointRate, func(string, error) { intact = false })) != nil {
+		return false
+	}
+	for at := s.Low(); intact && at < log.LastIndex(); {
+		term, _ := log.Term(at) // after an error, no entry follows
+		entries, err := wal.ReadAfter(f.cfg.FS, f.path(storedir.Log), at, term, 16<<20)
+		at, intact = at+wal.Index(len(entries)), err == nil && len(entries) > 0
+	}
+	return intact
 }
 
 // Promote turns the replicated data into the store of a new cluster, which this node bootstraps at
