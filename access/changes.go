@@ -20,8 +20,8 @@ func (g *Guard) Changes(before *Guard) []string {
 			all = append(all, label+" "+abbreviate(slices.Compact(names)))
 		}
 	}
-	added, removed, users := compare(before.Login.accounts(), g.Login.accounts(), func(a, b account) bool {
-		return a.secret == b.secret && slices.Equal(a.id.Groups, b.id.Groups)
+	added, removed, users := compare(before.allAccounts(), g.allAccounts(), func(old, now []account) bool {
+		return slices.EqualFunc(old, now, func(a, b account) bool { return a.secret == b.secret && slices.Equal(a.id.Groups, b.id.Groups) })
 	})
 	add("added users", added)
 	add("removed users", removed)
@@ -32,7 +32,7 @@ func (g *Guard) Changes(before *Guard) []string {
 	if !slices.EqualFunc(before.tokenModules(), g.tokenModules(), sameTokens) {
 		all = append(all, "changed the settings or keys for tokens")
 	}
-	if !slices.EqualFunc(before.passwordModules(), g.passwordModules(), sameModule) {
+	if !slices.EqualFunc(before.allModules(), g.allModules(), sameModule) {
 		all = append(all, "changed the login modules or their settings")
 	}
 	if (g.Directory != nil || before.Directory != nil) && (g.Directory == nil || !g.Directory.Same(before.Directory)) {
@@ -54,6 +54,35 @@ func (g *Guard) Changes(before *Guard) []string {
 	add("added permissions for", added)
 	add("removed permissions for", removed)
 	add("changed permissions for", entries)
+	return all
+}
+
+// allModules returns the login modules for passwords and for certificates.
+func (g *Guard) allModules() Modules {
+	switch l := g.Login.(type) {
+	case Dual:
+		return slices.Concat(l.Plain, l.Secure.Modules)
+	case Certified:
+		return l.Modules
+	}
+	return g.passwordModules()
+}
+
+// allAccounts returns the accounts of each user. Login.accounts has only the first, although any of them can admit a client.
+func (g *Guard) allAccounts() map[string][]account {
+	all := map[string][]account{}
+	add := func(l Login) {
+		for user, a := range l.accounts() {
+			all[user] = append(all[user], a)
+		}
+	}
+	modules := g.allModules()
+	if len(modules) == 0 {
+		add(g.Login)
+	}
+	for _, m := range modules {
+		add(Modules{m})
+	}
 	return all
 }
 

@@ -33,6 +33,30 @@ func TestChanges(t *testing.T) {
 	}
 }
 
+// A user can have an account in several modules, and each of them can admit a client.
+func TestChangesOfEveryModule(t *testing.T) {
+	files := func(password string) Module {
+		return Module{Sufficient, &Files{passwords: map[string]secret{"app": secretOf(password)}}}
+	}
+	certified := func(flag Flag, subject string) Certified {
+		return Certified{Modules{{flag, &Certificates{subjects: map[string]string{"app": subject}}}}}
+	}
+	const account, modules = "changed the password or groups of app", "changed the login modules or their settings"
+	for name, c := range map[string]struct {
+		before, now Login
+		want        string
+	}{
+		"second password":  {Modules{files("1"), files("2")}, Modules{files("1"), files("3")}, account},
+		"subject":          {Dual{Modules{files("1")}, certified(Required, "CN=a")}, Dual{Modules{files("1")}, certified(Required, "CN=b")}, account},
+		"certificate flag": {certified(Required, "CN=a"), certified(Optional, "CN=a"), modules},
+	} {
+		before, now := &Guard{Login: c.before}, &Guard{Login: c.now}
+		if got := strings.Join(now.Changes(before), "\n"); got != c.want || now.Changes(now) != nil {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 // LDAP has no list of users, so its settings are compared.
 func TestChangedDirectory(t *testing.T) {
 	guard := func(users, queues string) *Guard {
