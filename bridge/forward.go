@@ -58,6 +58,9 @@ func (f *flow) demandOf(id *wire.ConsumerID) *demand {
 // forward sends a message to the target. It blocks while the target does not read, which also
 // blocks all other commands from the source connection.
 func (f *flow) forward(in *wire.MessageDispatch) {
+	if d := destination(in.Destination); d.Kind == message.Topic && d.Composite() { // see withPrefixes
+		in.Destination = &wire.Destination{Kind: wire.TypeTopic, Name: d.TopicNames()}
+	}
 	first, shared := f, false
 	if isTopic(*in.Destination) { // only topic messages use another flow's network connection
 		first, shared = f.dedup.first()
@@ -204,19 +207,12 @@ func (f *flow) outgoing(in *wire.MessageDispatch) *wire.Message {
 	return m
 }
 
-// withPrefixes returns a destination that a broker splits into the listed topics. A delivery and a stored subscription list
-// them without prefixes, so the topic "queue://a" would become a queue, and " a" another topic.
+// withPrefixes returns a destination that a broker splits into the listed topics. A flow keeps its lists without prefixes.
 func withPrefixes(d *wire.Destination) *wire.Destination {
 	if d.Kind != wire.TypeTopic || !strings.Contains(d.Name, ",") {
 		return d
 	}
-	names := strings.Split(d.Name, ",")
-	for i, name := range names {
-		if strings.Contains(name, "://") || strings.TrimSpace(name) != name {
-			names[i] = "topic://" + name
-		}
-	}
-	return &wire.Destination{Kind: d.Kind, Name: strings.Join(names, ",")}
+	return &wire.Destination{Kind: d.Kind, Name: message.Topics(d.Name).Name}
 }
 
 type inFlightKey struct {

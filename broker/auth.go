@@ -159,11 +159,10 @@ func (c *localConn) mayAll(right access.Right, d message.Destination) error {
 	return nil
 }
 
-// mayReadStored is mayAll for reading a queue or the topics of a durable subscription. Their names have lost
-// their prefixes, so "://" is a part of a name.
+// mayReadStored is mayAll for reading a queue or the topics of a durable subscription, including its alias.
 func (c *localConn) mayReadStored(d message.Destination) error {
 	if c.authEnabled() && d.Kind == message.Topic {
-		d.Name = c.r.withAlias(d.Name)
+		d.Name = c.r.withAlias(d.TopicNames())
 	}
 	for d.Name = range strings.SplitSeq(d.Name, ",") {
 		if err := c.mayAll(access.Read, d); err != nil {

@@ -321,7 +321,7 @@ func namesMQTTSubscription(name string) bool {
 }
 
 func (c *localConn) mayReadDurable(s store.Subscription) error {
-	return c.mayReadStored(message.Destination{Kind: message.Topic, Name: s.Topic})
+	return c.mayReadStored(message.Topics(s.Topic))
 }
 
 // mayAddDurable refuses a new durable subscription in another user's persistent session, because

@@ -88,7 +88,7 @@ func discardOf(q *store.QueueInfo, keep time.Duration) Discard {
 		At: at, Until: at.Add(keep), Messages: q.Depth, Bytes: q.Bytes,
 	}
 	if d.Durable = q.Subscription; d.Durable != nil {
-		d.Destination = message.Destination{Kind: message.Topic, Name: d.Durable.Topic}
+		d.Destination = message.Topics(d.Durable.Topic)
 	}
 	return d
 }
@@ -558,7 +558,7 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 		return nil, errorf(KindInUse, op, "the shared subscription %q is not durable: start one of its consumers first", want.Name)
 	}
 	if box == nil && ReviewOf(ctx).DryRun {
-		return r.standIn(message.Destination{Kind: message.Topic, Name: want.Topic}, &want), nil
+		return r.standIn(message.Topics(want.Topic), &want), nil
 	}
 	if box == nil {
 		var b store.Batch

@@ -123,7 +123,7 @@ func (b *mailbox) recoverFrom(q store.QueueInfo) {
 // addDurable creates the mailbox of a durable subscription. The lock is held. taken is zero if the
 // subscription has not been counted yet.
 func (r *master) addDurable(id store.QueueID, name string, sub *store.Subscription, taken charge) *mailbox {
-	b := r.mailbox(message.Destination{Kind: message.Topic, Name: sub.Topic}, id, sub)
+	b := r.mailbox(message.Topics(sub.Topic), id, sub)
 	b.name, b.shard = name, r.shardOf(name)
 	sel, err := parseSelector("load subscription", sub.Selector)
 	if err != nil { // the selector was validated when the subscription was created
@@ -235,12 +235,9 @@ func (b *mailbox) subscribesTo(topic string) bool {
 	return reaches(b.matchedTopics(), topic)
 }
 
-// subscribedNames returns the names and patterns of a durable subscription. The stored list has no prefixes, so
-// Destination.Split would read a name with "://" as another destination.
-func (b *mailbox) subscribedNames() (all []message.Destination) {
-	for name := range strings.SplitSeq(b.durable.Topic, ",") {
-		all = append(all, message.Destination{Kind: message.Topic, Name: name})
-	}
+// subscribedNames returns the names and patterns of a durable subscription.
+func (b *mailbox) subscribedNames() []message.Destination {
+	all, _ := b.dest.Split() // Subscribe has checked the list
 	return all
 }
 

@@ -122,7 +122,7 @@ func (c *localConn) storedSpelling(spec *Spec) message.Destination {
 	reg.mu.RUnlock()
 	if err == nil && box != nil && box.aliased != "" && c.r.dottedTopics(want.Topic) == c.r.dottedTopics(box.durable.Topic) {
 		if want.Topic = box.durable.Topic; want == *box.durable {
-			return rejoin(box.subscribedNames())
+			return box.dest
 		}
 	}
 	return spec.Destination

@@ -349,13 +349,10 @@ func originalTopic(m *message.Message) message.Destination {
 	return message.Destination{}
 }
 
-// onlyTopics reports whether d is a topic, or a list of topics without prefixes or empty parts.
+// onlyTopics reports whether d is a topic, or a list of topics without needless prefixes or empty parts.
 func onlyTopics(d message.Destination) bool {
 	all, err := d.Split()
-	names := strings.Split(d.Name, ",")
-	return err == nil && slices.EqualFunc(all, names, func(one message.Destination, name string) bool {
-		return one == message.Destination{Kind: message.Topic, Name: name}
-	})
+	return err == nil && len(all) == strings.Count(d.Name, ",")+1 && d == message.Topics(d.TopicNames())
 }
 
 // isOriginOf reports whether a dead letter may return to the durable subscription. Any sender can name a subscription,

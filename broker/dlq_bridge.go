@@ -22,7 +22,7 @@ func (d *registry) bridgeSuccessor(old subscriber, letter *message.Message) *mai
 	if !strings.HasPrefix(old.name, bridgePrefix) || !onlyTopics(letter.Original) {
 		return nil
 	}
-	was, topics := bridgeMark.FindStringSubmatch(old.name), strings.Split(letter.Original.Name, ",")
+	was, topics := bridgeMark.FindStringSubmatch(old.name), strings.Split(letter.Original.TopicNames(), ",")
 	var found *mailbox
 	for _, b := range d.clients[old.client] {
 		is := bridgeMark.FindStringSubmatch(b.durable.Name)

@@ -440,7 +440,7 @@ func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) 
 			if *s == retainedSubscription || isHandoverQueue(&q) {
 				continue
 			}
-			d = message.Destination{Kind: message.Topic, Name: s.Topic}
+			d = message.Topics(s.Topic)
 		}
 		lines = appendDrops(lines, &mailbox{dest: d, durable: q.Subscription}, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), &old, &next)
 	}

@@ -549,7 +549,7 @@ func (b *mailbox) subscribedTopic(m *message.Message) message.Destination {
 	case len(names) == 0: // the rules have changed since the message was sent
 		return sent
 	case strings.HasPrefix(b.durable.Name, bridgePrefix):
-		return message.Destination{Kind: message.Topic, Name: strings.Join(names, ",")}
+		return message.Topics(strings.Join(names, ","))
 	case sent.Kind == message.Topic && slices.Contains(names, sent.Name):
 		return sent
 	}

@@ -236,7 +236,7 @@ func (s *Subscription) checkBackfillSpace(want *store.Subscription, old *mailbox
 	if !s.mayRecover() || !r.usage.nearlyFull(0) {
 		return nil
 	}
-	box := r.standIn(message.Destination{Kind: message.Topic, Name: want.Topic}, want)
+	box := r.standIn(message.Topics(want.Topic), want)
 	box.selector, box.wildcard = s.selector, true
 	plan := &backfill{r: r, sub: s, box: box, dryRun: true}
 	plan.from = slices.DeleteFunc(plan.sources(), func(b *mailbox) bool { return b == old })

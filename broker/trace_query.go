@@ -292,7 +292,7 @@ func (s *copySearch) more(ctx context.Context) bool {
 func (s *copySearch) queue(ctx context.Context, q *store.QueueInfo) (complete bool, err error) {
 	where := StoredCopy{Destination: message.Destination{Kind: message.Queue, Name: q.Name}, Durable: q.Subscription}
 	if q.Subscription != nil {
-		where.Destination = message.Destination{Kind: message.Topic, Name: q.Subscription.Topic}
+		where.Destination = message.Topics(q.Subscription.Topic)
 	}
 	if q.Binned != nil {
 		where.Bin = uint64(q.ID)

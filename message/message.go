@@ -138,6 +138,39 @@ func Join(all []Destination) Destination {
 	return Destination{Kind: all[0].Kind, Name: strings.Join(names, ",")}
 }
 
+// Topics returns the destination for comma-separated topic names without prefixes, such as those of a stored
+// subscription. In a list, it adds a prefix where Split would read another name, as for "queue://a" or " a".
+func Topics(names string) Destination {
+	if !strings.Contains(names, ",") {
+		return Destination{Kind: Topic, Name: names}
+	}
+	all := strings.Split(names, ",")
+	for i, name := range all {
+		all[i] = Destination{Kind: Topic, Name: name}.InList()
+	}
+	return Destination{Kind: Topic, Name: strings.Join(all, ",")}
+}
+
+// TopicNames is the inverse of Topics. Like Split, it drops the white space around the elements of a list.
+func (d Destination) TopicNames() string {
+	if !d.Composite() {
+		return d.Name
+	}
+	all := strings.Split(d.Name, ",")
+	for i, name := range all {
+		all[i] = strings.TrimPrefix(strings.TrimSpace(name), "topic://")
+	}
+	return strings.Join(all, ",")
+}
+
+// InList returns the element that stands for d in a list of its own kind.
+func (d Destination) InList() string {
+	if strings.Contains(d.Name, "://") || strings.TrimSpace(d.Name) != d.Name {
+		return d.String()
+	}
+	return d.Name
+}
+
 // Format is the JMS type of a message body [JMS 1.1 §3.11].
 type Format uint8
 
