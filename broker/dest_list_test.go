@@ -87,3 +87,32 @@ func TestDurableListWithAnAliasKeepsItsBacklog(t *testing.T) {
 		c.expect("1")
 	})
 }
+
+func TestDurableListReturnsFromTheBin(t *testing.T) {
+	forEachListedTopic(t, func(t *testing.T, _, list message.Destination) {
+		r := newRig(t, withBin)
+		spec, c := Spec{Destination: list, DurableName: "s"}, r.connect("c")
+		c.subscribe(spec)
+		c.c.Close()
+		r.connect("").sends(topicNamed("z.pub"), 1, 1)
+		r.must(r.b.DeleteDurable(t.Context(), "c", "s"))
+		if change, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID); err != nil || change.Done != 1 {
+			t.Fatal(change, err)
+		}
+		c = r.connect("c")
+		c.subscribe(spec)
+		c.expect("1")
+	})
+}
+
+// An AMQP client without a source, and a migration, repeat the stored list.
+func TestStoredListReopensItsSubscription(t *testing.T) {
+	forEachListedTopic(t, func(t *testing.T, topic, list message.Destination) {
+		r := newRig(t, nil)
+		c := r.connect("c")
+		r.must(wait(t, c.subscribe(Spec{Destination: list, DurableName: "s"}).Close))
+		c.sends(topicNamed("z.pub"), 1, 1)
+		c.subscribe(Spec{Destination: topicNamed(topic.Name + ",z.pub"), DurableName: "s"})
+		c.expect("1")
+	})
+}

@@ -141,7 +141,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 		return nil, err
 	}
 	opened := c.opened.Load()
-	spec.Destination = withSingleTail(c.r.dotted(spec.Destination))
+	spec.Destination = withSingleTail(c.r.dotted(c.withStoredPrefixes(&spec)))
 	spec.Destination = c.storedSpelling(&spec)
 	sel, err := parseSelector(op, spec.Selector)
 	if err != nil {

@@ -81,6 +81,20 @@ func (c *localConn) durableFor(spec *Spec, all []message.Destination) (want stor
 	return want, nil
 }
 
+// withStoredPrefixes returns the destination of spec. If that repeats the stored list of its durable subscription, which has
+// no prefixes, it returns the subscription's topics. Split could find other topics, and they would replace the subscription.
+func (c *localConn) withStoredPrefixes(spec *Spec) message.Destination {
+	if d := spec.Destination; spec.durable() && d.Kind == message.Topic && d.Composite() {
+		reg := &c.r.registry
+		reg.mu.RLock()
+		defer reg.mu.RUnlock()
+		if box := reg.subs[subscriber{cmp.Or(spec.Group, c.info.ClientID), spec.DurableName}]; box != nil && box.durable.Topic == d.Name {
+			return box.dest
+		}
+	}
+	return spec.Destination
+}
+
 // reopensList reports whether a consumer asks for an existing durable subscription to a list. Such a subscription
 // neither keeps its topics nor creates them, so its user needs no permission to create those that were removed.
 func (c *localConn) reopensList(spec *Spec, all []message.Destination) bool {
