@@ -175,7 +175,7 @@ func (c *connection) sendDurableList(topics durablesRequest, durables []store.Su
 		list = c.withCounts(list)
 	}
 	for _, s := range consumers {
-		for _, name := range matchingTopics(topics.forced, s.Destination.Name) {
+		for _, name := range matchingTopics(topics.forced, s.Destination.TopicNames()) {
 			list = append(list, &wire.ConsumerInfo{ConsumerID: consumerID(s.ID), Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name},
 				BrokerPath: parsePath(s.Via), NetworkSubscription: s.Via != ""})
 		}

@@ -158,3 +158,19 @@ func TestOutdatedListIsRepeated(t *testing.T) {
 		}
 	}
 }
+
+// ActiveMQ would delete its subscription to a forceDurable topic whose consumer is missing from the list.
+func TestListedConsumerOfPrefixedTopics(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		login(t, address, "c").mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1},
+			Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "a,topic://forced"}})
+		b := dial(t, address, wire.Options{})
+		b.write(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true,
+			NetworkProperties: "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic://forced?forceDurable=true]\n"})
+		b.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
+		if all := b.expect(wire.TypeBrokerSubscriptionInfo).(*wire.BrokerSubscriptionInfo).SubscriptionInfos; len(all) != 1 || all[0].Destination.Name != "forced" {
+			t.Errorf("the list is %+v, want the consumer of forced", all)
+		}
+	})
+}
