@@ -284,6 +284,23 @@ func TestReplicas(t *testing.T) {
 	}
 }
 
+// The master's log is unreadable from the position on at which a slave has fallen behind.
+func TestDamageMayHideTheNewestReplica(t *testing.T) {
+	data, _ := oldstore.Unpack(t, crashedLevelDB)
+	whole := replica(t, data, func([]byte, []int) {})
+	behind := replica(t, data, func(b []byte, messages []int) { clear(b[messages[len(messages)-9]:]) })
+	damaged := replica(t, data, func(b []byte, messages []int) {
+		copy(b[messages[len(messages)-9]:used(b)], bytes.Repeat([]byte{0xff}, used(b)))
+	})
+	if _, err := read(t, amqstore.Options{}, damaged, behind); err == nil || !strings.Contains(err.Error(), "may be the newest") {
+		t.Errorf("with the slave that is behind: %v", err)
+	}
+	mustRead(t, damaged, whole)
+	if got := mustRead(t, damaged, behind, whole); got.Stores[0].Dir != whole {
+		t.Errorf("with all replicas: %+v", got.Replicas)
+	}
+}
+
 func TestTornWriteIsNoDamage(t *testing.T) {
 	data, _ := oldstore.Unpack(t, crashedLevelDB)
 	got := mustRead(t, replica(t, data, func(b []byte, messages []int) { clear(b[messages[len(messages)-1]+40:]) }))

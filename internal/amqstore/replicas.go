@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -113,7 +114,7 @@ func (s *Source) choose(ctx context.Context, all []*content.Store) error {
 		return fmt.Errorf("%s\nNo majority shows which replica is right. Import only the replica of the last master, which ActiveMQ's logs name. "+
 			"Afterwards, --merge adds the messages that only another replica has", strings.Join(divergences, "\n"))
 	}
-	if err := checkRelated(chosen, all); err != nil {
+	if err := cmp.Or(checkRelated(chosen, all), checkReadable(chosen, all)); err != nil {
 		return err
 	}
 	s.Warnings = append(s.Warnings, divergences...)
@@ -136,6 +137,27 @@ func checkRelated(chosen *content.Store, all []*content.Store) error {
 		}
 	}
 	return nil
+}
+
+// checkReadable returns an error if damage hides records that follow the end of chosen, unless a majority of the
+// replicas has no such damage. The hidden records may be confirmed messages.
+func checkReadable(chosen *content.Store, all []*content.Store) error {
+	logs := chosen.Lineage.Logs
+	hides := func(d content.Damage) bool {
+		var start int64
+		_, err := fmt.Sscanf(filepath.Base(d.File), "%x.log", &start)
+		return err == nil && (start+d.To > chosen.Lineage.End || d.To == 0 && start >= logs[len(logs)-1].Start)
+	}
+	var hidden []*content.Damage
+	for _, store := range all {
+		if i := slices.IndexFunc(store.Damage, hides); i >= 0 && store != chosen {
+			hidden = append(hidden, &store.Damage[i])
+		}
+	}
+	if 2*len(hidden) < len(all) {
+		return nil
+	}
+	return fmt.Errorf("%w\nThis damaged replica may be the newest one. Name all replicas, or leave it out to import without it", hidden[0])
 }
 
 func describe(store, chosen *content.Store, divergence int64) string {
