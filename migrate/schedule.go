@@ -468,13 +468,10 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 }
 
 // markInDoubt marks the jobs that may have become due before their removal from the old broker.
-// It warns of them, and of skipped deliveries.
+// It warns of them.
 func (m *mover) markInDoubt(taken []*job) {
 	now, n := time.Now(), 0
 	for _, j := range taken {
-		if j != nil && j.skips(now) {
-			m.opt.warn("the endless schedule %s skips any delivery that became due during its move", j.id)
-		}
 		if j == nil || j.cron != "" {
 			continue
 		}
@@ -547,6 +544,13 @@ func (m *mover) removeJob(ctx context.Context, id string) (err error) {
 func (m *mover) scheduleBatch(ctx context.Context, r *consumer, b *batch, jobs []*job) error {
 	ctx, done := withBatchGrace(ctx)
 	defer done()
+	defer func() { // no broker has a job until it is scheduled, which can take long
+		for _, j := range jobs {
+			if j != nil && j.skips(time.Now()) {
+				m.opt.warn("the endless schedule %s skips any delivery that became due during its move", j.id)
+			}
+		}
+	}()
 	if !m.to.isQuorate() || m.opt.asActiveMQ {
 		return m.scheduleEach(ctx, r, b, jobs)
 	}

@@ -413,3 +413,34 @@ func TestStagedJobsWithOneIDShareTheirFate(t *testing.T) {
 		}
 	}
 }
+
+// A cron time can pass after the removal of a job, while the new broker schedules the batch.
+func TestSlowScheduleWarnsOfASkippedRun(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.send(text(queue("q"), "job", wire.Property{Name: propCron, Value: "0 0 29 2 *"}))
+	runUntilKilled(t, o, "held", 1)
+	var said string
+	o.asActiveMQ, o.Say = true, func(text string) { said += text }
+	ctx, m := testContext(t), &mover{opt: &o}
+	if err := m.open(ctx); err != nil {
+		t.Fatal(err)
+	}
+	defer m.close()
+	r, err := m.to.subscribe(ctx, &wire.ConsumerInfo{Destination: stagingQueue})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, jobs, err := m.nextStaged(ctx, r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	jobs[0].removed = time.Now()
+	m.markInDoubt(jobs)
+	o.interrupt = func(string) error { // the cron time passes
+		jobs[0].due = time.Now().UnixMilli()
+		return nil
+	}
+	if err := m.scheduleBatch(ctx, r, b, jobs); err != nil || len(to.jobs()) != 1 || !strings.Contains(said, "skips") {
+		t.Errorf("the warnings are %q; %v", said, err)
+	}
+}
