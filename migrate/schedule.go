@@ -139,7 +139,7 @@ func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 
 var overdueJobs = Left{"scheduled messages", "some repeating messages are overdue at the old broker, for example because their queue is full: let that broker deliver them, and run this again"}
 
-var cronRepetitions = Left{"scheduled messages", "the old broker may still be repeating the last run of a cron schedule: let it finish, or delete that job there, and run this again"}
+var cronRepetitions = Left{"scheduled messages", "the old broker may still be delaying or repeating the last run of a cron schedule: let it finish, or delete that job there, and run this again"}
 
 var unknownRepetitions = Left{"scheduled messages", "ActiveMQ does not report how many repetitions of some messages remain: let it finish them and run this again, or stop it and run quorate import"}
 

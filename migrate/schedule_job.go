@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -101,7 +102,24 @@ var repetitionID = regexp.MustCompile(`^ID:.*-\d+-\d+-\d+:\d+$`)
 // time, so it may be repeating a run unless that time is further away than the next repetition could be.
 func (j *job) repeatsCronRun(now time.Time) bool {
 	near := j.due != 0 && j.due <= now.Add(dueMargin).UnixMilli()+max(j.delay, j.period)
-	return j.cron != "" && j.repeat != 0 && (near || repetitionID.MatchString(j.id))
+	return j.cron != "" && (j.repeat != 0 && (near || repetitionID.MatchString(j.id)) || j.delaysCronRun(now))
+}
+
+// delaysCronRun reports whether ActiveMQ may still owe the first run of a cron job, although its time has passed.
+// ActiveMQ adds the delay, or else the period, to that time. It does not report its time zone, so every zone counts.
+func (j *job) delaysCronRun(now time.Time) bool {
+	offset := cmp.Or(j.delay, j.period)
+	cron, err := schedule.ParseCron(j.cron)
+	if j.due != 0 || offset <= 0 || err != nil {
+		return false
+	}
+	for zone := -12 * time.Hour; zone <= 14*time.Hour; zone += 15 * time.Minute {
+		first, _ := cron.Next(time.UnixMilli(j.listed.Timestamp).In(time.FixedZone("", int(zone.Seconds()))))
+		if late := now.Sub(first).Milliseconds(); late >= 0 && late < offset+dueMargin.Milliseconds() {
+			return true
+		}
+	}
+	return false
 }
 
 // hasUnknownCount reports whether ActiveMQ may have begun a limited number of repetitions. It does not report how many

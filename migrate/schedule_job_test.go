@@ -119,3 +119,26 @@ func TestEstimatedRepetitions(t *testing.T) {
 		}
 	}
 }
+
+// ActiveMQ adds the delay or the period to the time of the first run. The new broker would wait for the next time.
+func TestDelayedFirstCronRunStays(t *testing.T) {
+	six := time.Date(2030, 1, 1, 6, 0, 0, 0, time.FixedZone("India", 19_800))
+	for name, c := range map[string]struct {
+		job
+		sent, now time.Duration
+		want      bool
+	}{
+		"delay":            {job{delay: 60_000}, -time.Hour, 30 * time.Second, true},
+		"period":           {job{period: 60_000, repeat: 5}, -time.Hour, 30 * time.Second, true},
+		"before its time":  {job{delay: 60_000}, -time.Hour, -time.Minute, false},
+		"after the delay":  {job{delay: 60_000}, -time.Hour, 2 * time.Minute, false},
+		"a later run":      {job{delay: 60_000}, -72 * time.Hour, 30 * time.Second, false},
+		"no delay":         {job{}, -time.Hour, 30 * time.Second, false},
+		"a job of Quorate": {job{delay: 60_000, due: six.Add(24 * time.Hour).UnixMilli()}, -time.Hour, 30 * time.Second, false},
+	} {
+		c.cron, c.listed = "0 6 * * *", &wire.Message{Timestamp: six.Add(c.sent).UnixMilli()}
+		if got := c.repeatsCronRun(six.Add(c.now)); got != c.want {
+			t.Errorf("%s: the job stays: %t", name, got)
+		}
+	}
+}

@@ -27,7 +27,7 @@ var layers = map[string]int{
 
 	"durable": 1, "internal/scrub": 1, "access": 1, "internal/budget": 1, "home": 1, "sslcontext": 1, "openwire/wire": 1,
 
-	"broker/queue": 2, "wal": 2, "message": 2, "selector": 2, "config": 2, "audit": 2, "logline": 2, "tcp": 2, "duplex": 2,
+	"broker/queue": 2, "broker/schedule": 2, "wal": 2, "message": 2, "selector": 2, "config": 2, "audit": 2, "logline": 2, "tcp": 2, "duplex": 2,
 	"stomp/frame": 2, "amqp/wire": 2, "mqtt/wire": 2, "internal/atomicfile": 2, "internal/handshake": 2, "internal/forward": 2, "internal/framing": 2,
 
 	"store": 3, "replica": 3, "client": 3, "openwire/peer": 3, "internal/payload": 3, "internal/tracecontext": 3, "internal/amqstore": 3,
