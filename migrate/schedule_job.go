@@ -249,8 +249,12 @@ func (j *job) message(now time.Time) (*wire.Message, error) {
 		m.RedeliveryCounter = max(m.RedeliveryCounter, 1)
 	}
 	delay, left := j.timing(now)
+	period := j.period
+	if j.cron != "" && left == 0 { // Quorate ignores both, and ActiveMQ would postpone the next run by them
+		delay, period = 0, 0
+	}
 	var scheduling []wire.Property
-	for _, p := range []wire.Property{{Name: propDelay, Value: delay}, {Name: propPeriod, Value: j.period}, {Name: propRepeat, Value: int32(left)}, {Name: propCron, Value: j.cron}} {
+	for _, p := range []wire.Property{{Name: propDelay, Value: delay}, {Name: propPeriod, Value: period}, {Name: propRepeat, Value: int32(left)}, {Name: propCron, Value: j.cron}} {
 		if p.Value != int64(0) && p.Value != int32(0) && p.Value != "" {
 			scheduling = append(scheduling, p)
 		}

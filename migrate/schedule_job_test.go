@@ -142,3 +142,16 @@ func TestDelayedFirstCronRunStays(t *testing.T) {
 		}
 	}
 }
+
+// ActiveMQ would add the delay or the period to the next run, and skip the runs in between.
+func TestMovedCronJobIsNotPostponed(t *testing.T) {
+	for repeat, want := range map[int64]int64{0: 0, 5: 60_000} {
+		m, err := (&job{cron: "* * * * *", delay: 60_000, period: 60_000, repeat: repeat, listed: &wire.Message{}}).message(time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if j, err := readJob(m); err != nil || j.delay != want || j.period != want {
+			t.Errorf("with %d repetitions: %+v, %v", repeat, j, err)
+		}
+	}
+}
