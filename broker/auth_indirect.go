@@ -63,11 +63,11 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 	if topic := originalTopic(m); !topic.IsZero() && c.mayAll(access.Write, topic) != nil {
 		m = m.Without(propTopic)
 	}
+	if claimsRouting(m) && c.mayMigrate() != nil {
+		m = m.With(propUnrouted, true)
+	}
 	if m.Original.IsZero() {
 		return m
-	}
-	if _, named := m.Property(propSubscription); hasFailed(m) && (named || !m.Original.Kind.IsTopic()) && c.mayMigrate() != nil {
-		m = m.With(propUnrouted, true)
 	}
 	original := c.r.dotted(m.Original)
 	retried := *m
@@ -81,6 +81,17 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 	o := *m
 	o.Original = original
 	return &o
+}
+
+// claimsRouting reports whether a retry could store m in one queue or subscription without routing it. A message that
+// names a subscription needs no original destination yet, because a move or a bridge can add one.
+func claimsRouting(m *message.Message) bool {
+	_, named := m.Property(propSubscription)
+	if !named && (m.Original.IsZero() || m.Original.Kind.IsTopic()) {
+		return false
+	}
+	_, stamped := m.Property(propExpiration)
+	return stamped || isDeadLetter(m)
 }
 
 // bridgeAdvisories are the topics from which bridges learn of consumers and temporary destinations.

@@ -861,3 +861,16 @@ func TestForgedDeadLetterSkipsNoSubscription(t *testing.T) {
 	r.must(errorOf(r.b.Retry(t.Context(), "t.dead")))
 	r.wantBodies("t.dead", "forged")
 }
+
+// The message has no original destination until an operator moves it.
+func TestMovedForgerySkipsNoSubscription(t *testing.T) {
+	r := newRig(t, withPermissions)
+	root := r.connectAs(ConnInfo{User: "root", Password: "pw", ClientID: "app"})
+	r.must(root.c.Create(queueNamed("t.q")))
+	root.subscribe(Spec{Destination: topicNamed("t.news"), DurableName: "sub", Pull: true})
+	m := persistent(queueNamed("t.q"), "forged").With(propExpiration, int64(0)).With(propSubscription, "app:sub").With(propTopic, "t.news")
+	r.login("w").send(m, nil)
+	r.must(errorOf(r.b.Move(t.Context(), "t.q", Selection{}, queueNamed("t.dead"))))
+	r.must(errorOf(r.b.Retry(t.Context(), "t.dead")))
+	r.wantBodies("t.dead", "forged")
+}
