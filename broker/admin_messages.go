@@ -141,9 +141,13 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m))}
 		if sub != nil {
 			back.boxes = []*mailbox{sub}
-			return back, nil
+			return back, checkVerified(op, m, true)
 		}
 		if !unrouted && !m.Original.Kind.IsTopic() && r.isTarget(m.Original) {
+			rt, err := r.plannedRoute(m.Original)
+			if err := checkVerified(op, m, err != nil || len(rt.legs) > 1); err != nil {
+				return nil, err
+			}
 			q, err := r.queueOrStandIn(ctx, op, m.Original, creator{})
 			back.boxes = []*mailbox{q}
 			return back, err

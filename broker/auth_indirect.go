@@ -64,7 +64,7 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 		m = m.Without(propTopic)
 	}
 	if claimsRouting(m) && c.mayMigrate() != nil {
-		m = m.With(propUnrouted, true)
+		m = m.With(propUnverified, true)
 	}
 	if m.Original.IsZero() {
 		return m

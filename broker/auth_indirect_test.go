@@ -844,7 +844,9 @@ func TestForgedDeadLetterSkipsNoCopy(t *testing.T) {
 			_, err := r.b.SendBack(t.Context(), "t.dead", Selection{})
 			r.must(err)
 			r.quiet()
-			r.wantBodies("hidden.audit", r.bodies("t.q", Question{})...)
+			r.wantBodies("t.q", "plain")
+			r.wantBodies("hidden.audit", "plain") // routing a real dead letter again would duplicate it here
+			r.wantBodies("t.dead", "forged")
 		})
 	}
 }

@@ -22,9 +22,12 @@ const (
 // retry returns it only to that subscription. ActiveMQ has no such property.
 const propSubscription = "originalSubscription"
 
-// propUnrouted marks the dead letter of a scheduled message that could not be routed, or one that a client has
-// sent. No rule is known to have copied that message, so a retry routes it. ActiveMQ has no such property.
+// propUnrouted marks the dead letter of a scheduled message that could not be routed. No rule has
+// copied that message, so a retry routes it. ActiveMQ has no such property.
 const propUnrouted = "originalUnrouted"
+
+// propUnverified marks a dead letter that a client has sent, and may have forged; see checkVerified.
+const propUnverified = "quorate-unverified-origin"
 
 // propTopic names the topic of a dead letter from a consumer queue with wildcards, because the name of
 // that queue does not identify the topic. A retry restores it. ActiveMQ has no such property. The prefix
@@ -163,7 +166,7 @@ func keepOrigin(letter, earlier *message.Message) {
 
 // describesOrigin reports whether p complements the original destination of a dead letter.
 func describesOrigin(p message.Property) bool {
-	return p.Name == propSubscription || p.Name == propUnrouted || p.Name == propTopic
+	return p.Name == propSubscription || p.Name == propUnrouted || p.Name == propUnverified || p.Name == propTopic
 }
 
 // addResolved queues the move of a dead letter to g. It reads a missing body if g needs it.

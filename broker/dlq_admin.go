@@ -306,11 +306,19 @@ func hasFailed(m *message.Message) bool {
 }
 
 // retryable reports whether a message is a dead letter whose original destination is known and not
-// temporary. A subscription's dead letter must have been routed, or the other subscribers may or may not have it.
+// temporary.
 func retryable(m *message.Message) bool {
-	_, named := m.Property(propSubscription)
-	_, unrouted := m.Property(propUnrouted)
-	return hasFailed(m) && !m.Original.IsZero() && !onlyTemporary(m.Original) && !(named && unrouted)
+	return hasFailed(m) && !m.Original.IsZero() && !onlyTemporary(m.Original)
+}
+
+// checkVerified refuses to retry a client's dead letter to one of several recipients. The others already have a real
+// dead letter, but lack a forged one.
+func checkVerified(op string, m *message.Message, several bool) error {
+	if _, unverified := m.Property(propUnverified); !unverified || !several {
+		return nil
+	}
+	return errorf(KindInvalidArgument, op, "a client or bridge without write permission on Quorate.Migration has sent this dead letter, "+
+		"so the other recipients of %s may lack it: move it there to send it to all of them", m.Original)
 }
 
 // onlyTemporary reports whether d is a temporary destination, or a list of them. A list has the kind of its first part.
@@ -329,7 +337,7 @@ func withoutDeadLetterFields(m *message.Message) *message.Message {
 	c.Properties = nil
 	for _, p := range m.Properties {
 		switch p.Name {
-		case propCause, propExpiration, propMode, propSubscription, propUnrouted, propTopic:
+		case propCause, propExpiration, propMode, propSubscription, propUnrouted, propUnverified, propTopic:
 		default:
 			c.Properties = append(c.Properties, p)
 		}
