@@ -253,7 +253,10 @@ func (r *fileRepair) segment(name string) error {
 		if body, err := r.ix.get(key); err == nil && len(body) > 0 { // from an interrupted release
 			return body, nil
 		}
-		if i := slices.IndexFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }); i >= 0 && r.unreadable(cause) {
+		if !r.unreadable(cause) {
+			return nil, r.giveUp(key, cause)
+		}
+		if i := slices.IndexFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }); i >= 0 {
 			if keys, fetched = keys[i:], fetched[min(i, len(fetched)):]; len(fetched) == 0 {
 				fetched = r.s.fetchBodies(r.ctx, r.s.o.Peers(), keys[:min(len(keys), maxRequestKeys)])
 			}
