@@ -137,6 +137,9 @@ type fileRepair struct {
 	holes [][]byte // keys whose values were given up
 
 	readErrors uint64 // damageList.readErrors at the start
+
+	group        []byte // the last prefix of owners that checkRemoved has asked about
+	groupRemoved bool
 }
 
 // unreadable reports whether the data that a read with the error err has missed may still exist. The
@@ -194,6 +197,23 @@ func (r *fileRepair) giveUp(key []byte, err error) error {
 // checkRemoved returns an error unless a peer has consumed or moved the body with the given key, and has no
 // hole that the move may have brought along. Otherwise the unreadable file may have the last copy.
 func (r *fileRepair) checkRemoved(peers []Peer, key []byte) error {
+	// Neighbors are usually consumed together, so one answer covers 256 positions or log entries.
+	owner := appendOwnerKey(nil, key)
+	group := owner[:len(owner)-1]
+	if key[0] == keyChunk {
+		group = owner[:8]
+	}
+	if !bytes.Equal(group, r.group) {
+		r.group, r.groupRemoved = group, r.checkOwnersRemoved(peers, group) == nil
+	}
+	if r.groupRemoved {
+		return nil
+	}
+	return r.checkOwnersRemoved(peers, owner)
+}
+
+// checkOwnersRemoved is checkRemoved for all bodies whose owners have the given prefix.
+func (r *fileRepair) checkOwnersRemoved(peers []Peer, owners []byte) error {
 	var st state
 	err := readMeta(r.ix.db, &st)
 	if err != nil {
@@ -205,7 +225,7 @@ func (r *fileRepair) checkRemoved(peers []Peer, key []byte) error {
 		return err == nil && len(found) == 0
 	}
 	for _, peer := range peers {
-		if lacks(peer, appendOwnerKey(nil, key)) && lacks(peer, []byte{keyHole}) {
+		if lacks(peer, owners) && lacks(peer, []byte{keyHole}) {
 			return nil
 		}
 	}

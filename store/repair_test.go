@@ -459,6 +459,33 @@ func TestReadErrorWithPeerAhead(t *testing.T) {
 	}
 }
 
+// Readers and Apply wait for the repair, so it must not ask about each consumed body.
+func TestReadErrorAsksAboutManyBodiesAtOnce(t *testing.T) {
+	eachLayout(t, 2, func(t *testing.T, l layout) {
+		l.header = false
+		all := newMembers(t, 2, l)
+		m, ahead := all[0], all[1]
+		var requests atomic.Int64
+		counted := func(ctx context.Context, request []byte) ([]byte, error) {
+			requests.Add(int64(bit(request[0] == requestEntries)))
+			return ahead.answer(ctx, request)
+		}
+		m.options.Peers = func() []Peer { return []Peer{counted} }
+		m.restart(func() {})
+		if ahead.consume(ahead.a, 1, memberMessages); l.shared {
+			ahead.consume(ahead.b, 1, memberMessages)
+		}
+		ahead.onWriter(func(*index) {})
+		path, _ := m.locate(l, 30)
+		m.unreadable.Store(&path)
+		m.scrub()
+		m.pass(deviceGrace + 2*repairInterval)
+		if d := m.s.Damage(); d.Repairs != 1 || requests.Load() > 2 {
+			t.Errorf("%d requests, and then %+v", requests.Load(), d)
+		}
+	})
+}
+
 // Pebble installs the result of an excision before it makes the ingested keys visible.
 func TestReadsDuringRepair(t *testing.T) {
 	eachLayout(t, 1, func(t *testing.T, l layout) {
