@@ -94,6 +94,19 @@ func (fs completedFS) List(dir string) ([]string, error) {
 	return append(names, fs.missing...), err
 }
 
+// openIncomplete opens an index for reading. Its state must be readable, but other tables may be missing or short.
+func openIncomplete(fs vfs.FS, dir string) (*index, error) {
+	ix, po := newIndex(fs, dir, Options{incomplete: true}.withDefaults(), func(error) {})
+	po.ReadOnly = true
+	if err := ix.open(dir, po); err != nil {
+		return nil, err
+	}
+	if _, err := readState(ix.db); err != nil {
+		return nil, errors.Join(err, ix.close())
+	}
+	return ix, nil
+}
+
 // shortFiles reads the state of the closed store, and returns the tables and retained segments that
 // are missing or have the wrong size.
 func (s *Store) shortFiles(cause error) (short []*fileError, err error) {
@@ -106,15 +119,11 @@ func (s *Store) shortFiles(cause error) (short []*fileError, err error) {
 	for _, match := range missingTable.FindAllStringSubmatch(cause.Error(), -1) {
 		fs.missing = append(fs.missing, match[1]+".sst")
 	}
-	ix, po := newIndex(fs, dir, Options{incomplete: true}.withDefaults(), func(error) {})
-	po.ReadOnly = true
-	if err := ix.open(dir, po); err != nil {
+	ix, err := openIncomplete(fs, dir)
+	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, ix.close()) }()
-	if _, err := readState(ix.db); err != nil {
-		return nil, err
-	}
 	check := func(name string, fits func(size int64) bool) {
 		path := s.fs.PathJoin(dir, name)
 		if info, err := s.fs.Stat(path); err != nil {

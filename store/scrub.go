@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -32,8 +33,26 @@ func (s *Store) Scrub(ctx context.Context, p *scrub.Pass) error {
 }
 
 // ScrubCatalog is like Scrub for only the files that list the others. No store opens without them.
+// It returns an error if the state in the tables, such as the list of queues, is unreadable.
 func (s *Store) ScrubCatalog(ctx context.Context, p *scrub.Pass) error {
-	return (&scrubber{ctx: ctx, s: s, ix: s.currentIndex(), pass: p}).catalog()
+	c := scrubber{ctx: ctx, s: s, ix: s.currentIndex(), pass: p}
+	for {
+		before, err := c.tableNames()
+		if err = errors.Join(err, c.catalog()); err != nil {
+			return err
+		}
+		ix, err := openIncomplete(completedFS{noLockFS{s.fs}, before}, c.ix.dir) // the cache of c.ix would hide the damage
+		if err == nil {
+			_, holesErr := countMissing(ix.db) // a start reads these records too
+			if _, err = ix.get([]byte{keyAhead}); errors.Is(err, pebble.ErrNotFound) {
+				err = nil
+			}
+			err = errors.Join(err, holesErr, ix.close())
+		}
+		if now, _ := c.tableNames(); err == nil || slices.Equal(before, now) { // otherwise a compaction may have removed a table
+			return err
+		}
+	}
 }
 
 // LacksIndex reports whether dir is missing or has no index. Open then creates an empty store.

@@ -2,6 +2,7 @@ package site
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/scrub"
 	"github.com/quorate/quorate/internal/testkit/lone"
 	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -269,6 +271,64 @@ func TestPromotionWithKnownDamage(t *testing.T) {
 		if err == nil && lone.Start(t, fs).Store.Usage().Messages < 10 {
 			t.Errorf("%+v: the promoted node lacks messages", c)
 		}
+	}
+}
+
+// Damage in a table refuses the promotion exactly if the store would not open again.
+func TestPromotionWithDamagedTable(t *testing.T) {
+	h, fs := lone.Start(t, vfs.NewMem()), vfs.NewMem()
+	s := follow(t, fs, linkTo(h))
+	s.until("a response", func(st Status) bool { return !st.Heard.IsZero() })
+	h.Send(10)
+	s.until("10 messages", func(st Status) bool { return st.Messages == 10 })
+	s.stop()
+	_, _, _, err := s.store.Checkpoint("/flushed")
+	if err = errors.Join(err, s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	const index = lone.Dir + "/store/index-000001"
+	names, err := fs.List(index)
+	if err != nil {
+		t.Fatal(err)
+	}
+	outcomes := map[bool]bool{}
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".sst") }) {
+		for _, remove := range []bool{false, true} {
+			disk := vfs.NewMem()
+			if _, err := vfs.Clone(fs, disk, lone.Dir, lone.Dir); err != nil {
+				t.Fatal(err)
+			}
+			cfg := s.cfg
+			cfg.FS, cfg.Store.FS, cfg.Log.FS = disk, disk, disk
+			f, err := Open(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			file, err := disk.OpenReadWrite(index+"/"+name, vfs.WriteCategoryUnspecified)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, err = file.WriteAt([]byte("damage"), 10)
+			if err = errors.Join(err, file.Close()); err == nil && remove {
+				err = disk.Remove(index + "/" + name)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			f.Damaged(errors.New(name))
+			refusal := f.CanPromote()
+			_ = f.Close() // it may report the damage
+			again, err := store.Open(lone.Dir+"/store", store.Options{FS: disk, Peers: unreachablePeers})
+			if outcomes[err == nil] = true; err == nil {
+				_ = again.Close()
+			}
+			if (refusal == nil) != (err == nil) {
+				t.Errorf("%s, removed %v: promotion: %v; open: %v", name, remove, refusal, err)
+			}
+		}
+	}
+	if len(outcomes) != 2 {
+		t.Errorf("all tables have the same effect: %v", outcomes)
 	}
 }
 

@@ -56,7 +56,7 @@ func (f *Follower) CanPromote() error {
 	return errors.New("it has not received any data from the primary site yet")
 }
 
-// canRestart reports whether the disk has the catalog of the store, and the entries that are not in its tables yet.
+// canRestart reports whether the disk has the catalog and the metadata of the store, and the entries that are not in its tables yet.
 // Damaged messages do not count, because the promoted node serves the others.
 func (f *Follower) canRestart(s *store.Store, log *wal.Log) bool {
 	ctx, intact := context.Background(), true
