@@ -91,6 +91,10 @@ func TestChartWithSeveralClusters(t *testing.T) {
 	}
 
 	k.helm.run("install", "single", chartDir)
+	single := k.helm.with("upgrade", "single", chartDir, "--set")
+	single.expect(1, "store directory /data/store", "env.QUORATE_STORE=/data/own")
+	single.run("env.QUORATE_STORE=/data/store")
+	single.expect(1, "store directory /data/store", "env.QUORATE_STORE=/data/own")
 	k.helm.expect(1, "would remove the running cluster", "upgrade", "single", chartDir, "--set", "clusters[0].name=a")
 }
 

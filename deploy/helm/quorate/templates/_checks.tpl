@@ -61,17 +61,27 @@ earlier values. The check depends on the ConfigMap, because the StatefulSet is d
 {{- $old := regexReplaceAll $comment (get (.data | default dict) "activemq.xml") "" }}
 {{- $old = print $old (get (.metadata.annotations | default dict) "quorate/env") }}
 {{- $new := regexReplaceAll $comment (include "quorate.config" $) "" }}
-{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}{{/* release 0.3 has no annotation */}}
-{{- range (first .spec.template.spec.containers).env }}{{ if .value }}{{ $old = printf "%s %s=" $old .name }}{{ end }}{{ end }}
+{{- $store := get (.metadata.annotations | default dict) "quorate/store" }}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}{{/* release 0.3 has no annotations */}}
+{{- $env := dict }}
+{{- range (first .spec.template.spec.containers).env }}{{ if .value }}{{ $old = printf "%s %s=" $old .name }}{{ $_ := set $env .name .value }}{{ end }}{{ end }}
+{{- $store = $store | default (include "quorate.store" $env) }}
 {{- end }}
 {{- $lost := list }}
-{{- range $what, $sign := dict "client logins" "AuthenticationPlugin| ACTIVEMQ_CONNECTION_PASSWORD=" "console logins" "AuthenticationPlugin| ACTIVEMQ_WEB_(ADMIN_)?PASSWORD=" "permissions" "authorizationPlugin" "store directory" " QUORATE_(STORE|DATA)=" }}
+{{- if and $store (ne $store (include "quorate.store" $.Values.env)) }}{{ $lost = append $lost (print "store directory " $store) }}{{ end }}
+{{- range $what, $sign := dict "client logins" "AuthenticationPlugin| ACTIVEMQ_CONNECTION_PASSWORD=" "console logins" "AuthenticationPlugin| ACTIVEMQ_WEB_(ADMIN_)?PASSWORD=" "permissions" "authorizationPlugin" }}
 {{- if and (regexMatch $sign $old) (not (regexMatch $sign $new)) }}{{ $lost = append $lost $what }}{{ end }}
 {{- end }}
 {{- if $lost }}
 {{- fail (printf "this upgrade would remove settings of %s (%s): pass all values again, or add --reuse-values. To remove the settings, run this command, and repeat the upgrade at once. The pods keep running.\n\nkubectl -n %s delete configmap %s\n" $name (join ", " $lost) $.Release.Namespace $name) }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{- /* The store directory of a node. The argument is a map of its environment variables. */}}
+{{- define "quorate.store" }}
+{{- $env := . | default dict }}
+{{- $env.QUORATE_STORE | default (print ($env.QUORATE_DATA | default "/data") "/store") | toString | clean }}
 {{- end }}
 
 {{- /* A Kubernetes quantity, such as 500m or 20Gi, as a number. */}}

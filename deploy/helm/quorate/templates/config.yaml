@@ -5,8 +5,9 @@ metadata:
   name: {{ include "quorate.name" . }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
   annotations:
-    {{- /* quorate.checkKept compares these names. */}}
+    {{- /* quorate.checkKept compares these annotations. */}}
     quorate/env: "{{ range $k, $v := .Values.env }}{{ if include "quorate.text" $v }} {{ $k }}={{ end }}{{ end }}"
+    quorate/store: {{ include "quorate.store" .Values.env | quote }}
 data:
   activemq.xml: |
     <broker xmlns="http://activemq.apache.org/schema/core" brokerName="{{ .Values.brokerName | default .Release.Name | html }}" dataDirectory="/data">
