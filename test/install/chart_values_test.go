@@ -81,6 +81,8 @@ func TestChartWithSeveralClusters(t *testing.T) {
 		"env.ACTIVEMQ_WEB_PASSWORD=a":                      "console logins",
 		"broker=<plugins><authorizationPlugin/></plugins>": "permissions",
 		"env.QUORATE_STORE=/data/own":                      "store directory",
+		"env.QUORATE_BIN_TIME=720h":                        "binTime",
+		"env.QUORATE_BIN_LIMIT=50gb":                       "binLimit",
 	} {
 		k.kubectl.run("delete", "configmap", "mq-quorate-orders") // permits the removal of the previous value
 		upgrade.run("--set", value)

@@ -51,8 +51,8 @@ These checks and values.schema.json refuse such values first.
 {{- end }}
 
 {{- /*
-quorate.checkKept refuses an upgrade that would open a cluster or hide its store. With any --set or --values, Helm drops all
-earlier values. The check depends on the ConfigMap, because the StatefulSet is deleted to grow the volumes.
+quorate.checkKept refuses an upgrade that would open a cluster, hide its store or reset the limits of its bin. With any --set or
+--values, Helm drops all earlier values. The check depends on the ConfigMap, because the StatefulSet is deleted to grow the volumes.
 */}}
 {{- define "quorate.checkKept" }}
 {{- $name := include "quorate.name" . }}
@@ -69,7 +69,7 @@ earlier values. The check depends on the ConfigMap, because the StatefulSet is d
 {{- end }}
 {{- $lost := list }}
 {{- if and $store (ne $store (include "quorate.store" $.Values.env)) }}{{ $lost = append $lost (print "store directory " $store) }}{{ end }}
-{{- range $what, $sign := dict "client logins" "AuthenticationPlugin| ACTIVEMQ_CONNECTION_PASSWORD=" "console logins" "AuthenticationPlugin| ACTIVEMQ_WEB_(ADMIN_)?PASSWORD=" "permissions" "authorizationPlugin" }}
+{{- range $what, $sign := dict "client logins" "AuthenticationPlugin| ACTIVEMQ_CONNECTION_PASSWORD=" "console logins" "AuthenticationPlugin| ACTIVEMQ_WEB_(ADMIN_)?PASSWORD=" "permissions" "authorizationPlugin" "binTime" "binTime\\s*=| QUORATE_BIN_TIME=" "binLimit" "binLimit\\s*=| QUORATE_BIN_LIMIT=" }}
 {{- if and (regexMatch $sign $old) (not (regexMatch $sign $new)) }}{{ $lost = append $lost $what }}{{ end }}
 {{- end }}
 {{- if $lost }}
