@@ -345,6 +345,18 @@ func (r *master) restoreJobs(ctx context.Context, op string, from *store.QueueIn
 	return c, nil
 }
 
+// finishJobRestore schedules the removed jobs that release 0.3 has restored to the queue removedJobs.
+func (r *master) finishJobRestore() {
+	for _, q := range r.cfg.Store.Queues() {
+		if q.Kind != store.KindQueue || q.Name != removedJobs || q.Depth == 0 {
+			continue
+		}
+		if _, err := r.restoreJobs(r.ctx, "restore from the bin", &q); err != nil {
+			r.logFailure(err, "Cannot schedule the messages that release 0.3 has restored; the next master tries again")
+		}
+	}
+}
+
 // binnedJob is the inverse of binJob. The duplicate id keeps concurrent restores from doubling the job.
 func (r *master) binnedJob(bin store.QueueID, st *store.Stored) (job store.Schedule, err error) {
 	m, err := message.DecodeHeader(st.Header)
@@ -377,6 +389,7 @@ func (r *master) diskNeedsBinSpace() bool {
 // binExpiryLoop deletes bin entries that have expired or whose space is needed, until the node
 // stops being master.
 func (r *master) binExpiryLoop() {
+	r.finishJobRestore()
 	t := time.NewTimer(binPeriod)
 	defer t.Stop()
 	for {

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -61,6 +62,27 @@ func TestCancelByMessageID(t *testing.T) {
 	}
 	wantKind(t, r.b.RemoveJob(t.Context(), "operator"), KindNotFound)
 	r.wantJobs("kept")
+}
+
+// Release 0.3 restores a removed job like a message, to the queue whose name the bin entry has.
+func TestJobRestoredByAnEarlierRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		r.connect("").send(scheduledAs("job"), nil)
+		r.must(r.b.RemoveJob(t.Context(), "job"))
+		bin := r.st.InBin()[0].ID
+		page, err := r.st.Load(bin, store.Pos{}, 1, 1)
+		r.must(err)
+		r.createMany(1, func(b *store.Batch, _ int) { b.CreateQueue(store.KindQueue, removedJobs, nil) })
+		queues := r.st.Queues()
+		to := queues[slices.IndexFunc(queues, func(q store.QueueInfo) bool { return q.Name == removedJobs })].ID
+		r.createMany(1, func(b *store.Batch, _ int) { b.Shift(bin, page[0].Pos, to, page[0].Pos.Lane, 0, page[0].Header) })
+		for range 2 {
+			r.failover()
+			advance(time.Second)
+			r.wantJobs("job")
+		}
+	})
 }
 
 func TestCancelByMessageIDNeedsPermission(t *testing.T) {
