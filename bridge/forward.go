@@ -3,8 +3,10 @@ package bridge
 import (
 	"cmp"
 	"errors"
+	"net/url"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/wildcard"
@@ -58,9 +60,8 @@ func (f *flow) demandOf(id *wire.ConsumerID) *demand {
 // forward sends a message to the target. It blocks while the target does not read, which also
 // blocks all other commands from the source connection.
 func (f *flow) forward(in *wire.MessageDispatch) {
-	if d := destination(in.Destination); d.Kind == message.Topic && d.Composite() { // see withPrefixes
-		in.Destination = &wire.Destination{Kind: wire.TypeTopic, Name: d.TopicNames()}
-	}
+	var renamed bool
+	in.Destination, renamed = withoutPrefixes(in.Destination)
 	first, shared := f, false
 	if isTopic(*in.Destination) { // only topic messages use another flow's network connection
 		first, shared = f.dedup.first()
@@ -80,6 +81,10 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 		err = errRequest
 	} else if err = f.admit(p, in); err == nil {
 		p.admitted, p.dest = true, in.Destination // another connector may forward the other topics of a list
+		// ActiveMQ has such a topic only under its escaped name.
+		if renamed && !f.toActiveMQ() {
+			p.undelivered = cmp.Or(p.undelivered, errTrailingSpace)
+		}
 		via, err = f.prepare(in.Message, p)
 	}
 	switch {
@@ -205,6 +210,23 @@ func (f *flow) outgoing(in *wire.MessageDispatch) *wire.Message {
 	m.TransactionID = nil
 	m.BrokerPath = append(slices.Clone(m.BrokerPath), f.fromID)
 	return m
+}
+
+var errTrailingSpace = errors.New("the message has several topics, and a list cannot name the one that ends with white space")
+
+// withoutPrefixes is the inverse of withPrefixes. It escapes the white space at the end of a listed topic, and reports
+// whether there was any. The target would drop that space, and read "a.> " as a wildcard.
+func withoutPrefixes(d *wire.Destination) (_ *wire.Destination, renamed bool) {
+	if d.Kind != wire.TypeTopic || !strings.Contains(d.Name, ",") {
+		return d, false
+	}
+	names := strings.Split(d.Name, ",")
+	for i, name := range names {
+		if kept := strings.TrimRightFunc(name, unicode.IsSpace); kept != name && strings.HasPrefix(name, "topic://") {
+			names[i], renamed = kept+url.PathEscape(name[len(kept):]), true
+		}
+	}
+	return &wire.Destination{Kind: d.Kind, Name: message.Destination{Name: strings.Join(names, ",")}.TopicNames()}, renamed
 }
 
 // withPrefixes returns a destination that a broker splits into the listed topics. A flow keeps its lists without prefixes.

@@ -589,3 +589,22 @@ func TestRequestInAListIsNotForwarded(t *testing.T) {
 	near.post(message.Destination{Kind: message.Topic, Name: "a"}, "", "next")
 	far.receive(sub, "next")
 }
+
+// The permission for t.in.* allows the topic "t.in.> ", but not the wildcard t.in.>.
+func TestListedTopicWithTrailingSpace(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.source = startWith(t, broker.Config{Name: "source", Virtual: broker.Virtual{Composites: []broker.Composite{
+			{Destination: topics("t.in.*")[0], Forward: []broker.Forward{{Destination: topics("t.audit")[0]}}}}}}, 0)
+		l.target.resume("ann", "t.>")
+		l.up()
+		l.source.awaitBridgeTopics("t.>")
+		secret := l.target.resume("bob", "t.in.a.secret")
+		l.source.post(topics("t.in.> ")[0], "", "m")
+		l.source.post(topics("t.in.a.secret")[0], "", "end")
+		l.target.receive(secret, "end")
+		if !slices.ContainsFunc(l.target.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Destination.Name == "t.in.>%20" }) {
+			t.Fatal("the target lacks the escaped topic")
+		}
+		l.source.expectDeadLetters(Durable{}, "m")
+	})
+}
