@@ -40,3 +40,19 @@ func TestListQueueDoesNotCountItsMembers(t *testing.T) {
 		t.Errorf("%+v, %v", q, err)
 	}
 }
+
+// The stored list has no prefixes, so the new broker would read other topics in it.
+func TestListedTopicsKeepTheirNames(t *testing.T) {
+	for _, name := range []string{"a", "queue://q", "topic://t", "http://x", " t"} {
+		from, to, o := startBrokers(t)
+		list := "topic://" + name + ",z"
+		from.pending("c", "s", list)
+		for range 2 { // the second run finds the subscription at the new broker
+			from.send(text(topic(name), "1"), text(topic("z"), "2"))
+			if left := move(t, o).Left; len(left) > 0 {
+				t.Errorf("%q: Plan.Left = %v", name, left)
+			}
+			to.expectPending("c", "s", list, "1", "2")
+		}
+	}
+}

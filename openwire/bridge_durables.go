@@ -162,6 +162,9 @@ func (c *connection) sendDurableList(topics durablesRequest, durables []store.Su
 	}
 	for _, s := range durables {
 		for _, name := range matchingTopics(topics.all, s.Topic) {
+			if topics.counts { // quorate migrate subscribes to the list at another broker
+				name = message.Topics(name).Name
+			}
 			// The ids must differ: ActiveMQ ignores a second consumer with the same id.
 			id := &wire.ConsumerID{ConnectionID: "OFFLINE-" + c.bc.ID(), SessionID: 1, Value: int64(len(list))}
 			list = append(list, &wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name},

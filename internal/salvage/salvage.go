@@ -99,7 +99,7 @@ func (r *reader) list(ctx context.Context, s *content.Store) error {
 		case sub.Client == "" || strings.ContainsRune(sub.Client, 0):
 			s.Warn("%d records of the broker's own state, such as retained messages, are left out", len(refs))
 		default:
-			target := content.Target{Client: sub.Client, Name: sub.Name, Topic: sub.Topic, Selector: sub.Selector, NoLocal: sub.NoLocal}
+			target := content.Target{Client: sub.Client, Name: sub.Name, Topic: message.Topics(sub.Topic).Name, Selector: sub.Selector, NoLocal: sub.NoLocal}
 			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: target, Messages: refs})
 		}
 	}

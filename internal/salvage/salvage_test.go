@@ -6,9 +6,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/replica/seat"
+	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -71,5 +75,31 @@ func TestUnsearchedDirectoryIsReported(t *testing.T) {
 		if got := len(s.Damage) == 1 && s.Damage[0].File == filepath.Join(dir, name); got != (name != "snapshot") {
 			t.Errorf("%s: damage %v", name, s.Damage)
 		}
+	}
+}
+
+// The import subscribes to the list, so a broker must read the stored topics in it.
+func TestListedTopicsKeepTheirNames(t *testing.T) {
+	n := solo.Start(t, broker.Config{})
+	n.Broker.Stop(broker.ErrUnknown)
+	apply := func(b *store.Batch) {
+		done := make(chan error, 1)
+		n.Store.Propose(b, func(_ store.Result, err error) { done <- err })
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	}
+	var create, send store.Batch
+	create.CreateQueue(store.KindSubscription, "s", &store.Subscription{Client: "c", Name: "s", Topic: "http://x,z"})
+	apply(&create)
+	q, _ := n.Store.Lookup(store.KindSubscription, "s")
+	send.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: q.ID}}, Header: []byte("h")})
+	apply(&send)
+	var s content.Store
+	if err := (&reader{state: n.Store}).list(t.Context(), &s); err != nil || len(s.Backlogs) != 1 {
+		t.Fatal(s.Backlogs, err)
+	}
+	if got := s.Backlogs[0].Topic; got != "topic://http://x,z" {
+		t.Errorf("the list is %q", got)
 	}
 }
