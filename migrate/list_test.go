@@ -56,3 +56,23 @@ func TestListedTopicsKeepTheirNames(t *testing.T) {
 		}
 	}
 }
+
+// In a list, ActiveMQ would take these topics for the queue q and the topic t.
+func TestRollbackKeepsAMessageToAPrefixedTopic(t *testing.T) {
+	for _, name := range []string{"queue://q", "topic://t"} {
+		from, to, o := startBrokers(t)
+		o.asActiveMQ = true
+		from.pending("c", "first", name)
+		from.pending("c", "second", "z")
+		from.pending("c", "both", "*")
+		from.send(text(topic("z,topic://"+name), "1"))
+		if left := move(t, o).Left; len(left) != 3 {
+			t.Errorf("%q: Plan.Left = %v", name, left)
+			to.expectPending("c", "first", name, "1")
+		}
+		from.expectPending("c", "first", name, "1")
+		if got := to.drain("q"); len(got) > 0 {
+			t.Errorf("the queue q has %q", got)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -265,7 +266,7 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 			break // the new subscription must not receive the earlier messages of the batch
 		}
 		entry := toAllTopics(copies)
-		if err := m.checkTopics(entry, receivers); err != nil {
+		if err := cmp.Or(checkListed(entry, copies), m.checkTopics(entry, receivers)); err != nil {
 			return err
 		}
 		for _, s := range receivers {
@@ -306,6 +307,18 @@ func toAllTopics(copies []*wire.MessageDispatch) *wire.MessageDispatch {
 	}
 	m.Destination = &wire.Destination{Kind: wire.TypeTopic, Name: strings.Join(topics, ",")}
 	return &dispatch
+}
+
+// checkListed refuses the result of toAllTopics if it lists a topic such as "queue://q", which a broker would read as another destination.
+func checkListed(entry *wire.MessageDispatch, copies []*wire.MessageDispatch) error {
+	for _, d := range copies {
+		names := topicsOf(d)
+		if other, err := message.ParseDestination(names[0]); err == nil && other.Name != names[0] && len(names) == 1 && len(topicsOf(entry)) > 1 {
+			return &peer.Refused{Message: fmt.Sprintf("message %s has several topics, and ActiveMQ would misread the name %q among them: "+
+				"let the applications consume their messages at the old broker, stop them, and run this again", d.Message.MessageID, names[0])}
+		}
+	}
+	return nil
 }
 
 // deliver publishes a batch, and acknowledges it at the old broker.
