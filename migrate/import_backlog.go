@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,7 @@ type batchSender struct {
 	// independent means that the messages have no common order, so a refused message does not block
 	// the others.
 	independent bool
+	crons       map[*wire.Message]content.Job // the cron jobs of the batch
 }
 
 // add appends a message to the batch, unless the message was imported before. It sends the batch
@@ -47,6 +49,7 @@ func (s *batchSender) add(ctx context.Context, key content.Key, m *wire.Message)
 		}
 		return nil
 	}
+	delete(s.crons, m)
 	s.im.progress(s.result.Place, 1)
 	return ctx.Err()
 }
@@ -65,6 +68,7 @@ func (s *batchSender) flush(ctx context.Context) (err error) {
 		return err
 	}
 	s.batch, s.keys = batch{}, s.keys[:0]
+	clear(s.crons)
 	return s.im.afterStep("imported")
 }
 
@@ -73,7 +77,7 @@ func (s *batchSender) flush(ctx context.Context) (err error) {
 // isolated the refused messages. keys has one key per message, optionally preceded by the key of
 // the target queue or subscription.
 func (s *batchSender) send(ctx context.Context, all []*wire.MessageDispatch, keys []content.Key) error {
-	err := s.im.ledger.write(ctx, s.writer, s.result.Place, all, keys)
+	err := s.write(ctx, all, keys)
 	refusal, refused := errors.AsType[*peer.Refused](err)
 	switch {
 	case err == nil:
@@ -94,6 +98,52 @@ func (s *batchSender) send(ctx context.Context, all []*wire.MessageDispatch, key
 		return err
 	}
 	return s.send(ctx, all[half:], keys[firstKeys:])
+}
+
+// write writes messages, their keys, and the owed runs of the cron jobs among them in one transaction. A run has no key
+// of its own: once the broker has the job, it delivers the runs that a later import would find overdue.
+func (s *batchSender) write(ctx context.Context, all []*wire.MessageDispatch, keys []content.Key) error {
+	now, withRuns := time.Now(), make([]*wire.MessageDispatch, 0, len(all))
+	for _, d := range all {
+		for _, run := range owedRuns(s.crons[d.Message], now) {
+			m, err := reschedule(*d.Message, run, now)
+			if err != nil {
+				return err
+			}
+			s.writer.renewIdentity(m)
+			withRuns = append(withRuns, &wire.MessageDispatch{Message: m})
+		}
+		withRuns = append(withRuns, d)
+	}
+	if err := s.im.ledger.write(ctx, s.writer, s.result.Place, withRuns, keys); err != nil {
+		return err
+	}
+	for _, d := range all {
+		if j := s.crons[d.Message]; j.Cron != "" && len(owedRuns(j, time.Now())) > len(owedRuns(j, now)) {
+			text := fmt.Sprintf("the cron schedule %s became due during its import, and may have skipped that run", j.ID)
+			s.im.opt.warn("%s", text)
+			s.result.Problem = cmp.Or(s.result.Problem, text)
+		}
+	}
+	return nil
+}
+
+// owedRuns returns, as jobs without a cron entry, the runs of a cron job whose time has passed and whose deliveries are
+// not all made. A new broker starts at the next cron time, so it would skip them. A migration leaves such a job to the
+// old broker (see repeatsCronRun), which an import cannot do. Several missed times count as one, as in both brokers.
+func owedRuns(j content.Job, now time.Time) []content.Job {
+	offset, cronTime := cmp.Or(max(j.Delay, 0), j.Period), j.Next
+	if !j.OnTime {
+		cronTime -= offset
+	}
+	if j.Cron == "" || cronTime > now.UnixMilli() {
+		return j.Series
+	}
+	run := content.Job{Next: j.Next}
+	if j.Repeat != 0 {
+		run = content.Job{Next: j.Next + offset, Period: j.Period, Repeat: j.Repeat}
+	}
+	return append(slices.Clip(j.Series), run)
 }
 
 // Parts of the broker's error messages. OpenWire has one exception class for all limits, so only the text distinguishes them.
@@ -202,6 +252,7 @@ func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, e
 // their destinations like new messages.
 func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	s := &batchSender{im: im, result: r, independent: true, open: func() (*writer, error) { return &writer{conn: im.to}, im.checkScheduler(ctx) }}
+	s.crons = map[*wire.Message]content.Job{}
 	im.warnOfJobOwner()
 	im.missing.planned = im.missing.unplanned && !im.options.Merge // a routing rule can lead from a queue to that recipient
 	var now time.Time
@@ -213,7 +264,7 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 		if err != nil {
 			return err
 		}
-		rescheduled, err := reschedule(m, stored, now)
+		rescheduled, err := reschedule(*m, stored, now)
 		if err == nil && im.missing.mayReceive(rescheduled.Destination) {
 			err = errors.New("a durable subscription or consumer queue that may receive it is not imported yet; if no routing rule leads there, --merge imports the scheduled messages of queues")
 		}
@@ -223,6 +274,9 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 		}
 		if repetitionID.MatchString(stored.ID) { // the repetitions of all runs of a cron job share one stored message
 			(&writer{conn: im.to}).renewIdentity(rescheduled)
+		}
+		if stored.Cron != "" {
+			s.crons[rescheduled] = stored
 		}
 		if err := s.add(ctx, im.ledger.jobKey(stored.ID, rescheduled.Destination, m), rescheduled); err != nil {
 			return err
@@ -244,9 +298,9 @@ func (im *importer) checkScheduler(ctx context.Context) error {
 
 // reschedule returns the message that schedules the remaining deliveries of a job. An overdue job
 // is delivered immediately and keeps all its repetitions, as it would after a restart of ActiveMQ.
-// An overdue cron job is the exception: it waits for the next time that matches its entry.
-func reschedule(m *wire.Message, stored content.Job, now time.Time) (*wire.Message, error) {
-	j, err := readJob(m)
+// A cron job starts at the next time that matches its entry; see owedRuns.
+func reschedule(m wire.Message, stored content.Job, now time.Time) (*wire.Message, error) {
+	j, err := readJob(&m)
 	if err != nil {
 		return nil, err
 	}

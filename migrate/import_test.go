@@ -29,6 +29,11 @@ func openRecorded(t *testing.T, name string) (o migrate.ImportOptions, data, inv
 		if len(s.Damage) > 0 {
 			t.Fatal(s.Damage)
 		}
+		for i, j := range s.Jobs {
+			if j.Cron != "" { // its run was not yet owed when the inventory was recorded
+				s.Jobs[i].Next = time.Now().Add(time.Hour).UnixMilli()
+			}
+		}
 	}
 	return migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: source.Stores}, data, inventory
 }

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/storedir"
@@ -101,5 +104,23 @@ func TestListedTopicsKeepTheirNames(t *testing.T) {
 	}
 	if got := s.Backlogs[0].Topic; got != "topic://http://x,z" {
 		t.Errorf("the list is %q", got)
+	}
+}
+
+func TestRunningSeriesAreListed(t *testing.T) {
+	const minute = 60_000
+	plan, err := schedule.New(schedule.Request{Cron: "0 * * * *", Period: 25 * minute, Repeat: 5})
+	if err != nil {
+		t.Fatal(err)
+	}
+	due := plan.First(0, time.UTC)
+	for due < 130*minute { // the series of minute 60 has delivered twice, and the series of minute 120 not yet
+		_, due = plan.Step(due, due, time.UTC)
+	}
+	got := content.Job{Next: due, Period: plan.Period}
+	readSeries(&got, plan.Append(nil))
+	want := []content.Job{{Next: 135 * minute, Period: plan.Period, Repeat: 3}, {Next: 145 * minute, Period: plan.Period, Repeat: 5}}
+	if got.Next != 180*minute || !reflect.DeepEqual(got.Series, want) {
+		t.Errorf("%+v", got)
 	}
 }

@@ -92,6 +92,10 @@ type Job struct {
 	Next, Delay, Period int64
 	Repeat              int32 // number of deliveries after the next delivery; -1 repeats forever
 	Message             Ref
+
+	// OnTime means that Next is a time of the cron entry. ActiveMQ adds the delay, or else the period, to the first one.
+	OnTime bool
+	Series []Job // the unfinished repetitions of earlier cron runs; ActiveMQ stores them as separate jobs instead
 }
 
 // A Branch is a prepared XA transaction branch.

@@ -83,6 +83,7 @@ func (s *schedule) loadJobs(due int64, c *content.Cursor) error {
 		j.Period, j.Cron, j.Message = c.Int(8), readText(c), ref(readLocation(c), 0)
 		if c.Take(sizeAndType); readOptionalLocation(c) != 0 {
 			c.Take(sizeAndType)
+			j.OnTime = true // that is the location of the last reschedule record
 		}
 		s.add(j)
 	}
@@ -133,7 +134,7 @@ func (s *schedule) apply(r record) error {
 	case cmdRescheduleJob:
 		if i := s.find(id, f[3].Int, r.at); i >= 0 {
 			j := &s.jobs[id][i]
-			if j.Next = f[4].Int; j.Cron == "" && j.Repeat > 0 {
+			if j.Next, j.OnTime = f[4].Int, true; j.Cron == "" && j.Repeat > 0 {
 				j.Repeat--
 			}
 		}

@@ -1,0 +1,56 @@
+package migrate
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
+)
+
+const yearlyCron = "0 0 29 2 *"
+
+func TestImportKeepsOwedCronRuns(t *testing.T) {
+	const hour = 3_600_000
+	now := time.Now()
+	at := func(hours int64) int64 { return now.UnixMilli() + hours*hour }
+	for name, c := range map[string]struct {
+		content.Job
+		want string // for each run, the hours until it is due and its repetitions
+	}{
+		"overdue":           {content.Job{Next: at(-1), OnTime: true}, "0 0,"},
+		"overdue series":    {content.Job{Next: at(-1), Period: 3 * hour, Repeat: 5, OnTime: true}, "2 5,"},
+		"delayed first run": {content.Job{Next: at(1), Delay: 2 * hour}, "1 0,"},
+		"delayed series":    {content.Job{Next: at(1), Period: 2 * hour, Repeat: 5}, "3 5,"},
+		"running series":    {content.Job{Next: at(9), Period: hour, Repeat: 5, OnTime: true, Series: []content.Job{{Next: at(1), Period: hour, Repeat: 2}}}, "1 2,"},
+		"future first run":  {content.Job{Next: at(3), Delay: 2 * hour}, ""},
+		"future later run":  {content.Job{Next: at(1), Delay: 2 * hour, OnTime: true}, ""},
+	} {
+		c.ID, c.Cron = "j", yearlyCron
+		to := start(t, broker.Config{Now: func() time.Time { return now }})
+		to.importTwice(&content.Store{Reader: listStore{text(queue("q"), "m")}, Jobs: []content.Job{c.Job}})
+		got, crons := "", 0
+		for _, j := range to.jobs() {
+			if j.cron != "" {
+				crons++
+			} else {
+				got += fmt.Sprintf("%d %d,", (j.due-at(0)+hour/2)/hour, j.remaining)
+			}
+		}
+		if got != c.want || crons != 1 {
+			t.Errorf("%s: %d cron jobs and the runs %q, want %q", name, crons, got, c.want)
+		}
+	}
+}
+
+// The broker has had the job since the first import, and has delivered the run itself.
+func TestLaterImportOwesNoCronRun(t *testing.T) {
+	to, m := start(t, broker.Config{}), text(queue("q"), "m")
+	for _, next := range []time.Duration{time.Hour, -time.Hour} {
+		to.importTwice(&content.Store{Reader: listStore{m}, Jobs: []content.Job{{ID: "j", Cron: yearlyCron, Next: time.Now().Add(next).UnixMilli()}}})
+	}
+	if jobs, got := to.jobs(), to.drain("q"); len(jobs) != 1 || len(got) != 0 {
+		t.Errorf("%d jobs, and the messages %q", len(jobs), got)
+	}
+}
