@@ -12,17 +12,22 @@ import (
 )
 
 // Verify reads every message once. It removes unreadable messages and records them in s.Damage. It
-// also removes the messages that a subscription's selector does not match, because ActiveMQ applies
-// selectors only at delivery. If skipped is true, Skipped.Messages are added to Backlog.Messages. If
+// also removes the messages that a subscription's selector does not match, and lists that subscription in
+// s.Unproven: ActiveMQ normally acknowledges a message that it rejects. If skipped is true, Skipped.Messages are added to Backlog.Messages. If
 // doubtful is true too, so are Skipped.BeforeGap.
 func (s *Store) Verify(ctx context.Context, skipped, doubtful bool) error {
 	v := verifier{ctx: ctx, store: s, selectors: map[string]*selector.Selector{}}
 	for _, b := range s.Backlogs {
+		v.rejected = 0
 		b.Messages = slices.DeleteFunc(b.Messages, func(r Ref) bool { return !v.shouldKeep(b.Selector, r) })
 		if skipped {
 			v.resolveSkipped(b, doubtful)
 		}
-		b.Skipped = nil
+		if b.Skipped = nil; v.rejected > 0 {
+			s.Warn("%s: %d pending messages are left out, because Quorate's evaluation of the selector %q rejects them. ActiveMQ's may differ, "+
+				"so let the application consume them there. This is also normal if keepDurableSubsActive was false, or for a message that was being sent at a crash", b, v.rejected, b.Selector)
+			s.Unproven = slices.Compact(append(s.Unproven, b.String()))
+		}
 	}
 	s.Jobs = slices.DeleteFunc(s.Jobs, func(j Job) bool { return !v.shouldKeep("", j.Message) })
 	for _, b := range s.Branches {
@@ -37,6 +42,7 @@ type verifier struct {
 	ctx       context.Context
 	store     *Store
 	selectors map[string]*selector.Selector
+	rejected  int   // unacknowledged messages of the current backlog that its selector does not match
 	err       error // the first error that is not damage
 }
 
@@ -53,7 +59,16 @@ func (v *verifier) shouldKeep(selector string, r Ref) bool {
 		return false
 	}
 	v.err = err
-	return err != nil || v.matches(selector, m)
+	return err != nil || v.accepts(selector, m)
+}
+
+// accepts is matches for a message that is certainly unacknowledged. It counts the rejections.
+func (v *verifier) accepts(selector string, m *wire.Message) bool {
+	ok := v.matches(selector, m)
+	if !ok {
+		v.rejected++
+	}
+	return ok
 }
 
 func (v *verifier) resolveSkipped(b *Backlog, doubtful bool) {
@@ -62,16 +77,18 @@ func (v *verifier) resolveSkipped(b *Backlog, doubtful bool) {
 		return err == nil && m.Expiration == 0 && v.evaluate(b.Selector, m, false) // the broker itself acknowledges an expired or rejected message
 	}
 	found, omitted, unproven := &Backlog{}, 0, false
-	unwanted := func(r Ref) bool {
-		m, err := v.store.Read(r)
-		unproven = unproven || err != nil
-		return err != nil || !v.matches(b.Selector, m)
+	wanted := func(all []Ref, matches func(string, *wire.Message) bool) []Ref {
+		return slices.DeleteFunc(all, func(r Ref) bool {
+			m, err := v.store.Read(r)
+			unproven = unproven || err != nil
+			return err != nil || !matches(b.Selector, m)
+		})
 	}
 	for _, s := range b.Skipped {
-		pending := slices.DeleteFunc(s.Messages, unwanted)
+		pending := wanted(s.Messages, v.accepts)
 		if !slices.ContainsFunc(s.Acknowledged, consumed) {
 			unproven = unproven || s.Incomplete
-			if older := slices.DeleteFunc(s.BeforeGap, unwanted); doubtful {
+			if older := wanted(s.BeforeGap, v.matches); doubtful {
 				pending = append(older, pending...)
 			} else {
 				omitted += len(older)

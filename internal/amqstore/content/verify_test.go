@@ -83,3 +83,21 @@ func TestUncertainMatchProvesNoConsumption(t *testing.T) {
 		}
 	}
 }
+
+// ActiveMQ 5.15.3 and 6.1.8 deliver such a message, because their quotient is infinite.
+func TestRejectedPendingMessageIsReported(t *testing.T) {
+	for name, c := range map[string]struct {
+		Backlog
+		unproven bool
+	}{
+		"in the index":                  {Backlog{Messages: []Ref{{}}}, true},
+		"skipped":                       {Backlog{Skipped: []Skipped{{Messages: []Ref{{}}}}}, true},
+		"acknowledgement maybe deleted": {Backlog{Skipped: []Skipped{{BeforeGap: []Ref{{}}}}}, false},
+	} {
+		c.Selector = "5 / JMSPriority > 1"
+		s := &Store{Reader: emptyMessages{}, Backlogs: []*Backlog{&c.Backlog, {}}}
+		if err := s.Verify(t.Context(), true, true); err != nil || (len(s.Unproven) == 1) != c.unproven {
+			t.Errorf("%s: unproven %q, error %v", name, s.Unproven, err)
+		}
+	}
+}
