@@ -67,7 +67,7 @@ func TestCancelByMessageID(t *testing.T) {
 // Release 0.3 restores a removed job like a message, to the queue whose name the bin entry has.
 func TestJobRestoredByAnEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, nil)
+		r := newRig(t, withBin)
 		r.connect("").send(scheduledAs("job"), nil)
 		r.must(r.b.RemoveJob(t.Context(), "job"))
 		bin := r.st.InBin()[0].ID

@@ -174,3 +174,11 @@ func (p *Plan) Left() int {
 	}
 	return p.left
 }
+
+// EachSeries calls f for each unfinished series of a cron job, with its next delivery, the number of deliveries
+// after that one, and the job's next cron time.
+func (p *Plan) EachSeries(f func(next int64, left int, cronNext int64)) {
+	for _, b := range p.bursts {
+		f(b.next, b.left, p.cronNext)
+	}
+}

@@ -19,7 +19,6 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
-	"github.com/quorate/quorate/varint"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -170,22 +169,17 @@ func (r *reader) listJobs(ctx context.Context, s *content.Store) error {
 			id := fmt.Sprintf("%v-%x", j.ID, content.NewKey("job", string(j.Header)))
 			job := content.Job{ID: id, Cron: plan.Cron, Next: j.Due, Delay: plan.Delay, Period: plan.Period,
 				Repeat: int32(repeat), Message: r.ref(place{job: j.ID}), OnTime: true}
-			readSeries(&job, j.Spec)
+			readSeries(&job, plan)
 			s.Jobs = append(s.Jobs, job)
 		}
 	}
 }
 
-// readSeries separates the running series of a cron job from its next cron time. spec is a valid result of
-// schedule.Plan.Append.
-func readSeries(j *content.Job, spec []byte) {
-	d := &varint.Reader{B: spec[1:]}
-	_, _, _ = d.Varint(), d.Varint(), d.Varint()  // delay, period and repeat
-	_, _ = d.Take(uint64(d.Varint())), d.Varint() // cron entry and remaining repeats
-	cronNext := d.Varint()
-	for range d.Varint() {
-		j.Next, j.Series = cronNext, append(j.Series, content.Job{Next: d.Varint(), Repeat: int32(d.Varint()), Period: j.Period})
-	}
+// readSeries separates the running series of a cron job from its next cron time.
+func readSeries(j *content.Job, plan *schedule.Plan) {
+	plan.EachSeries(func(next int64, left int, cronNext int64) {
+		j.Next, j.Series = cronNext, append(j.Series, content.Job{Next: next, Repeat: int32(left), Period: j.Period})
+	})
 }
 
 // Read implements content.Reader.

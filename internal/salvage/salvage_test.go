@@ -118,7 +118,7 @@ func TestRunningSeriesAreListed(t *testing.T) {
 		_, due = plan.Step(due, due, time.UTC)
 	}
 	got := content.Job{Next: due, Period: plan.Period}
-	readSeries(&got, plan.Append(nil))
+	readSeries(&got, plan)
 	want := []content.Job{{Next: 135 * minute, Period: plan.Period, Repeat: 3}, {Next: 145 * minute, Period: plan.Period, Repeat: 5}}
 	if got.Next != 180*minute || !reflect.DeepEqual(got.Series, want) {
 		t.Errorf("%+v", got)
