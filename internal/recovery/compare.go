@@ -118,6 +118,9 @@ func OpenState(disk FS, dir string, at wal.Index) (s *store.Store, remove func()
 		c.log, err = damaged.openLog(disk, filepath.Join(c.dir, storedir.Log), max(index, 1), max(term, 1)) // the bootstrap has no log entry
 	}
 	if err == nil {
+		err = replica.Align(c.log, s)
+	}
+	if err == nil {
 		s.SetLog(backup.Offline{Log: c.log})
 		err = replica.Replay(c.log, s, min(at, c.log.LastIndex()))
 	}

@@ -190,3 +190,31 @@ func TestUncommittedMembershipProvesNothing(t *testing.T) {
 		}
 	}
 }
+
+// The node has crashed after it had switched to a snapshot. Its log still ends with entries of an earlier term.
+func TestOpenStateIgnoresReplacedLog(t *testing.T) {
+	disk := newMemFS(vfs.NewMem(), byExchange)
+	dir := stoppedStore{index: 9, installing: true}.create(t, disk, "/a")
+	state, err := store.Open(filepath.Join(dir, storedir.State), store.Options{FS: disk})
+	check(t, err)
+	direct := &directLog{state: state}
+	state.SetLog(direct)
+	var send, purge store.Batch
+	send.CreateQueue(store.KindQueue, "q", nil)
+	send.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: 1}}, Header: []byte("h")})
+	state.Propose(&send, func(_ store.Result, err error) { check(t, err) })
+	state.Settle(10, 2, nil)
+	_, _, _, err = state.Checkpoint(dir + "-flushed")
+	check(t, err)
+	purge.PurgeQueue(1)
+	state.Propose(&purge, func(store.Result, error) {}) // only encodes the batch, because the state has entry 10
+	check(t, state.Close())
+
+	log, err := wal.Open(filepath.Join(dir, storedir.Log), wal.Options{FS: disk})
+	check(t, err)
+	stale := append([]byte{0: 1, 17: byte(len(direct.data))}, direct.data...)
+	check(t, log.Reset(9, 1), log.Append(nil, []wal.Entry{{Index: 10, Term: 1}, {Index: 11, Term: 1, Data: stale}}), log.Close())
+	if u, err := UsageAt(disk, dir, 11); err != nil || u.Messages != 1 {
+		t.Errorf("%d messages, %v; want 1", u.Messages, err)
+	}
+}
