@@ -149,6 +149,12 @@ func TestKilledRestore(t *testing.T) {
 		if _, err := seat.LoadIdentity(disk, lone.Dir); err != nil && len(names) > 0 && replica.Finished(disk, lone.Dir) == nil {
 			t.Fatalf("killed at operation %d: a node would start with %v", killed, names)
 		} else if err != nil && slices.Contains(names, storedir.Log) { // killed during the final steps
+			canceled, cancel := context.WithCancel(t.Context())
+			cancel()
+			_ = made.Restore(canceled, splitFS{disk, fs}, lone.Dir, made.Position)
+			if names, _ = disk.List(lone.Dir); len(names) > 0 && replica.Finished(disk, lone.Dir) == nil {
+				t.Fatalf("killed at operation %d, and failed again: a node would start with %v", killed, names)
+			}
 			if err := made.Restore(t.Context(), splitFS{disk, fs}, lone.Dir, made.Position); err != nil {
 				t.Fatalf("killed at operation %d, and repeated: %v", killed, err)
 			}

@@ -103,6 +103,15 @@ func (c *Copy) Restore(ctx context.Context, disk vfs.FS, dir string, upTo wal.In
 		return err
 	}
 	tmp := disk.PathJoin(dir, restoringDir) // no node opens dir while tmp exists and the identity is missing
+	// The leftovers of an interrupted restore go first, because only tmp identifies them.
+	for _, name := range restoredNames {
+		if err := disk.RemoveAll(disk.PathJoin(dir, name)); err != nil {
+			return err
+		}
+	}
+	if err := durable.SyncDir(disk, dir); err != nil {
+		return err
+	}
 	if err := disk.RemoveAll(tmp); err != nil {
 		return err
 	}
@@ -113,9 +122,6 @@ func (c *Copy) Restore(ctx context.Context, disk vfs.FS, dir string, upTo wal.In
 		return errors.Join(err, disk.RemoveAll(tmp))
 	}
 	for _, part := range []string{storedir.Log, storedir.State} {
-		if err := disk.RemoveAll(disk.PathJoin(dir, part)); err != nil {
-			return err
-		}
 		if err := disk.Rename(disk.PathJoin(tmp, part), disk.PathJoin(dir, part)); err != nil {
 			return err
 		}
