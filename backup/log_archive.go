@@ -72,6 +72,8 @@ type archiver struct {
 	log  *wal.Log
 	src  Source
 	o    Options
+
+	marks int // length of copy.times when the archiver started
 }
 
 // extend opens the archived log of c, calls f to append to it, and saves the new commit times.
@@ -80,15 +82,19 @@ func (r *Repository) extend(c *Copy, src Source, o Options, f func(*archiver) er
 	if err != nil {
 		return fmt.Errorf("log of %s: %w", c.Name, err)
 	}
-	t := &archiver{r, c, l, src, o}
+	t := &archiver{r, c, l, src, o, len(c.times)}
 	return errors.Join(f(t), t.close())
 }
 
 // close closes the current part, writes its times file, and records its end in the manifest.
 func (t *archiver) close() error {
 	c := t.copy
-	if err := t.log.Close(); err != nil || len(c.times) == c.earlierMarks { // after a failed close, the times could name missing entries and make the backup look damaged
+	if err := t.log.Close(); err != nil { // the new times could name missing entries and make the backup look damaged
+		c.times = c.times[:max(t.marks, c.earlierMarks)]
 		return err
+	}
+	if len(c.times) == c.earlierMarks {
+		return nil
 	}
 	text, err := json.Marshal(c.times[c.earlierMarks:])
 	if err != nil {

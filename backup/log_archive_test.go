@@ -2,13 +2,16 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/quorate/quorate/internal/testkit/lone"
 	"github.com/quorate/quorate/wal"
@@ -100,6 +103,35 @@ func TestLogInParts(t *testing.T) {
 		if i := slices.IndexFunc(c.times, func(k Mark) bool { return k.Position == m.at }); i < 0 || c.at(c.times[i].Time) != m.at {
 			t.Errorf("the time of entry %d is lost", m.at)
 		}
+	}
+}
+
+// A full network file system can accept a write, fail its sync, and discard it.
+func TestFailedSyncAtEndOfPart(t *testing.T) {
+	h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+	appended, full := false, false
+	r := open(t, errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if !full || !strings.Contains(op.Path, "/log/") {
+			return nil
+		}
+		if appended && op.Kind == errorfs.OpFileSyncData {
+			return syscall.ENOSPC
+		}
+		appended = appended || op.Kind == errorfs.OpFileSyncData // that of Open
+		return nil
+	})))
+	c := makeCopy(t, r, h).Copy
+	log := fs.PathJoin(c.dir, logDir)
+	if _, err := vfs.Clone(fs, fs, log, "/synced"); err != nil {
+		t.Fatal(err)
+	}
+	h.Send(10)
+	r.partLimit, full = partLimit{1, 1}, true
+	if _, err := r.Grow(t.Context(), h, c, 0, Options{}); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatal(err)
+	}
+	if err := errors.Join(fs.RemoveAll(log), fs.Rename("/synced", log), checkAll(t.Context(), fs)); err != nil {
+		t.Error(err)
 	}
 }
 
