@@ -244,7 +244,7 @@ func allowsClient(p *webaccess.Policy, r *http.Request, allows func(netip.Addr) 
 	return allowed
 }
 
-func isListSeparator(r rune) bool { return r == ',' || r == ';' || r == ' ' }
+func isListSeparator(r rune) bool { return r == ',' || r == ';' || r == ' ' || r == '\t' }
 
 // admit returns an error if the authenticated user may not send the request.
 func (re *restriction) admit(r *http.Request, k *cachedLogin) error {

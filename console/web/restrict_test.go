@@ -214,6 +214,7 @@ func TestAddressList(t *testing.T) {
 	for _, request := range []string{"GET /", "GET /admin/", "GET /metrics", "GET /api/v1/me", "GET /api/jolokia", "POST /api/message/a"} {
 		s.expect(exchange{user: "root", request: request, from: "192.0.2.1", want: 200}, exchange{user: "root", request: request, from: "198.51.100.1", want: 403},
 			exchange{user: "root", request: request, header: "X-Forwarded-For: 198.51.100.1", want: 403},
+			exchange{user: "root", request: request, header: "Forwarded: for=192.0.2.1,\tfor=198.51.100.1", want: 403},
 			exchange{user: "root", request: request, from: "198.51.100.1", header: "X-Forwarded-For: 127.0.0.1", want: 403})
 	}
 	s.expect(exchange{user: "root", request: "GET /api/v1/me", from: "192.0.2.9", want: 403}, exchange{user: "root", request: "GET /api/jolokia", from: "192.0.2.9", want: 200})
