@@ -103,6 +103,13 @@ func (r *reader) list(ctx context.Context, s *content.Store) error {
 			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: target, Messages: refs})
 		}
 	}
+	var binned uint64
+	for _, q := range r.state.InBin() {
+		binned += q.Depth
+	}
+	if binned > 0 {
+		s.Warn("the %d messages in the bin are left out: keep this store if you may need them", binned)
+	}
 	for _, b := range r.state.Branches() {
 		if b.Sends > 0 {
 			s.Warn("the %d messages of the prepared XA transaction %v are left out: keep this store unless the cluster has that transaction", b.Sends, b.Xid)

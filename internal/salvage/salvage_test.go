@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -81,11 +82,11 @@ func TestUnsearchedDirectoryIsReported(t *testing.T) {
 	}
 }
 
-// The import subscribes to the list, so a broker must read the stored topics in it.
-func TestListedTopicsKeepTheirNames(t *testing.T) {
+// withBacklog returns a store with one message in a subscription to topic, and a function that changes the store.
+func withBacklog(t *testing.T, topic string) (_ *store.Store, _ store.QueueID, apply func(*store.Batch)) {
 	n := solo.Start(t, broker.Config{})
 	n.Broker.Stop(broker.ErrUnknown)
-	apply := func(b *store.Batch) {
+	apply = func(b *store.Batch) {
 		done := make(chan error, 1)
 		n.Store.Propose(b, func(_ store.Result, err error) { done <- err })
 		if err := <-done; err != nil {
@@ -93,13 +94,32 @@ func TestListedTopicsKeepTheirNames(t *testing.T) {
 		}
 	}
 	var create, send store.Batch
-	create.CreateQueue(store.KindSubscription, "s", &store.Subscription{Client: "c", Name: "s", Topic: "http://x,z"})
+	create.CreateQueue(store.KindSubscription, "s", &store.Subscription{Client: "c", Name: "s", Topic: topic})
 	apply(&create)
 	q, _ := n.Store.Lookup(store.KindSubscription, "s")
 	send.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: q.ID}}, Header: []byte("h")})
 	apply(&send)
+	return n.Store, q.ID, apply
+}
+
+func TestBinIsReported(t *testing.T) {
+	state, q, apply := withBacklog(t, "t")
+	var level, purge store.Batch
+	level.Level(3)
+	apply(&level)
+	purge.Bin(q, store.HowPurged, "ann", 1)
+	apply(&purge)
 	var s content.Store
-	if err := (&reader{state: n.Store}).list(t.Context(), &s); err != nil || len(s.Backlogs) != 1 {
+	if err := (&reader{state: state}).list(t.Context(), &s); err != nil || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], "1 messages in the bin") {
+		t.Error(s.Warnings, err)
+	}
+}
+
+// The import subscribes to the list, so a broker must read the stored topics in it.
+func TestListedTopicsKeepTheirNames(t *testing.T) {
+	state, _, _ := withBacklog(t, "http://x,z")
+	var s content.Store
+	if err := (&reader{state: state}).list(t.Context(), &s); err != nil || len(s.Backlogs) != 1 {
 		t.Fatal(s.Backlogs, err)
 	}
 	if got := s.Backlogs[0].Topic; got != "topic://http://x,z" {
