@@ -318,7 +318,7 @@ func checkVerified(op string, m *message.Message, several bool) error {
 		return nil
 	}
 	return errorf(KindInvalidArgument, op, "a client or bridge without write permission on Quorate.Migration has sent this dead letter, "+
-		"so the other recipients of %s may lack it: move it there to send it to all of them", m.Original)
+		"so the other recipients of %s may or may not have it: a move sends it to all of them", m.Original)
 }
 
 // onlyTemporary reports whether d is a temporary destination, or a list of them. A list has the kind of its first part.
