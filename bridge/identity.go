@@ -31,10 +31,10 @@ func (d *demand) audience() audience {
 	if len(d.members) == 0 || len(d.durables) > 0 {
 		a = unknownAudience
 	}
-	for id, p := range d.members {
+	for p := range d.allMembers() {
 		if len(p.info.BrokerPath) > 0 {
 			a = unknownAudience
-		} else if id.SessionID == stompSession {
+		} else if p.info.ConsumerID.SessionID == stompSession && !isListed(p.info) {
 			return someStomp
 		}
 	}

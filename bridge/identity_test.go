@@ -150,19 +150,29 @@ func TestIDsAtActiveMQ(t *testing.T) {
 }
 
 func TestAudience(t *testing.T) {
-	jms, stomp := wire.ConsumerID{SessionID: 1}, wire.ConsumerID{SessionID: stompSession}
-	direct, further := member{info: &wire.ConsumerInfo{}}, member{info: &wire.ConsumerInfo{BrokerPath: []*wire.BrokerID{{Value: "b"}}}}
+	jms, stomp := wire.ConsumerID{SessionID: 1}, wire.ConsumerID{ConnectionID: "c", SessionID: stompSession}
+	direct, further := member{info: &wire.ConsumerInfo{ConsumerID: &jms}}, member{info: &wire.ConsumerInfo{ConsumerID: &jms, BrokerPath: []*wire.BrokerID{{Value: "b"}}}}
 	for i, c := range []struct {
 		dest map[wire.ConsumerID]member
 		want audience
 	}{
 		{nil, unknownAudience},
 		{map[wire.ConsumerID]member{jms: direct}, noStomp},
-		{map[wire.ConsumerID]member{jms: direct, stomp: direct}, someStomp},
+		{map[wire.ConsumerID]member{jms: direct, stomp: {info: &wire.ConsumerInfo{ConsumerID: &stomp}}}, someStomp},
 		{map[wire.ConsumerID]member{jms: further}, unknownAudience},
 	} {
 		if got := (&demand{members: c.dest}).audience(); got != c.want {
 			t.Errorf("case %d: audience %d, want %d", i, got, c.want)
+		}
+	}
+}
+
+func TestAudienceOfDurableSubscriber(t *testing.T) {
+	stomp, jms := wire.ConsumerID{ConnectionID: "c", SessionID: stompSession}, wire.ConsumerID{ConnectionID: "c", SessionID: 1}
+	for id, want := range map[wire.ConsumerID]audience{stomp: someStomp, jms: unknownAudience, listedID: unknownAudience} {
+		d := &demand{durables: map[subscriber]member{{"client", "name"}: {info: &wire.ConsumerInfo{ConsumerID: &id}}}}
+		if got := d.audience(); got != want {
+			t.Errorf("consumer %v: audience %d, want %d", id, got, want)
 		}
 	}
 }
