@@ -1,10 +1,14 @@
 package migrate
 
 import (
+	"bytes"
+	"context"
+	"net"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire"
 )
 
 func TestMembersOfAListQueueAreCreated(t *testing.T) {
@@ -74,5 +78,31 @@ func TestRollbackKeepsAMessageToAPrefixedTopic(t *testing.T) {
 		if got := to.drain("q"); len(got) > 0 {
 			t.Errorf("the queue q has %q", got)
 		}
+	}
+}
+
+// An unprefixedConn hides the request that makes a broker add prefixes to its lists of topics.
+type unprefixedConn struct{ net.Conn }
+
+func (c unprefixedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	copy(b, bytes.ReplaceAll(b[:n], []byte("pendingCounts"), []byte("unknownOption")))
+	return n, err
+}
+
+// Release 0.3 reports a list without its prefixes.
+func TestListWithoutPrefixesKeepsItsMessages(t *testing.T) {
+	for _, name := range []string{"a", "queue://q", "topic://t", "http://x", " t"} {
+		from, to, o := startBrokers(t)
+		o.From.URL = "tcp://" + from.node.Serve(func(ctx context.Context, conn net.Conn) {
+			_ = openwire.Serve(ctx, unprefixedConn{conn}, from.node.Broker, openwire.Options{BrokerName: "old"}) // the client reports any error
+		})
+		list := "topic://" + name + ",z"
+		from.pending("c", "s", list)
+		from.send(text(topic(name), "1"), text(topic("z"), "2"))
+		if left := move(t, o).Left; len(left) > 0 {
+			t.Errorf("%q: Plan.Left = %v", name, left)
+		}
+		to.expectPending("c", "s", list, "1", "2")
 	}
 }

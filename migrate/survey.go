@@ -286,6 +286,9 @@ func (o *Options) listDurables(ctx context.Context, seen *brokerState) ([]Subscr
 		}
 		s := Subscription{Client: c.ClientID, Name: c.SubscriptionName, Topic: c.Destination.Name, Selector: c.Selector, NoLocal: c.NoLocal,
 			InUse: seen.durables[[2]string{c.ClientID, c.SubscriptionName}]}
+		if conn.isQuorate() {
+			s.Topic = withPrefixes(s.Topic)
+		}
 		if conn.isQuorate() && c.MaximumPendingMessageLimit > 0 { // in response to pendingCounts, Quorate puts the count plus one in this field
 			s.Messages, s.Counted = int(c.MaximumPendingMessageLimit-1), true
 		}
