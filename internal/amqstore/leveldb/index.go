@@ -19,11 +19,11 @@ import (
 // An index snapshot is a database in Google's LevelDB format. This file reads it without a library, because
 // the libraries create a lock file in the directory.
 
-// A visitor receives the writes of an index from the oldest to the newest. A nil value is a
+// A visitor receives the writes of each key from the oldest to the newest. A nil value is a
 // deletion. The arguments are valid only during the call.
 type visitor func(key, value []byte) error
 
-// readIndex passes all writes of the index in dir to visit, oldest first. It reads the sorted
+// readIndex passes the writes of the index in dir to visit. It reads the sorted
 // tables from the deepest level upwards, and then the write-ahead logs.
 func readIndex(dir string, visit visitor) error {
 	current, err := os.ReadFile(filepath.Join(dir, "CURRENT"))
@@ -41,10 +41,11 @@ func readIndex(dir string, visit visitor) error {
 	if m.firstLog < 0 {
 		return fmt.Errorf("%s is incomplete", name)
 	}
+	newest := map[string]uint64{}
 	for _, t := range slices.SortedFunc(maps.Keys(m.tables), func(a, b table) int {
 		return cmp.Or(cmp.Compare(b.level, a.level), cmp.Compare(a.number, b.number))
 	}) {
-		if err := readTable(dir, t.number, visit); err != nil {
+		if err := readTable(dir, t.number, newest, visit); err != nil {
 			return fmt.Errorf("table %06d: %w", t.number, err)
 		}
 	}

@@ -18,8 +18,9 @@ const (
 	tableMagic = 0xdb4775248b80fb57
 )
 
-// readTable visits the newest write of each key in a sorted table.
-func readTable(dir string, number int64, visit visitor) error {
+// readTable visits the writes of a sorted table whose sequence numbers exceed those in newest, and updates newest.
+// The levels do not give that order, because the Java implementation can compact a newer table past an older one.
+func readTable(dir string, number int64, newest map[string]uint64, visit visitor) error {
 	f, err := content.Open(filepath.Join(dir, fmt.Sprintf("%06d.sst", number)))
 	if errors.Is(err, fs.ErrNotExist) {
 		f, err = content.Open(filepath.Join(dir, fmt.Sprintf("%06d.ldb", number)))
@@ -35,17 +36,16 @@ func readTable(dir string, number int64, visit visitor) error {
 	c := content.Cursor{Rest: footer}
 	c.Varint() // skip the offset and size of the meta index
 	c.Varint()
-	var previous []byte
 	return readBlock(f, c.Rest, func(_, handle []byte) error {
 		return readBlock(f, handle, func(key, value []byte) error {
 			if len(key) < 8 {
 				return errors.New("a key has no sequence number")
 			}
-			key, deleted := key[:len(key)-8], key[len(key)-8] == 0
-			if previous != nil && bytes.Equal(key, previous) {
-				return nil // an older write
+			key, tag := key[:len(key)-8], binary.LittleEndian.Uint64(key[len(key)-8:]) // the sequence number, and a type byte
+			if tag < newest[string(key)] {
+				return nil
 			}
-			if previous = append(previous[:0], key...); deleted {
+			if newest[string(key)] = tag; byte(tag) == 0 {
 				value = nil
 			}
 			return visit(key, value)

@@ -1,0 +1,16 @@
+package leveldb
+
+import "testing"
+
+// The Java library of ActiveMQ 5.15.3 wrote this index, with one table for each of the groups "a z", "x", "m x", "c" and
+// the deletion of m, "b c" and "b c". It compacted the deletion into level 1, and left the older write in level 0.
+func TestOlderWriteInAHigherLevel(t *testing.T) {
+	exists := map[string]bool{}
+	err := readIndex("testdata/overtaken", func(key, value []byte) error {
+		exists[string(key)] = value != nil
+		return nil
+	})
+	if err != nil || exists["m"] || !exists["x"] {
+		t.Errorf("keys %v, error %v", exists, err)
+	}
+}
