@@ -79,6 +79,9 @@ type Backlog struct {
 // restart, although the store has no acknowledgement of them. The selector is not applied yet.
 type Skipped struct {
 	Messages []Ref
+	// Relisted is the opposite case: Backlog.Messages lists them although the store has their acknowledgements.
+	// LevelDB moves a subscription's position back when its consumer acknowledges an earlier message.
+	Relisted []Ref
 
 	// The other fields describe the gap that deleted log files have left.
 	BeforeGap    []Ref // the gap may have had their acknowledgements

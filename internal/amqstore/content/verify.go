@@ -18,7 +18,12 @@ import (
 func (s *Store) Verify(ctx context.Context, skipped, doubtful bool) error {
 	v := verifier{ctx: ctx, store: s, selectors: map[string]*selector.Selector{}}
 	for _, b := range s.Backlogs {
-		v.rejected = 0
+		v.rejected, v.relisted = 0, map[Ref]bool{}
+		for _, topic := range b.Skipped {
+			for _, r := range topic.Relisted {
+				v.relisted[r] = true
+			}
+		}
 		b.Messages = slices.DeleteFunc(b.Messages, func(r Ref) bool { return !v.shouldKeep(b.Selector, r) })
 		if skipped {
 			v.resolveSkipped(b, doubtful)
@@ -42,8 +47,9 @@ type verifier struct {
 	ctx       context.Context
 	store     *Store
 	selectors map[string]*selector.Selector
-	rejected  int   // unacknowledged messages of the current backlog that its selector does not match
-	err       error // the first error that is not damage
+	rejected  int          // unacknowledged messages of the current backlog that its selector does not match
+	relisted  map[Ref]bool // see Skipped.Relisted
+	err       error        // the first error that is not damage
 }
 
 func (v *verifier) shouldKeep(selector string, r Ref) bool {
@@ -59,6 +65,9 @@ func (v *verifier) shouldKeep(selector string, r Ref) bool {
 		return false
 	}
 	v.err = err
+	if err == nil && v.relisted[r] {
+		return v.matches(selector, m)
+	}
 	return err != nil || v.accepts(selector, m)
 }
 

@@ -108,15 +108,20 @@ func ordered(entries map[int64]content.Ref) []content.Ref {
 func (c *collector) backlog(key int64, s *subscription) *content.Backlog {
 	b := &content.Backlog{Target: s.Target}
 	entries := c.state.collections[s.topic].entries
+	var relisted []content.Ref
 	for _, seq := range slices.Sorted(maps.Keys(entries)) {
 		ref := entries[seq]
 		ref.Part = c.parts[s.topic]
 		if seq > s.acked && !c.held[[2]int64{key, seq}] {
 			b.Messages = append(b.Messages, ref)
+			if s.history.hasAck(seq) {
+				relisted = append(relisted, ref)
+			}
 		}
 	}
 	if s.selected != 0 {
 		b.Skipped = []content.Skipped{c.skipped(key, s)}
+		b.Skipped[0].Relisted = relisted
 	}
 	return b
 }

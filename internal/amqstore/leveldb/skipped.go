@@ -22,6 +22,7 @@ type ackHistory struct {
 	covered  int64                 // number of sequence numbers that precede the subscription or occur in the log
 	last     int64                 // the last position in the log
 	lastGap  int64                 // state.gapEnd at that record
+	from, to int64                 // the latest run of consecutive sequence numbers in the log
 }
 
 // follow applies a log record to the ackHistory of each subscription that it concerns.
@@ -73,6 +74,16 @@ func (h *ackHistory) add(seq int64, ref content.Ref) {
 	}
 	h.open[seq], h.created = ref, false
 	h.covered++
+	if seq != h.to+1 {
+		h.from = seq
+	}
+	h.to = seq
+}
+
+// hasAck reports whether the log has both the message and its acknowledgement.
+func (h *ackHistory) hasAck(seq int64) bool {
+	_, open := h.open[seq]
+	return !open && h.from <= seq && seq <= h.to
 }
 
 // noteGap records that the log before a position is missing.

@@ -126,10 +126,10 @@ func TestSkippedMessages(t *testing.T) {
 	ack := func(seq int) record { return record{kindUpdateEntry, proto(2, "p", seq)} }
 	first, second, third := []record{add(1), {kindAddCollection, sub}, ack(1), add(2)}, []record{add(3), ack(3)}, []record{add(4), add(5), ack(5)}
 	for want, files := range map[string][][]record{
-		"[{[{200 1 0} {400 1 0}] [] false []}]":        {first, second, third},
-		"[{[{400 1 0}] [{200 1 1}] true [{500 0 0}]}]": {first, nil, third},
-		"[{[{400 1 0}] [] true []}]":                   {third, nil},
-		"[{[] [{200 1 1}] true []}]":                   {first, nil},
+		"[{[{200 1 0} {400 1 0}] [] [] false []}]":        {first, second, third},
+		"[{[{400 1 0}] [] [{200 1 1}] true [{500 0 0}]}]": {first, nil, third},
+		"[{[{400 1 0}] [] [] true []}]":                   {third, nil},
+		"[{[] [] [{200 1 1}] true []}]":                   {first, nil},
 	} {
 		s := newState()
 		err := errors.Join(s.load([]byte("c"+long(1)), proto(1, typeTopic, "topic://t")), s.load([]byte("c"+long(2)), sub), s.load([]byte("e"+long(2)+"p"), ack(5).data))
@@ -181,5 +181,35 @@ func TestQueueThatIsNamedAfterAList(t *testing.T) {
 	}
 	if got := collected(s); got.Messages() != 1 || got.Backlogs[0].Queue != list {
 		t.Errorf("%d messages in %v", got.Messages(), got.Backlogs)
+	}
+}
+
+type emptyMessages struct{ content.Reader }
+
+func (emptyMessages) Read(content.Ref) (*wire.Message, error) { return &wire.Message{}, nil }
+
+// ActiveMQ 5.15.3 acknowledges the rejected message 2 at once. The consumer then acknowledges message 1, which moves the position back.
+func TestRejectedMessageAfterThePosition(t *testing.T) {
+	add := func(seq int) record { return record{kindAddEntry, proto(1, long(seq), 100*seq, 50)} }
+	ack := func(seq int) record { return record{kindUpdateEntry, proto(2, "p", seq)} }
+	for name, c := range map[string]struct {
+		log      []record
+		unproven int
+	}{
+		"acknowledged":   {[]record{add(1), add(2), ack(2), ack(1)}, 0},
+		"unacknowledged": {[]record{add(1), add(2), ack(1)}, 1},
+		"not in the log": {[]record{add(1), ack(1)}, 1},
+	} {
+		s := newState()
+		err := errors.Join(s.load([]byte("c"+long(1)), proto(1, typeTopic, "topic://t")), s.load([]byte("e"+long(1)+long(2)), add(2).data),
+			s.load([]byte("c"+long(2)), proto(2, typeSubscription, string(proto(1, "client", "name", "a = 1")))), s.load([]byte("e"+long(2)+"p"), ack(1).data))
+		for _, r := range c.log {
+			err = errors.Join(err, s.apply(r, true))
+		}
+		store := collected(s)
+		store.Reader = emptyMessages{}
+		if err := errors.Join(err, store.Verify(t.Context(), true, false)); err != nil || len(store.Unproven) != c.unproven {
+			t.Errorf("%s: unproven %q, error %v", name, store.Unproven, err)
+		}
 	}
 }
