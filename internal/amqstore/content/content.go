@@ -23,7 +23,7 @@ type Store struct {
 	// Damage lists the unreadable file ranges that hold, or may hold, pending messages or
 	// acknowledgements.
 	Damage []Damage
-	// Unproven names the subscriptions that may have more pending messages than their Backlog.
+	// Unproven names the subscriptions and branches that may have more pending messages than the Store lists.
 	Unproven []string
 	// Warnings lists findings that do not make the import incomplete.
 	Warnings []string

@@ -36,8 +36,17 @@ func (s *Store) Verify(ctx context.Context, skipped, doubtful bool) error {
 	}
 	s.Jobs = slices.DeleteFunc(s.Jobs, func(j Job) bool { return !v.shouldKeep("", j.Message) })
 	for _, b := range s.Branches {
+		v.rejected, v.relisted = 0, nil
 		b.Sends = slices.DeleteFunc(b.Sends, func(o Operation) bool { return !v.shouldKeep(o.Selector, o.Message) })
+		sends := v.rejected // normal, because ActiveMQ applies the selectors only at the commit
 		b.Acks = slices.DeleteFunc(b.Acks, func(o Operation) bool { return !v.shouldKeep(o.Selector, o.Message) })
+		if v.rejected > 0 {
+			s.Warn("%s: %d sent and %d received messages are left out, because Quorate's evaluation of their subscriptions' selectors rejects them. "+
+				"If ActiveMQ's differs, complete the branch and consume them there", b, sends, v.rejected-sends)
+		}
+		if v.rejected > sends {
+			s.Unproven = append(s.Unproven, b.String())
+		}
 	}
 	s.Branches = slices.DeleteFunc(s.Branches, func(b *Branch) bool { return len(b.Sends)+len(b.Acks) == 0 })
 	return v.err
@@ -47,7 +56,7 @@ type verifier struct {
 	ctx       context.Context
 	store     *Store
 	selectors map[string]*selector.Selector
-	rejected  int          // unacknowledged messages of the current backlog that its selector does not match
+	rejected  int          // unacknowledged messages of the current backlog or branch that a selector does not match
 	relisted  map[Ref]bool // see Skipped.Relisted
 	err       error        // the first error that is not damage
 }

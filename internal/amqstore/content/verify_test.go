@@ -101,3 +101,14 @@ func TestRejectedPendingMessageIsReported(t *testing.T) {
 		}
 	}
 }
+
+// ActiveMQ has delivered an acknowledged message, so it had selected it. It applies the selector to a sent message only at the commit.
+func TestRejectedMessageOfABranchIsReported(t *testing.T) {
+	ops := func() []Operation { return []Operation{{Target: Target{Selector: "5 / JMSPriority > 1"}}} }
+	for unproven, b := range []*Branch{{Sends: ops()}, {Acks: ops()}} {
+		s := &Store{Reader: emptyMessages{}, Branches: []*Branch{b, {Acks: []Operation{{}}}}}
+		if err := s.Verify(t.Context(), true, true); err != nil || len(s.Unproven) != unproven || len(s.Warnings) != 1 {
+			t.Errorf("unproven %q, warnings %q, error %v", s.Unproven, s.Warnings, err)
+		}
+	}
+}
