@@ -303,7 +303,10 @@ func (r *master) restoreJobs(ctx context.Context, op string, from *store.QueueIn
 		return c, err
 	}
 	var after store.Pos
-	space := storeClaim{keepFree: binMinFreeSpace}
+	space, added := storeClaim{keepFree: binMinFreeSpace}, 1
+	if from.Binned == nil {
+		added = 0 // the messages of a queue already count against the store limit
+	}
 	ctx, turn := r.takeTurns(ctx, op)
 	defer turn.end(&err)
 	for range from.Depth {
@@ -324,7 +327,7 @@ func (r *master) restoreJobs(ctx context.Context, op string, from *store.QueueIn
 		if err != nil {
 			return c, &Error{Kind: KindInternal, Op: op, Err: err}
 		}
-		if err := space.take(ctx, r, len(job.Header)+len(job.Body), 1); err != nil {
+		if err := space.take(ctx, r, len(job.Header)+len(job.Body), added); err != nil {
 			return c, err
 		}
 		var b store.Batch
@@ -345,16 +348,21 @@ func (r *master) restoreJobs(ctx context.Context, op string, from *store.QueueIn
 	return c, nil
 }
 
-// finishJobRestore schedules the removed jobs that release 0.3 has restored to the queue removedJobs.
-func (r *master) finishJobRestore() {
+// finishJobRestore schedules the removed jobs that release 0.3 has restored to the queue removedJobs. It reports
+// whether it has succeeded.
+func (r *master) finishJobRestore() bool {
 	for _, q := range r.cfg.Store.Queues() {
 		if q.Kind != store.KindQueue || q.Name != removedJobs || q.Depth == 0 {
 			continue
 		}
 		if _, err := r.restoreJobs(r.ctx, "restore from the bin", &q); err != nil {
-			r.logFailure(err, "Cannot schedule the messages that release 0.3 has restored; the next master tries again")
+			if r.usage.shouldLog("restored jobs") {
+				r.logFailure(err, "Cannot schedule the messages that release 0.3 has restored yet")
+			}
+			return false
 		}
 	}
+	return true
 }
 
 // binnedJob is the inverse of binJob. The duplicate id keeps concurrent restores from doubling the job.
@@ -389,7 +397,7 @@ func (r *master) diskNeedsBinSpace() bool {
 // binExpiryLoop deletes bin entries that have expired or whose space is needed, until the node
 // stops being master.
 func (r *master) binExpiryLoop() {
-	r.finishJobRestore()
+	jobsRestored := r.finishJobRestore()
 	t := time.NewTimer(binPeriod)
 	defer t.Stop()
 	for {
@@ -397,6 +405,7 @@ func (r *master) binExpiryLoop() {
 		case <-r.ctx.Done():
 			return
 		case <-t.C:
+			jobsRestored = jobsRestored || r.finishJobRestore()
 			began := time.Now()
 			batch := r.binExpiry(r.cfg.Store.InBin())
 			r.retained.selectors.prune()

@@ -3,6 +3,7 @@ package broker
 import (
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,24 +65,45 @@ func TestCancelByMessageID(t *testing.T) {
 	r.wantJobs("kept")
 }
 
-// Release 0.3 restores a removed job like a message, to the queue whose name the bin entry has.
+// withJobRestoredByAnEarlierRelease imitates release 0.3, which restores a removed job like a message, to the queue whose
+// name the bin entry has.
+func withJobRestoredByAnEarlierRelease(t *testing.T) *rig {
+	r := newRig(t, withBin)
+	r.connect("").send(scheduledAs("job"), nil)
+	r.must(r.b.RemoveJob(t.Context(), "job"))
+	bin := r.st.InBin()[0].ID
+	page, err := r.st.Load(bin, store.Pos{}, 1, 1)
+	r.must(err)
+	r.createMany(1, func(b *store.Batch, _ int) { b.CreateQueue(store.KindQueue, removedJobs, nil) })
+	queues := r.st.Queues()
+	to := queues[slices.IndexFunc(queues, func(q store.QueueInfo) bool { return q.Name == removedJobs })].ID
+	r.createMany(1, func(b *store.Batch, _ int) { b.Shift(bin, page[0].Pos, to, page[0].Pos.Lane, 0, page[0].Header) })
+	return r
+}
+
 func TestJobRestoredByAnEarlierRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, withBin)
-		r.connect("").send(scheduledAs("job"), nil)
-		r.must(r.b.RemoveJob(t.Context(), "job"))
-		bin := r.st.InBin()[0].ID
-		page, err := r.st.Load(bin, store.Pos{}, 1, 1)
-		r.must(err)
-		r.createMany(1, func(b *store.Batch, _ int) { b.CreateQueue(store.KindQueue, removedJobs, nil) })
-		queues := r.st.Queues()
-		to := queues[slices.IndexFunc(queues, func(q store.QueueInfo) bool { return q.Name == removedJobs })].ID
-		r.createMany(1, func(b *store.Batch, _ int) { b.Shift(bin, page[0].Pos, to, page[0].Pos.Lane, 0, page[0].Header) })
+		r := withJobRestoredByAnEarlierRelease(t)
+		r.cfg.Limits.Store = 1 // the restored job fills the store
 		for range 2 {
 			r.failover()
 			advance(time.Second)
 			r.wantJobs("job")
 		}
+	})
+}
+
+func TestJobRestoredByAnEarlierReleaseWaitsForDiskSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := withJobRestoredByAnEarlierRelease(t)
+		var free atomic.Int64
+		r.cfg.Room = func() FreeSpace { return FreeSpace{Store: free.Load(), Temp: 1 << 30} }
+		r.failover()
+		advance(time.Second)
+		r.wantJobs()
+		free.Store(1 << 30)
+		advance(3 * binPeriod)
+		r.wantJobs("job")
 	})
 }
 
