@@ -83,6 +83,8 @@ func TestChartWithSeveralClusters(t *testing.T) {
 		"env.QUORATE_STORE=/data/own":                      "store directory",
 		"env.QUORATE_BIN_TIME=720h":                        "binTime",
 		"env.QUORATE_BIN_LIMIT=50gb":                       "binLimit",
+		"env.QUORATE_STORE_USAGE=500gb":                    "storeUsage",
+		"env.QUORATE_CONFIG=/data/own.xml":                 "configuration file",
 	} {
 		k.kubectl.run("delete", "configmap", "mq-quorate-orders") // permits the removal of the previous value
 		upgrade.run("--set", value)

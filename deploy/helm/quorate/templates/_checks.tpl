@@ -62,14 +62,14 @@ quorate.checkKept refuses an upgrade that would open a cluster, hide its store o
 {{- $old = print $old (get (.metadata.annotations | default dict) "quorate/env") }}
 {{- $new := regexReplaceAll $comment (include "quorate.config" $) "" }}
 {{- $store := get (.metadata.annotations | default dict) "quorate/store" }}
-{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}{{/* release 0.3 has no annotations */}}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}{{/* release 0.3 has no annotations; the chart itself sets /conf/activemq.xml */}}
 {{- $env := dict }}
-{{- range (first .spec.template.spec.containers).env }}{{ if .value }}{{ $old = printf "%s %s=" $old .name }}{{ $_ := set $env .name .value }}{{ end }}{{ end }}
+{{- range (first .spec.template.spec.containers).env }}{{ if and .value (ne .value "/conf/activemq.xml") }}{{ $old = printf "%s %s=" $old .name }}{{ $_ := set $env .name .value }}{{ end }}{{ end }}
 {{- $store = $store | default (include "quorate.store" $env) }}
 {{- end }}
 {{- $lost := list }}
 {{- if and $store (ne $store (include "quorate.store" $.Values.env)) }}{{ $lost = append $lost (print "store directory " $store) }}{{ end }}
-{{- range $what, $sign := dict "client logins" "AuthenticationPlugin| ACTIVEMQ_CONNECTION_PASSWORD=" "console logins" "AuthenticationPlugin| ACTIVEMQ_WEB_(ADMIN_)?PASSWORD=" "permissions" "authorizationPlugin" "binTime" "binTime\\s*=| QUORATE_BIN_TIME=" "binLimit" "binLimit\\s*=| QUORATE_BIN_LIMIT=" }}
+{{- range $what, $sign := dict "client logins" "AuthenticationPlugin| ACTIVEMQ_CONNECTION_PASSWORD=" "console logins" "AuthenticationPlugin| ACTIVEMQ_WEB_(ADMIN_)?PASSWORD=" "permissions" "authorizationPlugin" "binTime" "binTime\\s*=| QUORATE_BIN_TIME=" "binLimit" "binLimit\\s*=| QUORATE_BIN_LIMIT=" "storeUsage" "storeUsage\\b| QUORATE_STORE_USAGE=" "configuration file" " QUORATE_CONFIG=" }}
 {{- if and (regexMatch $sign $old) (not (regexMatch $sign $new)) }}{{ $lost = append $lost $what }}{{ end }}
 {{- end }}
 {{- if $lost }}
