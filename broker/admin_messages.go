@@ -419,9 +419,9 @@ func (z *bulkOp) send(list []*queue.Entry) {
 	for _, e := range list {
 		m := e.Value.(*message.Message)
 		on, err := z.to(s.r.ctx, m)
-		if err != nil {
+		if err != nil && s.r.usage.shouldLog("failed move") {
 			s.r.logFailure(err, "Cannot move a message; it stays in its queue", "from", z.box.dest.String(), "id", m.ID)
-		} else if on != nil {
+		} else if err == nil && on != nil {
 			err = z.claimSpace(s.r.ctx, on, len(m.Body), !e.Volatile)
 		}
 		s.inbox.post(event{kind: evFunc, box: z.box, call: func() {
