@@ -53,6 +53,9 @@ func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
 	}
 	box.pendingMoves++
 	put(&box.dying, e, nil)
+	if e.Volatile {
+		box.dyingBytes += e.Size
+	}
 	// A move to a queue reuses the stored body. A topic or a composite destination needs the body
 	// in memory.
 	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.r.rules().routesDeadLetters(to) }

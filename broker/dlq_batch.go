@@ -19,6 +19,7 @@ const (
 	moveBatchBodyBytes = 2 << 20   // body bytes per batch; each node holds the bodies in memory while it applies the batch
 	maxMoveBatches     = 4         // batches in flight per shard
 	maxPendingMoves    = 2000      // pending moves at which a mailbox stops loading pages
+	maxDyingBytes      = 8 << 20   // the same for the bytes of its non-persistent dead letters
 )
 
 // A dlqTarget is the destination of a dead letter: a queue, or the durable and non-durable
@@ -546,7 +547,7 @@ func (s *shard) settleMoved(x *exit) {
 // deferred page loads.
 func (s *shard) releaseMove(box *mailbox) {
 	box.pendingMoves--
-	if box.pendingMoves < maxPendingMoves/2 && len(box.deferred) > 0 {
+	if box.pendingMoves < maxPendingMoves/2 && box.dyingBytes < maxDyingBytes/2 && len(box.deferred) > 0 {
 		for _, q := range box.deferred {
 			s.loader.inbox.post(q)
 		}
@@ -556,7 +557,7 @@ func (s *shard) releaseMove(box *mailbox) {
 
 // load requests a page. The request is deferred while the mailbox has too many pending moves.
 func (s *shard) load(q request) {
-	if q.box.pendingMoves >= maxPendingMoves {
+	if q.box.pendingMoves >= maxPendingMoves || q.box.dyingBytes >= maxDyingBytes {
 		q.box.deferred = append(q.box.deferred, q)
 		return
 	}

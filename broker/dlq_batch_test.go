@@ -260,3 +260,36 @@ func TestDeadLetterThatWaitsForTheBinIsPublishedOnce(t *testing.T) {
 		c.nothing(r)
 	})
 }
+
+// The spill returns expired messages with their bodies, so they must leave it no faster than they are logged.
+func TestExpiredBacklogStaysInTheSpill(t *testing.T) {
+	const n, size = 60, 1 << 20
+	for _, finder := range []string{"expiry scan", "consumer"} {
+		simulate(t, finder, func(t *testing.T) {
+			r, _ := spillRig(t, 1, func(c *Config) {
+				p := &c.Policies.Default.Policy
+				p.DeadLetter.ProcessNonPersistent, p.ExpirePeriod = true, time.Minute
+			})
+			q, a := queueNamed("q"), r.connect("")
+			for range n {
+				m := volatileMessage(q, "")
+				m.Body, m.Expiration = make([]byte, size), time.Now().UnixMilli()+10_000
+				a.send(m, nil)
+			}
+			time.Sleep(20 * time.Second)
+			resume := r.log.pause()
+			if finder == "consumer" {
+				a.subscribe(Spec{Destination: q})
+			}
+			time.Sleep(time.Minute)
+			if got := r.pendingMoves("q"); got == 0 || got > 12 {
+				t.Errorf("%d dead letters of %d bytes wait in memory", got, size)
+			}
+			resume()
+			time.Sleep(10 * time.Second) // before the next scan
+			if got := r.depth(queueNamed(dlq)); got != n {
+				t.Errorf("got %d dead letters, want %d", got, n)
+			}
+		})
+	}
+}

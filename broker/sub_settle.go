@@ -684,9 +684,12 @@ func (b *mailbox) moveEnded(e *queue.Entry) {
 	if !e.Volatile {
 		b.shard.r.retained.state.set(b.id, rejectedKey(e.Place), "")
 	}
-	then := b.dying[e]
+	then, dying := b.dying[e]
+	if dying && e.Volatile {
+		b.dyingBytes -= e.Size
+	}
 	if delete(b.dying, e); len(b.dying) == 0 {
-		b.dying = nil
+		b.dying, b.dyingBytes = nil, 0
 	}
 	if then != nil {
 		then()

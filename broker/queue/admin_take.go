@@ -73,7 +73,7 @@ func (m *Machine) continueStep(s *Seizure, next Source) {
 	}
 }
 
-// pageBytes is the approximate number of bytes that one read of a seizure returns.
+// pageBytes is the approximate number of bytes that one read of a seizure or a sweep returns.
 const pageBytes = 1 << 20
 
 func (m *Machine) seizeFrom(source Source, s *Seizure) {

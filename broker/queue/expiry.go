@@ -2,7 +2,7 @@ package queue
 
 import "math"
 
-// sweepSteps is the maximum number of queries that a sweep issues for one call to Expire.
+// sweepSteps is the maximum number of queries that a sweep issues for one call to Expire, apart from those that reach pageBytes.
 const sweepSteps = 50
 
 // never is a time later than any real time.
@@ -90,7 +90,7 @@ func (m *Machine) sweep(s Source, now int64) {
 	if after.Less(b.frontier) {
 		after = b.frontier
 	}
-	q := &Query{Source: s, After: after, N: m.limits.ExpirePage, Bytes: math.MaxInt, Look: m.limits.ExpirePage, Header: true, Transient: true, sweep: w, nextExpiry: never, now: now}
+	q := &Query{Source: s, After: after, N: m.limits.ExpirePage, Bytes: pageBytes, Look: m.limits.ExpirePage, Header: true, Transient: true, sweep: w, nextExpiry: never, now: now}
 	q.Match = func(e *Entry) bool {
 		if e.Expires != 0 && now < e.Expires {
 			q.nextExpiry = min(q.nextExpiry, e.Expires)
@@ -106,7 +106,9 @@ func (m *Machine) swept(q *Query, page []*Entry, last Place, end bool) {
 	w.running = false
 	w.first = min(w.first, q.nextExpiry)
 	w.found += len(page)
+	bytes := 0
 	for _, e := range page {
+		bytes += e.Size
 		i, known := m.window.find(e.Place)
 		if known {
 			if old := m.window.list[i]; old.state.waiting() {
@@ -123,6 +125,9 @@ func (m *Machine) swept(q *Query, page []*Entry, last Place, end bool) {
 	if end {
 		w.at, w.next = Place{}, w.first
 		return
+	}
+	if bytes >= q.Bytes {
+		w.steps++ // the spill returns bodies, and large ones would otherwise expire faster than they are found
 	}
 	if w.steps > 0 {
 		m.sweep(q.Source, q.now)
