@@ -64,7 +64,11 @@ func (m *Mesh) Listen() (net.Addr, error) {
 func (m *Mesh) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer m.wg.Wait()
-	defer cancel()
+	defer func() {
+		m.mu.Lock() // SetPeers may have seen a live context, and must start its dialers before the wait
+		defer m.mu.Unlock()
+		cancel()
+	}()
 	m.mu.Lock()
 	l := m.mu.listener
 	if l == nil {
