@@ -480,7 +480,7 @@ func TestReadErrorAsksAboutManyBodiesAtOnce(t *testing.T) {
 		m.unreadable.Store(&path)
 		m.scrub()
 		m.pass(deviceGrace + 2*repairInterval)
-		if d := m.s.Damage(); d.Repairs != 1 || requests.Load() > 2 {
+		if d := m.s.Damage(); d.Repairs == 0 || d.Files > 0 || d.Replace || requests.Load() > 2 {
 			t.Errorf("%d requests, and then %+v", requests.Load(), d)
 		}
 	})
