@@ -21,7 +21,7 @@ type turns struct {
 var errTurnStalled = errors.New("the request was interrupted, because it made no progress while others were waiting for its memory (broker.memory)")
 
 // takeTurns returns the context for the work of a request. That context ends if the work stalls while
-// other requests wait, because one of them may make room in a full store. The caller must call end.
+// other requests wait, because one of them may free space in a full store. The caller must call end.
 func (r *master) takeTurns(ctx context.Context, op string) (context.Context, *turns) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	return ctx, &turns{op: op, hold: r.cfg.Limits.Budget.Hold(budget.Operate, ctx.Done()), ctx: ctx, cancel: cancel}
@@ -41,7 +41,7 @@ func (t *turns) next(bodies bool) error {
 	return nil
 }
 
-// keep reduces the memory of the turn to what a page of the given size needs.
+// keep reduces the memory of the turn to the amount for a page of the given size.
 func (t *turns) keep(bytes int) {
 	const copies = 2 // the bodies and their log entries
 	if t.active {

@@ -84,7 +84,7 @@ func checkOmitted(warnings io.Writer, old, src config.Sources) error {
 	lost := lostSafeguards(kept, next)
 	if len(lost) == 0 {
 		for _, c := range config.Diff(kept, next) {
-			if c.Action == config.Changed || c.Setting == "" { // an added element stands for its settings
+			if c.Action == config.Changed || c.Setting == "" { // an added element gets one warning, not one for each setting
 				fmt.Fprintln(warnings, "warning: a flag or variable of the running node is omitted, which changes "+printable(joined(" ", c.Element, c.Setting)))
 			}
 		}

@@ -43,8 +43,8 @@ func writeRecord(cfg *config.Config) error {
 	return replaceRecord(recordPath(cfg), string(text))
 }
 
-// lostSinceLastStart returns what the node had at its last start and lacks with cfg, or "". A start only reports
-// that: it cannot tell a mistake from a wanted change, and a refusal would keep the node down.
+// lostSinceLastStart lists the safeguards and the store that the node had at its last start and lacks with cfg.
+// A start only warns of them, because the change may be intended, and a refusal would keep the node down.
 func lostSinceLastStart(cfg *config.Config) string {
 	last := lastStart(cfg)
 	lost := weakened(last.Levels, safeguards(cfg))

@@ -163,7 +163,7 @@ func (d Destination) TopicNames() string {
 	return strings.Join(all, ",")
 }
 
-// InList returns the element that stands for d in a list of its own kind.
+// InList returns the spelling of d in a list of its own kind.
 func (d Destination) InList() string {
 	if strings.Contains(d.Name, "://") || strings.TrimSpace(d.Name) != d.Name {
 		return d.String()

@@ -233,7 +233,7 @@ func (r *fileRepair) checkOwnersRemoved(peers []Peer, owners []byte) error {
 }
 
 // replaceUnreadable calls set for keys whose reads have failed with cause, in order. It takes the bodies from the
-// peers at once, because a hole would rely on copies that nobody has read.
+// peers at once, because a hole would rely on copies that may be unreadable too.
 func (r *fileRepair) replaceUnreadable(keys [][]byte, cause error, set func(k, v []byte) error) (err error) {
 	for len(keys) > 0 {
 		for _, c := range r.s.fetchBodies(r.ctx, r.s.o.Peers(), keys) {
