@@ -92,7 +92,7 @@ func (s *Source) open(ctx context.Context, dirs []string, o Options) error {
 		return fmt.Errorf("%w\nAn unreadable replica may be the newest one. To import without it, leave it out", errors.Join(unreadable...))
 	}
 	s.warnSchedulers(all)
-	return s.chooseReplicas(ctx)
+	return s.chooseReplicas(ctx, o)
 }
 
 // locate returns the stores of each directory, without duplicates.

@@ -325,6 +325,9 @@ func deleteKey(t *testing.T, store string, key []byte) {
 func TestReplicasWithDifferentIndexes(t *testing.T) {
 	data, _ := oldstore.Unpack(t, crashedLevelDB)
 	slave, master := replica(t, data, func([]byte, []int) {}), replica(t, data, func([]byte, []int) {})
+	ahead := replica(t, data, func([]byte, []int) {})
+	cutLastMessage := func(b []byte, messages []int) { clear(b[messages[len(messages)-1]:]) }
+	behind := replica(t, data, cutLastMessage) // a power failure can cut the master's log
 	want, tried := mustRead(t, slave), map[bool]bool{}
 	for key := uint64(1); len(tried) < 2; key++ {
 		if key > 100 {
@@ -336,6 +339,30 @@ func TestReplicasWithDifferentIndexes(t *testing.T) {
 			tried[empty] = true
 			refused(t, "last master", slave, master)
 			refused(t, "last master", master, slave)
+			deleteKey(t, behind, binary.BigEndian.AppendUint64([]byte{'c'}, key))
+			refused(t, "last master", slave, ahead, behind)
+		}
+	}
+}
+
+// Each replica deletes its log files at its own time, and a deleted file can hold messages that LevelDB has skipped.
+func TestReplicasPoolTheirLogFiles(t *testing.T) {
+	data, _ := oldstore.Unpack(t, crashedLevelDB)
+	o := amqstore.Options{Skipped: true, Doubtful: true}
+	want, err := read(t, o, filepath.Join(data, "leveldb"))
+	check(t, err)
+	for file := range 2 {
+		newest := replica(t, data, func([]byte, []int) {})
+		behind := replica(t, data, func(b []byte, messages []int) { clear(b[messages[len(messages)-3]:]) })
+		check(t, os.Remove(glob(t, newest, "*.log")[file]))
+		check(t, os.Remove(glob(t, behind, "*.log")[1-file]))
+		if alone, err := read(t, o, newest); err != nil || len(alone.messages) >= len(want.messages) {
+			t.Fatalf("file %d has no pending message: %v", file, err)
+		}
+		got, err := read(t, o, behind, newest)
+		check(t, err)
+		if !slices.Equal(got.messages, want.messages) || len(got.damage) > 0 || got.Replicas[0].Messages != got.Stores[0].Messages() {
+			t.Errorf("without file %d: %d of %d messages, damage %v, %+v", file, len(got.messages), len(want.messages), got.damage, got.Replicas)
 		}
 	}
 }
@@ -346,7 +373,8 @@ func TestLastMasterMayBeMissing(t *testing.T) {
 	whole := func() string { return replica(t, data, func([]byte, []int) {}) }
 	a, b, c, master := whole(), whole(), whole(), whole()
 	deleteKey(t, master, []byte(":log-refs"))
-	damaged := replica(t, data, func(b []byte, messages []int) { b[messages[len(messages)-9]+50] ^= 1 })
+	damaged := whole()
+	check(t, os.RemoveAll(glob(t, damaged, "0*.index")[0]))
 	for name, c := range map[string]struct {
 		dirs     []string
 		unproven int

@@ -23,7 +23,7 @@ type Replica struct {
 }
 
 // chooseReplicas keeps only the newest replica of each cluster in s.Stores.
-func (s *Source) chooseReplicas(ctx context.Context) error {
+func (s *Source) chooseReplicas(ctx context.Context, o Options) error {
 	var clusters [][]*content.Store
 	for _, store := range s.Stores {
 		if store.Lineage == nil {
@@ -41,7 +41,7 @@ func (s *Source) chooseReplicas(ctx context.Context) error {
 	}
 	for _, replicas := range clusters {
 		if len(replicas) > 1 {
-			if err := s.choose(ctx, replicas); err != nil {
+			if err := s.choose(ctx, replicas, o); err != nil {
 				return err
 			}
 		} else if isReplica(replicas[0].Dir) {
@@ -54,21 +54,9 @@ func (s *Source) chooseReplicas(ctx context.Context) error {
 			chosen.Unproven = append(chosen.Unproven, "the replica "+chosen.Dir)
 			chosen.Warn("the index may be a slave's, which can lack messages and keep deleted queues, and ActiveMQ has deleted log files that are needed to check it. " +
 				"Name all replicas. If this is the replica of the last master, which ActiveMQ's logs name, its index is right")
-		} else if isReplica(chosen.Dir) && mayBeAheadOfMaster(chosen, intact) {
-			chosen.Unproven = append(chosen.Unproven, "the replica "+chosen.Dir)
-			chosen.Warn("the index may be a slave's, which can lack messages, and a replica that is behind it may be the master's. " +
-				"If ActiveMQ's logs name another last master, also import that replica with --merge")
 		}
 	}
 	return nil
-}
-
-// mayBeAheadOfMaster reports whether chosen may be a slave that checkIndexes could not compare with its master.
-// A power failure can cut the end of the master's log after the slaves have received it.
-func mayBeAheadOfMaster(chosen *content.Store, intact []*content.Store) bool {
-	end := chosen.Lineage.End
-	return !slices.ContainsFunc(intact, func(s *content.Store) bool { return s.Lineage.End == end && s.StaleLogs == 0 }) && chosen.StaleLogs > 0 &&
-		slices.ContainsFunc(intact, func(s *content.Store) bool { return s.Lineage.End < end && s.StaleLogs <= chosen.StaleLogs })
 }
 
 const nameTheMaster = "Import only the replica of the last master, which ActiveMQ's logs name, and the others' BROKERNAME/scheduler directories"
@@ -100,23 +88,12 @@ func (c comparison) votes(s, rival *content.Store, all []*content.Store) (n int)
 	return n
 }
 
-// byPreference sorts the best replica first. At one position that is the master, unless a slave has kept a log file with skipped messages.
+// byPreference sorts the best replica first. At one position, that is usually the master.
 func byPreference(a, b *content.Store) int {
-	return cmp.Or(cmp.Compare(b.Lineage.End, a.Lineage.End), cmp.Compare(len(a.Damage), len(b.Damage)), recovered(b)-recovered(a),
-		len(a.Revived)-len(b.Revived), a.StaleLogs-b.StaleLogs, len(b.Lineage.Logs)-len(a.Lineage.Logs))
+	return cmp.Or(cmp.Compare(b.Lineage.End, a.Lineage.End), len(a.Damage)-len(b.Damage), len(a.Revived)-len(b.Revived), a.StaleLogs-b.StaleLogs)
 }
 
-// recovered counts the skipped messages of subscriptions that have no selector and were not removed. A replica that lacks them does not report it.
-func recovered(s *content.Store) (n int) {
-	for _, b := range s.Backlogs {
-		if b.Selector == "" && !slices.Contains(s.Revived, b.Target) {
-			n += len(b.Messages) - len(b.Indexed)
-		}
-	}
-	return n
-}
-
-func (s *Source) choose(ctx context.Context, all []*content.Store) error {
+func (s *Source) choose(ctx context.Context, all []*content.Store, o Options) error {
 	slices.SortStableFunc(all, byPreference)
 	c := comparison{}
 	for i, a := range all {
@@ -151,9 +128,19 @@ func (s *Source) choose(ctx context.Context, all []*content.Store) error {
 		return fmt.Errorf("%s\nNo majority shows which replica is right. %s. Afterwards, --merge adds the messages that only another replica has",
 			strings.Join(divergences, "\n"), nameTheMaster)
 	}
-	if err := cmp.Or(checkRelated(chosen, all), checkReadable(chosen, all), c.checkIndexes(chosen, all)); err != nil {
+	if err := cmp.Or(checkRelated(chosen, all), checkReadable(chosen, all)); err != nil {
 		return err
 	}
+	recent := slices.DeleteFunc(slices.Clone(all), func(store *content.Store) bool {
+		return c[[2]*content.Store{chosen, store}] >= 0 || !continues(chosen.Lineage, store.Lineage.End)
+	})
+	if err := replayPooled(ctx, recent, o); err != nil {
+		return err
+	}
+	if err := checkIndexes(chosen, recent); err != nil {
+		return err
+	}
+	s.Replicas[len(s.Replicas)-len(all)+i].Messages = chosen.Messages()
 	s.Warnings = append(s.Warnings, divergences...)
 	s.Stores = slices.DeleteFunc(s.Stores, func(store *content.Store) bool {
 		rejected := store != chosen && slices.Contains(all, store)
@@ -197,62 +184,74 @@ func checkReadable(chosen *content.Store, all []*content.Store) error {
 	return fmt.Errorf("%w\nThis damaged replica may be the newest one. Name all replicas, or leave it out to import without it", hidden[0])
 }
 
-// checkIndexes returns an error if two intact replicas have the same log and different contents. A slave's index
-// can keep a deleted queue, subscription or XA branch, and no file names the master.
-func (c comparison) checkIndexes(chosen *content.Store, all []*content.Store) error {
+// continues reports whether a log has every record from a position on.
+func continues(l *content.Lineage, position int64) bool {
+	from := l.End
+	for _, file := range slices.Backward(l.Logs) {
+		if file.End == from {
+			from = file.Start
+		}
+	}
+	return from <= position
+}
+
+// replayPooled brings the replicas to one position, by reading each index with the log files of all.
+func replayPooled(ctx context.Context, replicas []*content.Store, o Options) error {
+	pool := leveldb.NewPool(replicas)
+	for _, store := range replicas {
+		if !pool.Adds(store) {
+			continue
+		}
+		again, err := pool.Open(ctx, store.Dir)
+		if err != nil {
+			return err
+		}
+		store.Close()
+		*store = *again
+		if err := store.Verify(ctx, o.Skipped, o.Doubtful); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkIndexes returns an error if intact replicas have the same log and different contents. A slave's index can
+// lack records and keep deleted queues, subscriptions or XA branches, and no file names the master.
+func checkIndexes(chosen *content.Store, all []*content.Store) error {
 	var revived []content.Target
 	for _, store := range all {
 		revived = append(revived, store.Revived...)
 	}
-	contents := func(s *content.Store) map[string][]content.Ref {
-		places := map[string][]content.Ref{}
-		for _, b := range s.Backlogs {
-			if places[b.String()] = nil; b.Selector == "" { // a selector can make the indexes differ
-				places[b.String()] = b.Indexed // skipped messages depend on the log files that each replica has kept
-			}
-		}
-		for _, b := range s.Branches {
-			for _, op := range slices.Concat(b.Sends, b.Acks) {
-				places[b.String()] = append(places[b.String()], op.Message)
-			}
-		}
-		for _, t := range revived {
-			delete(places, t.String())
-		}
-		return places
-	}
-	same := func(a, b []content.Ref) bool {
-		return slices.EqualFunc(a, b, func(a, b content.Ref) bool { return a.Position == b.Position })
-	}
+	want := contents(chosen, revived)
 	for _, store := range all {
-		if store.Lineage.End != chosen.Lineage.End || c[[2]*content.Store{chosen, store}] >= 0 || len(store.Damage) > 0 {
-			continue
-		}
-		// The comparison omits the backlogs of selectors, so covers checks them if chosen may be a slave.
-		// A slave can have more skipped messages than its master, and tracks at least as many deleted files.
-		maybeSlave := recovered(chosen) > recovered(store) || chosen.StaleLogs >= max(store.StaleLogs, 1)
-		if !maps.EqualFunc(contents(store), contents(chosen), same) || maybeSlave && !covers(chosen, store) {
-			return fmt.Errorf("%s and %s have the same log position, but different messages, queues, subscriptions or XA branches.\n%s\n%s\n%s",
+		if store.Lineage.End == chosen.Lineage.End && len(store.Damage) == 0 && !maps.EqualFunc(contents(store, revived), want, slices.Equal) {
+			return fmt.Errorf("%s and %s have the same log, but different messages, queues, subscriptions or XA branches.\n%s\n%s\n%s",
 				chosen.Dir, store.Dir, onlyIn(chosen, store), onlyIn(store, chosen), nameTheMaster)
 		}
 	}
 	return nil
 }
 
-// covers reports whether a has each backlog of b, with the same definition and at least the same messages.
-func covers(a, b *content.Store) bool {
-	backlogs := map[content.Target][]content.Ref{}
-	for _, own := range a.Backlogs {
-		backlogs[own.Target] = own.Messages
-	}
-	return !slices.ContainsFunc(b.Backlogs, func(other *content.Backlog) bool {
-		messages, found := backlogs[other.Target]
-		has := map[int64]bool{}
-		for _, r := range messages {
-			has[r.Position] = true
+// contents returns the sorted positions of the messages in each backlog and XA branch, without the backlogs in except.
+func contents(s *content.Store, except []content.Target) map[any][]int64 {
+	places := map[any][]int64{}
+	for _, b := range s.Backlogs {
+		if slices.Contains(except, b.Target) {
+			continue
 		}
-		return !found || slices.ContainsFunc(other.Messages, func(r content.Ref) bool { return !has[r.Position] })
-	})
+		positions := make([]int64, len(b.Messages))
+		for i, r := range b.Messages {
+			positions[i] = r.Position
+		}
+		slices.Sort(positions)
+		places[b.Target] = positions
+	}
+	for _, b := range s.Branches {
+		for _, op := range slices.Concat(b.Sends, b.Acks) {
+			places[b.String()] = append(places[b.String()], op.Message.Position)
+		}
+	}
+	return places
 }
 
 func describe(store, chosen *content.Store, divergence int64) string {

@@ -77,7 +77,6 @@ type Backlog struct {
 	Target
 	Messages []Ref
 	Skipped  []Skipped // one element for each topic; Verify resolves them
-	Indexed  []Ref     // after Verify, Messages without the skipped ones
 }
 
 func (b *Backlog) size() int {

@@ -102,7 +102,6 @@ func (v *verifier) verifyBacklog(b *Backlog, doubtful bool) {
 		found = join([]*Backlog{found, {Messages: append(older, wanted(s.Messages)...)}})
 	}
 	b.Messages, b.Skipped = slices.DeleteFunc(b.Messages, func(r Ref) bool { return !v.shouldKeep(b.Selector, r, relisted[r]) }), nil
-	b.Indexed = b.Messages
 	if n := len(found.Messages); n > 0 {
 		b.Messages = join([]*Backlog{found, b}).Messages
 		v.store.Warn("%s: LevelDB has skipped %d messages, because a later message was acknowledged or did not match the selector. The import includes them", b, n)

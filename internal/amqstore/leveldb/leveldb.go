@@ -13,11 +13,14 @@ package leveldb
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sort"
 	"strings"
 
@@ -32,6 +35,11 @@ const version = "activemq_leveldb_store:1"
 
 // Open reads the store in dir. logDir is ActiveMQ's logDirectory, or "".
 func Open(ctx context.Context, dir, logDir string) (*content.Store, error) {
+	return open(ctx, dir, logDir, nil)
+}
+
+// open uses the log of pool, unless that is nil.
+func open(ctx context.Context, dir, logDir string, pool Pool) (*content.Store, error) {
 	text, err := os.ReadFile(filepath.Join(dir, VersionFile))
 	if err != nil {
 		return nil, err
@@ -44,16 +52,18 @@ func Open(ctx context.Context, dir, logDir string) (*content.Store, error) {
 		o.Warn("this replica was interrupted while it copied from the master, so its earlier state is read from the directory stash")
 		dir, logDir = filepath.Join(dir, "stash"), ""
 	}
-	if o.reader.dir = logDir; logDir == "" {
-		o.reader.dir = dir
-	}
-	if o.reader.logs, err = numbered(o.reader.dir, ".log", 16); err != nil {
+	o.reader.dir = cmp.Or(logDir, dir)
+	own, err := numbered(o.reader.dir, ".log", 16)
+	if err != nil {
 		return nil, err
 	}
-	if len(o.reader.logs) == 0 {
+	if len(own) == 0 {
 		return nil, fmt.Errorf("%s has no log files such as 0000000000000000.log: if ActiveMQ had a logDirectory, pass it with --log-directory", o.reader.dir)
 	}
-	o.Reader = &o.reader
+	o.Reader, o.reader.logs, o.reader.copies = &o.reader, own, Pool{}
+	if pool != nil {
+		o.reader.logs, o.reader.copies = slices.Sorted(maps.Keys(pool)), maps.Clone(pool)
+	}
 	warnings := o.Warnings
 	if err = o.load(ctx, dir); err == nil && o.incomplete {
 		o.Damage, o.Warnings, o.Lineage, o.state = nil, warnings, &content.Lineage{}, newState()
@@ -65,7 +75,7 @@ func Open(ctx context.Context, dir, logDir string) (*content.Store, error) {
 		return nil, err
 	}
 	o.collect()
-	o.StaleLogs = o.state.staleLogs(o.reader.logs)
+	o.StaleLogs = o.state.staleLogs(own)
 	o.state = nil
 	return o.Store, nil
 }
@@ -134,6 +144,7 @@ func (o *opener) replay(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		o.reader.copies[start] = logFile{filepath.Dir(f.Path), s.End, len(s.damage) > 0}
 		if len(s.damage) > 0 && start+s.damage[0].From < o.snapshot && start >= o.trusted {
 			o.incomplete, o.state.audit = false, newAudit(s.End) // the damage may hide the records that explain a difference
 		}
@@ -203,6 +214,7 @@ func (o *opener) apply(path string, offset int64, beforeSnapshot bool, unit []re
 type reader struct {
 	dir    string
 	logs   []int64
+	copies Pool // the files of logs, which can be in other replicas' directories
 	files  content.Files
 	topics []string // topic names, indexed by Ref.Part-1; needed because several destinations can share one message record
 
@@ -212,7 +224,7 @@ type reader struct {
 
 func (r *reader) path(start int64) string {
 	if r.lastPath == "" || start != r.lastStart {
-		r.lastStart, r.lastPath = start, filepath.Join(r.dir, fmt.Sprintf("%016x.log", start))
+		r.lastStart, r.lastPath = start, filepath.Join(cmp.Or(r.copies[start].dir, r.dir), fmt.Sprintf("%016x.log", start))
 	}
 	return r.lastPath
 }

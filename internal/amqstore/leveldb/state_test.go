@@ -384,7 +384,7 @@ func TestDamagedAcknowledgementIsNoSkippedMessage(t *testing.T) {
 	}
 	for selector, unproven := range map[string]int{"": 0, "a IS NULL": 1} {
 		o := &opener{Store: &content.Store{Reader: emptyMessages{}, Lineage: &content.Lineage{}}, state: newState(),
-			reader: reader{dir: t.TempDir(), logs: []int64{0}}, snapshot: int64(len(log))}
+			reader: reader{dir: t.TempDir(), logs: []int64{0}, copies: Pool{}}, snapshot: int64(len(log))}
 		defer o.reader.Close()
 		err := errors.Join(o.state.load([]byte("c"+long(1)), proto(1, typeTopic, "topic://t")), o.state.load([]byte("e"+long(2)+"p"), ack(2).data),
 			o.state.load([]byte("c"+long(2)), proto(2, typeSubscription, string(proto(1, "client", "name", selector)))),
