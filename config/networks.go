@@ -269,20 +269,26 @@ func (n *Network) add(c *composite, nested bool, outer string) error {
 		n.ignoreOptions("failover", c.queryOf("failover"))
 	}
 	n.Brokers = append(n.Brokers, b)
-	return b.checkApplied(c.text + "&" + outer)
+	return b.checkApplied(strings.Join(parts, "&") + "&" + c.query + "&" + outer)
 }
 
-var tlsListOption = regexp.MustCompile(`(?i)enabled(Protocols|CipherSuites)=\w`)
+var tlsListOption = regexp.MustCompile(`(?i)enabled(Protocols|CipherSuites)=`)
 
-// checkApplied returns an error if uri restricts the TLS versions or cipher suites in a way that has had no effect.
-func (b *NetworkBroker) checkApplied(uri string) error {
-	for _, found := range tlsListOption.FindAllStringSubmatch(uri, -1) {
-		name, applied := "socket.enabledCipherSuites", b.Enabled.Ciphers
-		if strings.EqualFold(found[1], "Protocols") {
-			name, applied = "socket.enabledProtocols", b.Enabled.Protocols
+// checkApplied returns an error unless each list of TLS versions or cipher suites in options is the list that
+// b uses, whatever its prefix, position and encoding.
+func (b *NetworkBroker) checkApplied(options string) error {
+	for option := range strings.SplitSeq(options, "&") {
+		if plain, err := url.QueryUnescape(option); err == nil {
+			option = plain
 		}
-		if b.TLS && applied == "" {
-			return fmt.Errorf("%q: enabled%s would have no effect: give the address the option %s, and separate options with &amp;", clip(b.URL), found[1], name)
+		for _, at := range tlsListOption.FindAllStringSubmatchIndex(option, -1) {
+			name, applied := "enabledCipherSuites", b.Enabled.Ciphers
+			if strings.EqualFold(option[at[2]:at[3]], "Protocols") {
+				name, applied = "enabledProtocols", b.Enabled.Protocols
+			}
+			if list := option[at[1]:]; b.TLS && list != "" && list != applied {
+				return fmt.Errorf("%q: %s would have no effect: give the address one list in the option socket.%[2]s, and separate options with &amp;", clip(b.URL), name)
+			}
 		}
 	}
 	return nil

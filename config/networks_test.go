@@ -154,6 +154,15 @@ func TestIneffectiveRestrictionOfABridgeIsRefused(t *testing.T) {
 		"static:(ssl://a:1?socket.enabledProtocols=TLSv1.3&amp;enabledProtocols=TLSv1.3)":   false,
 		"static:(ssl://a:1?socket.enabledProtocols=TLSv1.3,ssl://b:1)":                      false,
 		"static:(tcp://a:1?transport.enabledProtocols=TLSv1.3,ssl://b:1?enabledProtocols=)": false,
+
+		"static:(ssl://a:1?transport.enabledProtocols=%54LSv1.3)":                                                         true,
+		"static:(ssl://a:1?enabledProtocols=&quot;TLSv1.3&quot;)":                                                         true,
+		"static:(ssl://a:1?socket%2Eenabled%50rotocols=TLSv1.3)":                                                          true,
+		"static:(ssl://a:1?socket.enabledProtocols=TLSv1.2%2CTLSv1.3)?nested.socket.enabledProtocols=TLSv1.3":             true,
+		"masterslave:(ssl://a:1?socket.enabledProtocols=TLSv1.2,ssl://b:1?enabledProtocols=TLSv1.3)":                      true,
+		"static:(failover:(ssl://a:1?socket.enabledProtocols=TLSv1.2%2CTLSv1.3,ssl://b:1)?randomize=false)":               false,
+		"static:(failover:(ssl://a:1,ssl://b:1)?nested.socket.enabledProtocols=TLSv1.2%2CTLSv1.3,ssl://c:1)":              false,
+		"static:(ssl://a:1?socket.enabledProtocols=TLSv1.2%2CTLSv1.3)?discovered.socket.enabledProtocols=TLSv1.2,TLSv1.3": false,
 	} {
 		_, report := reportOf(t, `<broker><networkConnectors><networkConnector uri="`+uri+`"/></networkConnectors></broker>`)
 		if strings.Contains(report, "would have no effect") != refused {
