@@ -104,9 +104,9 @@ func (l *loader) connector(e *element, path string) {
 // checkHostOption refuses the one option that restricts a port only together with others. It runs after those were applied.
 func (l *loader) checkHostOption(c *Connector, query string) {
 	for option := range strings.SplitSeq(query, "&") {
-		if strings.EqualFold(restrictingOption(option, c.TLS), "transport.verifyHostName=true") {
+		if strings.EqualFold(strings.TrimSuffix(restrictingOption(option, c.TLS), "=true"), "transport.verifyHostName") {
 			l.report.add(Finding{Line: c.line, What: "connector " + c.Name, Verdict: Refused,
-				Reason: "transport.verifyHostName=true is not supported: a client certificate is accepted from any host"})
+				Reason: "transport.verifyHostName must be false: a client certificate is accepted from any host"})
 		}
 	}
 }

@@ -193,21 +193,15 @@ func (j *jetty) list(o *jettyObject, names ...string) (list []string) {
 	return list
 }
 
-// flag returns a boolean property, with the spellings that Spring accepts.
-func (j *jetty) flag(o *jettyObject, name string) bool {
+// flag returns a boolean property, with the spellings that Spring accepts. Only an absent property defaults to false.
+func (j *jetty) flag(o *jettyObject, name string) (on bool) {
 	for _, c := range o.take(name) {
-		if len(c.args) == 1 && c.args[0].null { // Java cannot pass it as a boolean
-			j.refuseCall(o, c, "the value is null or an undefined property: expected true or false")
+		var err error
+		if on, err = parseBool(strings.Join(j.texts(o, c), ",")); err != nil && !o.failed {
+			j.refuseCall(o, c, "expected true or false, not an empty value, an undefined property or other text")
 		}
 	}
-	switch text := strings.ToLower(j.text(o, name)); text {
-	case "true", "on", "yes", "1":
-		return true
-	case "", "false", "off", "no", "0":
-	default:
-		j.refuse(o, fmt.Sprintf("%s=%q: expected true or false", name, clip(text)))
-	}
-	return false
+	return on
 }
 
 // isText reports whether a value is certainly a text or a number.

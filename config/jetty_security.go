@@ -285,7 +285,11 @@ func (j *jetty) constraint(o *jettyObject, paths []webaccess.PathSpec) webaccess
 		if c.Roles == nil && j.text(o, "authenticate") == "" {
 			c.Roles = []string{"**"}
 		}
-		c.RequireTLS = !slices.Contains([]string{"", "-1", "0"}, j.text(o, "dataConstraint"))
+		transport := j.text(o, "dataConstraint")
+		if transport == "" && o.take("dataConstraint") != nil && !o.failed {
+			j.refuse(o, "dataConstraint is empty: expected 0, 1 or 2")
+		}
+		c.RequireTLS = !slices.Contains([]string{"", "-1", "0"}, transport)
 	case "from":
 		c.Roles = j.texts(o, &jettyCall{name: "from", line: o.line, args: o.args})
 		if slices.Contains(c.Roles, "*") || slices.Contains(c.Roles, "**") {

@@ -72,6 +72,7 @@ func TestSpringWiring(t *testing.T) {
 		"undefined handler":  {handler, `<ref bean="gate"/>`, "not defined"},
 		"parent":             {handler, `<bean class="org.eclipse.jetty.server.handler.GzipHandler" parent="gate"/>`, "parent"},
 		"undefined flag":     {`"authenticate" value="true"`, `"authenticate" value="#{systemProperties['unset']}"`, "undefined property"},
+		"empty transport":    {`"authenticate" value="true"/>`, `"authenticate" value="true"/><property name="dataConstraint" value="${tls:}"/>`, "dataConstraint"},
 		"nested property":    {before, jettyBean("", "server.SslConnectionFactory", "sslContextFactory.needClientAuth", "true"), "needClientAuth"},
 		"changed list":       {before, call("apps", "clear"), "Java method"},
 		"call in expression": {before, jettyBean("", "util.thread.QueuedThreadPool", "name", "#{p.close()}"), "expression"},

@@ -36,7 +36,7 @@ func restrictingOption(text string, terms *sslcontext.Terms) string {
 		harmless := false
 		switch k := byXML[path]; {
 		case path == pathOption+"transport.verifyHostName":
-			harmless = !on || !asksForCertificate(terms)
+			harmless = !on && err == nil || !asksForCertificate(terms)
 		case k == nil:
 			harmless = attributes[path].verdict != Refused
 		case k.Name == "connector.needClientAuth":

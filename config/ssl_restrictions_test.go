@@ -13,6 +13,7 @@ func TestUnsupportedTLSRestrictionsAreRefused(t *testing.T) {
 	files := map[string]string{"key.pem": string(root.Issue(t, "node").PEM(t)), "trust.pem": string(ca.Certificates(root.Cert))}
 	for _, c := range []struct{ query, option, refusal string }{
 		{"needClientAuth=true&amp;transport.verifyHostName=true", "", "verifyHostName"},
+		{"needClientAuth=true&amp;transport.verifyHostName=", "", "verifyHostName"},
 		{"maximumConnections=10?needClientAuth=true", "", "separate"},
 		{"trace=false;transport.needClientAuth=true", "", "separate"},
 		{"needClientAuth=true&amp;transport.verifyHostName=false", "", ""},
@@ -68,6 +69,22 @@ func TestJavaTLSRestrictionsOfConsoleAreRefused(t *testing.T) {
 	} {
 		if _, _, err := Load(Sources{File: "conf/activemq.xml", Options: []string{option}}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", option, err)
+		}
+	}
+}
+
+func TestEmptyRestrictionOfConsoleIsRefused(t *testing.T) {
+	key := string(ca.New(t, "root").Issue(t, "node").PEM(t))
+	for value, refused := range map[string]bool{"": true, "perhaps": true, "false": false} {
+		files := serverFiles("httpsEnabled=true\njetty.sslContext.keyStorePath=conf/key.pem\njetty.sslContext.needClientAuth="+value, "")
+		files["conf/key.pem"] = key
+		if _, _, err := loadConsole(t, "", files); (err != nil) != refused {
+			t.Errorf("the property %q: %v", value, err)
+		}
+		beans := `<bean class="org.eclipse.jetty.server.ServerConnector"><constructor-arg ref="f"/></bean>` +
+			jettyBean("f", "util.ssl.SslContextFactory$Server", "keyStorePath", "key.pem", "needClientAuth", "${need:"+value+"}")
+		if _, _, err := loadConsole(t, beans, map[string]string{"key.pem": key}); (err != nil) != refused {
+			t.Errorf("the placeholder %q: %v", value, err)
 		}
 	}
 }
