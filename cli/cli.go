@@ -42,7 +42,7 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 	root.SetErr(stderr)
 	root.InitDefaultCompletionCmd(args...)
 	rejectUnknownCommands(root)
-	checkUsage(root)
+	checkUsage(root, args)
 	err := root.ExecuteContext(ctx)
 	var code exit
 	var misused usageError

@@ -58,6 +58,25 @@ func TestUsageErrorsExitWith2(t *testing.T) {
 	}
 }
 
+func TestFlagIsNotTakenAsValue(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("QUORATE_DATA", t.TempDir())
+	for line, refused := range map[string]bool{
+		"queue purge q --data --dry-run":         true,
+		"queue purge q -c --dry-run":             true,
+		"message remove q --id --selector=a=1":   true,
+		"restore b --store s --broker --until=1": true,
+		"cluster init --data -y":                 true,
+		"restore b --store s --broker=--until":   false,
+		"restore b --store s --broker --other":   false,
+		"restore --allow-damage --store s b":     false,
+	} {
+		if out, code := runHere(t, strings.Fields(line)...); (code == 2 && strings.Contains(out, "requires a value")) != refused {
+			t.Errorf("quorate %s: exit status %d: %s", line, code, out)
+		}
+	}
+}
+
 // The man pages are generated from the same texts.
 func TestHelpHasNoMarkdownLinks(t *testing.T) {
 	check := func(c *cobra.Command, _ []string) {

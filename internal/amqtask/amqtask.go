@@ -60,8 +60,8 @@ func (t Task) Run(ctx context.Context, env Env, opts *Options) error {
 	if opts.invoke != "" && (t.Name != "query" || len(opts.selectors)+len(opts.args) > 0) { // the operation would affect more than is selected
 		return UsageError{errors.New("--invoke requires the task query, without --msgsel or arguments: select with -QQueue=NAME")}
 	}
-	if opts.remote != nil && t.Changes(opts) {
-		return UsageError{opts.remote}
+	if opts.doubt != nil && t.Changes(opts) {
+		return UsageError{opts.doubt}
 	}
 	return t.do(ctx, &run{Env: env, Options: *opts})
 }

@@ -105,11 +105,13 @@ func TestOutput(t *testing.T) {
 		return tasks[slices.IndexFunc(tasks, func(task Task) bool { return task.Name == words[0] })].Run(t.Context(), env, opts)
 	}
 	for line, want := range map[string]string{
-		"list" + failover:                  "brokerName = b\n\n",
-		"list":                             "brokerName = b\n\n",
-		"query -QQueue=* --view QueueSize": "QueueSize = 12000000\n\n",
-		"purge --dry-run ord*":             "POST preview/queues/orders/purge\nINFO: Dry run for queue orders: 0 messages would be processed, and none destroyed\n",
-		"purge ord*":                       "INFO: Purging all messages in queue: orders\nPOST queues/orders/purge\n",
+		"list" + failover:                     "brokerName = b\n\n",
+		"list --jmxuser --jmxpassword":        "brokerName = b\n\n",
+		"purge ord* --password -a --user=--b": "INFO: Purging all messages in queue: orders\nPOST queues/orders/purge\n",
+		"list":                                "brokerName = b\n\n",
+		"query -QQueue=* --view QueueSize":    "QueueSize = 12000000\n\n",
+		"purge --dry-run ord*":                "POST preview/queues/orders/purge\nINFO: Dry run for queue orders: 0 messages would be processed, and none destroyed\n",
+		"purge ord*":                          "INFO: Purging all messages in queue: orders\nPOST queues/orders/purge\n",
 	} {
 		if err := runLine(line); err != nil || out.String() != want {
 			t.Errorf("%s: got %q, %v; want %q", line, out.String(), err, want)
@@ -117,7 +119,8 @@ func TestOutput(t *testing.T) {
 	}
 	for _, line := range []string{"purge", "dstat neither", "purge * -xQQueue=orders", "query --invoke purge --dry-run", "purge orders" + failover, "query --invoke purge" + failover,
 		"query -QQueue=a --invoke purge --msgsel a=1", "bstat -QQueue=a --invoke purge", "purge ord* --invoke pause",
-		"purge ord* --jmxurl other.example:1099", "purge ord* --amqurl=other.example:61616", "purge ord* --jmxurl="} {
+		"purge ord* --jmxurl other.example:1099", "purge ord* --amqurl=other.example:61616", "purge ord* --jmxurl=",
+		"purge ord* --user --msgsel=a=1", "purge ord* --password --dry-run", "purge ord* --user -h", "query --jmxuser -QQueue=a --invoke purge"} {
 		if err := runLine(line); !errors.As(err, new(UsageError)) {
 			t.Errorf("%s: got %v, want a UsageError", line, err)
 		}

@@ -27,7 +27,7 @@ type Options struct {
 	selectors            []string
 	reset, dryRun, force bool
 	invoke               string // an operation to invoke on each MBean instead of printing its attributes
-	remote               error  // a URL may denote another machine
+	doubt                error  // why the command line is too unclear for a task that changes the broker
 	args                 []string
 }
 
@@ -57,7 +57,9 @@ func Parse(args []string) (*Options, error) {
 				if i++; i == len(args) {
 					return nil, fmt.Errorf("%s requires a value", name)
 				}
-				value = args[i]
+				if value = args[i]; optionWord.MatchString(value) {
+					o.doubt = fmt.Errorf("%s requires a value, but an option follows: if that is the value, write %[1]s=VALUE", name)
+				}
 			}
 			if strings.TrimSpace(value) == "" && name == "--config" {
 				return nil, fmt.Errorf("%s is empty", name)
@@ -87,11 +89,14 @@ func Parse(args []string) (*Options, error) {
 	return o, err
 }
 
+// optionWord matches the options that can limit a task. An unset variable in a script puts one in the place of a value.
+var optionWord = regexp.MustCompile(`^(--|-x?Q.*=|-[h?]$)`)
+
 // setBrokerURL accepts a failover URL, which usually lists the nodes of this cluster, for the tasks that only read.
 func (o *Options) setBrokerURL(address string) error {
 	err := o.addURL(address)
 	if strings.HasPrefix(address, "failover:") {
-		o.remote, err = errors.Join(o.remote, err), nil
+		o.doubt, err = errors.Join(o.doubt, err), nil
 	}
 	return err
 }
@@ -116,7 +121,7 @@ func (o *Options) addSelector(text string) error {
 // addURL rejects the address of another machine, because the tasks always query the local node.
 func (o *Options) addURL(address string) error {
 	if !urlHost.MatchString(address) {
-		o.remote = fmt.Errorf("%q is not a URL with a host: omit it, and select the node with --config or --data", address)
+		o.doubt = fmt.Errorf("%q is not a URL with a host: omit it, and select the node with --config or --data", address)
 	}
 	var local []string
 	for _, m := range urlHost.FindAllStringSubmatch(address, -1) {
