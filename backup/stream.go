@@ -2,6 +2,7 @@ package backup
 
 import (
 	"archive/tar"
+	"bufio"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"regexp"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -88,15 +90,18 @@ func send(ctx context.Context, src Source, checkpointID string, f *File, w io.Wr
 	return fmt.Sprintf("%x", sum.Sum(nil)), err
 }
 
-// Unpack extracts a streamed backup into the new directory dir and returns the backup.
+// Unpack extracts a streamed backup into the new directory dir and returns the backup. It reads r to its end,
+// and refuses a stream that contains more than one backup.
 func Unpack(ctx context.Context, disk vfs.FS, dir string, r io.Reader) (*Copy, error) {
 	if err := durable.MakeDir(disk, disk.PathJoin(dir, stateDir), 0o750); err != nil {
 		return nil, err
 	}
-	for in := tar.NewReader(r); ; {
+	for in, hasManifest := tar.NewReader(r), false; ; {
 		h, err := in.Next()
 		if errors.Is(err, io.EOF) {
-			return load(disk, dir)
+			if err = checkEnd(r); err == nil {
+				return load(disk, dir)
+			}
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%w: read the stream: %w", ErrDamaged, err)
@@ -110,11 +115,40 @@ func Unpack(ctx context.Context, disk vfs.FS, dir string, r io.Reader) (*Copy, e
 				return nil, fmt.Errorf("%w: the stream contains the unexpected file %q", ErrDamaged, h.Name)
 			}
 			to = disk.PathJoin(dir, stateDir, name)
+		} else if hasManifest {
+			return nil, fmt.Errorf("%w: %w", ErrDamaged, errTrailingData)
+		} else {
+			hasManifest = true
 		}
 		if err := unpack(ctx, disk, to, in); err != nil {
 			return nil, err
 		}
 	}
+}
+
+var errTrailingData = errors.New("more data follows the first backup: unpack the archive with 'tar --ignore-zeros', and restore one of its directories")
+
+// commandSummary matches what the backup command prints last. It follows the archive if standard error went to the
+// same file, as under nohup.
+var commandSummary = regexp.MustCompile(`^(copied|backed up) the state at (log )?entry \d+\n(quorate: .*\n)?`)
+
+// checkEnd reads what follows an archive. It accepts zeros, with which tar and tapes fill their last block.
+func checkEnd(r io.Reader) error {
+	rest := bufio.NewReader(r)
+	start, err := rest.Peek(512)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	_, err = rest.Discard(len(commandSummary.Find(start)))
+	for b := byte(0); err == nil; b, err = rest.ReadByte() {
+		if b != 0 {
+			return errTrailingData
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
 }
 
 func unpack(ctx context.Context, disk vfs.FS, to string, r io.Reader) error {
