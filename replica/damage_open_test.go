@@ -325,3 +325,37 @@ func TestVerifyEmptyLogWithoutIdentity(t *testing.T) {
 		t.Errorf("got %v, want ErrCorrupt", err)
 	}
 }
+
+// Before the first flush of the state, the log has the only copy of the confirmed entries.
+func TestLogLostBeforeFirstFlush(t *testing.T) {
+	for _, lost := range [][]string{{"log"}, {"log", fileWatermark}, {"log", fileWatermark, fileIdentity}} {
+		for _, crash := range []bool{false, true} {
+			inCluster(t, 1, func(t *testing.T, c *cluster) {
+				h := c.hosts[0]
+				c.bootstrap()
+				c.confirm(1)
+				if crash {
+					h.kill(0)
+				}
+				h.close()
+				err := h.mem.RemoveAll("/store") // as if the Machine had never flushed
+				for _, name := range lost {
+					err = errors.Join(err, h.mem.RemoveAll("/node/"+name))
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				for start := range 2 {
+					h.start()
+					if err := h.node.Found(c.table(h)); !errors.Is(err, ErrFounded) || !h.node.Status().Remains {
+						t.Fatalf("without %v, crash %t, start %d: Found = %v", lost, crash, start, err)
+					}
+					h.close()
+					if _, err := VerifyLog(h.mem, "/node"); !errors.Is(err, wal.ErrCorrupt) {
+						t.Errorf("without %v, crash %t: VerifyLog = %v", lost, crash, err)
+					}
+				}
+			})
+		}
+	}
+}
