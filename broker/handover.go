@@ -40,7 +40,7 @@ type HandoverReport struct {
 	Temporary     int   // temporary destinations that were passed on
 	Subscriptions int   // non-durable topic subscriptions that were passed on
 	Discarded     int64 // messages that were not passed on; see ReasonNotHandedOver
-	Excess        int64 // those of them that exceeded the limit, or could not be read or written
+	Excess        int64 // those of them that exceeded the limit, were held by a prepared XA branch, or could not be read or written
 
 	// Unacknowledged names the consumers that were disconnected with unacknowledged messages, and whose
 	// clients may reject those messages as duplicates.

@@ -173,6 +173,26 @@ func TestPurgedDeliveryHidesNoDiscardedMessage(t *testing.T) {
 	}
 }
 
+// The check before an unforced transfer cannot see a later prepare, so the report must fail the transfer.
+func TestPrepareAfterTheCheckIsExcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		a, q := r.connect(""), queueNamed("q")
+		a.sendVolatile(q, "m")
+		a.subscribe(Spec{Destination: q})
+		d, tx := a.expect("m")[0], a.begin(branchName)
+		r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
+		if _, complete := r.b.HandoverSize(); !complete {
+			t.Fatal("the check refuses the transfer")
+		}
+		r.must(errorOf(a.prepare(branchName)))
+		r.b.BeginLosslessHandover(t.Context(), math.MaxInt64)
+		if report := r.export(); report.Discarded != 1 || report.Excess != 1 {
+			t.Errorf("got %+v, want one discarded message that is excess", report)
+		}
+	})
+}
+
 func TestCommitBeyondTheHandoverStaysPrepared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const subscribers = 50
