@@ -384,7 +384,7 @@ func (r *master) binnedJob(bin store.QueueID, st *store.Stored) (job store.Sched
 const (
 	binPeriod       = time.Second // shortest time between two scans of the bin
 	binScanFactor   = 50          // the pause between scans is at least this multiple of the last scan's duration, because the bin may have many entries
-	binMinFreeSpace = 64 << 20    // the bin is emptied when the disks have fewer free bytes for clients
+	binMinFreeSpace = 64 << 20    // the bin is emptied when the disks have fewer free bytes for clients for binFullWait
 	maxBinEntries   = 100_000     // limit on bin entries, which every node keeps in memory; a script that deletes queues can create this many
 )
 
@@ -392,6 +392,21 @@ const (
 // the measured space, because the estimate of flow control can be gigabytes too low after a move of large messages.
 func (r *master) diskNeedsBinSpace(further int64) bool {
 	return r.cfg.Room != nil && r.cfg.Room().Store < binMinFreeSpace+further
+}
+
+// binFullWait is the time for a node with free space to restart, or for an operator to free space.
+const binFullWait = 10 * time.Minute
+
+// disksStayFull reports whether the cluster has needed the space of the bin at every scan for binFullWait.
+func (r *master) disksStayFull(now time.Time) bool {
+	if !r.diskNeedsBinSpace(0) || r.cfg.Room().Elsewhere {
+		r.fullSince = time.Time{}
+		return false
+	}
+	if r.fullSince.IsZero() {
+		r.fullSince = now
+	}
+	return now.Sub(r.fullSince) >= binFullWait
 }
 
 // binExpiryLoop deletes bin entries that have expired or whose space is needed, until the node
@@ -470,8 +485,8 @@ func (r *master) expiredBinEntries(all []store.QueueInfo) (ids []store.QueueID) 
 			sum += n
 		}
 	}
-	tight := r.diskNeedsBinSpace(0) && !r.cfg.Room().Elsewhere
 	now := r.cfg.Now()
+	tight := r.disksStayFull(now)
 	for i := range all {
 		q := &all[i]
 		age := now.Sub(time.UnixMilli(q.Binned.Wall))

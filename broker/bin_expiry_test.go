@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,7 +49,7 @@ func TestMoveDoesNotEmptyTheBin(t *testing.T) {
 		r.must(errorOf(r.b.Remove(t.Context(), "q", Selection{Most: 1})))
 		time.Sleep(binPeriod - scarcePeriod)
 		r.must(errorOf(r.b.Move(t.Context(), "q", Selection{}, queueNamed("other"))))
-		time.Sleep(3 * binPeriod)
+		time.Sleep(binFullWait + 3*binPeriod)
 		r.restoreAll(Change{Done: 1})
 	})
 }
@@ -60,7 +61,7 @@ func TestRestoreLeavesTheSpaceThatTheBinNeeds(t *testing.T) {
 		r.must(r.b.Purge(t.Context(), "q"))
 		r.must(r.b.Purge(t.Context(), "other"))
 		c, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID)
-		time.Sleep(3 * binPeriod)
+		time.Sleep(binFullWait + 3*binPeriod)
 		if in := r.b.InBin(); err != nil || c.Done == 0 || len(in) != 2 || int(in[0].Messages) != 8-c.Done {
 			t.Errorf("after the restore of %+v (%v), the bin has %+v", c, err, in)
 		}
@@ -81,4 +82,32 @@ func TestRequestLeavesTheSpaceThatTheBinNeeds(t *testing.T) {
 		wantKind(t, r.b.Purge(t.Context(), "q"), KindResourceLimit)
 		wantKind(t, r.b.Delete(t.Context(), "q"), KindResourceLimit)
 	})
+}
+
+// Each shortage gets the whole wait, whatever has happened before it.
+func TestOnlyLastingShortageEmptiesTheBin(t *testing.T) {
+	const almost = 10*time.Minute - time.Second
+	now, full := time.UnixMilli(1e12), FreeSpace{Store: binMinFreeSpace - 1}
+	r := &master{cfg: &Config{Store: new(store.Store), Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }, Bin: Bin{Keep: 24 * time.Hour, Bytes: 100}}}
+	all := []store.QueueInfo{{ID: 1, Depth: 1, Bytes: 10, Binned: &store.Binned{Wall: now.UnixMilli()}}}
+	for i, step := range []struct {
+		after   time.Duration
+		free    FreeSpace
+		emptied bool
+	}{
+		{0, full, false},
+		{almost, full, false},
+		{time.Second, FreeSpace{Store: binMinFreeSpace}, false},
+		{time.Hour, full, false},
+		{almost, FreeSpace{Elsewhere: true}, false},
+		{time.Hour, FreeSpace{Elsewhere: true}, false},
+		{time.Second, full, false},
+		{almost, full, false},
+		{time.Second, full, true},
+	} {
+		now, r.cfg.Room = now.Add(step.after), func() FreeSpace { return step.free }
+		if got := r.expiredBinEntries(all); (len(got) > 0) != step.emptied {
+			t.Errorf("step %d: deleted %v", i, got)
+		}
+	}
 }

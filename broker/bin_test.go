@@ -157,14 +157,6 @@ func TestBinExpiry(t *testing.T) {
 	if got, want := r.expiredBinEntries([]store.QueueInfo{in(6, time.Minute, 1, 90), in(7, time.Second, 1, 101)}), []store.QueueID{7}; !slices.Equal(got, want) {
 		t.Errorf("deleted %v with an entry that is larger than the bin, want %v", got, want)
 	}
-	r.cfg.Room = func() FreeSpace { return FreeSpace{Store: binMinFreeSpace - 1} }
-	if got := r.expiredBinEntries(all); len(got) != len(all) {
-		t.Errorf("deleted only %v on a full disk", got)
-	}
-	r.cfg.Room = func() FreeSpace { return FreeSpace{Elsewhere: true} }
-	if got, want := r.expiredBinEntries(all), []store.QueueID{1, 2, 3}; !slices.Equal(got, want) {
-		t.Errorf("deleted %v while the other nodes have space, want %v", got, want)
-	}
 }
 
 // Removals from 50,000 queues do not evict older entries from the bin.

@@ -23,7 +23,7 @@ type FreeSpace struct {
 	Temp  int64  // for non-persistent messages, on this node's disk
 	Where string // the node with the least free space
 
-	Elsewhere bool // a quorum of other nodes has the space to continue without this one, or a node with space may be restarting
+	Elsewhere bool // a quorum of other nodes has the space to continue without this one
 }
 
 // usage tracks the usage of each limit. The store is measured once per usagePeriod, and more often

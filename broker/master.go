@@ -45,6 +45,7 @@ type master struct {
 	importing   atomic.Bool             // see restoreWithNotes
 	retained    retainedStore
 	removalBins removalBins // bin entries for removed messages
+	fullSince   time.Time   // see disksStayFull; used only by binExpiryLoop
 	orphanAcks  orphanAcks
 	totals      ledger // sum over all destinations
 	trace       traceLog

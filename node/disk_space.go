@@ -31,12 +31,11 @@ const (
 
 // diskSpace holds the latest measurements of this node's disk.
 type diskSpace struct {
-	available      atomic.Int64              // bytes that clients may add; math.MaxInt64 if unknown
-	total          atomic.Int64              // size of the disk in bytes
-	log            atomic.Int64              // size of the log in bytes
-	used           atomic.Int64              // bytes of pending messages and the bin
-	garbage        atomic.Int64              // bytes that compactions can free
-	lastPresent    atomic.Pointer[time.Time] // when voterWithSpaceIsDown was last false, or the time of the first poll
+	available      atomic.Int64 // bytes that clients may add; math.MaxInt64 if unknown
+	total          atomic.Int64 // size of the disk in bytes
+	log            atomic.Int64 // size of the log in bytes
+	used           atomic.Int64 // bytes of pending messages and the bin
+	garbage        atomic.Int64 // bytes that compactions can free
 	polls          int
 	storeSeen      bool // the store's identity file has been seen
 	reserveRetryAt int  // poll count at which updateReserveFile retries the preallocation
@@ -81,10 +80,6 @@ func (n *Node) pollDiskSpace() {
 		n.space.total.Store(total)
 		free := int64(min(usage.AvailBytes, math.MaxInt64))
 		left = free + n.updateReserveFile(free, total) - n.reservedSpace(total)
-	}
-	if n.space.lastPresent.Load() == nil || !n.voterWithSpaceIsDown(n.replica.Status()) {
-		now := n.env.Now()
-		n.space.lastPresent.Store(&now)
 	}
 	n.space.available.Store(left)
 	n.replica.SetDisk(replica.Disk{Room: left, Used: n.space.used.Load()})
@@ -137,25 +132,10 @@ func (n *Node) spaceForClients() broker.FreeSpace {
 		least = limitingDisk(own, peerDisks(st), st.Table.Replicas/2+1, ample)
 	}
 	r := broker.FreeSpace{Store: least.available, Where: least.node, Temp: own.available, Elsewhere: least == own && quorumHasSpace(st, ample)}
-	if since := n.space.lastPresent.Load(); since != nil && n.env.Now().Sub(*since) < restartAllowance && n.voterWithSpaceIsDown(st) {
-		r.Elsewhere = true
-	}
 	if own.available != math.MaxInt64 {
 		r.Temp -= total / 16 // a non-persistent backlog must leave space for persistent messages
 	}
 	return r
-}
-
-// restartAllowance is how long the master counts on the space of a disconnected voter before it empties the bin.
-const restartAllowance = 10 * time.Minute
-
-// voterWithSpaceIsDown reports whether a voter is disconnected that last had ample space, or whose space is unknown.
-func (n *Node) voterWithSpaceIsDown(st replica.Status) bool {
-	ample := ampleSpace(n.space.total.Load(), n.space.used.Load())
-	return st.Table != nil && slices.ContainsFunc(st.Table.Seats, func(s seat.Member) bool {
-		i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return uint64(p.ID) == s.ID })
-		return !s.Vacant && s.ID != uint64(st.ID) && (i < 0 || !st.Peers[i].Up && st.Peers[i].Disk.Room > ample)
-	})
 }
 
 // ampleSpace returns the available bytes above which a disk of size total is not about to be filled

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -241,34 +240,6 @@ func TestTwoFullDisksOfFiveKeepTheBin(t *testing.T) {
 	if free := all[0].spaceForClients(); !free.Elsewhere || free.Store < 400<<20 {
 		t.Errorf("the space for clients is %+v, want that of the master", free)
 	}
-}
-
-// While a node with ample space restarts, the quorum depends on a nearly full disk. That does not cost the bin.
-func TestRestartBesideFullDiskKeepsTheBin(t *testing.T) {
-	t.Parallel()
-	disks := unequalDisks{vfs.Default, new(sync.Map)}
-	all := startEdgesIn(t, World{FS: disks}, nil, slices.Repeat([]string{config.ClientsAll}, 3)...)
-	master, full, healthy := all[0], all[1], all[2]
-	master.dial("stomp").send("/queue/q", "1")
-	b, err := master.masterBroker()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := b.Purge(t.Context(), "q"); err != nil {
-		t.Fatal(err)
-	}
-	disks.free.Store(full.cfg.Store.Dir, 50<<30-full.space.available.Load()+30<<20)
-	healthy.Stop()
-	<-healthy.Done()
-	eventually(t, "the full disk limits the producers", func() bool { return master.spaceForClients().Store < 64<<20 })
-	if free := master.spaceForClients(); !free.Elsewhere {
-		t.Errorf("the space for clients is %+v, so the master empties the bin", free)
-	}
-	eventually(t, "the master stops waiting for the node", func() bool {
-		longAgo := time.Now().Add(-restartAllowance)
-		master.space.lastPresent.Store(&longAgo)
-		return !master.spaceForClients().Elsewhere
-	})
 }
 
 // A refusal from an earlier shortage must not make the master withdraw while the current sends fit on its disk.
