@@ -501,13 +501,12 @@ func TestStream(t *testing.T) {
 		stream string
 		want   error
 	}{
-		"padding":              {whole + padding, nil},
-		"standard error":       {whole + "backed up the state at log entry 7\n", nil},
-		"older standard error": {whole + "copied the state at entry 7\n" + padding, nil},
-		"text":                 {whole + "x", ErrDamaged},
-		"second archive":       {whole + whole, ErrDamaged},
-		"after padding":        {whole + padding + whole, ErrDamaged},
-		"tar --concatenate":    {whole[:len(whole)-1024] + whole, ErrDamaged},
+		"padding":           {whole + padding, nil},
+		"standard error":    {whole + "backed up the state at log entry 7\n", nil},
+		"after text":        {whole + "done\n" + whole, ErrDamaged},
+		"second archive":    {whole + whole, ErrDamaged},
+		"after padding":     {whole + padding + whole, ErrDamaged},
+		"tar --concatenate": {whole[:len(whole)-1024] + whole, ErrDamaged},
 	} {
 		if _, err := Unpack(t.Context(), vfs.NewMem(), "/s", strings.NewReader(c.stream)); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)

@@ -2,7 +2,7 @@ package backup
 
 import (
 	"archive/tar"
-	"bufio"
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"regexp"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -90,8 +89,8 @@ func send(ctx context.Context, src Source, checkpointID string, f *File, w io.Wr
 	return fmt.Sprintf("%x", sum.Sum(nil)), err
 }
 
-// Unpack extracts a streamed backup into the new directory dir and returns the backup. It reads r to its end,
-// and refuses a stream that contains more than one backup.
+// Unpack extracts a streamed backup into the new directory dir and returns the backup.
+// It refuses a stream that contains more than one backup.
 func Unpack(ctx context.Context, disk vfs.FS, dir string, r io.Reader) (*Copy, error) {
 	if err := durable.MakeDir(disk, disk.PathJoin(dir, stateDir), 0o750); err != nil {
 		return nil, err
@@ -116,7 +115,7 @@ func Unpack(ctx context.Context, disk vfs.FS, dir string, r io.Reader) (*Copy, e
 			}
 			to = disk.PathJoin(dir, stateDir, name)
 		} else if hasManifest {
-			return nil, fmt.Errorf("%w: %w", ErrDamaged, errTrailingData)
+			return nil, fmt.Errorf("%w: %w", ErrDamaged, errSecondBackup)
 		} else {
 			hasManifest = true
 		}
@@ -126,27 +125,14 @@ func Unpack(ctx context.Context, disk vfs.FS, dir string, r io.Reader) (*Copy, e
 	}
 }
 
-var errTrailingData = errors.New("more data follows the first backup: unpack the archive with 'tar --ignore-zeros', and restore one of its directories")
+var errSecondBackup = errors.New("another backup follows the first: unpack the archive with 'tar --ignore-zeros', and restore one of its directories")
 
-// commandSummary matches what the backup command prints last. It follows the archive if standard error went to the
-// same file, as under nohup.
-var commandSummary = regexp.MustCompile(`^(copied|backed up) the state at (log )?entry \d+\n(quorate: .*\n)?`)
-
-// checkEnd reads what follows an archive. It accepts zeros, with which tar and tapes fill their last block.
+// checkEnd refuses a second archive in the 16 MiB after the first. Other data may follow: tar and tapes fill
+// their last block, and the backup command's standard error can go to the same file, as under nohup.
 func checkEnd(r io.Reader) error {
-	rest := bufio.NewReader(r)
-	start, err := rest.Peek(512)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	_, err = rest.Discard(len(commandSummary.Find(start)))
-	for b := byte(0); err == nil; b, err = rest.ReadByte() {
-		if b != 0 {
-			return errTrailingData
-		}
-	}
-	if errors.Is(err, io.EOF) {
-		return nil
+	rest, err := io.ReadAll(io.LimitReader(r, 16<<20))
+	if bytes.Contains(rest, []byte("\x00ustar")) { // the magic number of a tar header
+		return errSecondBackup
 	}
 	return err
 }
