@@ -69,7 +69,7 @@ func TestModules(t *testing.T) {
 }
 
 func TestRemarks(t *testing.T) {
-	_, remarks, err := NewFiles("u", []byte("ann=1 \nbob=2\nbob=3\n"), "g", []byte("x=ann\nadmins=ann, bob\nx=bob\n"), plain)
+	_, remarks, err := NewFiles("u", []byte("ann=1 \nbob=2\nbob=3\neve=\n"), "g", []byte("x=ann\nadmins=ann, bob\nx=bob\n"), plain)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,6 +80,7 @@ func TestRemarks(t *testing.T) {
 	want := []string{
 		`u the trailing space is part of the password of user "ann"`,
 		`u user "bob" is defined twice: the last line takes effect`,
+		`u the password is empty, so anyone can log in as user "eve"`,
 		`g group "x" is defined again on line 3, which overrides this line`,
 		`g user "bob" is not in group "admins": a space next to the user name counts as part of that name, as in ActiveMQ`,
 	}

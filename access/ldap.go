@@ -67,7 +67,7 @@ func (c *Configured) ldap(from Reading) (Checker, []Remark, error) {
 		return nil, nil, err
 	}
 	at.startTLS, at.user, at.password = yes("startTLS"), text("connectionUsername"), text("connectionPassword")
-	if v := text("startTLS"); at.unencrypted() && !slices.Contains([]string{"", "false", "no", "off", "0"}, strings.ToLower(v)) {
+	if v, set := c.Option("startTLS"); set && at.unencrypted() && !slices.Contains([]string{"false", "no", "off", "0"}, strings.ToLower(v)) {
 		return nil, nil, fmt.Errorf("startTLS=%.40q would send passwords unencrypted: use true or false", v)
 	}
 	d := &Directory{

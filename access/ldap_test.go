@@ -245,6 +245,7 @@ func TestDirectoryIsRefused(t *testing.T) {
 		`connectionURL="ldap://x" userSearchMatching="(uid={0})" roleName=cn`: "no roleSearchMatching",
 		`connectionURL="ldaps://x ldap://y" authentication="DIGEST-MD5"`:      "passwords unencrypted",
 		`connectionURL="ldap://x" userSearchMatching="(uid={0})" startTLS=on`: "true or false",
+		`connectionURL="ldap://x" userSearchMatching="(uid={0})" startTLS=""`: "true or false",
 		`connectionURL="ldaps://x" authentication="DIGEST-MD5"`:               "userSearchMatching has no {0}",
 		`connectionURL="ldap://x" userSerchMatching="(uid={0})"`:              "unknown option userSerchMatching",
 	} {

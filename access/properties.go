@@ -33,6 +33,9 @@ func NewFiles(usersFile string, users []byte, groupsFile string, groups []byte, 
 		if _, twice := f.passwords[p.Name]; twice {
 			remarks = append(remarks, Remark{usersFile, p.Line, fmt.Sprintf("user %q is defined twice: the last line takes effect", p.Name)})
 		}
+		if password == "" {
+			remarks = append(remarks, Remark{usersFile, p.Line, fmt.Sprintf("the password is empty, so anyone can log in as user %q", p.Name)})
+		}
 		if strings.TrimRight(p.Value, " \t\f") != p.Value {
 			remarks = append(remarks, Remark{usersFile, p.Line, fmt.Sprintf("the trailing space is part of the password of user %q", p.Name)})
 		}

@@ -90,7 +90,7 @@ func (o *tokenOptions) text(name string) string {
 
 func (o *tokenOptions) boolean(name string, standard bool) bool {
 	text := strings.ToLower(o.text(name))
-	if text != "" && text != "true" && text != "false" {
+	if _, set := o.Option(name); set && text != "true" && text != "false" {
 		o.fail("%s=%.40q: must be true or false", name, text)
 	}
 	return text == "true" || text == "" && standard

@@ -105,7 +105,7 @@ func TestTokenModuleChanges(t *testing.T) {
 func TestTokenOptions(t *testing.T) {
 	i := issuer.New(t)
 	for option, want := range map[string]string{
-		`oauth2.issuer=""`: "no issuer", `oauth2.audience=""`: "no audience", "allowPlainJWT=true": "allowPlainJWT", "audiance=x": "unknown option audiance",
+		`oauth2.issuer=""`: "no issuer", `oauth2.audience=""`: "no audience", "allowPlainJWT=true": "allowPlainJWT", `requireOAuth2MTLS=""`: "true or false", "audiance=x": "unknown option audiance",
 		"oauth2.networkConnectionGroups=x": "not supported", `maxClockSkew="-1"`: "from 0 to 3600", "closeOnExpiry=never": "true or false",
 		`oauth2.jwksUrl="keys.json"`: "cannot be located", `jwksFile="keys.json"`: "both", `oauth2.jwksUrl="" jwksFile="users"`: "no signing key",
 		"roleMapping=a": "value=group", "caCertificate=users": "no certificate", "tlsVersion=SSLv3": "tlsVersion",

@@ -85,7 +85,12 @@ func (l *loader) authenticationUser(e *element, path string) {
 	case !u.hasPassword:
 		l.target.access.users.Remove(u.name)
 		warn("the user has no password and cannot log in")
+	case u.password == "" && e.attr("password") != "":
+		l.finding(e, Refused, "the placeholder for the password is empty, so anyone could log in as this user")
 	default:
+		if u.password == "" {
+			warn("the password is empty, so anyone can log in as this user")
+		}
 		if !l.target.access.users.Add(u.name, u.password, u.groups) {
 			warn("the user is already defined: this definition replaces the earlier one")
 		}

@@ -304,3 +304,19 @@ func TestUserWithoutPasswordReplacesEarlierDefinition(t *testing.T) {
 		t.Errorf("the replaced definition logs in with the groups %v:\n%s", id.Groups, report)
 	}
 }
+
+func TestEmptyValuesAreReported(t *testing.T) {
+	user := func(password string) string {
+		return `<plugins><simpleAuthenticationPlugin><users><authenticationUser username="a" password="` + password + `"/></users></simpleAuthenticationPlugin></plugins>`
+	}
+	const origins = `<transportConnectors><transportConnector uri="ws://127.0.0.1:61614?allowedOrigins=${EMPTY}"/></transportConnectors>`
+	for inside, want := range map[string]string{
+		user("${EMPTY}"): "refused: <authenticationUser>: the placeholder for the password is empty",
+		user(""):         "warning: the password is empty",
+		origins:          "${EMPTY}: warning: its value is empty",
+	} {
+		if _, report := loadAccess(t, Sources{Environ: []string{"EMPTY="}, document: []byte(`<broker>` + inside + `</broker>`)}); !strings.Contains(report, want) {
+			t.Errorf("%s\ngot  %s\nwant %s", inside, report, want)
+		}
+	}
+}

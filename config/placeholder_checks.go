@@ -104,7 +104,7 @@ func (l *loader) checkJavaVariables() {
 	}
 }
 
-// checkDefinitions reports -D definitions that are not used, and property values that contain
+// checkDefinitions reports -D definitions that are not used, and property values that are empty or contain
 // quotes or a trailing comment.
 func (l *loader) checkDefinitions() {
 	used := map[string]bool{}
@@ -131,6 +131,9 @@ func (l *loader) checkDefinitions() {
 		v, ok := l.props.files[name]
 		if _, quoted := unquoted(v); ok && (quoted || trailingComment.MatchString(v)) {
 			l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value has quotes or a trailing comment, which become part of the value, as in ActiveMQ"})
+		}
+		if v, ok := l.props.find(name); ok && strings.TrimSpace(v) == "" && slices.ContainsFunc(l.props.decisive, func(u propertyUse) bool { return u.name == name }) {
+			l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value is empty, so a setting that uses it may restrict nothing: give it a value, or remove that setting"})
 		}
 	}
 }
