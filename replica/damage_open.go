@@ -77,7 +77,7 @@ func VerifyLog(fs vfs.FS, dir string) (wal.Report, error) {
 		if lost := LostLog(fs, dir); lost != "" {
 			return r, fmt.Errorf("%w: the node has moved it to %s", wal.ErrCorrupt, lost)
 		}
-		if lostBootstrap(fs, dir) {
+		if hasLostLog(fs, dir) {
 			return r, fmt.Errorf("%w: it is empty, although the node has belonged to a cluster", wal.ErrCorrupt)
 		}
 	}

@@ -328,7 +328,7 @@ func TestVerifyEmptyLogWithoutIdentity(t *testing.T) {
 
 // Before the first flush of the state, the log has the only copy of the confirmed entries.
 func TestLogLostBeforeFirstFlush(t *testing.T) {
-	for _, lost := range [][]string{{"log"}, {"log", fileWatermark}, {"log", fileWatermark, fileIdentity}} {
+	for _, lost := range [][]string{{"log"}, {"log", fileBootstrap}, {"log", fileWatermark}, {"log", fileWatermark, fileIdentity}} {
 		for _, crash := range []bool{false, true} {
 			inCluster(t, 1, func(t *testing.T, c *cluster) {
 				h := c.hosts[0]

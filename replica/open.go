@@ -100,7 +100,7 @@ func (n *Node) loadState() (startState, error) {
 		return s, err
 	}
 	index, term, membership := n.cfg.Machine.Applied()
-	n.self.orphaned = s.table == nil && (index > 0 || n.mark.get().Damaged || LostLog(n.fs, n.cfg.Dir) != "" || lostBootstrap(n.fs, n.cfg.Dir))
+	n.self.orphaned = s.table == nil && (index > 0 || n.mark.get().Damaged || hasLostLog(n.fs, n.cfg.Dir))
 	if n.self.orphaned && index > 0 {
 		n.self.former, _ = ClusterOf(membership) // a damaged membership leaves the cluster unknown
 	}
@@ -279,10 +279,10 @@ func LostLog(fs vfs.FS, dir string) string {
 	return ""
 }
 
-// lostBootstrap reports whether a node has moved its bootstrap record in dir aside. That node may have
-// confirmed entries, even if neither a log nor a state is left.
-func lostBootstrap(fs vfs.FS, dir string) bool {
-	return len(listMovedAside(fs, dir, fileBootstrap)) > 0
+// hasLostLog reports whether a node has moved a log in dir aside. Even an empty one shows that the node may have
+// confirmed entries, because it replaces a missing log. If the identity was missing too, only the bootstrap record shows that.
+func hasLostLog(fs vfs.FS, dir string) bool {
+	return len(listMovedAside(fs, dir, storedir.Log))+len(listMovedAside(fs, dir, fileBootstrap)) > 0
 }
 
 // listMovedAside returns the paths that moveAside created for name, oldest first.

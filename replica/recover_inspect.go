@@ -93,7 +93,7 @@ func MemberTable(fs vfs.FS, dir string, log *wal.Log, from wal.Index, membership
 		i += wal.Index(len(entries))
 	}
 	if t == nil {
-		return nil, fmt.Errorf("%s: cannot determine the members of its cluster", dir)
+		return nil, fmt.Errorf("%s: cannot determine the members of its cluster, because the state is missing: use another node's store, or restore a backup", dir)
 	}
 	return t, nil
 }
