@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -53,7 +52,7 @@ func (s *Source) chooseReplicas(ctx context.Context, o Options) error {
 		if isReplica(chosen.Dir) && chosen.StaleLogs > 0 && len(intact) < 3 { // ActiveMQ's default; no file records the configured number
 			chosen.Unproven = append(chosen.Unproven, "the replica "+chosen.Dir)
 			chosen.Warn("the index may be a slave's, which can lack messages and keep deleted queues, and ActiveMQ has deleted log files that are needed to check it. " +
-				"Name all replicas. If this is the replica of the last master, which ActiveMQ's logs name, its index is right")
+				"Name all replicas, because the check needs three intact ones. If this is the replica of the last master, which ActiveMQ's logs name, its index is right")
 		}
 	}
 	return nil
@@ -224,12 +223,26 @@ func checkIndexes(chosen *content.Store, all []*content.Store) error {
 	}
 	want := contents(chosen, revived)
 	for _, store := range all {
-		if store.Lineage.End == chosen.Lineage.End && len(store.Damage) == 0 && !maps.EqualFunc(contents(store, revived), want, slices.Equal) {
-			return fmt.Errorf("%s and %s have the same log, but different messages, queues, subscriptions or XA branches.\n%s\n%s\n%s",
-				chosen.Dir, store.Dir, onlyIn(chosen, store), onlyIn(store, chosen), nameTheMaster)
+		if store.Lineage.End != chosen.Lineage.End || len(store.Damage) > 0 {
+			continue
+		}
+		got := contents(store, revived)
+		if places := slices.Concat(differing(got, want), differing(want, got)); len(places) > 0 {
+			return fmt.Errorf("%s and %s have the same log, but their indexes disagree, for example about %s.\n%s\n%s\n%s",
+				chosen.Dir, store.Dir, slices.Min(places), onlyIn(chosen, store), onlyIn(store, chosen), nameTheMaster)
 		}
 	}
 	return nil
+}
+
+// differing names the places of a that are missing or different in b.
+func differing(a, b map[any][]int64) (names []string) {
+	for place, positions := range a {
+		if other, found := b[place]; !found || !slices.Equal(positions, other) {
+			names = append(names, fmt.Sprint(place))
+		}
+	}
+	return names
 }
 
 // contents returns the sorted positions of the messages in each backlog and XA branch, without the backlogs in except.

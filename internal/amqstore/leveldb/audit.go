@@ -31,7 +31,10 @@ func (s *state) compare(kind byte, f *content.Fields) {
 		same, s.passed[key] = c.acked == f[3].Int, max(s.passed[key], f[3].Int)
 	case len(entry) == 8 && kind != kindUpdateEntry:
 		seq := int64(binary.BigEndian.Uint64(f[2].Bytes))
-		_, sent := c.entries[seq]
+		ref, sent := c.entries[seq]
+		if c.kind == typeQueue { // see collection.displaced
+			entry, sent = string(binary.AppendVarint([]byte(entry), f[3].Int)), sent && ref.Position == f[3].Int
+		}
 		_, acked := c.acks[seq]
 		if same = (sent || acked) == (kind == kindAddEntry); !same && c.kind == typeTopic {
 			same, s.passed[key] = true, seq // no record shows the deletion of a consumed topic message

@@ -19,6 +19,7 @@ func TestIncompleteSnapshot(t *testing.T) {
 	}{
 		"send":                      {[]record{add(1, 1), add(1, 2)}, true},
 		"acknowledgement":           {[]record{add(1, 1), remove(1)}, true},
+		"overwritten":               {[]record{{kindAddEntry, proto(1, long(1), 50, 50)}, add(1, 1)}, true},
 		"position":                  {[]record{ack(2)}, true},
 		"collection":                {[]record{{kindAddCollection, proto(4, typeQueue, "queue://b")}}, true},
 		"topic message":             {[]record{add(2, 2)}, true},

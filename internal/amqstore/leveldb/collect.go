@@ -41,7 +41,7 @@ func (o *opener) collect() {
 	for _, key := range keys {
 		switch coll := all[key]; {
 		case coll.kind == typeQueue && c.names[key] != "":
-			o.Backlogs = append(o.Backlogs, &content.Backlog{Target: content.Target{Queue: c.names[key]}, Messages: ordered(coll.entries)})
+			o.Backlogs = append(o.Backlogs, &content.Backlog{Target: content.Target{Queue: c.names[key]}, Messages: c.queued(key, coll)})
 		case c.subscriptions[key] != nil:
 			o.Backlogs = append(o.Backlogs, c.backlog(key, c.subscriptions[key]))
 		case coll.kind == typeUnknown && len(coll.entries) > 0:
@@ -115,6 +115,28 @@ func ordered(entries map[int64]content.Ref) []content.Ref {
 	return all
 }
 
+// queued returns the messages of a queue in order, with those that others have displaced in the index.
+func (c *collector) queued(key int64, coll *collection) []content.Ref {
+	if len(coll.displaced) == 0 {
+		return ordered(coll.entries)
+	}
+	c.Warn("queue://%s: after a restart, LevelDB has overwritten the index entries of %d pending messages. The import includes them, "+
+		"but the order of the messages can change", c.names[key], len(coll.displaced))
+	all := maps.Clone(coll.displaced)
+	for seq, ref := range coll.entries {
+		all[entry{seq, ref.Position}] = ref
+	}
+	var before, after []content.Ref
+	for _, e := range slices.SortedFunc(maps.Keys(all), func(a, b entry) int { return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(a.position, b.position)) }) {
+		if e.position < coll.reusedAt {
+			before = append(before, all[e])
+		} else {
+			after = append(after, all[e])
+		}
+	}
+	return append(before, after...)
+}
+
 // backlog returns the pending messages of a subscription, which are the entries of its topic after
 // the subscription's last acknowledgement.
 func (c *collector) backlog(key int64, s *subscription) *content.Backlog {
@@ -134,6 +156,8 @@ func (c *collector) backlog(key int64, s *subscription) *content.Backlog {
 	if s.acked > 0 { // otherwise the log can only add the messages of an earlier collection with the topic's key
 		b.Skipped = []content.Skipped{c.skipped(key, s)}
 		b.Skipped[0].Relisted = relisted
+	} else if replaced := s.history.replacedAfter(c.state.gapEnd, c.parts[s.topic]); len(replaced) > 0 {
+		b.Skipped = []content.Skipped{{Messages: replaced}}
 	}
 	return b
 }
@@ -204,7 +228,8 @@ func (c *collector) send(b *content.Branch, ref content.Ref) {
 // the pending messages. meta identifies the message.
 func (c *collector) acknowledge(b *content.Branch, meta []byte) {
 	in := content.Cursor{Rest: meta}
-	in.Take(12) // skip the position and length of the message
+	position := in.Int(8)
+	in.Take(4) // skip the length of the message
 	key, seq, subKey := in.Int(8), in.Int(8), in.Int(8)
 	if in.Short {
 		c.damaged("%s has acknowledged a message that the index does not identify. The message stays pending", b)
@@ -214,13 +239,14 @@ func (c *collector) acknowledge(b *content.Branch, meta []byte) {
 	if from == nil || c.names[key] == "" {
 		return
 	}
+	if from.kind == typeQueue {
+		if ref, pending := from.take(entry{seq, position}); pending {
+			b.Acks = append(b.Acks, content.Operation{Target: content.Target{Queue: c.names[key]}, Message: ref})
+		}
+		return
+	}
 	ref, pending := from.entries[seq]
-	switch s := c.subscriptions[subKey]; {
-	case !pending:
-	case from.kind == typeQueue:
-		delete(from.entries, seq)
-		b.Acks = append(b.Acks, content.Operation{Target: content.Target{Queue: c.names[key]}, Message: ref})
-	case s != nil && !c.held[[2]int64{subKey, seq}]: // ActiveMQ delivers a held message again when its subscriber reconnects
+	if s := c.subscriptions[subKey]; pending && s != nil && !c.held[[2]int64{subKey, seq}] { // ActiveMQ delivers a held message again when its subscriber reconnects
 		ref.Part, c.held[[2]int64{subKey, seq}] = c.parts[key], true
 		b.Acks = append(b.Acks, content.Operation{Target: s.Target, Message: ref})
 	}

@@ -16,12 +16,19 @@ import (
 // from the index. The log still has each message and each acknowledgement.
 type ackHistory struct {
 	open     map[int64]content.Ref // unacknowledged messages, by sequence number
-	replaced []content.Ref         // unacknowledged messages whose number was used again after a restart
+	replaced map[int64]*reuse      // the open numbers that were used again after a restart
 	created  bool                  // the next position is the initial one
 	covered  int64                 // number of sequence numbers that precede the subscription or occur in the log
 	last     int64                 // the last position in the log
 	lastGap  int64                 // state.gapEnd at that record
 	from, to int64                 // the latest run of consecutive sequence numbers in the log
+}
+
+// A reuse holds the earlier messages of a sequence number. An acknowledgement names only the number, so all
+// its messages stay pending until the log has an acknowledgement for each.
+type reuse struct {
+	earlier []content.Ref
+	acks    int
 }
 
 // follow applies a log record to the ackHistory of each subscription that it concerns.
@@ -44,7 +51,7 @@ func (s *state) follow(kind byte, f *content.Fields) {
 		if h.created {
 			h.begin(seq, s.collections[c.topic], c.selects)
 		}
-		delete(h.open, seq)
+		h.acknowledge(seq)
 		h.last, h.lastGap = seq, s.gapEnd
 	}
 }
@@ -65,10 +72,11 @@ func (h *ackHistory) begin(position int64, topic *collection, selects bool) {
 
 func (h *ackHistory) add(seq int64, ref content.Ref) {
 	if h.open == nil {
-		h.open = map[int64]content.Ref{}
+		h.open, h.replaced = map[int64]content.Ref{}, map[int64]*reuse{}
 	}
 	if old, ok := h.open[seq]; ok && old != ref {
-		h.replaced = append(h.replaced, old)
+		h.replaced[seq] = cmp.Or(h.replaced[seq], new(reuse))
+		h.replaced[seq].earlier = append(h.replaced[seq].earlier, old)
 	}
 	h.open[seq], h.created = ref, false
 	h.covered++
@@ -77,6 +85,33 @@ func (h *ackHistory) add(seq int64, ref content.Ref) {
 	}
 	h.to = seq
 }
+
+func (h *ackHistory) acknowledge(seq int64) {
+	if r := h.replaced[seq]; r != nil && r.acks < len(r.earlier) {
+		r.acks++
+		last := h.open[seq]
+		last.Redeliveries = 1
+		h.open[seq] = last
+		return
+	}
+	delete(h.open, seq)
+	delete(h.replaced, seq)
+}
+
+// replacedAfter returns the replaced messages from a log position on, in the order of the log.
+func (h *ackHistory) replacedAfter(position int64, part int32) (all []content.Ref) {
+	for _, r := range h.replaced {
+		for _, ref := range r.earlier {
+			if ref.Position >= position {
+				all = append(all, content.Ref{Position: ref.Position, Part: part, Redeliveries: int32(min(r.acks, 1))})
+			}
+		}
+	}
+	slices.SortFunc(all, byPosition)
+	return all
+}
+
+func byPosition(a, b content.Ref) int { return cmp.Compare(a.Position, b.Position) }
 
 // hasAck reports whether the log has both the message and its acknowledgement.
 func (h *ackHistory) hasAck(seq int64) bool {
@@ -108,8 +143,8 @@ func (c *collector) skipped(key int64, s *subscription) content.Skipped {
 		_, listed := indexed[seq]
 		return listed && seq > s.acked || c.held[[2]int64{key, seq}]
 	})
-	all := slices.AppendSeq(h.replaced, maps.Values(h.open))
-	slices.SortFunc(all, func(a, b content.Ref) int { return cmp.Compare(a.Position, b.Position) })
+	all := slices.AppendSeq(h.replacedAfter(0, 0), maps.Values(h.open))
+	slices.SortFunc(all, byPosition)
 	found := content.Skipped{Incomplete: c.state.gapEnd > 0 && h.covered < s.acked}
 	gapEnd := c.state.gapEnd
 	if h.last == s.acked { // each acknowledgement sets the position, also backwards, so the later gaps had none

@@ -2,6 +2,7 @@ package leveldb
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 
@@ -26,6 +27,11 @@ type collection struct {
 	entries map[int64]content.Ref // messages by sequence
 	acks    map[int64][]byte      // acknowledgements of an XA branch, by sequence number; a value is nil if the index has lost its details
 
+	// ActiveMQ logs the messages of a transaction in any order, and a restart continues after the last number in the log.
+	// New messages then replace pending ones in the index, which the broker still delivers from its memory.
+	displaced map[entry]content.Ref
+	reusedAt  int64 // position of the first message that has displaced another
+
 	topic   int64 // the key of a subscription's topic
 	acked   int64 // the last acknowledged sequence of a subscription
 	selects bool  // a subscription has a selector
@@ -34,6 +40,9 @@ type collection struct {
 	sends     int  // for a topic, the number of its messages in the log; for a subscription, that number at its removal
 	uncertain bool // the log has removed this subscription, but ActiveMQ may have missed that
 }
+
+// An entry identifies a message of a queue, even if its sequence number was used again.
+type entry struct{ seq, position int64 }
 
 // A state is the index with the log applied.
 type state struct {
@@ -60,10 +69,14 @@ func newState() *state {
 	return &state{audit: newAudit(0), collections: map[int64]*collection{}, staleRemovals: map[int64]bool{}, restored: map[[2]int64]bool{}, subscribers: map[int64]map[*collection]bool{}}
 }
 
+func newCollection() *collection {
+	return &collection{entries: map[int64]content.Ref{}, acks: map[int64][]byte{}, displaced: map[entry]content.Ref{}}
+}
+
 func (s *state) collection(key int64) *collection {
 	c := s.collections[key]
 	if c == nil {
-		c = &collection{entries: map[int64]content.Ref{}, acks: map[int64][]byte{}}
+		c = newCollection()
 		s.collections[key] = c
 	}
 	return c
@@ -121,6 +134,16 @@ func (c *collection) remove(key []byte) {
 	}
 }
 
+// take removes a message of a queue. If no displaced message has the position, the sequence number decides.
+func (c *collection) take(e entry) (ref content.Ref, found bool) {
+	if ref, found = c.displaced[e]; found {
+		delete(c.displaced, e)
+	} else if ref, found = c.entries[e.seq]; found {
+		delete(c.entries, e.seq)
+	}
+	return ref, found
+}
+
 func (c *collection) put(key []byte, f *content.Fields, update bool) {
 	if len(key) != 8 {
 		if string(key) == "p" {
@@ -137,6 +160,13 @@ func (c *collection) put(key []byte, f *content.Fields, update bool) {
 		ref.Redeliveries++
 		c.entries[seq] = ref
 	case !update:
+		if known && c.kind == typeQueue && ref.Position != f[3].Int {
+			c.displaced[entry{seq, ref.Position}] = ref
+			if ref.Position < f[3].Int { // otherwise the log is being applied again
+				c.reusedAt = cmp.Or(c.reusedAt, f[3].Int)
+			}
+		}
+		delete(c.displaced, entry{seq, f[3].Int})
 		ref = content.Ref{Position: f[3].Int}
 		if meta.Varint() == 1 {
 			ref.Redeliveries = int32(meta.Varint())
@@ -188,7 +218,11 @@ func (s *state) apply(r record, beforeSnapshot bool) error {
 		s.drop(f[1].Int) // discard old entries, because ActiveMQ reuses collection keys after a restart
 		s.define(c, f)
 	case kindRemoveEntry:
-		c.remove(f[2].Bytes)
+		if c.kind == typeQueue && len(f[2].Bytes) == 8 {
+			c.take(entry{int64(binary.BigEndian.Uint64(f[2].Bytes)), f[3].Int})
+		} else {
+			c.remove(f[2].Bytes)
+		}
 	default:
 		// A new entry or position cancels the removal, because a broker whose replay missed the removal
 		// continues to use the collection.
@@ -219,8 +253,9 @@ func (s *state) correct(kind byte, f *content.Fields) {
 }
 
 func (s *state) drop(key int64) {
-	c := s.collection(key)
-	*c = collection{kind: c.kind, meta: c.meta, topic: c.topic, removed: true, entries: map[int64]content.Ref{}, acks: map[int64][]byte{}}
+	c, empty := s.collection(key), newCollection()
+	empty.kind, empty.meta, empty.topic, empty.removed = c.kind, c.meta, c.topic, true
+	*c = *empty
 }
 
 // dropStale removes the collections in s.staleRemovals, which the snapshot may wrongly still

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -392,6 +393,41 @@ func TestDamagedAcknowledgementIsNoSkippedMessage(t *testing.T) {
 		o.collect()
 		if err := errors.Join(err, o.Verify(t.Context(), true, false)); err != nil || o.Messages() != 0 || len(o.Unproven) != unproven {
 			t.Errorf("selector %q: %d messages, unproven %q, error %v", selector, o.Messages(), o.Unproven, err)
+		}
+	}
+}
+
+// ActiveMQ 5.15.3 has logged a transaction as 1, 3, 2, so its successor continues with 3. It delivers all five messages.
+func TestSequenceNumberThatIsUsedAgain(t *testing.T) {
+	add := func(seq, position int) record { return record{kindAddEntry, proto(1, long(seq), position, 50)} }
+	remove := func(seq, position int) record { return record{kindRemoveEntry, proto(1, long(seq), position)} }
+	ack := func(seq int) record { return record{kindUpdateEntry, proto(2, "p", seq)} }
+	sends := []record{add(1, 100), add(3, 300), add(2, 200), add(3, 400), add(4, 500)}
+	queue := append([]record{{kindAddCollection, proto(1, typeQueue, "queue://a")}}, sends...)
+	topic := append([]record{{kindAddCollection, proto(1, typeTopic, "topic://t")},
+		{kindAddCollection, proto(2, typeSubscription, string(proto(1, "client", "name")))}, ack(0)}, sends...)
+	for name, c := range map[string]struct {
+		start, end []record
+		want       string
+	}{
+		"queue":                   {queue, nil, "[100 200 300 400 500]"},
+		"the earlier is consumed": {queue, []record{remove(3, 300)}, "[100 200 400 500]"},
+		"the later is consumed":   {queue, []record{remove(3, 400)}, "[100 200 300 500]"},
+		"both are consumed":       {queue, []record{remove(3, 300), remove(3, 400)}, "[100 200 500]"},
+		"subscription":            {topic, nil, "[100 200 300 400 500]"},
+		"one is acknowledged":     {topic, []record{ack(1), ack(2), ack(3)}, "[300 400 500]"},
+		"two are acknowledged":    {topic, []record{ack(1), ack(2), ack(3), ack(3)}, "[500]"},
+	} {
+		o := &opener{Store: &content.Store{Reader: emptyMessages{}}, state: newState()}
+		o.apply("", 0, false, slices.Concat(c.start, c.end))
+		o.collect()
+		err := o.Verify(t.Context(), true, false)
+		var got []int64
+		for _, ref := range o.Backlogs[0].Messages {
+			got = append(got, ref.Position)
+		}
+		if fmt.Sprint(got) != c.want || err != nil {
+			t.Errorf("%s: got %v, %v, want %s", name, got, err, c.want)
 		}
 	}
 }
