@@ -123,7 +123,7 @@ func (r *master) beginHandover(ctx context.Context) {
 	poll := time.NewTicker(handoverPoll)
 	defer poll.Stop()
 	for last, moved := -1, time.Now(); ; {
-		n := r.unsettled()
+		n := r.unsettled() + len(r.branches.preparedVolatileAcks())
 		if n != last {
 			last, moved = n, time.Now()
 		}

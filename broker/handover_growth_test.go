@@ -193,6 +193,24 @@ func TestPrepareAfterTheCheckIsExcess(t *testing.T) {
 	})
 }
 
+func TestHandoverKeepsTheMessagesOfUndecidedBranches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		a, q := r.connect(""), queueNamed("q")
+		a.sendVolatile(q, "m")
+		a.subscribe(Spec{Destination: q})
+		d, tx := a.expect("m")[0], a.begin(branchName)
+		r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
+		r.b.BeginLosslessHandover(t.Context(), math.MaxInt64)
+		if err := errorOf(a.prepare(branchName)); KindOf(err) != KindTxRolledBack {
+			t.Errorf("the prepare returns %v, want a rollback", err)
+		}
+		if report := r.export(); report.Messages != 1 || report.Discarded != 0 {
+			t.Errorf("got %+v, want one message that is passed on", report)
+		}
+	})
+}
+
 func TestCommitBeyondTheHandoverStaysPrepared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const subscribers = 50

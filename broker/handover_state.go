@@ -209,14 +209,21 @@ func (bs *branches) preparedVolatileAcks() map[*queue.Entry]bool {
 	defer bs.mu.Unlock()
 	all := map[*queue.Entry]bool{}
 	for _, b := range bs.all {
-		if b.prepared == nil {
-			continue
+		if b.prepared != nil {
+			for _, e := range b.prepared.volatileAcks() {
+				all[e] = true
+			}
 		}
-		for _, a := range b.prepared.acks {
-			for _, d := range a.held {
-				if a.outcome.Result == Consumed && d.entry.Volatile {
-					all[d.entry] = true
-				}
+	}
+	return all
+}
+
+// volatileAcks returns the non-persistent messages that a transaction has acknowledged.
+func (g *txWork) volatileAcks() (all []*queue.Entry) {
+	for _, a := range g.acks {
+		for _, d := range a.held {
+			if a.outcome.Result == Consumed && d.entry.Volatile {
+				all = append(all, d.entry)
 			}
 		}
 	}
