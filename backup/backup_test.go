@@ -505,6 +505,7 @@ func TestStream(t *testing.T) {
 		"standard error":    {whole + "backed up the state at log entry 7\n", nil},
 		"after text":        {whole + "done\n" + whole, ErrDamaged},
 		"second archive":    {whole + whole, ErrDamaged},
+		"encrypted":         {whole + "age-encryption.org/v1\n", ErrDamaged},
 		"after padding":     {whole + padding + whole, ErrDamaged},
 		"tar --concatenate": {whole[:len(whole)-1024] + whole, ErrDamaged},
 	} {

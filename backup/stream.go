@@ -111,7 +111,7 @@ func Unpack(ctx context.Context, disk vfs.FS, dir string, r io.Reader) (*Copy, e
 		to := disk.PathJoin(dir, manifestFile)
 		if name := path.Base(h.Name); name != manifestFile {
 			if !plainName(name) || path.Base(path.Dir(h.Name)) != stateDir {
-				return nil, fmt.Errorf("%w: the stream contains the unexpected file %q", ErrDamaged, h.Name)
+				return nil, fmt.Errorf("%w: the stream contains the unexpected file %q: if it is an archive of a backup directory, unpack it and restore that directory", ErrDamaged, h.Name)
 			}
 			to = disk.PathJoin(dir, stateDir, name)
 		} else if hasManifest {
@@ -131,8 +131,10 @@ var errSecondBackup = errors.New("another backup follows the first: unpack the a
 // their last block, and the backup command's standard error can go to the same file, as under nohup.
 func checkEnd(r io.Reader) error {
 	rest, err := io.ReadAll(io.LimitReader(r, 16<<20))
-	if bytes.Contains(rest, []byte("\x00ustar")) { // the magic number of a tar header
-		return errSecondBackup
+	for _, magic := range []string{"\x00ustar", "age-encryption.org/", "\x1f\x8b\x08"} { // plain, encrypted and gzip
+		if bytes.Contains(rest, []byte(magic)) {
+			return errSecondBackup
+		}
 	}
 	return err
 }
