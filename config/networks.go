@@ -331,7 +331,7 @@ func (n *Network) ignoreOptions(scheme, query string) {
 		case name == "" || isAddressOption(scheme, name):
 		case isAddressOption("failover", name):
 			n.ignore(n.Line, "address", name, "it applies only to a failover: URI")
-		case strings.Contains(name, ".") || slices.Contains(tuningOptions, name):
+		case strings.Contains(name, ".") && !strings.Contains(name, ".enabled") || slices.Contains(tuningOptions, name):
 			n.ignore(n.Line, "address", name, tunesConnections)
 		default:
 			n.ignore(n.Line, "address", name, unknownOption(name, slices.Concat(addressOptions, tuningOptions)))

@@ -60,7 +60,7 @@ func TestNetworkURIs(t *testing.T) {
 // Each option after a destination or an address has an effect or is reported.
 func TestNetworkOptions(t *testing.T) {
 	cfg, report := reportOf(t, `<broker brokerName="b"><networkConnectors>
-		<networkConnector uri="static:(failover:(tcp://a:1?keepAlive=true,tcp://b:2?verifyHostname=false)?randomize=false&amp;timout=3)">
+		<networkConnector uri="static:(failover:(tcp://a:1?keepAlive=true&amp;socket.enabledProtocol=TLSv1.3,tcp://b:2?verifyHostname=false)?randomize=false&amp;timout=3)">
 		<excludedDestinations><topic physicalName="x?forceDurable=true"/></excludedDestinations>
 		<dynamicallyIncludedDestinations><topic physicalName="a,b.>?forceDurable=true"/><topic physicalName="c?forceDurable=false"/>
 			<topic physicalName="d?forcedurable=true"/></dynamicallyIncludedDestinations>
@@ -75,6 +75,7 @@ func TestNetworkOptions(t *testing.T) {
 	}
 	want := []string{
 		"address option keepAlive: it tunes", "address option verifyHostname: unknown option; did you mean verifyHostName?",
+		"address option socket.enabledProtocol: unknown option; did you mean socket.enabledProtocols?",
 		"address option timout: unknown option; did you mean timeout?", "destination option forceDurable: it applies only to a topic that is included",
 		"destination option forcedurable: unknown option; did you mean forceDurable?", "destination option other: unknown option",
 	}
