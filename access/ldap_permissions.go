@@ -244,6 +244,11 @@ func (r *mapReader) entry(b mapBase, name string) (*Entry, string) {
 	return r.found[d], ""
 }
 
+// unreadableEntry lists the results that concern one entry and outlast a retry. Such a member gets no permission,
+// because a failed query would keep all revoked permissions in effect.
+var unreadableEntry = []uint16{ldap.LDAPResultNoSuchObject, ldap.LDAPResultInvalidDNSyntax, ldap.LDAPResultReferral, ldap.LDAPResultNamingViolation,
+	ldap.LDAPResultInsufficientAccessRights, ldap.LDAPResultAliasProblem, ldap.LDAPResultAliasDereferencingProblem}
+
 // member resolves a distinguished name to a group or a user. With legacyGroupMapping, it derives a
 // group from the name without a query.
 func (r *mapReader) member(dn string) (principal, error) {
@@ -255,7 +260,7 @@ func (r *mapReader) member(dn string) (principal, error) {
 	}
 	s := &r.settings
 	found, err := r.c.Search(ldap.NewSearchRequest(dn, ldap.ScopeBaseObject, ldap.NeverDerefAliases, 0, 0, false, "(objectClass=*)", []string{"objectClass", s.GroupNameAttribute, s.UserNameAttribute}, nil))
-	if err != nil && !ldap.IsErrorAnyOf(err, ldap.LDAPResultNoSuchObject, ldap.LDAPResultInvalidDNSyntax) {
+	if err != nil && !ldap.IsErrorAnyOf(err, unreadableEntry...) {
 		return principal{}, fmt.Errorf("read entry %q: %w", dn, err)
 	}
 	var p principal

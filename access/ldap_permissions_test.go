@@ -27,7 +27,7 @@ func noTrust(*tls.Config) error { return nil }
 // TestDirectoryMap reads permissions from a real LDAP server, with and without legacyGroupMapping.
 func TestDirectoryMap(t *testing.T) {
 	s := slapdkit.New(t, slapdkit.Permissions(`
-		cn=read,cn=orders.$,ou=queue: cn=staff,ou=groups,dc=x; cn=ghost,ou=groups,dc=x
+		cn=read,cn=orders.$,ou=queue: cn=staff,ou=groups,dc=x; cn=ghost,ou=groups,dc=x; cn=referred,dc=other
 		cn=write,cn=orders.eu,ou=queue: uid=bob,ou=people,dc=x
 		cn=admin,cn=orders.*,ou=queue: cn=admins,ou=groups,dc=x
 		cn=read,cn=old,ou=queue: cn=staff

@@ -54,6 +54,7 @@ moduleload back_mdb
 pidfile %[1]s/pid
 TLSCertificateFile %[1]s/own.pem
 TLSCertificateKeyFile %[1]s/own.pem
+referral ldap://elsewhere.invalid
 database mdb
 suffix dc=x
 rootdn cn=root,dc=x
