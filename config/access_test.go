@@ -313,7 +313,8 @@ func TestEmptyValuesAreReported(t *testing.T) {
 	for inside, want := range map[string]string{
 		user("${EMPTY}"): "refused: <authenticationUser>: the placeholder for the password is empty",
 		user(""):         "warning: the password is empty",
-		origins:          "${EMPTY}: warning: its value is empty",
+		strings.Replace(origins, "${EMPTY}", "#{systemEnvironment['EMPTY']}", 1): "${EMPTY}: warning: its value is empty",
+		origins: "${EMPTY}: warning: its value is empty",
 	} {
 		if _, report := loadAccess(t, Sources{Environ: []string{"EMPTY="}, document: []byte(`<broker>` + inside + `</broker>`)}); !strings.Contains(report, want) {
 			t.Errorf("%s\ngot  %s\nwant %s", inside, report, want)

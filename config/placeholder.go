@@ -39,6 +39,7 @@ type placeholders struct {
 
 	tunes    bool          // the current attribute neither grants access nor keeps messages
 	decisive []propertyUse // the lookups outside such attributes
+	empty    []string      // the blank values that were found there
 	unset    []string      // the undefined system properties that expressions read there
 
 	environFirst bool // the newer configurers check the environment before the files
@@ -70,9 +71,16 @@ func (p *placeholders) lookupOr(name, fallback string) (string, bool) {
 		p.decisive = append(p.decisive, use)
 	}
 	if v, ok := p.find(name); ok {
+		p.noteIfEmpty(name, v)
 		return v, true
 	}
 	return fallback, false
+}
+
+func (p *placeholders) noteIfEmpty(name, value string) {
+	if !p.tunes && strings.TrimSpace(value) == "" && !slices.Contains(p.empty, name) {
+		p.empty = append(p.empty, name)
+	}
 }
 
 func (p *placeholders) find(name string) (string, bool) {

@@ -132,8 +132,8 @@ func (l *loader) checkDefinitions() {
 		if _, quoted := unquoted(v); ok && (quoted || trailingComment.MatchString(v)) {
 			l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value has quotes or a trailing comment, which become part of the value, as in ActiveMQ"})
 		}
-		if v, ok := l.props.find(name); ok && strings.TrimSpace(v) == "" && slices.ContainsFunc(l.props.decisive, func(u propertyUse) bool { return u.name == name }) {
-			l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value is empty, so a setting that uses it may restrict nothing: give it a value, or remove that setting"})
-		}
+	}
+	for _, name := range l.props.empty {
+		l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value is empty, so a setting that uses it may restrict nothing: give it a value, or remove that setting"})
 	}
 }

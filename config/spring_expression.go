@@ -234,6 +234,7 @@ func (x *expression) member(of func(string) (string, bool)) (other *string, err 
 		return nil, errExpression
 	}
 	if value, ok := of(key); ok {
+		x.l.props.noteIfEmpty(key, value)
 		return &value, nil
 	}
 	x.undefined = key

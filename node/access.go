@@ -67,7 +67,8 @@ type accessWatch struct {
 	mu      sync.Mutex // held from reading the files until they are applied
 	paths   []string
 	files   filewatch.Files
-	lastErr string // last reload error, to log it only once
+	lastErr string         // last reload error, to log it only once
+	report  *config.Report // of the last poll that was applied, to log each warning only once
 
 	ldap ldapPoller
 }
@@ -96,7 +97,10 @@ func (w *accessWatch) poll() {
 		return
 	}
 	w.files.Take()
-	w.lastErr = ""
+	for _, text := range newWarnings(cmp.Or(w.report, w.n.cfg.Report()), cfg.Report()) {
+		w.n.log.Warn(text)
+	}
+	w.lastErr, w.report = "", cfg.Report()
 	if paths := accessFiles(cfg); !slices.Equal(paths, w.paths) {
 		w.paths = paths
 		w.files.Forget() // reload once more, because the new files were not watched during this reload

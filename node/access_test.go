@@ -111,6 +111,20 @@ func TestLoginFilesReload(t *testing.T) {
 	}
 }
 
+func TestChangedLoginFileLogsItsWarningOnce(t *testing.T) {
+	w := watch(t, loginFiles)
+	var log strings.Builder
+	w.n.log = slog.New(slog.NewTextHandler(&log, nil))
+	for _, users := range []string{"ann=\n", "ann=\nbob=b\n"} {
+		w.write("users.properties", users)
+		w.poll()
+		w.poll()
+	}
+	if n := strings.Count(log.String(), "the password is empty"); n != 1 {
+		t.Errorf("%d warnings in:\n%s", n, &log)
+	}
+}
+
 // A changed login.config may refer to a file that does not exist or is not readable yet. The change
 // is applied once that file can be read.
 func TestLoginFileCreatedLater(t *testing.T) {
