@@ -209,21 +209,14 @@ func (bs *branches) preparedVolatileAcks() map[*queue.Entry]bool {
 	defer bs.mu.Unlock()
 	all := map[*queue.Entry]bool{}
 	for _, b := range bs.all {
-		if b.prepared != nil {
-			for _, e := range b.prepared.volatileAcks() {
-				all[e] = true
-			}
+		if b.prepared == nil {
+			continue
 		}
-	}
-	return all
-}
-
-// volatileAcks returns the non-persistent messages that a transaction has acknowledged.
-func (g *txWork) volatileAcks() (all []*queue.Entry) {
-	for _, a := range g.acks {
-		for _, d := range a.held {
-			if a.outcome.Result == Consumed && d.entry.Volatile {
-				all = append(all, d.entry)
+		for _, a := range b.prepared.acks {
+			for _, d := range a.held {
+				if a.outcome.Result == Consumed && d.entry.Volatile {
+					all[d.entry] = true
+				}
 			}
 		}
 	}
@@ -283,7 +276,6 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 	}
 	x.report.Messages += int64(passed)
 	x.report.Discarded += snap.leaving // a rollback cannot return them
-	x.report.Excess += snap.leaving
 	(&exit{box: box, reason: ReasonPurged}).countVolatile(snap.purged)
 	if lost := box.stats.volatile.Load() - snap.leaving - int64(passed); lost > 0 {
 		(&exit{box: box, reason: ReasonNotHandedOver}).countVolatile(lost)

@@ -54,8 +54,8 @@ difference was found but a store is behind and could not be compared.`,
 			if len(dirs) > 1 {
 				fmt.Fprintf(out, "%s\n", dir)
 			}
-			first, err := verifyLog(out, dir)
-			errs = append(errs, err, verifyIndex(out, dir, first))
+			log, err := verifyLog(out, dir)
+			errs = append(errs, err, verifyIndex(out, dir, log))
 			errs = append(errs, replica.VerifyFiles(vfs.Default, dir)...)
 		}
 		if err := errors.Join(errs...); err != nil || !*compare {
@@ -66,7 +66,8 @@ difference was found but a store is behind and could not be compared.`,
 	return c
 }
 
-func verifyLog(out io.Writer, dir string) (first wal.Index, err error) {
+// verifyLog returns a zero report with an error.
+func verifyLog(out io.Writer, dir string) (wal.Report, error) {
 	r, err := replica.VerifyLog(vfs.Default, dir)
 	fmt.Fprintf(out, "log: %d segments, %d bytes, %d entries from %d to %d, term %d, committed %d\n",
 		r.Segments, r.Bytes, r.Entries, r.First, r.Last, r.State.Term, r.State.Commit)
@@ -80,14 +81,14 @@ func verifyLog(out io.Writer, dir string) (first wal.Index, err error) {
 		fmt.Fprintf(out, "log: %s is not needed and will be removed\n", name)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("log: %w", err)
+		return wal.Report{}, fmt.Errorf("log: %w", err)
 	}
 	fmt.Fprintln(out, "log: intact")
-	return r.First, nil
+	return r, nil
 }
 
-// verifyIndex also checks that the index has all entries before logStart.
-func verifyIndex(out io.Writer, dir string, logStart wal.Index) error {
+// verifyIndex also checks that the index has all entries before the log, and that it has a log.
+func verifyIndex(out io.Writer, dir string, log wal.Report) error {
 	index := filepath.Join(dir, storedir.State)
 	if _, err := vfs.Default.Stat(index); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("index: the directory %s is missing", index) // a node creates it before its log
@@ -98,8 +99,10 @@ func verifyIndex(out io.Writer, dir string, logStart wal.Index) error {
 	switch applied, err := store.AppliedIndex(vfs.Default, index); {
 	case err != nil:
 		return fmt.Errorf("index: %w", err)
-	case logStart > max(applied, 1)+1: // the bootstrap has no log entry
-		return fmt.Errorf("index: it ends at entry %d, but the log starts at entry %d, so the entries between them are lost", applied, logStart)
+	case log.First > 0 && log.Last == 0 && applied > 0:
+		return fmt.Errorf("index: it ends at entry %d, but the log is empty, so later entries may be lost", applied)
+	case log.First > max(applied, 1)+1: // the bootstrap has no log entry
+		return fmt.Errorf("index: it ends at entry %d, but the log starts at entry %d, so the entries between them are lost", applied, log.First)
 	}
 	fmt.Fprintln(out, "index: intact")
 	return nil

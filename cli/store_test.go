@@ -6,6 +6,7 @@ import (
 	"crypto/sha3"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -151,6 +152,10 @@ func TestSalvageAroundLostMessages(t *testing.T) {
 	}
 	must(t, "cluster", "verify") // writes the tables
 	must(t, "stop")
+	newLog := wal.Report{First: 1} // of a node that has lost its log and its identity
+	if err := verifyIndex(io.Discard, data+"/store", newLog); err == nil || !strings.Contains(err.Error(), "the log is empty") {
+		t.Errorf("beside an empty log: %v", err)
+	}
 	tables, _ := filepath.Glob(data + "/store/store/*/*.sst")
 	for _, path := range tables {
 		raw, err := os.ReadFile(path)
