@@ -24,7 +24,7 @@ type collector struct {
 	replaced      map[int64]bool   // the collections whose name a later collection has
 	parts         map[int64]int32  // the Ref.Part of each topic, by collection key
 	subscriptions map[int64]*subscription
-	held          map[[2]int64]bool // pairs of subscription key and message sequence number that a prepared XA branch has acknowledged
+	held          map[[2]int64]bool // pairs of subscription key and message position that a prepared XA branch has acknowledged
 }
 
 func (o *opener) collect() {
@@ -146,7 +146,7 @@ func (c *collector) backlog(key int64, s *subscription) *content.Backlog {
 	for _, seq := range slices.Sorted(maps.Keys(entries)) {
 		ref := entries[seq]
 		ref.Part = c.parts[s.topic]
-		if seq > s.acked && !c.held[[2]int64{key, seq}] {
+		if seq > s.acked && !c.held[[2]int64{key, ref.Position}] {
 			b.Messages = append(b.Messages, ref)
 			if s.history.hasAck(seq) {
 				relisted = append(relisted, ref)
@@ -156,7 +156,7 @@ func (c *collector) backlog(key int64, s *subscription) *content.Backlog {
 	if s.acked > 0 { // otherwise the log can only add the messages of an earlier collection with the topic's key
 		b.Skipped = []content.Skipped{c.skipped(key, s)}
 		b.Skipped[0].Relisted = relisted
-	} else if replaced := s.history.replacedAfter(c.state.gapEnd, c.parts[s.topic]); len(replaced) > 0 {
+	} else if replaced := c.replacedAfter(c.state.gapEnd, key, s); len(replaced) > 0 {
 		b.Skipped = []content.Skipped{{Messages: replaced}}
 	}
 	return b
@@ -246,8 +246,11 @@ func (c *collector) acknowledge(b *content.Branch, meta []byte) {
 		return
 	}
 	ref, pending := from.entries[seq]
-	if s := c.subscriptions[subKey]; pending && s != nil && !c.held[[2]int64{subKey, seq}] { // ActiveMQ delivers a held message again when its subscriber reconnects
-		ref.Part, c.held[[2]int64{subKey, seq}] = c.parts[key], true
+	if ref.Position != position { // the number was used again
+		ref = content.Ref{Position: position}
+	}
+	if s := c.subscriptions[subKey]; pending && s != nil && !c.held[[2]int64{subKey, position}] { // ActiveMQ delivers a held message again when its subscriber reconnects
+		ref.Part, c.held[[2]int64{subKey, position}] = c.parts[key], true
 		b.Acks = append(b.Acks, content.Operation{Target: s.Target, Message: ref})
 	}
 }

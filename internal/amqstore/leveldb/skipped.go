@@ -98,21 +98,6 @@ func (h *ackHistory) acknowledge(seq int64) {
 	delete(h.replaced, seq)
 }
 
-// replacedAfter returns the replaced messages from a log position on, in the order of the log.
-func (h *ackHistory) replacedAfter(position int64, part int32) (all []content.Ref) {
-	for _, r := range h.replaced {
-		for _, ref := range r.earlier {
-			if ref.Position >= position {
-				all = append(all, content.Ref{Position: ref.Position, Part: part, Redeliveries: int32(min(r.acks, 1))})
-			}
-		}
-	}
-	slices.SortFunc(all, byPosition)
-	return all
-}
-
-func byPosition(a, b content.Ref) int { return cmp.Compare(a.Position, b.Position) }
-
 // hasAck reports whether the log has both the message and its acknowledgement.
 func (h *ackHistory) hasAck(seq int64) bool {
 	_, open := h.open[seq]
@@ -139,11 +124,11 @@ func (s *state) noteDamage(end int64) {
 // pending.
 func (c *collector) skipped(key int64, s *subscription) content.Skipped {
 	h, indexed := &s.history, c.state.collections[s.topic].entries
-	maps.DeleteFunc(h.open, func(seq int64, _ content.Ref) bool {
+	maps.DeleteFunc(h.open, func(seq int64, ref content.Ref) bool {
 		_, listed := indexed[seq]
-		return listed && seq > s.acked || c.held[[2]int64{key, seq}]
+		return listed && seq > s.acked || c.held[[2]int64{key, ref.Position}]
 	})
-	all := slices.AppendSeq(h.replacedAfter(0, 0), maps.Values(h.open))
+	all := slices.AppendSeq(c.replacedAfter(0, key, s), maps.Values(h.open))
 	slices.SortFunc(all, byPosition)
 	found := content.Skipped{Incomplete: c.state.gapEnd > 0 && h.covered < s.acked}
 	gapEnd := c.state.gapEnd
@@ -163,3 +148,18 @@ func (c *collector) skipped(key int64, s *subscription) content.Skipped {
 	}
 	return found
 }
+
+// replacedAfter returns the replaced messages of a subscription from a log position on, unless a branch holds them.
+func (c *collector) replacedAfter(position, key int64, s *subscription) (all []content.Ref) {
+	for _, r := range s.history.replaced {
+		for _, ref := range r.earlier {
+			if ref.Position >= position && !c.held[[2]int64{key, ref.Position}] {
+				all = append(all, content.Ref{Position: ref.Position, Part: c.parts[s.topic], Redeliveries: int32(min(r.acks, 1))})
+			}
+		}
+	}
+	slices.SortFunc(all, byPosition)
+	return all
+}
+
+func byPosition(a, b content.Ref) int { return cmp.Compare(a.Position, b.Position) }

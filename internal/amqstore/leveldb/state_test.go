@@ -406,6 +406,10 @@ func TestSequenceNumberThatIsUsedAgain(t *testing.T) {
 	queue := append([]record{{kindAddCollection, proto(1, typeQueue, "queue://a")}}, sends...)
 	topic := append([]record{{kindAddCollection, proto(1, typeTopic, "topic://t")},
 		{kindAddCollection, proto(2, typeSubscription, string(proto(1, "client", "name")))}, ack(0)}, sends...)
+	prepare := func(subscription int) []record { // the branch holds the earlier message with the number 3
+		return []record{{kindAddCollection, proto(3, typeBranch, "\x00\x00\x00\x07\x70\x00\x00\x00\x07\x00\x00")},
+			{kindAddEntry, proto(3, long(1), nil, nil, nil, long(300)+"size"+long(1)+long(3)+long(subscription))}}
+	}
 	for name, c := range map[string]struct {
 		start, end []record
 		want       string
@@ -415,6 +419,8 @@ func TestSequenceNumberThatIsUsedAgain(t *testing.T) {
 		"the later is consumed":   {queue, []record{remove(3, 400)}, "[100 200 300 500]"},
 		"both are consumed":       {queue, []record{remove(3, 300), remove(3, 400)}, "[100 200 500]"},
 		"subscription":            {topic, nil, "[100 200 300 400 500]"},
+		"prepared in the queue":   {queue, prepare(0), "[100 200 400 500]"},
+		"prepared in the topic":   {topic, prepare(2), "[100 200 400 500]"},
 		"one is acknowledged":     {topic, []record{ack(1), ack(2), ack(3)}, "[300 400 500]"},
 		"two are acknowledged":    {topic, []record{ack(1), ack(2), ack(3), ack(3)}, "[500]"},
 	} {
