@@ -91,12 +91,13 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	}})
 }
 
-// checkNotOnlyBridged refuses a message that all its targets may skip.
+// checkNotOnlyBridged refuses a message that only bridges would store. A list, a hop limit or a selector at any later
+// broker can drop it.
 func checkNotOnlyBridged(op string, on *outgoing) error {
-	if !allMaySkip(on.boxes, on.msg) {
+	if len(on.boxes) == 0 || slices.ContainsFunc(on.boxes, func(b *mailbox) bool { return !b.ofBridge() }) {
 		return nil
 	}
-	return errorf(KindInvalidDestination, op, "only bridges subscribe durably to %s, and they may skip a message from another broker or outside their lists: copy it instead", on.msg.Destination)
+	return errorf(KindInvalidDestination, op, "only bridges subscribe durably to %s, and no subscriber may get the message: copy it, and remove it once the copy has arrived", on.msg.Destination)
 }
 
 // readdressed returns m as an operator moves or copies it. A dead letter keeps its origin in another dead letter queue.

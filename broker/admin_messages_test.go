@@ -401,7 +401,7 @@ func TestMessageThatABridgeMaySkipStays(t *testing.T) {
 			c.send(m.With(message.BrokerPath, "east"), nil)
 			for i, sub := range []string{bridgePrefix + "east_@h1xab2b6d54_t", bridgePrefix + "t", "application"} {
 				r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: sub, Topic: "t"}))
-				if got, err := request(t, r.b); err != nil || got != (Change{Done: min(i, 1), Left: 2 - i}) {
+				if got, err := request(t, r.b); err != nil || got != (Change{Done: i / 2 * 2, Left: 2 - i/2*2}) {
 					t.Fatal(sub, got, err)
 				}
 			}
