@@ -138,11 +138,11 @@ func (r *master) beginHandover(ctx context.Context) {
 	}
 }
 
-// unsettled returns the number of deliveries to direct clients that the next master would repeat.
+// unsettled returns the number of deliveries to direct clients and XA clients that the next master would repeat.
 // It includes the deliveries that open transactions have acknowledged.
 func (r *master) unsettled() (n int) {
 	for _, c := range r.connections() {
-		if c.relayed() {
+		if rc, ok := c.out.(*relayConn); c.relayed() && !(ok && rc.usesXA()) { // a later prepare could hold a non-persistent message
 			continue
 		}
 		for _, s := range c.subscriptions() {

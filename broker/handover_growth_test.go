@@ -193,18 +193,26 @@ func TestPrepareAfterTheCheckIsExcess(t *testing.T) {
 	})
 }
 
-func TestHandoverKeepsTheMessagesOfUndecidedBranches(t *testing.T) {
+func TestHandoverWaitsForABranchWithAVolatileMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
-		a, q := r.connect(""), queueNamed("q")
+		a, manager, q := r.connect(""), r.connect(""), queueNamed("q")
 		a.sendVolatile(q, "m")
 		a.subscribe(Spec{Destination: q})
 		d, tx := a.expect("m")[0], a.begin(branchName)
 		r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
-		r.b.BeginLosslessHandover(t.Context(), math.MaxInt64)
-		if err := errorOf(a.prepare(branchName)); KindOf(err) != KindTxRolledBack {
-			t.Errorf("the prepare returns %v, want a rollback", err)
+		r.must(errorOf(a.prepare(branchName)))
+		a.c.Close()
+		begun := make(chan bool, 1)
+		go func() {
+			r.b.BeginLosslessHandover(t.Context(), math.MaxInt64)
+			begun <- true
+		}()
+		if synctest.Wait(); len(begun) > 0 {
+			t.Fatal("the handover does not wait for the branch")
 		}
+		r.must(manager.rollback(branchName))
+		<-begun
 		if report := r.export(); report.Messages != 1 || report.Discarded != 0 {
 			t.Errorf("got %+v, want one message that is passed on", report)
 		}

@@ -276,6 +276,7 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 	}
 	x.report.Messages += int64(passed)
 	x.report.Discarded += snap.leaving // a rollback cannot return them
+	x.report.Excess += snap.leaving
 	(&exit{box: box, reason: ReasonPurged}).countVolatile(snap.purged)
 	if lost := box.stats.volatile.Load() - snap.leaving - int64(passed); lost > 0 {
 		(&exit{box: box, reason: ReasonNotHandedOver}).countVolatile(lost)

@@ -319,9 +319,6 @@ func (t *Tx) prepare(g *txWork, x store.Xid) (*store.Batch, error) {
 	if g.err != nil {
 		return nil, g.err
 	}
-	if r.handover.begun.Load() && len(g.volatileAcks()) > 0 { // a rollback at the next master could not return them
-		return nil, errorf(KindResourceLimit, "prepare", "leadership is being transferred, and the branch has received non-persistent messages: receive them again")
-	}
 	if used, limit := r.branches.memory.Load(), r.openTxLimit(); used >= limit {
 		return nil, errorf(KindResourceLimit, "prepare", "the prepared branches use %d bytes of memory, and their limit is %d: commit them or roll them back", used, limit)
 	}
