@@ -85,18 +85,22 @@ func (d *destination) loadSubscriptions(p *pages, subscriptions, pending, locati
 	}
 	slices.Sort(stored)
 	err = walkList(p, pending, func(key string, c *content.Cursor) {
-		sub := d.subscriptions[key]
+		sub, listed := d.subscriptions[key], int64(0)
 		for n := c.Int(4); n > 0 && !c.Short; n-- {
 			isRange, first := c.Bool(), c.Int(8)
 			last := first
 			if isRange {
 				last = c.Int(8)
 			}
+			listed += last - first + 1
 			// Only sequence numbers of stored messages count as pending, because old ActiveMQ
 			// versions also list the sequence number that the next message will get.
 			for i, _ := slices.BinarySearch(stored, first); sub != nil && i < len(stored) && stored[i] <= last; i++ {
 				sub.pending[stored[i]] = struct{}{}
 			}
+		}
+		if sub != nil {
+			sub.dangling = listed > int64(len(sub.pending))+1
 		}
 	})
 	if err != nil {

@@ -168,6 +168,9 @@ func (o *opener) add(ctx context.Context, dir string) error {
 	}
 	o.Damage = append(o.Damage, malformed...)
 	j.report(o.Store, s.start(), s.checkpoint, clean)
+	if err := o.restoreDropped(ctx, j, s); err != nil {
+		return err
+	}
 	part := int32(len(o.Journals))
 	o.collectBranches(s, part, loaded)
 	o.collectBacklogs(s, part)
@@ -255,6 +258,9 @@ func (o *opener) collectBacklogs(s *state, part int32) {
 	for _, d := range s.destinations {
 		entries := slices.AppendSeq(make([]entry, 0, len(d.messages)), maps.Values(d.messages))
 		slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.seq, b.seq) })
+		if d.restored {
+			slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.at, b.at) })
+		}
 		if d.kind == kindQueue {
 			b := &content.Backlog{Target: content.Target{Queue: d.name.name}, Messages: make([]content.Ref, len(entries))}
 			for i, e := range entries {

@@ -34,13 +34,15 @@ type destination struct {
 	messages      map[messageID]entry
 	next          int64
 	subscriptions map[string]*subscription
+	restored      bool // some messages have lost their sequence numbers, so the journal gives the order
 }
 
 type subscription struct {
 	content.Target
-	since   location // the location of the latest subscription record
-	old     bool     // that record has no field for noLocal
-	pending map[int64]struct{}
+	since    location // the location of the latest subscription record
+	old      bool     // that record has no field for noLocal
+	pending  map[int64]struct{}
+	dangling bool // the index lists a pending message that it does not store
 }
 
 // An operation adds, updates or removes one message.
@@ -68,6 +70,7 @@ type state struct {
 	transactions map[string]*transaction // by the encoded id, because the schema of a local id is ambiguous
 	seeds        [2]maphash.Seed
 	hasJobs      bool // the journal has records of a scheduler
+	topicsOnly   bool // the messages of queues are ignored
 }
 
 func newState() *state {
@@ -157,7 +160,7 @@ func (s *state) apply(r record) error {
 
 func (s *state) applyOperation(r record, f *content.Fields, indexed bool) error {
 	n, err := parseName(f[2].Bytes)
-	if err != nil {
+	if err != nil || s.topicsOnly && n.kind != kindTopic {
 		return err
 	}
 	op := operation{command: r.command, destination: n, id: s.hash(javaText(f[3].Bytes)), at: r.at}

@@ -3,6 +3,7 @@ package kahadb
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -114,5 +115,61 @@ func TestMessagesOfAnUnknownKindOfDestinationAreReported(t *testing.T) {
 func TestUnknownCommandIsReported(t *testing.T) {
 	if newState().apply(record{command: cmdRewrittenFile + 1}) == nil {
 		t.Error("the record was ignored")
+	}
+}
+
+// The index has dropped the messages 1 and 2, which only a has acknowledged, and still has message 3.
+func TestMessagesDroppedFromTheIndex(t *testing.T) {
+	topic := "\x08\x01" + text(2, "t")
+	var journal []record
+	for _, key := range []string{"a", "b"} {
+		e := wire.NewEncoder()
+		e.Use(wire.Options{Version: 11})
+		info, err := e.Append(nil, &wire.SubscriptionInfo{ClientID: "c", SubscriptionName: key})
+		if err != nil {
+			t.Fatal(err)
+		}
+		journal = append(journal, record{command: cmdSubscription, data: []byte(text(1, topic) + text(2, key) + text(4, string(info)))})
+	}
+	for _, id := range []string{"1", "2", "3"} {
+		journal = append(journal, record{command: cmdAdd, data: []byte(text(2, topic) + text(3, id))})
+	}
+	ack := func(tx, id, key string) record {
+		return record{command: cmdRemove, data: []byte(tx + text(2, topic) + text(3, id) + text(5, key))}
+	}
+	journal = append(journal, ack("", "1", "a"), ack("", "2", "a"), ack("", "3", "a"))
+	for name, c := range map[string]struct {
+		more    []record
+		intact  location
+		want    string
+		reports int
+	}{
+		"whole journal":          {nil, 0, "[{3 0 0} {4 0 0} {5 0 0}]", 0},
+		"consumed":               {[]record{ack("", "1", "b")}, 0, "[{4 0 0} {5 0 0}]", 0},
+		"never committed":        {[]record{ack(inLocal, "1", "b")}, 0, "[{3 0 0} {4 0 0} {5 0 0}]", 0},
+		"before a missing file":  {nil, 4, "[{4 0 0} {5 0 0}]", 1},
+		"commit in missing file": {[]record{ack(inLocal, "1", "b")}, 4, "[{4 0 0} {5 0 0}]", 0},
+	} {
+		s, logged, store := newState(), newState(), &content.Store{}
+		logged.seeds = s.seeds
+		for i, r := range slices.Concat(journal, c.more) {
+			r.at = location(i + 1)
+			if err := errors.Join(s.apply(r), logged.apply(r)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, d := range s.destinations {
+			delete(d.messages, s.hash([]byte("1")))
+			delete(d.messages, s.hash([]byte("2")))
+			d.subscriptions["b"].dangling = true
+		}
+		s.restore(logged, c.intact, store)
+		got := map[string]string{}
+		for _, b := range collected(s, nil).Backlogs {
+			got[b.Name] = fmt.Sprint(b.Messages)
+		}
+		if got["a"] != "[]" || got["b"] != c.want || len(store.Unproven) != c.reports {
+			t.Errorf("%s: pending %v, unproven %q; want %s for b and %d reports", name, got, store.Unproven, c.want, c.reports)
+		}
 	}
 }

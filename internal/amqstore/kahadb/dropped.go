@@ -1,0 +1,92 @@
+package kahadb
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+)
+
+// restoreDropped finds the topic messages that ActiveMQ has dropped from its index although a subscription
+// has not acknowledged them. This happens when ActiveMQ 5.15.3 restarts with an open transaction, and counts
+// the acknowledgements of other subscriptions twice. The journal is read again only if the index shows signs of that.
+func (o *opener) restoreDropped(ctx context.Context, j *journal, s *state) error {
+	suspect := false
+	for _, d := range s.destinations {
+		for _, sub := range d.subscriptions {
+			suspect = suspect || sub.dangling || s.firstOpen != 0
+		}
+	}
+	if !suspect {
+		return nil
+	}
+	logged := newState()
+	logged.seeds, logged.topicsOnly = s.seeds, true
+	if _, err := j.replay(ctx, 0, logged.apply); err != nil {
+		return err
+	}
+	s.restore(logged, j.intactFrom(), o.Store)
+	return nil
+}
+
+// restore adds the pending messages of logged, which is a replay of the journal without the index. A message before
+// the location intact may have lost its acknowledgement with a deleted file, so it is only reported.
+func (s *state) restore(logged *state, intact location, store *content.Store) {
+	for id, tx := range logged.transactions {
+		if open := s.transactions[id]; open != nil && open.prepared != 0 && open.xid != nil && open.xid.FormatID != localFormat && !s.applied(open) {
+			continue // its acknowledgements can still be rolled back
+		}
+		for _, op := range tx.operations {
+			if d := logged.destinations[op.destination]; d != nil && op.command == cmdRemove && d.messages[op.id].at < intact {
+				d.remove(op) // ActiveMQ keeps the acknowledgements that it needs, but not their commits
+			}
+		}
+	}
+	for n, d := range s.destinations {
+		from := logged.destination(n)
+		for _, key := range slices.Sorted(maps.Keys(d.subscriptions)) {
+			sub, loggedSub, doubtful := d.subscriptions[key], from.subscriptions[key], 0
+			if loggedSub == nil {
+				continue
+			}
+			for id, m := range from.messages {
+				_, known := d.messages[id]
+				_, pending := loggedSub.pending[m.seq]
+				switch {
+				case !pending || known && d.lists(sub, id):
+				case m.at >= intact:
+					if !known {
+						d.messages[id] = entry{d.next, m.at}
+						d.next++
+					}
+					sub.pending[d.messages[id].seq], d.restored = struct{}{}, true
+				case !known && (sub.dangling || s.firstOpen != 0 && m.at >= s.firstOpen):
+					doubtful++
+				}
+			}
+			store.LeaveOut(sub.Target.String(), doubtful, "ActiveMQ has dropped them from its index, and has deleted journal files that would show whether they were consumed")
+		}
+	}
+}
+
+// lists reports whether a stored message is pending for sub.
+func (d *destination) lists(sub *subscription, id messageID) bool {
+	_, pending := sub.pending[d.messages[id].seq]
+	return pending
+}
+
+// intactFrom returns the location after the last missing file or damaged range.
+func (j *journal) intactFrom() (from location) {
+	for i := 1; i < len(j.numbers); i++ {
+		if n, before := j.numbers[i], j.numbers[i-1]; n > before+1 || j.blank[before] && !j.blank[n] {
+			from = locate(n, 0)
+		}
+	}
+	for _, b := range j.bad {
+		if !b.torn {
+			from = max(from, b.end)
+		}
+	}
+	return from
+}
