@@ -88,7 +88,8 @@ func (conn *connection) surveyPrepared(ctx context.Context, p *Plan) error {
 	for _, x := range others {
 		name := fmt.Sprintf("%d:%x:%x", x.FormatID, x.GlobalTransactionID, x.BranchQualifier)
 		p.Prepared = append(p.Prepared, name)
-		p.Left = append(p.Left, Left{"XA transaction " + name, "it is prepared and holds messages: let its transaction manager commit it or roll it back at the old broker, and run this again"})
+		p.Left = append(p.Left, Left{"XA transaction " + name, "it is prepared and holds messages: let its transaction manager commit it or roll it back at the old broker, and run this again. " +
+			"Messages that it has received from a durable subscription may move with that subscription, and are duplicates if it commits"})
 	}
 	slices.Sort(p.Prepared)
 	return err
