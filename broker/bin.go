@@ -47,7 +47,8 @@ func userOf(ctx context.Context) string {
 	return name[:min(len(name), store.MaxName)]
 }
 
-// InBin returns the entries of the bin, the oldest first.
+// InBin returns the entries of the bin, the oldest first. Later removals go to new entries, so that
+// deleting an entry does not destroy more than the caller has seen.
 func (b *Broker) InBin() []Discard {
 	r := b.current()
 	if r == nil {
@@ -55,7 +56,11 @@ func (b *Broker) InBin() []Discard {
 	}
 	var all []Discard
 	limit, newer := r.configuredBinLimit(), int64(0)
-	for _, q := range slices.Backward(r.cfg.Store.InBin()) {
+	entries := r.cfg.Store.InBin()
+	if len(entries) < maxBinEntries/10 { // frequent listings must not push old entries out of the bin
+		r.removalBins.closeAll()
+	}
+	for _, q := range slices.Backward(entries) {
 		keep, size := r.cfg.Bin.Keep, int64(q.Bytes)
 		if newer+size > limit { // see expiredBinEntries
 			keep = min(keep, binGrace)
@@ -141,7 +146,7 @@ type removalBin struct {
 	id      store.QueueID // valid after created is closed; 0 if the creation failed
 }
 
-// removalBinAge is how long removed messages go to the same bin entry.
+// removalBinAge is the longest time for which removed messages go to the same bin entry.
 const removalBinAge = time.Minute
 
 // find returns the bin entry for messages that are removed now. It creates the entry in the log if
@@ -216,6 +221,13 @@ func (p *removalBins) claim(key removalKey, now time.Time) (entry *removalBin, o
 	}
 	p.all[key] = entry
 	return entry, true
+}
+
+// closeAll makes later requests create new entries. A running request keeps its entry.
+func (p *removalBins) closeAll() {
+	p.Lock()
+	defer p.Unlock()
+	clear(p.all)
 }
 
 func (p *removalBins) forget(key removalKey, entry *removalBin) {

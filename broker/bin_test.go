@@ -473,3 +473,22 @@ func TestBinReportsAnEarlyExpiry(t *testing.T) {
 		}
 	})
 }
+
+// Deleting an entry must not destroy messages that were removed after the operator saw its count.
+func TestListedEntryTakesNoFurtherRemovals(t *testing.T) {
+	r := newRig(t, withBin)
+	r.connect("").sends(queueNamed("q"), 1, 3)
+	remove := func(id string) {
+		_, err := r.b.Remove(t.Context(), "q", Selection{ID: id})
+		r.must(err)
+	}
+	remove("ID:1")
+	remove("ID:2")
+	seen := r.b.InBin()
+	if len(seen) != 1 || seen[0].Messages != 2 {
+		t.Fatalf("in the bin: %+v", seen)
+	}
+	remove("ID:3")
+	r.must(r.b.Forget(t.Context(), seen[0].ID))
+	r.restoreAll(Change{Done: 1})
+}

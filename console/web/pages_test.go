@@ -89,8 +89,34 @@ func TestPagesWarnOfAPurgeThatTheBinCannotKeep(t *testing.T) {
 	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
 	page.Press("Purge …")
 	page.See("dialog p", "cannot be restored. The bin cannot keep")
+	s.Send(t, "orders", "2")
+	page.Confirm()
+	page.See("dialog p", "now destroys 2 message")
 	page.Confirm()
 	page.See(".reason.empty", "")
+}
+
+func TestPagesDeleteOnlyTheConfirmedMessagesOfTheBin(t *testing.T) {
+	page := openBrowser(t)
+	s := openFor(t, nil, nil, func(c *broker.Config) { c.Bin = broker.Bin{Keep: time.Hour} })
+	remove := func(bodies ...string) {
+		for _, body := range bodies {
+			s.Send(t, "orders", body)
+		}
+		if _, err := s.Broker.Remove(t.Context(), "orders", broker.Selection{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	remove("1")
+	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/bin")
+	page.Press("Delete …")
+	page.See("dialog p", "deletes 1 message")
+	remove("2", "3")
+	page.Confirm()
+	page.See("tbody tr:only-child", "2")
+	if in := s.Broker.InBin(); len(in) == 0 || in[len(in)-1].Messages != 2 {
+		t.Errorf("in the bin: %+v", in)
+	}
 }
 
 func TestPagesOfferAnOperatorOnlyTheBinEntriesOfExistingQueues(t *testing.T) {

@@ -19,7 +19,8 @@ export async function act(root, work, done) {
 
 /**
  * Previews a request that removes messages, and asks for confirmation. If the bin cannot keep the
- * messages, the dialog offers to destroy them.
+ * messages, the dialog offers to destroy them. If more arrive meanwhile, it asks again, but only once,
+ * because a queue may never stop growing.
  * @param {string} title
  * @param {{method: string, path: string[], query?: Object<string, any>, body?: any, action: string, text?: string}} request
  * @returns {Promise<Object<string, any> | null>} the query of the confirmed request
@@ -35,7 +36,12 @@ export async function confirmRemoval(title, { method, path, query = {}, body, ac
   });
   const fate = permanent ? `They cannot be restored. ${refusal}.` : "You can restore them from the bin for a limited time.";
   text = `This removes ${count(expected.done)} message(s). ${expected.done ? fate : ""} ${text}`;
-  return (await ask(title, { text, action: permanent ? `${action} permanently` : action, danger: true })) && query;
+  if (!await ask(title, { text, action: permanent ? `${action} permanently` : action, danger: true })) return null;
+  if (!query.force && !permanent && expected.done) return query; // the bin keeps the messages, or the request is refused
+  const now = await preview();
+  if (!now.permanent || permanent && now.expected.done <= expected.done) return query;
+  const again = `This now destroys ${count(now.expected.done)} message(s), and any that arrive before you confirm. They cannot be restored.`;
+  return (await ask(title, { text: again, action: `${action} permanently`, danger: true })) && query;
 }
 
 /** Sends a request that removes messages after confirmRemoval, and calls then if it has succeeded. */

@@ -1,5 +1,5 @@
 import { allowed, button, el } from "../dom.js";
-import { get, post, remove } from "../api.js";
+import { ask as call, get, post, remove } from "../api.js";
 import { bytes, count, duration, moment } from "../format.js";
 import { ask } from "../dialog.js";
 import { act } from "../act.js";
@@ -15,7 +15,12 @@ export default function bin(path, query) {
   });
   const forget = async (d) => {
     const text = `This deletes ${count(d.messages)} message(s) and frees their disk space. It cannot be undone.`;
-    if (await ask(`Permanently delete the ${d.how} messages of ${about(d)}?`, { text, action: "Delete permanently", danger: true })) await act(view.root, () => remove(["bin", d.id]));
+    if (!await ask(`Permanently delete the ${d.how} messages of ${about(d)}?`, { text, action: "Delete permanently", danger: true })) return;
+    await act(view.root, async () => {
+      const { expected } = await call("DELETE", ["preview", "bin", d.id]); // a running removal still adds to its entry
+      if (expected.done > d.messages) throw new Error(`Nothing was deleted, because the entry now has ${count(expected.done)} messages.`);
+      await remove(["bin", d.id]);
+    });
   };
   const actions = (d) => {
     const buttons = (role) => [button("Restore", () => back(d), { role }), button("Delete …", () => forget(d), { role, danger: true })];
