@@ -413,8 +413,12 @@ func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
 		return nil, notServing()
 	}
 	var lines []string
-	for _, box := range r.registry.boxes() {
-		lines = appendDrops(lines, box, box.volume(), box.policy(), &r.rules().Policies, &next)
+	boxes, volumes := r.registry.boxes(), map[message.Destination]volume{}
+	for _, box := range boxes {
+		volumes[box.dest] = box.volume()
+	}
+	for _, box := range boxes {
+		lines = appendDrops(lines, box, box.volume(), box.policy(), &r.rules().Policies, &next, volumes)
 	}
 	found := make(chan []string, len(r.shards))
 	for _, s := range r.shards {
@@ -434,6 +438,12 @@ func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
 
 // StoredDrops is ReloadDrops for a slave, which would drop the messages when it becomes master.
 func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) {
+	volumes := map[message.Destination]volume{}
+	for _, q := range queues {
+		if q.Subscription == nil {
+			volumes[message.Destination{Kind: message.Queue, Name: q.Name}] = volume{int64(q.Depth), int64(q.Bytes)}
+		}
+	}
 	for _, q := range queues {
 		d := message.Destination{Kind: message.Queue, Name: q.Name}
 		if s := q.Subscription; s != nil {
@@ -442,7 +452,7 @@ func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) 
 			}
 			d = message.Topics(s.Topic)
 		}
-		lines = appendDrops(lines, &mailbox{dest: d, durable: q.Subscription}, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), &old, &next)
+		lines = appendDrops(lines, &mailbox{dest: d, durable: q.Subscription}, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), &old, &next, volumes)
 	}
 	slices.Sort(lines)
 	return lines
@@ -450,7 +460,8 @@ func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) 
 
 // appendDrops adds a line if next drops more of v than policy, which is the policy of box under old. It also
 // adds one if next can destroy an excess that old has held back, such as for a full dead letter queue.
-func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, next *Policies) []string {
+// volumes has the pending messages of all queues.
+func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, next *Policies, volumes map[message.Destination]volume) []string {
 	dropped := func(p *Policy) volume {
 		if p.Overflow != OverflowDropOldest || v.messages == 0 {
 			return volume{}
@@ -459,12 +470,12 @@ func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, ne
 	}
 	before, after := dropped(policy), dropped(new(next.For(box.dest)))
 	if after == (volume{}) {
-		return lines
+		return appendHeldDrops(lines, box, v, policy, old, next, volumes)
 	}
 	fate := next.overflowFate(box)
 	if after.messages <= before.messages && after.bytes <= before.bytes {
 		if was := old.overflowFate(box); fate == was || fate == overflowKept || was == overflowDestroyed {
-			return lines
+			return appendHeldDrops(lines, box, v, policy, old, next, volumes)
 		}
 	}
 	if after.bytes > 0 { // the number of messages depends on the sizes of the oldest ones
@@ -475,6 +486,31 @@ func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, ne
 		return append(lines, fmt.Sprintf("%s: %s of %d pending messages exceed the new limit by %d of %d bytes, and would be %s", box.dest, which, v.messages, after.bytes, v.bytes, fate))
 	}
 	return append(lines, fmt.Sprintf("%s: %d of %d pending messages exceed the new limit, and would be %s", box.dest, after.messages, v.messages, fate))
+}
+
+// appendHeldDrops adds a line if the dead letter queue of box is full, and next can destroy the dead letters that
+// it has refused. Their number is unknown: a slave holds none, and the master releases them after each holdTime.
+func appendHeldDrops(lines []string, box *mailbox, v volume, policy *Policy, old, next *Policies, volumes map[message.Destination]volume) []string {
+	was := &policy.DeadLetter
+	dlq := was.destinationFor(box, box.dest.Name)
+	if v.messages == 0 || dlq == box.dest || dlq.Kind != message.Queue {
+		return lines
+	}
+	if p := old.For(dlq); p.Overflow == OverflowDropOldest || volumes[dlq].plus(volume{1, v.bytes}).fits(&p) {
+		return lines
+	}
+	will := next.For(box.dest).DeadLetter
+	to := will.destinationFor(box, box.dest.Name)
+	target := next.For(to)
+	unsafe := to.Kind.IsTopic() || target.Overflow == OverflowDropOldest && (target.QueueMessages > 0 || target.QueueBytes > 0)
+	for _, cause := range []queue.Cause{queue.Expired, queue.Rejected} {
+		for _, volatile := range []bool{false, box.stats.volatile.Load() > 0} {
+			if !was.discards(volatile, cause) && (unsafe || will.discards(volatile, cause)) {
+				return append(lines, fmt.Sprintf("%s: up to %d pending messages may be waiting for space in %s, and as many messages could be destroyed", box.dest, v.messages, dlq))
+			}
+		}
+	}
+	return lines
 }
 
 // The best and the worst result of overflowFate.

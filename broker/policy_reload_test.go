@@ -663,3 +663,38 @@ func TestReloadWithUncommittedAndScheduledMessages(t *testing.T) {
 		r.wantBodies("in", "open", "scheduled")
 	})
 }
+
+// A full dead letter queue holds back expired and rejected messages in queues that have no limit themselves.
+func TestReloadDropsReportsHeldDeadLetters(t *testing.T) {
+	policies := func(limit int64, overflow Overflow, source func(*Policy)) Policies {
+		return Policies{Entries: []Entry{
+			{Kind: message.Queue, Pattern: "q", Policy: policyWith(source)},
+			{Kind: message.Queue, Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = limit, overflow })},
+		}}
+	}
+	same := func(*Policy) {}
+	r := newRig(t, nil)
+	r.connect("").sends(queueNamed("q"), 1, 3)
+	r.connect("").sends(queueNamed("ActiveMQ.DLQ"), 4, 5)
+	full := policies(2, OverflowReject, same)
+	for name, c := range map[string]struct {
+		old, next Policies
+		lines     int
+	}{
+		"unchanged":       {full, full, 0},
+		"higher limit":    {full, policies(9, OverflowReject, same), 0},
+		"no limit":        {full, policies(0, OverflowDropOldest, same), 0},
+		"not full":        {policies(3, OverflowReject, same), policies(3, OverflowDropOldest, same), 0},
+		"dropOldest":      {full, policies(2, OverflowDropOldest, same), 1},
+		"discard":         {full, policies(2, OverflowReject, func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }), 1},
+		"discard expired": {full, policies(2, OverflowReject, func(p *Policy) { p.DeadLetter.ProcessExpired = false }), 1},
+	} {
+		r.must(r.b.Reload(Rules{Policies: c.old}))
+		if got, err := r.b.ReloadDrops(c.next); len(got) != c.lines || err != nil {
+			t.Errorf("%s, master: %q, %v", name, got, err)
+		}
+		if got := StoredDrops(r.st.Queues(), c.old, c.next); len(got) != c.lines {
+			t.Errorf("%s, slave: %q", name, got)
+		}
+	}
+}
