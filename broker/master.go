@@ -135,6 +135,8 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	}
 	if !cfg.NoScheduler {
 		r.wg.Go(r.scheduler.run)
+	} else if jobs, _ := cfg.Store.Jobs(store.JobPos{}, 1, 1); len(jobs) > 0 { // an error only omits the warning
+		cfg.Logger.Warn("The store has scheduled messages, which are not delivered while schedulerSupport is false")
 	}
 	return r, nil
 }

@@ -120,6 +120,30 @@ func TestRestartChecksTheLimitsOfPlaceholders(t *testing.T) {
 	must(t, "restart", "--wait", "2m", "--data", data, "-Dlimit=3")
 }
 
+func TestShorterRetentionNeedsForce(t *testing.T) {
+	data, file := t.TempDir(), filepath.Join(t.TempDir(), "broker.xml")
+	const xml = `<broker schedulerSupport="${jobs:true}" offlineDurableSubscriberTimeout="${idle:3600000}">
+<systemUsage><systemUsage binTime="${keep:24h}" binLimit="${limit:10mb}"/></systemUsage></broker>`
+	if err := os.WriteFile(file, []byte(xml), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "start", "--wait", "2m", "--data", data, "--config", file, "--stomp", "127.0.0.1:0", "--console", "off")
+	defer must(t, "stop", "--data", data)
+	must(t, "subscription", "create", "c", "s", "t", "--data", data)
+	must(t, "message", "send", "topic://t", "text", "--data", data)
+	must(t, "message", "send", "later", "text", "--property", "AMQ_SCHEDULED_DELAY=3600000", "--data", data)
+	for range 12 {
+		must(t, "message", "send", "q", strings.Repeat("x", 100_000), "--data", data)
+	}
+	must(t, "queue", "purge", "q", "--data", data)
+	for flag, want := range map[string]string{"-Didle=60000": "c:s", "-Dkeep=0": "12 messages in the bin", "-Dlimit=1mb": "12 messages in the bin", "-Djobs=false": "scheduled messages"} {
+		if _, text, code := quorate(t, "restart", "--data", data, flag); code != 1 || !strings.Contains(text, want) {
+			t.Errorf("restart %s: status %d: %s", flag, code, text)
+		}
+	}
+	must(t, "restart", "--wait", "2m", "--data", data, "-Didle=7200000", "-Dkeep=1h", "-Dlimit=5mb")
+}
+
 func TestNarrowerBridgeNeedsForce(t *testing.T) {
 	far, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -279,7 +303,7 @@ func TestRestartKeepsScheduledMessages(t *testing.T) {
 	}
 	must(t, "start", "--wait", "2m", "--data", data, "--stomp", address, "--console", "off")
 	defer must(t, "stop", "--data", data)
-	must(t, "producer", "--broker-url", "stomp://"+address, "--count", "1", "--destination", "/topic/t", "--header", "AMQ_SCHEDULED_DELAY:86400000")
+	must(t, "producer", "--broker-url", "stomp://"+address, "--count", "1", "--destination", "/topic/t", "--property", "AMQ_SCHEDULED_DELAY:86400000")
 	for dir, want := range map[string]int{filepath.Join(data, "new"): 1, earlier: 1, link: 0} {
 		if _, text, code := quorate(t, "start", "--dry-run", "--"+checkDropsFlag, "--data", data, "--stomp", address, "--store", dir); code != want {
 			t.Errorf("%s: status %d: %s", dir, code, text)

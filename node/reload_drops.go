@@ -1,13 +1,16 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/bridge"
 	"github.com/quorate/quorate/broker"
@@ -21,6 +24,14 @@ import (
 type dropSettings struct {
 	Policies   broker.Policies
 	Connectors []connectorRoute
+	Retention  *retentionSettings // nil from an earlier version
+}
+
+// retentionSettings holds the settings that only a restart changes.
+type retentionSettings struct {
+	IdleDurables, BinTime time.Duration
+	BinLimit              int64
+	Scheduler             bool
 }
 
 type connectorRoute struct {
@@ -29,7 +40,9 @@ type connectorRoute struct {
 }
 
 func (r *running) dropSettings() *dropSettings {
-	out := &dropSettings{Policies: r.messaging.Policies}
+	m, u := &r.cfg.Messaging, &r.cfg.Usage
+	binLimit := cmp.Or(u.BinLimit, cmp.Or(u.Store, math.MaxInt64)/10)
+	out := &dropSettings{Policies: r.messaging.Policies, Retention: &retentionSettings{m.IdleDurables, u.BinTime, binLimit, m.Scheduler}}
 	for _, network := range r.cfg.Networks {
 		network.Password, network.RemotePassword = "", ""
 		c := connectorRoute{Terms: *bridgeTerms(&network)}
@@ -111,25 +124,64 @@ func (n *Node) withDrops(other http.Handler) http.Handler {
 // drops describes the pending messages that the node would drop if next replaced its running settings.
 func (n *Node) drops(next *dropSettings) []string {
 	var queues []store.QueueInfo
+	var others []string
+	old := n.running.Load().dropSettings()
 	if st := n.reload.store.Load(); st != nil {
 		queues = st.Queues()
+		others = retentionDrops(st, old.Retention, next.Retention, n.env.Now())
 	}
-	old := n.running.Load().dropSettings()
-	routes := routeDrops(queues, old, next)
+	others = append(others, routeDrops(queues, old, next)...)
 	if b, err := n.masterBroker(); err == nil {
 		if lines, err := b.ReloadDrops(next.Policies); err == nil { // otherwise the node has just been demoted
-			return append(lines, routes...)
+			return append(lines, others...)
 		}
 	}
-	return append(broker.StoredDrops(queues, old.Policies, next.Policies), routes...)
+	return append(broker.StoredDrops(queues, old.Policies, next.Policies), others...)
+}
+
+// retentionDrops describes the stored messages that next would delete sooner than old, or never deliver.
+func retentionDrops(st *store.Store, old, next *retentionSettings, now time.Time) (lines []string) {
+	if next == nil || *next == *old {
+		return nil
+	}
+	var backlogs []string
+	for _, q := range st.Queues() {
+		if q.Depth > 0 && isClientSubscription(q.Subscription) { // the restart disconnects the active ones too
+			backlogs = append(backlogs, q.Subscription.Client+":"+q.Subscription.Name)
+		}
+	}
+	if t := next.IdleDurables; len(backlogs) > 0 && t > 0 && (old.IdleDurables <= 0 || t < old.IdleDurables) {
+		lines = append(lines, fmt.Sprintf("offlineDurableSubscriberTimeout would destroy the pending messages of these subscriptions after %s offline: %s", t, firstNames(backlogs)))
+	}
+	var early uint64
+	var size int64
+	for _, q := range slices.Backward(st.InBin()) { // the newest entries stay
+		size += int64(q.Bytes)
+		if next.BinTime < old.BinTime && now.Sub(time.UnixMilli(q.Binned.Wall)) >= next.BinTime || next.BinLimit < old.BinLimit && size > next.BinLimit {
+			early += q.Depth
+		}
+	}
+	if early > 0 {
+		lines = append(lines, fmt.Sprintf("up to %d messages in the bin exceed the new binTime or binLimit, and would be destroyed", early))
+	}
+	if old.Scheduler && !next.Scheduler {
+		if jobs, err := st.Jobs(store.JobPos{}, 1, 1); err != nil || len(jobs) > 0 {
+			lines = append(lines, "the scheduled messages would not be delivered while schedulerSupport is false")
+		}
+	}
+	return lines
+}
+
+// isClientSubscription reports false for a queue, and for the subscriptions in which the broker keeps its own state.
+func isClientSubscription(s *store.Subscription) bool {
+	return s != nil && (s.Client != "" || !strings.HasPrefix(s.Topic, "ActiveMQ."))
 }
 
 // routeDrops describes the messages that the bridges would no longer relay.
 func routeDrops(queues []store.QueueInfo, old, next *dropSettings) (lines []string) {
 	var stored []bridge.Durable
 	for _, q := range queues {
-		// The broker keeps its own state in subscriptions without a client.
-		if s := q.Subscription; s != nil && (s.Client != "" || !strings.HasPrefix(s.Topic, "ActiveMQ.")) {
+		if s := q.Subscription; isClientSubscription(s) {
 			stored = append(stored, bridge.Durable{Name: s.Name, Topic: s.Topic})
 		}
 	}
