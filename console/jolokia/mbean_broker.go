@@ -2,6 +2,7 @@ package jolokia
 
 import (
 	"fmt"
+	"net/http"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -204,7 +206,8 @@ func createOp(kind message.Kind) func(*view, any, []any) (any, error) {
 }
 
 // deleteOp returns the operation that deletes a destination. Deleting a missing destination
-// succeeds, because cleanup scripts for ActiveMQ rely on that.
+// succeeds, because cleanup scripts for ActiveMQ rely on that. A pattern or list is refused,
+// because success would hide that its destinations remain.
 func deleteOp(kind message.Kind) func(*view, any, []any) (any, error) {
 	return func(v *view, _ any, args []any) (any, error) {
 		d := message.Destination{Kind: kind, Name: stringArg(args[0])}
@@ -215,6 +218,8 @@ func deleteOp(kind message.Kind) func(*view, any, []any) (any, error) {
 		}
 		err := v.s.Delete(v.ctx, d)
 		switch {
+		case broker.KindOf(err) == broker.KindInvalidDestination && (wildcard.IsPattern(d.Name) || d.Composite()):
+			err = &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("%q is a pattern or a list: remove each destination by its name", d.Name), http.StatusBadRequest}
 		case broker.KindOf(err) == broker.KindInvalidDestination && d.Name != "":
 			err = nil
 		case broker.KindOf(err) == broker.KindInUse:

@@ -203,7 +203,8 @@ func TestRemoveDestinationInUse(t *testing.T) {
 	if err := s.Broker.CreateDurable(t.Context(), store.Subscription{Client: "app", Name: "sub", Topic: "news"}); err != nil {
 		t.Fatal(err)
 	}
-	for operation, want := range map[string]int{"removeQueue/orders": 200, "removeQueue/%20orders%20": 200, "removeTopic/prices": 200, "removeTopic/news": 409} {
+	for operation, want := range map[string]int{"removeQueue/orders": 200, "removeQueue/%20orders%20": 200, "removeTopic/prices": 200, "removeTopic/news": 409,
+		"removeQueue/missing": 200, "removeQueue/d.*": 400, "removeQueue/d.1,d.2": 400, "removeTopic/d.%3E": 400} {
 		if status, _ := ask("/exec/" + bean + "/" + operation); status != want {
 			t.Errorf("%s: status %d, want %d", operation, status, want)
 		}
