@@ -1,6 +1,7 @@
 package kahadb
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -10,15 +11,9 @@ import (
 
 // restoreDropped finds the topic messages that ActiveMQ has dropped from its index although a subscription
 // has not acknowledged them. This happens when ActiveMQ 5.15.3 restarts with an open transaction, and counts
-// the acknowledgements of other subscriptions twice. The journal is read again only if the index shows signs of that.
+// the acknowledgements of other subscriptions twice. The index need not show that, so the whole journal is read.
 func (o *opener) restoreDropped(ctx context.Context, j *journal, s *state) error {
-	suspect := false
-	for _, d := range s.destinations {
-		for _, sub := range d.subscriptions {
-			suspect = suspect || sub.dangling || s.firstOpen != 0
-		}
-	}
-	if !suspect {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(s.destinations)), func(d *destination) bool { return len(d.subscriptions) > 0 }) {
 		return nil
 	}
 	logged := newState()
@@ -26,13 +21,15 @@ func (o *opener) restoreDropped(ctx context.Context, j *journal, s *state) error
 	if _, err := j.replay(ctx, 0, logged.apply); err != nil {
 		return err
 	}
-	s.restore(logged, j.intactFrom(), o.Store)
+	intact := j.intactFrom()
+	s.restore(logged, intact, intact == 0 && slices.Contains(j.numbers, 1), o.Store)
 	return nil
 }
 
 // restore adds the pending messages of logged, which is a replay of the journal without the index. A message before
-// the location intact may have lost its acknowledgement with a deleted file, so it is only reported.
-func (s *state) restore(logged *state, intact location, store *content.Store) {
+// the location intact may have lost its acknowledgement with a deleted file, so it is only reported. Unless the
+// journal is complete, so is a message that only a subscription's list still names.
+func (s *state) restore(logged *state, intact location, complete bool, store *content.Store) {
 	for id, tx := range logged.transactions {
 		if open := s.transactions[id]; open != nil && open.prepared != 0 && open.xid != nil && open.xid.FormatID != localFormat && !s.applied(open) {
 			continue // its acknowledgements can still be rolled back
@@ -46,26 +43,29 @@ func (s *state) restore(logged *state, intact location, store *content.Store) {
 	for n, d := range s.destinations {
 		from := logged.destination(n)
 		for _, key := range slices.Sorted(maps.Keys(d.subscriptions)) {
-			sub, loggedSub, doubtful := d.subscriptions[key], from.subscriptions[key], 0
-			if loggedSub == nil {
-				continue
-			}
+			sub, loggedSub := d.subscriptions[key], cmp.Or(from.subscriptions[key], &subscription{})
+			doubtful, unexplained := 0, sub.dangling
 			for id, m := range from.messages {
 				_, known := d.messages[id]
 				_, pending := loggedSub.pending[m.seq]
 				switch {
 				case !pending || known && d.lists(sub, id):
+				case m.at < sub.since: // ActiveMQ writes the record again if nothing is pending, and a retroactive one would claim consumed messages
 				case m.at >= intact:
 					if !known {
 						d.messages[id] = entry{d.next, m.at}
 						d.next++
 					}
 					sub.pending[d.messages[id].seq], d.restored = struct{}{}, true
-				case !known && (sub.dangling || s.firstOpen != 0 && m.at >= s.firstOpen):
+					unexplained--
+				case !known && (sub.dangling > 1 || s.firstOpen != 0 && m.at >= s.firstOpen):
 					doubtful++
 				}
 			}
-			store.LeaveOut(sub.Target.String(), doubtful, "ActiveMQ has dropped them from its index, and has deleted journal files that would show whether they were consumed")
+			if !complete && unexplained > 1 {
+				doubtful = max(doubtful, unexplained-1)
+			}
+			store.LeaveOut(sub.Target.String(), doubtful, "ActiveMQ has dropped them from its index, and has deleted journal files that had them or would show whether they were consumed")
 		}
 	}
 }

@@ -3,6 +3,7 @@ package kahadb
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
@@ -100,7 +101,7 @@ func (d *destination) loadSubscriptions(p *pages, subscriptions, pending, locati
 			}
 		}
 		if sub != nil {
-			sub.dangling = listed > int64(len(sub.pending))+1
+			sub.dangling = int(min(listed, math.MaxInt32)) - len(sub.pending)
 		}
 	})
 	if err != nil {

@@ -42,7 +42,7 @@ type subscription struct {
 	since    location // the location of the latest subscription record
 	old      bool     // that record has no field for noLocal
 	pending  map[int64]struct{}
-	dangling bool // the index lists a pending message that it does not store
+	dangling int // pending messages that the index lists and does not store; old versions always list one
 }
 
 // An operation adds, updates or removes one message.

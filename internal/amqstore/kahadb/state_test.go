@@ -148,22 +148,27 @@ func TestMessagesDroppedFromTheIndex(t *testing.T) {
 		"consumed":               {[]record{ack("", "1", "b")}, 0, "[{4 0 0} {5 0 0}]", 0},
 		"never committed":        {[]record{ack(inLocal, "1", "b")}, 0, "[{3 0 0} {4 0 0} {5 0 0}]", 0},
 		"before a missing file":  {nil, 4, "[{4 0 0} {5 0 0}]", 1},
+		"in a missing file":      {nil, 5, "[{5 0 0}]", 1},
 		"commit in missing file": {[]record{ack(inLocal, "1", "b")}, 4, "[{4 0 0} {5 0 0}]", 0},
 	} {
 		s, logged, store := newState(), newState(), &content.Store{}
 		logged.seeds = s.seeds
 		for i, r := range slices.Concat(journal, c.more) {
 			r.at = location(i + 1)
-			if err := errors.Join(s.apply(r), logged.apply(r)); err != nil {
+			err := s.apply(r)
+			if name != "in a missing file" || r.at >= c.intact {
+				err = errors.Join(err, logged.apply(r))
+			}
+			if err != nil {
 				t.Fatal(err)
 			}
 		}
 		for _, d := range s.destinations {
 			delete(d.messages, s.hash([]byte("1")))
 			delete(d.messages, s.hash([]byte("2")))
-			d.subscriptions["b"].dangling = true
+			d.subscriptions["b"].dangling = 2
 		}
-		s.restore(logged, c.intact, store)
+		s.restore(logged, c.intact, c.intact == 0, store)
 		got := map[string]string{}
 		for _, b := range collected(s, nil).Backlogs {
 			got[b.Name] = fmt.Sprint(b.Messages)
