@@ -160,7 +160,7 @@ var settingNames = map[string]map[string]string{
 	},
 	"Connector": {
 		"Proxies":        "proxyProtocolFrom",
-		"Off":            "protocols",
+		"Off":            "disabledProtocols",
 		"Speaks":         "protocols",
 		"MaxConnections": "maximumConnections",
 		"ConnectTimeout": "connectAttemptTimeout",

@@ -133,6 +133,9 @@ func TestDiffNamesAreKeysOfExistingFields(t *testing.T) {
 	for _, s := range []any{Config{}, Policy{}, Redelivery{}, VirtualTopic{}, Composite{}, Network{}, Connector{}} {
 		name := reflect.TypeOf(s).Name()
 		all := valuesOf(s)
+		if n := countSettings(reflect.TypeOf(s)); len(all) != n {
+			t.Errorf("the %d fields of %s have %d names, so Diff misses some", n, name, len(all))
+		}
 		for path, setting := range settingNames[name] {
 			if _, ok := all[setting]; !ok {
 				t.Errorf("%s has no field %s", name, path)
@@ -144,6 +147,17 @@ func TestDiffNamesAreKeysOfExistingFields(t *testing.T) {
 			t.Errorf("there is no key policy.%s: add the field to settingNames", name)
 		}
 	}
+}
+
+func countSettings(typ reflect.Type) (n int) {
+	for f := range typ.Fields() {
+		if isSetting(f) && f.Type.Kind() == reflect.Struct {
+			n += countSettings(f.Type)
+		} else if isSetting(f) {
+			n++
+		}
+	}
+	return n
 }
 
 func TestFingerprints(t *testing.T) {
