@@ -82,6 +82,7 @@ func (s *Store) Restore(dir string) error {
 	next.ix.compactions.allow()
 	s.writer.start(s)
 	signal(s.refill)
+	s.settled.Broadcast() // CheckpointAt may wait for an entry that the snapshot includes
 	if s.observer != nil {
 		s.observer(Observation{Snapshot: true})
 	}

@@ -139,5 +139,17 @@ func TestCheckpointAt(t *testing.T) {
 		}
 		s.Settle(7, 1, nil)
 		s.Settle(8, 1, nil) // the canceled call holds nothing back
+
+		empty, err := Open("empty", Options{FS: fs})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer empty.Close()
+		restored := make(chan error, 1)
+		go func() { synctest.Wait(); restored <- empty.Restore("three") }()
+		err = empty.CheckpointAt(t.Context(), "restored", func(wal.Index) (wal.Index, error) { return 3, nil })
+		if err := errors.Join(err, <-restored); err != nil {
+			t.Errorf("a snapshot brings the awaited entry: %v", err)
+		}
 	})
 }
