@@ -413,12 +413,8 @@ func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
 		return nil, notServing()
 	}
 	var lines []string
-	boxes, volumes := r.registry.boxes(), map[message.Destination]volume{}
-	for _, box := range boxes {
-		volumes[box.dest] = box.volume()
-	}
-	for _, box := range boxes {
-		lines = appendDrops(lines, box, box.volume(), box.policy(), &r.rules().Policies, &next, volumes)
+	for _, box := range r.registry.boxes() {
+		lines = appendDrops(lines, box, box.volume(), box.policy(), &r.rules().Policies, &next)
 	}
 	found := make(chan []string, len(r.shards))
 	for _, s := range r.shards {
@@ -438,12 +434,6 @@ func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
 
 // StoredDrops is ReloadDrops for a slave, which would drop the messages when it becomes master.
 func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) {
-	volumes := map[message.Destination]volume{}
-	for _, q := range queues {
-		if q.Subscription == nil {
-			volumes[message.Destination{Kind: message.Queue, Name: q.Name}] = volume{int64(q.Depth), int64(q.Bytes)}
-		}
-	}
 	for _, q := range queues {
 		d := message.Destination{Kind: message.Queue, Name: q.Name}
 		if s := q.Subscription; s != nil {
@@ -452,7 +442,7 @@ func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) 
 			}
 			d = message.Topics(s.Topic)
 		}
-		lines = appendDrops(lines, &mailbox{dest: d, durable: q.Subscription}, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), &old, &next, volumes)
+		lines = appendDrops(lines, &mailbox{dest: d, durable: q.Subscription}, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), &old, &next)
 	}
 	slices.Sort(lines)
 	return lines
@@ -460,8 +450,7 @@ func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) 
 
 // appendDrops adds a line if next drops more of v than policy, which is the policy of box under old. It also
 // adds one if next can destroy an excess that old has held back, such as for a full dead letter queue.
-// volumes has the pending messages of all queues.
-func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, next *Policies, volumes map[message.Destination]volume) []string {
+func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, next *Policies) []string {
 	dropped := func(p *Policy) volume {
 		if p.Overflow != OverflowDropOldest || v.messages == 0 {
 			return volume{}
@@ -470,12 +459,12 @@ func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, ne
 	}
 	before, after := dropped(policy), dropped(new(next.For(box.dest)))
 	if after == (volume{}) {
-		return appendHeldDrops(lines, box, v, policy, old, next, volumes)
+		return appendHeldDrops(lines, box, v, policy, old, next)
 	}
 	fate := next.overflowFate(box)
 	if after.messages <= before.messages && after.bytes <= before.bytes {
 		if was := old.overflowFate(box); fate == was || fate == overflowKept || was == overflowDestroyed {
-			return appendHeldDrops(lines, box, v, policy, old, next, volumes)
+			return appendHeldDrops(lines, box, v, policy, old, next)
 		}
 	}
 	if after.bytes > 0 { // the number of messages depends on the sizes of the oldest ones
@@ -488,29 +477,38 @@ func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, ne
 	return append(lines, fmt.Sprintf("%s: %d of %d pending messages exceed the new limit, and would be %s", box.dest, after.messages, v.messages, fate))
 }
 
-// appendHeldDrops adds a line if the dead letter queue of box is full, and next can destroy the dead letters that
-// it has refused. Their number is unknown: a slave holds none, and the master releases them after each holdTime.
-func appendHeldDrops(lines []string, box *mailbox, v volume, policy *Policy, old, next *Policies, volumes map[message.Destination]volume) []string {
+// appendHeldDrops adds a line if next can destroy the messages that wait for space: dead letters in their sources, and
+// scheduled messages. Their number is unknown, and they can still wait after a queue was drained, so the depths do not count.
+func appendHeldDrops(lines []string, box *mailbox, v volume, policy *Policy, old, next *Policies) []string {
+	will := next.For(box.dest)
+	if fate := next.overflowFate(box); policy.holdsBack() && will.dropsOldest() && fate != overflowKept {
+		return append(lines, fmt.Sprintf("%s: dead letters or scheduled messages may be waiting for space, and the messages that they displace would be %s", box.dest, fate))
+	}
 	was := &policy.DeadLetter
-	dlq := was.destinationFor(box, box.dest.Name)
-	if v.messages == 0 || dlq == box.dest || dlq.Kind != message.Queue {
+	holds := func(e Entry) bool { return e.Policy.holdsBack() }
+	if v.messages == 0 || !slices.ContainsFunc(old.Entries, holds) && (old.Default == nil || !holds(*old.Default)) {
 		return lines
 	}
-	if p := old.For(dlq); p.Overflow == OverflowDropOldest || volumes[dlq].plus(volume{1, v.bytes}).fits(&p) {
-		return lines
-	}
-	will := next.For(box.dest).DeadLetter
-	to := will.destinationFor(box, box.dest.Name)
-	target := next.For(to)
-	unsafe := to.Kind.IsTopic() || target.Overflow == OverflowDropOldest && (target.QueueMessages > 0 || target.QueueBytes > 0)
+	from, to := was.destinationFor(box, box.dest.Name), will.DeadLetter.destinationFor(box, box.dest.Name)
+	unsafe := to != from && (to.Kind.IsTopic() || new(next.For(to)).dropsOldest())
 	for _, cause := range []queue.Cause{queue.Expired, queue.Rejected} {
 		for _, volatile := range []bool{false, box.stats.volatile.Load() > 0} {
-			if !was.discards(volatile, cause) && (unsafe || will.discards(volatile, cause)) {
-				return append(lines, fmt.Sprintf("%s: up to %d pending messages may be waiting for space in %s, and as many messages could be destroyed", box.dest, v.messages, dlq))
+			if !was.discards(volatile, cause) && (unsafe || will.DeadLetter.discards(volatile, cause)) {
+				return append(lines, fmt.Sprintf("%s: up to %d pending messages may be waiting for space in %s, and as many messages could be destroyed", box.dest, v.messages, from))
 			}
 		}
 	}
 	return lines
+}
+
+// holdsBack reports whether a full queue makes further messages wait or fail.
+func (p *Policy) holdsBack() bool {
+	return p.Overflow != OverflowDropOldest && (p.QueueMessages > 0 || p.QueueBytes > 0)
+}
+
+// dropsOldest reports whether a full queue drops messages.
+func (p *Policy) dropsOldest() bool {
+	return p.Overflow == OverflowDropOldest && (p.QueueMessages > 0 || p.QueueBytes > 0)
 }
 
 // The best and the worst result of overflowFate.
@@ -526,9 +524,9 @@ func (ps *Policies) overflowFate(box *mailbox) string {
 		return overflowDestroyed
 	}
 	fate, to := overflowKept, p.DeadLetter.destinationFor(box, d.Name)
-	if target := ps.For(to); to.Kind.IsTopic() {
+	if to.Kind.IsTopic() {
 		fate += fmt.Sprintf(" to %s, and destroyed unless a subscription keeps them", to)
-	} else if target.Overflow == OverflowDropOldest && (target.QueueMessages > 0 || target.QueueBytes > 0) {
+	} else if new(ps.For(to)).dropsOldest() {
 		fate += fmt.Sprintf(" to %s, whose own limit can destroy as many messages", to)
 	}
 	if box.stats.volatile.Load() > 0 && !p.DeadLetter.ProcessNonPersistent {

@@ -681,13 +681,14 @@ func TestReloadDropsReportsHeldDeadLetters(t *testing.T) {
 		old, next Policies
 		lines     int
 	}{
-		"unchanged":       {full, full, 0},
-		"higher limit":    {full, policies(9, OverflowReject, same), 0},
-		"no limit":        {full, policies(0, OverflowDropOldest, same), 0},
-		"not full":        {policies(3, OverflowReject, same), policies(3, OverflowDropOldest, same), 0},
-		"dropOldest":      {full, policies(2, OverflowDropOldest, same), 1},
-		"discard":         {full, policies(2, OverflowReject, func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }), 1},
-		"discard expired": {full, policies(2, OverflowReject, func(p *Policy) { p.DeadLetter.ProcessExpired = false }), 1},
+		"unchanged":        {full, full, 0},
+		"higher limit":     {full, policies(9, OverflowReject, same), 0},
+		"no limit":         {full, policies(0, OverflowDropOldest, same), 0},
+		"just drained":     {policies(3, OverflowReject, same), policies(3, OverflowDropOldest, same), 1},
+		"nothing can wait": {policies(0, OverflowReject, same), policies(3, OverflowDropOldest, func(p *Policy) { p.DeadLetter.ProcessExpired = false }), 0},
+		"dropOldest":       {full, policies(2, OverflowDropOldest, same), 1},
+		"discard":          {full, policies(2, OverflowReject, func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }), 1},
+		"discard expired":  {full, policies(2, OverflowReject, func(p *Policy) { p.DeadLetter.ProcessExpired = false }), 1},
 	} {
 		r.must(r.b.Reload(Rules{Policies: c.old}))
 		if got, err := r.b.ReloadDrops(c.next); len(got) != c.lines || err != nil {
