@@ -91,10 +91,9 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	}})
 }
 
-// checkNotOnlyBridged refuses a message that only bridges would store. A list, a hop limit or a selector at any later
-// broker can drop it.
+// checkNotOnlyBridged refuses a message that only bridges would store.
 func checkNotOnlyBridged(op string, on *outgoing) error {
-	if len(on.boxes) == 0 || slices.ContainsFunc(on.boxes, func(b *mailbox) bool { return !b.ofBridge() }) {
+	if !onlyBridges(on.boxes) {
 		return nil
 	}
 	return errorf(KindInvalidDestination, op, "only bridges subscribe durably to %s, and no subscriber may get the message: copy it, and remove it once the copy has arrived", on.msg.Destination)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -614,6 +615,9 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 		b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
 		if _, err := r.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) { r.createdDurable(out, err, want, charge{}, nil) }); err != nil {
 			return nil, err
+		}
+		if strings.HasPrefix(want.Name, bridgePrefix) {
+			r.cfg.Logger.Warn("A bridge's subscription was restored from the bin: if its messages are not forwarded, reconnect that bridge", "client", clip(want.Client), "subscription", clip(want.Name))
 		}
 		// A consumer whose topics are rewritten would replace the subscription.
 		if box, backfilling = find(); box != nil && *box.durable == want && !IsShared(&want) && withSingleTail(box.dest) == box.dest {

@@ -97,9 +97,9 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 			}
 		}
 	}
-	if b.bulk == nil && b.letter != nil && allMaySkip(b.to.boxes, b.letter) { // a dead letter has a new identity, so its way can begin here
+	if b.bulk == nil && b.letter != nil && onlyBridges(b.to.boxes) { // a dead letter has a new identity, so its way can begin here
 		b.letter = b.letter.Without(message.BrokerPath)
-		if b.bin == 0 && s.r.cfg.Bin.Keep > 0 && !b.entry.Volatile && allMaySkip(b.to.boxes, b.letter) && !b.hasSubscriber() {
+		if b.bin == 0 && s.r.cfg.Bin.Keep > 0 && !b.entry.Volatile && !b.hasSubscriber() {
 			s.moveToBin(b)
 			return
 		}

@@ -152,10 +152,9 @@ func TestBinKeepsADeadLetterThatBridgesMaySkip(t *testing.T) {
 			spec Spec
 			kept uint64
 		}{
-			"exclusion":     {Spec{Destination: all, DurableName: bridgePrefix + "east_@h1xab2b6d54_" + all.Name}, 1},
-			"unknown lists": {Spec{Destination: all, DurableName: bridgePrefix + "east_" + all.Name}, 1},
-			"no exclusion":  {Spec{Destination: all, DurableName: bridgePrefix + "east_@h1_" + all.Name}, 0},
-			"non-durable":   {Spec{Destination: all, Via: "[east]"}, 1},
+			"durable":     {Spec{Destination: all, DurableName: bridgePrefix + "east_@h1_" + all.Name}, 1},
+			"no bridge":   {Spec{Destination: all, DurableName: "application"}, 0},
+			"non-durable": {Spec{Destination: all, Via: "[east]"}, 1},
 		} {
 			simulate(t, route+"/"+name, func(t *testing.T) {
 				r := newRig(t, change)

@@ -59,26 +59,16 @@ func (b *mailbox) exceedsBridgeTTL(m *message.Message) bool {
 	return err != nil || 0 <= ttl && ttl <= strings.Count(path, ",")+1 // a name without a number stands for one hop
 }
 
-// listsMark matches the name of a subscription whose connector omits a part of its wildcard.
-var listsMark = regexp.MustCompile(`_@h-?[0-9]+x[0-9a-f]{8}`)
-
-// mayOmitTopics reports whether the connector of a bridge's subscription omits some of its topics, or has unknown lists.
-func (b *mailbox) mayOmitTopics() bool {
-	return listsMark.MatchString(b.durable.Name) || b.wildcard && !strings.Contains(b.durable.Name, "_@h")
-}
-
-// allMaySkip reports whether all targets are subscriptions of bridges that may skip m. A bridge skips a topic message that
-// has visited its target, has made too many hops, or is outside the connector's lists.
-func allMaySkip(targets []*mailbox, m *message.Message) bool {
-	return len(targets) > 0 && !slices.ContainsFunc(targets, func(b *mailbox) bool {
-		return !b.ofBridge() || local(m, nil) && !b.mayOmitTopics()
-	})
+// onlyBridges reports whether all targets are subscriptions of bridges. No subscriber may then get a message, because
+// its route, a hop limit, a connector's lists or a selector can exclude it at any later broker.
+func onlyBridges(targets []*mailbox) bool {
+	return len(targets) > 0 && !slices.ContainsFunc(targets, func(b *mailbox) bool { return !b.ofBridge() })
 }
 
 // mayCirculate reports whether the failed message is another broker's dead letter that would start again without hops.
 // Two brokers whose consumers reject it could exchange it forever.
 func mayCirculate(failed *message.Message, targets []*mailbox) bool {
-	return isDeadLetter(failed) && !local(failed, nil) && allMaySkip(targets, failed)
+	return isDeadLetter(failed) && !local(failed, nil) && onlyBridges(targets)
 }
 
 // A retryGate keeps a bridge from deleting a subscription with a retried message. Unlike a new message, that one is in no
