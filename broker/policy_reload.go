@@ -490,7 +490,7 @@ func appendHeldDrops(lines []string, box *mailbox, v volume, policy *Policy, old
 		return lines
 	}
 	from, to := was.destinationFor(box, box.dest.Name), will.DeadLetter.destinationFor(box, box.dest.Name)
-	unsafe := to != from && (to.Kind.IsTopic() || new(next.For(to)).dropsOldest())
+	unsafe := to != from && to.Kind.IsTopic() || new(next.For(to)).dropsOldest() && (to != from || new(old.For(from)).holdsBack()) // from may be deleted
 	for _, cause := range []queue.Cause{queue.Expired, queue.Rejected} {
 		for _, volatile := range []bool{false, box.stats.volatile.Load() > 0} {
 			if !was.discards(volatile, cause) && (unsafe || will.DeadLetter.discards(volatile, cause)) {

@@ -684,9 +684,9 @@ func TestReloadDropsReportsHeldDeadLetters(t *testing.T) {
 		"unchanged":        {full, full, 0},
 		"higher limit":     {full, policies(9, OverflowReject, same), 0},
 		"no limit":         {full, policies(0, OverflowDropOldest, same), 0},
-		"just drained":     {policies(3, OverflowReject, same), policies(3, OverflowDropOldest, same), 1},
+		"just drained":     {policies(3, OverflowReject, same), policies(3, OverflowDropOldest, same), 2},
 		"nothing can wait": {policies(0, OverflowReject, same), policies(3, OverflowDropOldest, func(p *Policy) { p.DeadLetter.ProcessExpired = false }), 0},
-		"dropOldest":       {full, policies(2, OverflowDropOldest, same), 1},
+		"dropOldest":       {full, policies(2, OverflowDropOldest, same), 2},
 		"discard":          {full, policies(2, OverflowReject, func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }), 1},
 		"discard expired":  {full, policies(2, OverflowReject, func(p *Policy) { p.DeadLetter.ProcessExpired = false }), 1},
 	} {
