@@ -303,7 +303,7 @@ func TestRestartKeepsScheduledMessages(t *testing.T) {
 	}
 	must(t, "start", "--wait", "2m", "--data", data, "--stomp", address, "--console", "off")
 	defer must(t, "stop", "--data", data)
-	must(t, "producer", "--broker-url", "stomp://"+address, "--count", "1", "--destination", "/topic/t", "--property", "AMQ_SCHEDULED_DELAY:86400000")
+	must(t, "producer", "--broker-url", "stomp://"+address, "--count", "1", "--destination", "/topic/t", "--header", "AMQ_SCHEDULED_DELAY:86400000")
 	for dir, want := range map[string]int{filepath.Join(data, "new"): 1, earlier: 1, link: 0} {
 		if _, text, code := quorate(t, "start", "--dry-run", "--"+checkDropsFlag, "--data", data, "--stomp", address, "--store", dir); code != want {
 			t.Errorf("%s: status %d: %s", dir, code, text)
