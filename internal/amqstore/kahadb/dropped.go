@@ -28,7 +28,7 @@ func (o *opener) restoreDropped(ctx context.Context, j *journal, s *state) error
 
 // restore adds the pending messages of logged, which is a replay of the journal without the index. A message before
 // the location intact may have lost its acknowledgement with a deleted file, so it is only reported. Unless the
-// journal is complete, so is a message that only a subscription's list still names.
+// journal is complete, a message that only a subscription's list still names causes a warning.
 func (s *state) restore(logged *state, intact location, complete bool, store *content.Store) {
 	for id, tx := range logged.transactions {
 		if open := s.transactions[id]; open != nil && open.prepared != 0 && open.xid != nil && open.xid.FormatID != localFormat && !s.applied(open) {
@@ -44,7 +44,8 @@ func (s *state) restore(logged *state, intact location, complete bool, store *co
 		from := logged.destination(n)
 		for _, key := range slices.Sorted(maps.Keys(d.subscriptions)) {
 			sub, loggedSub := d.subscriptions[key], cmp.Or(from.subscriptions[key], &subscription{})
-			doubtful, unexplained := 0, sub.dangling
+			doubtful := 0
+			sub.restored = map[int64]bool{}
 			for id, m := range from.messages {
 				_, known := d.messages[id]
 				_, pending := loggedSub.pending[m.seq]
@@ -56,16 +57,19 @@ func (s *state) restore(logged *state, intact location, complete bool, store *co
 						d.messages[id] = entry{d.next, m.at}
 						d.next++
 					}
-					sub.pending[d.messages[id].seq], d.restored = struct{}{}, true
-					unexplained--
+					seq := d.messages[id].seq
+					sub.pending[seq], sub.restored[seq], d.restored = struct{}{}, true, true
 				case !known && (sub.dangling > 1 || s.firstOpen != 0 && m.at >= s.firstOpen):
 					doubtful++
 				}
 			}
-			if !complete && unexplained > 1 {
-				doubtful = max(doubtful, unexplained-1)
+			if n := len(sub.restored); n > 0 {
+				store.Warn("%s: %d unacknowledged messages are only in the journal. The import includes them, flagged as redelivered", sub.Target, n)
 			}
-			store.LeaveOut(sub.Target.String(), doubtful, "ActiveMQ has dropped them from its index, and has deleted journal files that had them or would show whether they were consumed")
+			if !complete && sub.dangling > len(sub.restored)+doubtful+1 { // a restart can also leave unused numbers in the list
+				store.Warn("%s: the index names messages that no file has. ActiveMQ may have dropped them if it was restarted during a transaction", sub.Target)
+			}
+			store.LeaveOut(sub.Target.String(), doubtful, "ActiveMQ has dropped them from its index, and has deleted journal files that would show whether they were consumed")
 		}
 	}
 }

@@ -275,7 +275,11 @@ func (o *opener) collectBacklogs(s *state, part int32) {
 			b := &content.Backlog{Target: sub.Target}
 			for _, e := range entries {
 				if _, pending := sub.pending[e.seq]; pending {
-					b.Messages = append(b.Messages, ref(e.at, part))
+					r := ref(e.at, part)
+					if sub.restored[e.seq] {
+						r.Redeliveries = 1
+					}
+					b.Messages = append(b.Messages, r)
 				}
 			}
 			o.Backlogs = append(o.Backlogs, b)

@@ -42,7 +42,8 @@ type subscription struct {
 	since    location // the location of the latest subscription record
 	old      bool     // that record has no field for noLocal
 	pending  map[int64]struct{}
-	dangling int // pending messages that the index lists and does not store; old versions always list one
+	restored map[int64]bool // pending messages that only the journal lists; they may be resends of consumed ones
+	dangling int            // pending messages that the index lists and does not store; old versions always list one
 }
 
 // An operation adds, updates or removes one message.

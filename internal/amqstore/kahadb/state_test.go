@@ -144,12 +144,12 @@ func TestMessagesDroppedFromTheIndex(t *testing.T) {
 		want    string
 		reports int
 	}{
-		"whole journal":          {nil, 0, "[{3 0 0} {4 0 0} {5 0 0}]", 0},
-		"consumed":               {[]record{ack("", "1", "b")}, 0, "[{4 0 0} {5 0 0}]", 0},
-		"never committed":        {[]record{ack(inLocal, "1", "b")}, 0, "[{3 0 0} {4 0 0} {5 0 0}]", 0},
-		"before a missing file":  {nil, 4, "[{4 0 0} {5 0 0}]", 1},
-		"in a missing file":      {nil, 5, "[{5 0 0}]", 1},
-		"commit in missing file": {[]record{ack(inLocal, "1", "b")}, 4, "[{4 0 0} {5 0 0}]", 0},
+		"whole journal":          {nil, 0, "[{3 0 1} {4 0 1} {5 0 0}]", 0},
+		"consumed":               {[]record{ack("", "1", "b")}, 0, "[{4 0 1} {5 0 0}]", 0},
+		"never committed":        {[]record{ack(inLocal, "1", "b")}, 0, "[{3 0 1} {4 0 1} {5 0 0}]", 0},
+		"before a missing file":  {nil, 4, "[{4 0 1} {5 0 0}]", 1},
+		"in a missing file":      {nil, 5, "[{5 0 0}]", 0},
+		"commit in missing file": {[]record{ack(inLocal, "1", "b")}, 4, "[{4 0 1} {5 0 0}]", 0},
 	} {
 		s, logged, store := newState(), newState(), &content.Store{}
 		logged.seeds = s.seeds
@@ -173,7 +173,7 @@ func TestMessagesDroppedFromTheIndex(t *testing.T) {
 		for _, b := range collected(s, nil).Backlogs {
 			got[b.Name] = fmt.Sprint(b.Messages)
 		}
-		if got["a"] != "[]" || got["b"] != c.want || len(store.Unproven) != c.reports {
+		if got["a"] != "[]" || got["b"] != c.want || len(store.Unproven) != c.reports || len(store.Warnings) == 0 {
 			t.Errorf("%s: pending %v, unproven %q; want %s for b and %d reports", name, got, store.Unproven, c.want, c.reports)
 		}
 	}
