@@ -27,7 +27,8 @@ func (g *Guard) Changes(before *Guard) []string {
 	add("removed users", removed)
 	add("changed the password or groups of", users)
 	sameTokens := func(a, b *tokens) bool {
-		return a.settings == b.settings && a.keepOpen == b.keepOpen && reflect.DeepEqual(a.verifier.Keys, b.verifier.Keys)
+		return a.settings == b.settings && a.keepOpen == b.keepOpen && a.verifier.Early == b.verifier.Early && a.verifier.Late == b.verifier.Late &&
+			reflect.DeepEqual(a.verifier.Keys, b.verifier.Keys)
 	}
 	if !slices.EqualFunc(before.tokenModules(), g.tokenModules(), sameTokens) {
 		all = append(all, "changed the settings or keys for tokens")

@@ -102,6 +102,15 @@ func TestTokenModuleChanges(t *testing.T) {
 	}
 }
 
+func TestChangedClockSkewIsReported(t *testing.T) {
+	i := issuer.New(t)
+	before, _, _ := tokenRealm(i, classicTokens+`maxClockSkew="600";`)
+	after, _, _ := tokenRealm(i, classicTokens+";")
+	if changes := after.Changes(before); !strings.Contains(fmt.Sprint(changes), "for tokens") {
+		t.Errorf("got %q", changes)
+	}
+}
+
 func TestTokenOptions(t *testing.T) {
 	i := issuer.New(t)
 	for option, want := range map[string]string{
