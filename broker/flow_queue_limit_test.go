@@ -312,7 +312,7 @@ func TestReloadDropsReportsAWorseFate(t *testing.T) {
 		r.must(err)
 		r.must(r.b.Reload(Rules{Policies: policies(OverflowDropOldest)}))
 		time.Sleep(2 * holdTime)
-		if left := r.depth(queueNamed("q")) + r.depth(queueNamed("ActiveMQ.DLQ")); left != 2 || len(got) != 2 || !strings.Contains(got[1], "4 of 5") {
+		if left := r.depth(queueNamed("q")) + r.depth(queueNamed("ActiveMQ.DLQ")); left != 2 || len(got) != 1 || !strings.Contains(got[0], "4 of 5") {
 			t.Errorf("%d of 6 messages are left after the preview %q", left, got)
 		}
 	})

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -435,13 +436,10 @@ func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
 // StoredDrops is ReloadDrops for a slave, which would drop the messages when it becomes master.
 func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) {
 	for _, q := range queues {
-		d := message.Destination{Kind: message.Queue, Name: q.Name}
-		if s := q.Subscription; s != nil {
-			if *s == retainedSubscription || isHandoverQueue(&q) {
-				continue
-			}
-			d = message.Topics(s.Topic)
+		if s := q.Subscription; s != nil && (*s == retainedSubscription || isHandoverQueue(&q)) {
+			continue
 		}
+		d := storedDestination(&q)
 		lines = appendDrops(lines, &mailbox{dest: d, durable: q.Subscription}, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), &old, &next)
 	}
 	slices.Sort(lines)
@@ -459,12 +457,12 @@ func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, ne
 	}
 	before, after := dropped(policy), dropped(new(next.For(box.dest)))
 	if after == (volume{}) {
-		return appendHeldDrops(lines, box, v, policy, old, next)
+		return lines
 	}
 	fate := next.overflowFate(box)
 	if after.messages <= before.messages && after.bytes <= before.bytes {
 		if was := old.overflowFate(box); fate == was || fate == overflowKept || was == overflowDestroyed {
-			return appendHeldDrops(lines, box, v, policy, old, next)
+			return lines
 		}
 	}
 	if after.bytes > 0 { // the number of messages depends on the sizes of the oldest ones
@@ -477,33 +475,55 @@ func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, ne
 	return append(lines, fmt.Sprintf("%s: %d of %d pending messages exceed the new limit, and would be %s", box.dest, after.messages, v.messages, fate))
 }
 
-// appendHeldDrops adds a line if next can destroy the messages that wait for space: dead letters in their sources, and
-// scheduled messages. Their number is unknown, and they can still wait after a queue was drained, so the depths do not count.
-func appendHeldDrops(lines []string, box *mailbox, v volume, policy *Policy, old, next *Policies) []string {
-	will := next.For(box.dest)
-	if fate := next.overflowFate(box); policy.holdsBack() && will.dropsOldest() && fate != overflowKept {
-		return append(lines, fmt.Sprintf("%s: dead letters or scheduled messages may be waiting for space, and the messages that they displace would be %s", box.dest, fate))
+// HoldsDeadLetters reports whether a dead letter waits in its source, for example for space in its dead letter queue.
+func (b *Broker) HoldsDeadLetters() bool {
+	r := b.current()
+	if r == nil {
+		return false
 	}
-	was := &policy.DeadLetter
-	holds := func(e Entry) bool { return e.Policy.holdsBack() }
-	if v.messages == 0 || !slices.ContainsFunc(old.Entries, holds) && (old.Default == nil || !holds(*old.Default)) {
-		return lines
-	}
-	from, to := was.destinationFor(box, box.dest.Name), will.DeadLetter.destinationFor(box, box.dest.Name)
-	unsafe := to != from && to.Kind.IsTopic() || new(next.For(to)).dropsOldest() && (to != from || new(old.For(from)).holdsBack()) // from may be deleted
-	for _, cause := range []queue.Cause{queue.Expired, queue.Rejected} {
-		for _, volatile := range []bool{false, box.stats.volatile.Load() > 0} {
-			if !was.discards(volatile, cause) && (unsafe || will.DeadLetter.discards(volatile, cause)) {
-				return append(lines, fmt.Sprintf("%s: up to %d pending messages may be waiting for space in %s, and as many messages could be destroyed", box.dest, v.messages, from))
+	var holds atomic.Bool
+	for _, s := range r.shards {
+		_ = s.runAndWait(r.ctx, func() { // a master that has stopped holds nothing
+			for box := range s.boxes {
+				if len(box.held.entries) > 0 {
+					holds.Store(true)
+				}
 			}
-		}
+		})
 	}
-	return lines
+	return holds.Load()
 }
 
-// holdsBack reports whether a full queue makes further messages wait or fail.
-func (p *Policy) holdsBack() bool {
-	return p.Overflow != OverflowDropOldest && (p.QueueMessages > 0 || p.QueueBytes > 0)
+// HasFull reports whether one of the queues may refuse a message for lack of space.
+func (ps *Policies) HasFull(queues []store.QueueInfo) bool {
+	return slices.ContainsFunc(queues, func(q store.QueueInfo) bool {
+		p := ps.For(storedDestination(&q))
+		return p.Overflow != OverflowDropOldest && !(volume{int64(q.Depth) + 1, 2 * int64(q.Bytes)}).fits(&p)
+	})
+}
+
+// DiscardsAs reports whether other has the same dead letter strategies and dropOldest limits, for the
+// queues and for the patterns of both.
+func (ps *Policies) DiscardsAs(other *Policies, queues []store.QueueInfo) bool {
+	all := []message.Destination{{Kind: message.Queue}, {Kind: message.Topic}} // for the default entries
+	for _, e := range slices.Concat(ps.Entries, other.Entries) {
+		all = append(all, message.Destination{Kind: cmp.Or(e.Kind, message.Queue), Name: e.Pattern})
+	}
+	for i := range queues {
+		all = append(all, storedDestination(&queues[i]))
+	}
+	return !slices.ContainsFunc(all, func(d message.Destination) bool {
+		was, will := ps.For(d), other.For(d)
+		sameLimit := was.dropsOldest() && was.QueueMessages == will.QueueMessages && was.QueueBytes == will.QueueBytes
+		return was.DeadLetter != will.DeadLetter || will.dropsOldest() && !sameLimit
+	})
+}
+
+func storedDestination(q *store.QueueInfo) message.Destination {
+	if q.Subscription != nil {
+		return message.Topics(q.Subscription.Topic)
+	}
+	return message.Destination{Kind: message.Queue, Name: q.Name}
 }
 
 // dropsOldest reports whether a full queue drops messages.

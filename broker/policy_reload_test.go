@@ -665,37 +665,48 @@ func TestReloadWithUncommittedAndScheduledMessages(t *testing.T) {
 }
 
 // A full dead letter queue holds back expired and rejected messages in queues that have no limit themselves.
-func TestReloadDropsReportsHeldDeadLetters(t *testing.T) {
-	policies := func(limit int64, overflow Overflow, source func(*Policy)) Policies {
-		return Policies{Entries: []Entry{
+func TestChangesThatCanDiscardHeldDeadLetters(t *testing.T) {
+	policies := func(limit int64, overflow Overflow, source func(*Policy)) *Policies {
+		return &Policies{Entries: []Entry{
 			{Kind: message.Queue, Pattern: "q", Policy: policyWith(source)},
-			{Kind: message.Queue, Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = limit, overflow })},
+			{Kind: message.Queue, Pattern: "ActiveMQ.>", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = limit, overflow })},
 		}}
 	}
 	same := func(*Policy) {}
-	r := newRig(t, nil)
-	r.connect("").sends(queueNamed("q"), 1, 3)
-	r.connect("").sends(queueNamed("ActiveMQ.DLQ"), 4, 5)
-	full := policies(2, OverflowReject, same)
+	full := policies(1, OverflowReject, same)
 	for name, c := range map[string]struct {
-		old, next Policies
-		lines     int
+		next *Policies
+		safe bool
 	}{
-		"unchanged":        {full, full, 0},
-		"higher limit":     {full, policies(9, OverflowReject, same), 0},
-		"no limit":         {full, policies(0, OverflowDropOldest, same), 0},
-		"just drained":     {policies(3, OverflowReject, same), policies(3, OverflowDropOldest, same), 2},
-		"nothing can wait": {policies(0, OverflowReject, same), policies(3, OverflowDropOldest, func(p *Policy) { p.DeadLetter.ProcessExpired = false }), 0},
-		"dropOldest":       {full, policies(2, OverflowDropOldest, same), 2},
-		"discard":          {full, policies(2, OverflowReject, func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }), 1},
-		"discard expired":  {full, policies(2, OverflowReject, func(p *Policy) { p.DeadLetter.ProcessExpired = false }), 1},
+		"unchanged":       {full, true},
+		"higher limit":    {policies(9, OverflowReject, same), true},
+		"no limit":        {policies(0, OverflowDropOldest, same), true},
+		"dropOldest":      {policies(1, OverflowDropOldest, same), false},
+		"discard":         {policies(1, OverflowReject, func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }), false},
+		"discard expired": {policies(1, OverflowReject, func(p *Policy) { p.DeadLetter.ProcessExpired = false }), false},
 	} {
-		r.must(r.b.Reload(Rules{Policies: c.old}))
-		if got, err := r.b.ReloadDrops(c.next); len(got) != c.lines || err != nil {
-			t.Errorf("%s, master: %q, %v", name, got, err)
-		}
-		if got := StoredDrops(r.st.Queues(), c.old, c.next); len(got) != c.lines {
-			t.Errorf("%s, slave: %q", name, got)
+		if got := full.DiscardsAs(c.next, nil); got != c.safe {
+			t.Errorf("%s: got %t", name, got)
 		}
 	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		r.must(r.b.Reload(Rules{Policies: *full}))
+		want := func(when string, isFull, holds bool) {
+			t.Helper()
+			if synctest.Wait(); full.HasFull(r.st.Queues()) != isFull || r.b.HoldsDeadLetters() != holds {
+				t.Errorf("%s: want full %t, and held %t", when, isFull, holds)
+			}
+		}
+		a := r.connect("")
+		a.sends(queueNamed("q"), 1, 1)
+		want("at first", false, false)
+		a.sends(sharedDLQ, 2, 2)
+		want("before the rejection", true, false)
+		a.subscribe(Spec{Destination: queueNamed("q")})
+		r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
+		want("after the rejection", true, true)
+		r.must(r.b.Purge(t.Context(), sharedDLQ.Name))
+		want("after a purge", false, true)
+	})
 }

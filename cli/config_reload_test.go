@@ -144,6 +144,32 @@ func TestShorterRetentionNeedsForce(t *testing.T) {
 	must(t, "restart", "--wait", "2m", "--data", data, "-Didle=7200000", "-Dkeep=1h", "-Dlimit=5mb")
 }
 
+func TestNewRouteOfAFullQueueNeedsForce(t *testing.T) {
+	data, file := t.TempDir(), filepath.Join(t.TempDir(), "broker.xml")
+	write := func(limit int, route string) {
+		text := fmt.Sprintf(`<broker><destinationPolicy><policyMap><policyEntries><policyEntry queue="q" maxQueueMessages="%d"/></policyEntries></policyMap></destinationPolicy>
+<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations>%s</virtualDestinations></virtualDestinationInterceptor></destinationInterceptors></broker>`, limit, route)
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const route = `<compositeQueue name="q"><forwardTo><topic physicalName="unread"/></forwardTo></compositeQueue>`
+	write(1, "")
+	must(t, "start", "--wait", "2m", "--data", data, "--config", file, "--stomp", "127.0.0.1:0", "--console", "off")
+	defer must(t, "stop", "--data", data)
+	must(t, "message", "send", "q", "text", "--data", data)
+	write(1, route)
+	for _, command := range [][]string{{"config", "reload"}, {"restart"}} {
+		if out, text, code := quorate(t, append(command, "--data", data)...); code != 1 || !strings.Contains(out+text, "would drop pending messages") {
+			t.Errorf("%v: status %d: %s%s", command, code, out, text)
+		}
+	}
+	write(9, "")
+	must(t, "config", "reload", "--data", data)
+	write(9, route)
+	must(t, "config", "reload", "--data", data)
+}
+
 func TestNarrowerBridgeNeedsForce(t *testing.T) {
 	far, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

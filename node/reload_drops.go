@@ -25,6 +25,7 @@ type dropSettings struct {
 	Policies   broker.Policies
 	Connectors []connectorRoute
 	Retention  *retentionSettings // nil from an earlier version
+	Routes     string             // a hash of the virtual destinations; empty from an earlier version
 }
 
 // retentionSettings holds the settings that only a restart changes.
@@ -43,6 +44,7 @@ func (r *running) dropSettings() *dropSettings {
 	m, u := &r.cfg.Messaging, &r.cfg.Usage
 	binLimit := cmp.Or(u.BinLimit, cmp.Or(u.Store, math.MaxInt64)/10)
 	out := &dropSettings{Policies: r.messaging.Policies, Retention: &retentionSettings{m.IdleDurables, u.BinTime, binLimit, m.Scheduler}}
+	out.Routes = r.cfg.Fingerprints()["virtual destinations"]
 	for _, network := range r.cfg.Networks {
 		network.Password, network.RemotePassword = "", ""
 		c := connectorRoute{Terms: *bridgeTerms(&network)}
@@ -129,6 +131,11 @@ func (n *Node) drops(next *dropSettings) []string {
 	if st := n.reload.store.Load(); st != nil {
 		queues = st.Queues()
 		others = retentionDrops(st, old.Retention, next.Retention, n.env.Now())
+		rerouted := next.Routes != "" && next.Routes != old.Routes
+		if (rerouted || !old.Policies.DiscardsAs(&next.Policies, queues)) && n.waitsForSpace(st, queues, &old.Policies) {
+			others = append(others, "dead letters or scheduled messages may be waiting for space in a full queue, and the changed routes, dead letter "+
+				"strategies or dropOldest limits could destroy them: first drain that queue, or raise only its limit")
+		}
 	}
 	others = append(others, routeDrops(queues, old, next)...)
 	if b, err := n.masterBroker(); err == nil {
@@ -137,6 +144,16 @@ func (n *Node) drops(next *dropSettings) []string {
 		}
 	}
 	return append(broker.StoredDrops(queues, old.Policies, next.Policies), others...)
+}
+
+// waitsForSpace reports whether stored messages may be waiting for a full queue. Their way afterwards depends on
+// too many rules to predict.
+func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies *broker.Policies) bool {
+	if b, err := n.masterBroker(); err == nil && b.HoldsDeadLetters() || policies.HasFull(queues) {
+		return true
+	}
+	jobs, err := st.Jobs(store.JobPos{}, 1, 1)
+	return err != nil || len(jobs) > 0 && jobs[0].Due < n.env.Now().Add(-time.Second).UnixMilli()
 }
 
 // retentionDrops describes the stored messages that next would delete sooner than old, or never deliver.

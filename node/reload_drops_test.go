@@ -24,6 +24,9 @@ func FuzzDropSettings(f *testing.F) {
 			return
 		}
 		routeDrops(stored, &s, &s)
+		if s.Policies.HasFull(stored); !s.Policies.DiscardsAs(&s.Policies, stored) {
+			t.Error("the policies differ from themselves")
+		}
 		routeDrops(stored, &s, &dropSettings{})
 		broker.StoredDrops(stored, broker.Policies{}, s.Policies)
 		if lines := broker.StoredDrops(stored, s.Policies, s.Policies); len(lines) > 0 {
