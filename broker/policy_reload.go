@@ -495,6 +495,7 @@ func (b *Broker) HoldsDeadLetters() bool {
 }
 
 // HasFull reports whether one of the queues may refuse a message for lack of space.
+// The size of that message is unknown, so half of QueueBytes counts as full.
 func (ps *Policies) HasFull(queues []store.QueueInfo) bool {
 	return slices.ContainsFunc(queues, func(q store.QueueInfo) bool {
 		p := ps.For(storedDestination(&q))

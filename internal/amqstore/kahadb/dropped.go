@@ -10,7 +10,7 @@ import (
 )
 
 // restoreDropped finds the topic messages that ActiveMQ has dropped from its index although a subscription
-// has not acknowledged them. This happens when ActiveMQ 5.15.3 restarts with an open transaction, and counts
+// has not acknowledged them. One cause is that ActiveMQ 5.15.3 restarts with an open transaction, and counts
 // the acknowledgements of other subscriptions twice. The index need not show that, so the whole journal is read.
 func (o *opener) restoreDropped(ctx context.Context, j *journal, s *state) error {
 	if !slices.ContainsFunc(slices.Collect(maps.Values(s.destinations)), func(d *destination) bool { return len(d.subscriptions) > 0 }) {
