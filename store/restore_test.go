@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -210,5 +211,40 @@ func TestSecondOpenKeepsPreparedIndex(t *testing.T) {
 	}
 	if err := errors.Join(x.s.Restore("checkpoint"), x.s.Close(), Verify(fs, "store", io.Discard)); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// vanishingFS calls before, and then finds no file.
+type vanishingFS struct {
+	vfs.FS
+	before func()
+}
+
+func (v vanishingFS) Open(string, ...vfs.OpenOption) (vfs.File, error) {
+	v.before()
+	return nil, os.ErrNotExist
+}
+
+func TestDroppedTableIsNotMissing(t *testing.T) {
+	s, err := Open("store", Options{FS: vfs.NewMem()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	ix, key := s.mu.ix, []byte("\xffunused")
+	if err := errors.Join(ix.db.DB.Set(key, nil, pebble.NoSync), ix.db.DB.Flush()); err != nil {
+		t.Fatal(err)
+	}
+	if err := ix.checkTables(t.Context(), vanishingFS{s.fs, func() {}}); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("a table that the index needs: %v", err)
+	}
+	drop := func() {
+		first, last := []byte{0}, []byte{0xff, 0xff}
+		if err := errors.Join(ix.db.DB.DeleteRange(first, last, pebble.NoSync), ix.db.DB.Flush(), ix.db.DB.Compact(t.Context(), first, last, false)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := ix.checkTables(t.Context(), vanishingFS{s.fs, drop}); err != nil {
+		t.Errorf("a table that was dropped meanwhile: %v", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -110,6 +111,8 @@ func (ix *index) checkTables(ctx context.Context, fs vfs.FS) error {
 		f, err := fs.Open(fs.PathJoin(ix.retained.dir, name))
 		if err == nil {
 			err = errors.Join(checkBlocks(ctx, f), f.Close(), ctx.Err())
+		} else if now, listErr := ix.tableNames(); listErr == nil && !slices.Contains(now, name) {
+			continue // Pebble drops a table without live records even while compactions are off
 		}
 		if pebble.IsCorruptionError(err) {
 			err = fmt.Errorf("%w: %v", ErrCorrupt, err)
