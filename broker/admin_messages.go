@@ -96,7 +96,7 @@ func checkNotOnlyBridged(op string, on *outgoing) error {
 	if !onlyBridges(on.boxes) {
 		return nil
 	}
-	return errorf(KindInvalidDestination, op, "only bridges subscribe durably to %s, and no subscriber may get the message: copy it, and remove it once the copy has arrived", on.msg.Destination)
+	return errorf(KindInvalidDestination, op, "only bridges subscribe durably to %s, so the message might reach no subscriber: copy it, and remove it once the copy has arrived", on.msg.Destination)
 }
 
 // readdressed returns m as an operator moves or copies it. A dead letter keeps its origin in another dead letter queue.

@@ -59,7 +59,7 @@ func (b *mailbox) exceedsBridgeTTL(m *message.Message) bool {
 	return err != nil || 0 <= ttl && ttl <= strings.Count(path, ",")+1 // a name without a number stands for one hop
 }
 
-// onlyBridges reports whether all targets are subscriptions of bridges. No subscriber may then get a message, because
+// onlyBridges reports whether all targets are subscriptions of bridges. A message might then reach no subscriber, because
 // its route, a hop limit, a connector's lists or a selector can exclude it at any later broker.
 func onlyBridges(targets []*mailbox) bool {
 	return len(targets) > 0 && !slices.ContainsFunc(targets, func(b *mailbox) bool { return !b.ofBridge() })

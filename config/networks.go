@@ -275,7 +275,7 @@ func (n *Network) add(c *composite, nested bool, outer string) error {
 var tlsListOption = regexp.MustCompile(`(?i)enabled(Protocols|CipherSuites)=`)
 
 // checkApplied returns an error unless each list of TLS versions or cipher suites in options is the list that
-// b uses, whatever its prefix, position and encoding.
+// b uses. The prefix, position and encoding of the option do not matter.
 func (b *NetworkBroker) checkApplied(options string) error {
 	for option := range strings.SplitSeq(options, "&") {
 		if plain, err := url.QueryUnescape(option); err == nil {

@@ -146,7 +146,7 @@ func (n *Node) drops(next *dropSettings) []string {
 	return append(broker.StoredDrops(queues, old.Policies, next.Policies), others...)
 }
 
-// waitsForSpace reports whether stored messages may be waiting for a full queue. Their way afterwards depends on
+// waitsForSpace reports whether stored messages may be waiting for a full queue. Their final destination depends on
 // too many rules to predict.
 func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies *broker.Policies) bool {
 	if b, err := n.masterBroker(); err == nil && b.HoldsDeadLetters() || policies.HasFull(queues) {
