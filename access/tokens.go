@@ -27,8 +27,9 @@ type tokens struct {
 
 // A grant holds the details of a login by token.
 type grant struct {
-	expires  time.Time // zero if the login used no token
-	settings string    // tokens.settings at the time of the login
+	expires  time.Time     // zero if the login used no token
+	settings string        // tokens.settings at the time of the login
+	skew     time.Duration // the tolerance that expires includes
 }
 
 func (t *tokens) check(a *Attempt) answer {
@@ -46,7 +47,7 @@ func (t *tokens) check(a *Attempt) answer {
 		}
 		return answer{}
 	}
-	return answer{verdict: passed, user: user, groups: t.groups(verified), token: grant{verified.Expires, t.settings}}
+	return answer{verdict: passed, user: user, groups: t.groups(verified), token: grant{verified.Expires, t.settings, t.verifier.Late}}
 }
 
 func (t *tokens) user(verified *oauth.Token) (string, error) {
@@ -101,7 +102,7 @@ func (t *tokens) find(string) answer { return answer{} }
 // check the token's expiry, because work that a user requested before the expiry may run after it.
 // The code that holds the identity enforces the expiry; see Identity.Expiry.
 func (t *tokens) recheck(_ string, before answer) answer {
-	if before.token.settings != t.settings {
+	if before.token.settings != t.settings || before.token.skew > t.verifier.Late {
 		return answer{}
 	}
 	return before

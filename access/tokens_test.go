@@ -102,12 +102,22 @@ func TestTokenModuleChanges(t *testing.T) {
 	}
 }
 
-func TestChangedClockSkewIsReported(t *testing.T) {
+func TestShorterClockSkew(t *testing.T) {
 	i := issuer.New(t)
 	before, _, _ := tokenRealm(i, classicTokens+`maxClockSkew="600";`)
 	after, _, _ := tokenRealm(i, classicTokens+";")
 	if changes := after.Changes(before); !strings.Contains(fmt.Sprint(changes), "for tokens") {
 		t.Errorf("got %q", changes)
+	}
+	id, err := before.Enter(Attempt{Password: i.Token("ann", nil)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if before.Login.Again(id) == nil || after.Login.Again(id) != nil {
+		t.Error("only the shorter tolerance must require a new login")
+	}
+	if after.Resume(id.Record()) == nil {
+		t.Error("deferred work has lost its user")
 	}
 }
 
