@@ -270,6 +270,7 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 		return Change{}, err
 	}
 	defer box.keepPlaces()()
+	defer r.removalBins.fill(z.bin)()
 	ctx, turn := r.takeTurns(ctx, op)
 	defer turn.end(&err)
 	if err := z.awaitTurn(turn); err != nil {

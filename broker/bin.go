@@ -105,6 +105,9 @@ func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	if err != nil {
 		return err
 	}
+	if r.removalBins.isFilling(q.ID) {
+		return errorf(KindInUse, op, "a running request is still adding messages to entry %d: list the bin again after it has ended", id)
+	}
 	if err := ReviewOf(ctx).proceed(int64(q.Depth), true); err != nil {
 		return err
 	}
@@ -130,7 +133,8 @@ func (b *Broker) lookupBinEntry(op string, id uint64) (*master, *store.QueueInfo
 // blocks for as long as there is no quorum.
 type removalBins struct {
 	sync.Mutex
-	all map[removalKey]*removalBin
+	all     map[removalKey]*removalBin
+	filling []store.QueueID // the entry of each running removal
 
 	arriving atomic.Int64 // bytes that running requests are moving to the bin
 }
@@ -228,6 +232,25 @@ func (p *removalBins) closeAll() {
 	p.Lock()
 	defer p.Unlock()
 	clear(p.all)
+}
+
+// fill protects an entry from Broker.Forget until the caller calls done.
+func (p *removalBins) fill(id store.QueueID) (done func()) {
+	p.Lock()
+	defer p.Unlock()
+	p.filling = append(p.filling, id)
+	return func() {
+		p.Lock()
+		defer p.Unlock()
+		i := slices.Index(p.filling, id)
+		p.filling = slices.Delete(p.filling, i, i+1)
+	}
+}
+
+func (p *removalBins) isFilling(id store.QueueID) bool {
+	p.Lock()
+	defer p.Unlock()
+	return slices.Contains(p.filling, id)
 }
 
 func (p *removalBins) forget(key removalKey, entry *removalBin) {

@@ -492,3 +492,26 @@ func TestListedEntryTakesNoFurtherRemovals(t *testing.T) {
 	r.must(r.b.Forget(t.Context(), seen[0].ID))
 	r.restoreAll(Change{Done: 1})
 }
+
+func TestEntryOfARunningRemovalIsNotDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		r.connect("").sends(queueNamed("q"), 1, 3)
+		_, err := r.b.Remove(t.Context(), "q", Selection{ID: "ID:1"})
+		r.must(err)
+		resume, removed, deleted := r.log.pause(), make(chan error), make(chan error)
+		go func() {
+			_, err := r.b.Remove(t.Context(), "q", Selection{})
+			removed <- err
+		}()
+		synctest.Wait()
+		go func() { deleted <- r.b.Forget(t.Context(), r.b.InBin()[0].ID) }()
+		synctest.Wait()
+		resume()
+		r.must(<-removed)
+		if err := <-deleted; KindOf(err) != KindInUse {
+			t.Fatalf("the deletion returned %v", err)
+		}
+		r.restoreAll(Change{Done: 3})
+	})
+}
