@@ -494,17 +494,24 @@ func (b *Broker) HoldsDeadLetters() bool {
 	return holds.Load()
 }
 
-// HasFull reports whether one of the queues may refuse a message for lack of space.
-// The size of that message is unknown, so half of QueueBytes counts as full.
+// HasFull reports whether one of the queues may lack the space for a message of another, or has an
+// excess that it could not drop yet.
 func (ps *Policies) HasFull(queues []store.QueueInfo) bool {
+	waiting := volume{messages: 1}
+	for i := range queues {
+		waiting.bytes = max(waiting.bytes, int64(queues[i].Bytes)) // no message is larger than its backlog
+	}
 	return slices.ContainsFunc(queues, func(q store.QueueInfo) bool {
-		p := ps.For(storedDestination(&q))
-		return p.Overflow != OverflowDropOldest && !(volume{int64(q.Depth) + 1, 2 * int64(q.Bytes)}).fits(&p)
+		p, v := ps.For(storedDestination(&q)), volume{int64(q.Depth), int64(q.Bytes)}
+		if p.Overflow != OverflowDropOldest {
+			v = v.plus(waiting)
+		}
+		return !v.fits(&p)
 	})
 }
 
-// DiscardsAs reports whether other has the same dead letter strategies and dropOldest limits, for the
-// queues and for the patterns of both.
+// DiscardsAs reports whether other has the same dead letter strategies and dropOldest limits, and accepts
+// messages as large. It compares the queues and the patterns of both.
 func (ps *Policies) DiscardsAs(other *Policies, queues []store.QueueInfo) bool {
 	all := []message.Destination{{Kind: message.Queue}, {Kind: message.Topic}} // for the default entries
 	for _, e := range slices.Concat(ps.Entries, other.Entries) {
@@ -516,7 +523,8 @@ func (ps *Policies) DiscardsAs(other *Policies, queues []store.QueueInfo) bool {
 	return !slices.ContainsFunc(all, func(d message.Destination) bool {
 		was, will := ps.For(d), other.For(d)
 		sameLimit := was.dropsOldest() && was.QueueMessages == will.QueueMessages && was.QueueBytes == will.QueueBytes
-		return was.DeadLetter != will.DeadLetter || will.dropsOldest() && !sameLimit
+		smaller := will.QueueBytes > 0 && (was.QueueBytes <= 0 || will.QueueBytes < was.QueueBytes)
+		return was.DeadLetter != will.DeadLetter || will.dropsOldest() && !sameLimit || smaller
 	})
 }
 

@@ -683,6 +683,7 @@ func TestChangesThatCanDiscardHeldDeadLetters(t *testing.T) {
 		"no limit":        {policies(0, OverflowDropOldest, same), true},
 		"dropOldest":      {policies(1, OverflowDropOldest, same), false},
 		"discard":         {policies(1, OverflowReject, func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }), false},
+		"byte limit":      {policies(1, OverflowReject, func(p *Policy) { p.QueueBytes = 2000 }), false},
 		"discard expired": {policies(1, OverflowReject, func(p *Policy) { p.DeadLetter.ProcessExpired = false }), false},
 	} {
 		if got := full.DiscardsAs(c.next, nil); got != c.safe {
@@ -709,4 +710,20 @@ func TestChangesThatCanDiscardHeldDeadLetters(t *testing.T) {
 		r.must(r.b.Purge(t.Context(), sharedDLQ.Name))
 		want("after a purge", false, true)
 	})
+}
+
+// A slave knows only the sizes of the stored queues.
+func TestStoredSizesShowWaitingDeadLetters(t *testing.T) {
+	ps := Policies{Entries: []Entry{
+		{Kind: message.Queue, Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 5, OverflowDropOldest })},
+		{Kind: message.Queue, Pattern: sharedDLQ.Name, Policy: policyWith(func(p *Policy) { p.QueueBytes = 10_000 })},
+	}}
+	for v, want := range map[volume]bool{{5, 500}: false, {6, 600}: true, {1, 7000}: true} {
+		var q, dlq store.QueueInfo
+		q.Name, q.Depth, q.Bytes = "q", uint64(v.messages), uint64(v.bytes)
+		dlq.Name, dlq.Depth, dlq.Bytes = sharedDLQ.Name, 1, 4000
+		if got := ps.HasFull([]store.QueueInfo{q, dlq}); got != want {
+			t.Errorf("with the backlog %+v: got %t", v, got)
+		}
+	}
 }

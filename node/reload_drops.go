@@ -134,7 +134,7 @@ func (n *Node) drops(next *dropSettings) []string {
 		rerouted := next.Routes != "" && next.Routes != old.Routes
 		if (rerouted || !old.Policies.DiscardsAs(&next.Policies, queues)) && n.waitsForSpace(st, queues, &old.Policies) {
 			others = append(others, "dead letters or scheduled messages may be waiting for space in a full queue, and the changed routes, dead letter "+
-				"strategies or dropOldest limits could destroy them: first drain that queue, or raise only its limit")
+				"strategies or limits could destroy them: first drain that queue, or raise only its limit")
 		}
 	}
 	others = append(others, routeDrops(queues, old, next)...)
