@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 )
 
@@ -333,16 +334,16 @@ func (p *producer) toMessage(in *incoming) (*message.Message, error) {
 			return nil, newError("amqp:decode-error", "cannot decode the message to set its user-id (populateJMSXUserID): %v", err)
 		}
 	}
-	m := transformer.MessageFor(payload, in.format, time.Now(), p.conn.HasOlderNodes)
+	m, err := transformer.Accept(payload, in.format, time.Now(), p.conn.HasOlderNodes, p.conn.Budget().Of(limits.HeaderMemory))
+	if err != nil {
+		return nil, newError(wire.ResourceLimitExceeded, "%v", err)
+	}
 	if !p.dest.IsZero() {
 		m.Destination = p.dest
 	} else if m.Destination.IsZero() {
 		return nil, newError("failed", "Missing to field for message sent to an anonymous producer") // ActiveMQ's wording
-	} else {
-		var err error
-		if m.Destination, _, err = parseAddress(mapping.Address(m.Destination)); err != nil {
-			return nil, err
-		}
+	} else if m.Destination, _, err = parseAddress(mapping.Address(m.Destination)); err != nil {
+		return nil, err
 	}
 	m.ID = p.id + ":" + strconv.FormatUint(uint64(in.localHandle), 10)
 	m.UserID = p.s.c.userID

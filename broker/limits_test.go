@@ -650,6 +650,16 @@ func TestLongGroupNamesAreShortened(t *testing.T) {
 	}
 }
 
+// Each consumer's connection would hold a copy of the properties.
+func TestPropertiesOfNonPersistentMessagesAreLimited(t *testing.T) {
+	c := newRig(t, nil).connect("")
+	sized := func(n int64) *message.Message {
+		return (&message.Message{Destination: queueNamed("q")}).With("p", make([]byte, n))
+	}
+	c.send(sized(limits.HeaderMemory.Base-100), nil)
+	wantLimit(t, c.trySend(sized(limits.HeaderMemory.Base), nil), "broker.memory")
+}
+
 func TestMessageSizeCountsEveryField(t *testing.T) {
 	long := strings.Repeat("x", 10_000)
 	for i, m := range []message.Message{

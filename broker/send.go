@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/feature"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -199,6 +200,12 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 func (r *master) checkSize(m *message.Message) error {
 	if max := r.cfg.Limits.MessageSize; len(m.Body) > max {
 		return errorf(KindResourceLimit, "send", "the message has a body of %d bytes, and the limit for one message is %d", len(m.Body), max)
+	}
+	if max := int(r.share(limits.HeaderMemory)); m.Size()-len(m.Body) > max { // Size is cheaper than encoding, and overestimates
+		if n := storedSize(m, 0); n > max {
+			return errorf(KindResourceLimit, "send", "the message has %d bytes of headers and properties, and the limit for one message is %d: "+
+				"move data into the body, or raise broker.memory", n, max)
+		}
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package mapping
 
 import (
 	"bytes"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -154,6 +155,21 @@ func TestStoredByEarlierVersion(t *testing.T) {
 		m = stored(t, m)
 		if got := deliver(m, 0); !bytes.Equal(got, slices.Concat(before, data)) || payload.Portable(m) != m {
 			t.Errorf("%s: an AMQP consumer gets %q, or the message is converted", name, got)
+		}
+	}
+}
+
+func TestPropertiesBeyondTheHeader(t *testing.T) {
+	many := routed()
+	for i := range 30_000 {
+		many.ApplicationProperties = append(many.ApplicationProperties, wire.Pair{Key: fmt.Sprint("key", i), Value: int32(1)})
+	}
+	for want, w := range map[string]*wire.Message{"<nil>": traced(2 * store.MaxHeader), "broker.memory": traced(1 << 20), "short properties": many} {
+		for _, transformer := range []Transformer{JMS, Native} {
+			_, err := transformer.Accept(wire.AppendMessage(nil, w), 0, now, func() bool { return false }, 1<<20)
+			if !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("transformer %d: got %v, want %q", transformer, err, want)
+			}
 		}
 	}
 }

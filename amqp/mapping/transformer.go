@@ -1,6 +1,7 @@
 package mapping
 
 import (
+	"math"
 	"strings"
 	"time"
 
@@ -44,39 +45,45 @@ func (t Transformer) Message(payload []byte, format uint32, now time.Time) *mess
 // conversion and older reports that the cluster has such nodes, the message is stored with its JMS
 // body instead.
 func (t Transformer) MessageFor(payload []byte, format uint32, now time.Time, older func() bool) *message.Message {
-	m := t.transform(payload, now, older)
+	m, _ := t.Accept(payload, format, now, older, math.MaxInt64)
+	return m
+}
+
+// Accept is MessageFor for a broker. Beside the message, it returns an error if the message has too many
+// properties for selectors, or more than headerLimit bytes of them.
+func (t Transformer) Accept(payload []byte, format uint32, now time.Time, older func() bool, headerLimit int64) (*message.Message, error) {
+	m, omitted := t.transform(payload, now, older)
 	if format != 0 {
 		m.Properties = append(m.Properties, message.Property{Name: propFormat, Value: int64(format)})
 		if m.Native != nil {
 			m.Native.Properties++
 		}
 	}
-	return m
+	return m, omitted.check(headerLimit)
 }
 
 // transform chooses the stored form. A payload without well-formed sections is stored as bytes.
-func (t Transformer) transform(payload []byte, now time.Time, older func() bool) *message.Message {
+func (t Transformer) transform(payload []byte, now time.Time, older func() bool) (_ *message.Message, o omission) {
 	if t == Raw && wire.HasSections(payload) {
-		return packed(payload, now)
+		return packed(payload, now), o
 	}
 	w, err := wire.DecodeLeniently(payload)
 	if err != nil {
 		i := incoming{m: packed(payload, now)}
-		i.pack()
-		return i.m
+		return i.m, i.pack()
 	}
 	if i := (incoming{&message.Message{}, w, now.UnixMilli()}); t == JMS && i.body() {
 		if i.fields(); !i.keepNative(payload) && !(older() && i.keepPartialNative(payload)) {
-			i.postpone(payload)
+			o = i.postpone(payload)
 		}
-		return i.m
+		return i.m, o
 	}
 	i := incoming{packed(payload, now), w, now.UnixMilli()}
 	i.fields()
-	if i.pack(); t == Native {
+	if o = i.pack(); t == Native {
 		i.m.Native.Form = message.Lost // properties added by the broker are not written into the sections
 	}
-	return i.m
+	return i.m, o
 }
 
 // packed returns a bytes message that holds all sections. The message is persistent, because the

@@ -53,6 +53,9 @@ var (
 
 	// Every node must be able to inflate and recode the largest text.
 	ConversionMemory = Share{"conversion of one large message", 208 << 20, grows, ""}
+
+	// The consumers of a message share its body, but each connection encodes the rest.
+	HeaderMemory = Share{"headers and properties of one message, for each consumer", 2 << 20, grows, ""}
 )
 
 // Buffers are the shares that traffic alone can fill, all at once. They add up to broker.memory at
@@ -68,7 +71,7 @@ var Buffers = []Share{
 var Ceilings = []Share{
 	ObjectMemory, ConnectionMemory, SessionMemory, RetainedMemory, TransactionMemory, BlockedMemory,
 	DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
-	AdvisoryMemory, PermissionMemory, AppendMemory, BulkMemory, BridgeMemory, ConversionMemory,
+	AdvisoryMemory, PermissionMemory, AppendMemory, BulkMemory, BridgeMemory, ConversionMemory, HeaderMemory,
 }
 
 // Of returns the share in bytes for a node with the given broker.memory. 0 means BaseMemory. The
