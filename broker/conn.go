@@ -113,6 +113,7 @@ type connBase struct {
 	ctx       context.Context
 	cancel    context.CancelFunc
 	ended     atomic.Bool // Outlet.Close or Conn.Close was called
+	dropped   atomic.Bool // the broker has ended the connection, and not because its client has logged in again
 
 	outletClosed atomic.Pointer[chan struct{}] // set by fail, and closed when Outlet.Close has returned
 }
@@ -169,6 +170,9 @@ func (c *connBase) fail(err error) {
 	c.ended.Store(true)
 	if first {
 		defer close(closed)
+		if KindOf(err) != KindInvalidClientID {
+			c.dropped.Store(true)
+		}
 		c.cancel()
 		c.out.Close(err)
 	}

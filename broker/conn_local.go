@@ -145,6 +145,12 @@ func (c *localConn) Leave() {
 	c.ReleaseClientID() // last, so that the next connection with this client id finds the durable subscriptions inactive
 }
 
+// interrupted reports whether the broker, and not the client, is ending the connection. The end of each of its consumers
+// starts a grace period for the consumer's selector or shared subscription. Other consumers cannot shorten that period.
+func (c *localConn) interrupted() bool {
+	return c.expected.Load() || c.dropped.Load() || c.edgeLost() || c.r.stopping.Load()
+}
+
 // endSubscriptions ends all subscriptions of the connection. Close and Leave may call it
 // concurrently. The later call waits for the earlier one, because both then release the client id.
 func (c *localConn) endSubscriptions() {

@@ -175,7 +175,7 @@ func (c *edgeLine) Close() {
 		return
 	}
 	ec.closing = true
-	q := callClose.request(ec.main, none{})
+	q := callClose.request(ec.main, connEnd{c.dropped.Load()})
 	q.update = func(*answer) {
 		ec.gone = true
 		delete(e.conns, ec.number)
@@ -187,7 +187,7 @@ func (c *edgeLine) Leave() {
 	ec := c.ec
 	ec.e.mu.Lock()
 	ec.leaving = true
-	q := callLeave.request(ec.main, none{})
+	q := callLeave.request(ec.main, connEnd{c.dropped.Load()})
 	q.update = func(*answer) { ec.left() }
 	ec.release(q)
 }

@@ -16,7 +16,7 @@ import (
 var (
 	callConnect         = declare("Connect", repeatable, func(q *relayRequest, l relaywire.Login, done func(string, error)) { done(q.rc.connect(l)) })
 	callClose           = declare("Close", repeatable, (*relayRequest).close)
-	callLeave           = declare("Leave", repeatable, setter(func(c *localConn, _ none) { c.awaitLastSends(); c.Leave() }))
+	callLeave           = declare("Leave", repeatable, setter(func(c *localConn, end connEnd) { c.prepareEnd(end); c.Leave() }))
 	callReleaseClientID = declare("ReleaseClientID", repeatable, setter(func(c *localConn, _ none) { c.ReleaseClientID() }))
 	callTakenOver       = declare("Followed", repeatable, getter((*localConn).TakenOver))
 	callExpectReconnect = declare("ExpectReconnect", repeatable, setter(func(c *localConn, _ none) { c.ExpectReconnect() }))
@@ -221,14 +221,27 @@ func (r *master) relayedPrincipal(l relaywire.Login, node string) (*principal, e
 	return nil, activeMQError(KindSecurity, "User name [%s] or password is invalid.", cmp.Or(clip(l.User), "null"))
 }
 
+// A connEnd is the argument of the calls Leave and Close. A master of 0.3 ignores it.
+type connEnd struct {
+	Dropped bool `cbor:",omitempty"` // see connBase.dropped
+}
+
+// prepareEnd precedes the end of the consumers of a relayed connection.
+func (c *localConn) prepareEnd(end connEnd) {
+	if end.Dropped {
+		c.dropped.Store(true)
+	}
+	c.awaitLastSends()
+}
+
 // close ends the connection. If sends are blocked, it first only releases the consumers and the
 // client id, because a program that does not wait for responses may exit after its last send.
 //
 // A connection with noted sends releases nothing, so that the client's next login cancels them. They
 // could otherwise be stored again after that client has resent them and deleted their notes.
-func (q *relayRequest) close(_ none, done func(none, error)) {
+func (q *relayRequest) close(end connEnd, done func(none, error)) {
 	rc, c := q.rc, q.onLine.conn
-	c.awaitLastSends()
+	c.prepareEnd(end)
 	rc.endReservation()
 	rc.mu.Lock()
 	blocked, noted := rc.busy > 0, rc.noted

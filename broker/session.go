@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/relaywire"
@@ -326,20 +327,28 @@ func (b *sessionBatch) delete(t *session.Target) (err error) {
 	if _, others := b.members(t); t.Action == session.Leave || t.Members != "" && others {
 		return nil
 	}
+	var grace time.Duration
+	transient, _ := b.members(&session.Target{Members: t.Members, Member: session.TransientMember})
+	if t.Members != "" && (transient || b.c.interrupted()) { // any other member has a note while it is disconnected
+		grace = session.SharedGrace
+	}
 	if box := b.mailbox(t); box != nil {
-		err = b.deleteMailbox(box)
+		err = b.deleteMailbox(box, grace)
 	}
 	switch {
 	case t.Members == "":
 	case err == nil:
 		b.forget(t.Members, session.TransientMember)
-	case KindOf(err) == KindInUse: // other members are connected
+	case KindOf(err) == KindInUse: // other members are connected, or may reconnect
+		if grace > 0 && !transient {
+			b.note(t.Members, session.TransientMember) // the sweeper finds the subscription by this note
+		}
 		return nil
 	}
 	return err
 }
 
-func (b *sessionBatch) deleteMailbox(box *mailbox) error {
+func (b *sessionBatch) deleteMailbox(box *mailbox, grace time.Duration) error {
 	c, r := b.c, b.c.r
 	x := &exit{box: box, reason: ReasonUnsubscribed, actor: c.label}
 	var ended func(store.Outcome, error)
@@ -347,7 +356,7 @@ func (b *sessionBatch) deleteMailbox(box *mailbox) error {
 		if err := c.mayReadStored(box.dest); err != nil {
 			return err
 		}
-		if !box.beginDelete() {
+		if !box.beginDeleteAfter(grace) {
 			return inUse(box.durable)
 		}
 		if c.info.Trusted && c.info.ClientID != "" { // the broker ends an abandoned session

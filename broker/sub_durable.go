@@ -246,7 +246,7 @@ func (r *master) createdDurable(out store.Outcome, err error, want store.Subscri
 		return // the store failed
 	}
 	box := r.addDurable(out.Queue, info.Name, info.Subscription, taken)
-	box.tail = uint64(info.Last)
+	box.tail, box.shared.fresh = uint64(info.Last), true
 	if f != nil && out.Code == store.Done {
 		f.start(box)
 	}
@@ -398,6 +398,9 @@ type sharedConsumers struct {
 	n        int
 	closing  int           // resumed consumers that are closing, beside the one that holds the subscription
 	deleting chan struct{} // set while the subscription is being deleted; closed when the attempt ends
+
+	fresh       bool      // this master has created the subscription
+	interrupted time.Time // when the broker last disconnected a consumer
 }
 
 // A shared subscription is stored under a client id with one of these prefixes. A non-durable
@@ -408,7 +411,7 @@ const (
 )
 
 // nonDurableSharedGrace is how long a non-durable shared subscription waits for a consumer after a
-// failover.
+// change of master, or after the broker has disconnected one.
 const nonDurableSharedGrace = time.Minute
 
 // SharedBy returns the Spec.Group of a shared subscription that belongs to a client id. An empty
@@ -451,25 +454,38 @@ func (b *mailbox) acquire(shares, closing bool) bool {
 
 // release removes a consumer. It reports true if the subscription must now be deleted, and then
 // admits no further consumers.
-func (b *mailbox) release() (last bool) {
+func (b *mailbox) release(interrupted bool) (last bool) {
 	b.shared.Lock()
 	defer b.shared.Unlock()
+	if interrupted {
+		b.shared.interrupted = time.Now()
+	}
 	if b.shared.closing > 0 {
 		b.shared.closing--
 		return false
 	}
 	b.shared.n = max(b.shared.n-1, 0)
 	b.active.Store(b.shared.n > 0)
-	return isNonDurableShared(b.durable) && b.beginDeleteLocked()
+	return isNonDurableShared(b.durable) && !b.inGraceLocked(nonDurableSharedGrace) && b.beginDeleteLocked()
+}
+
+// inGraceLocked reports whether the broker may have disconnected a consumer within the period. A change of master counts
+// as a disconnect, because the previous master's consumers are unknown.
+func (b *mailbox) inGraceLocked(period time.Duration) bool {
+	now := time.Now()
+	return now.Sub(b.shared.interrupted) <= period || !b.shared.fresh && b.shard.r.edgeGate.openFor(now) < period
+}
+
+// beginDeleteAfter is like beginDelete, but also reports false during the grace period, which may be 0.
+func (b *mailbox) beginDeleteAfter(grace time.Duration) bool {
+	b.shared.Lock()
+	defer b.shared.Unlock()
+	return (grace == 0 || !b.inGraceLocked(grace)) && b.beginDeleteLocked()
 }
 
 // beginDelete blocks new consumers of a subscription that is about to be deleted. It reports false
 // if the subscription has consumers or is already being deleted.
-func (b *mailbox) beginDelete() bool {
-	b.shared.Lock()
-	defer b.shared.Unlock()
-	return b.beginDeleteLocked()
-}
+func (b *mailbox) beginDelete() bool { return b.beginDeleteAfter(0) }
 
 func (b *mailbox) beginDeleteLocked() bool {
 	if b.shared.deleting != nil || !b.active.CompareAndSwap(false, true) {
@@ -523,8 +539,8 @@ func (r *master) deleteShared(box *mailbox) {
 	})
 }
 
-// sharedCleanupLoop deletes non-durable shared subscriptions without a consumer. They remain if no
-// consumer reconnects after a failover, or if the consumer disconnected while the subscription was
+// sharedCleanupLoop deletes non-durable shared subscriptions without a consumer. They remain after
+// a grace period, or if the consumer disconnected while the subscription was
 // being created.
 func (r *master) sharedCleanupLoop() {
 	t := time.NewTicker(nonDurableSharedGrace)
@@ -536,7 +552,7 @@ func (r *master) sharedCleanupLoop() {
 			return
 		}
 		for _, b := range r.registry.boxes() {
-			if isNonDurableShared(b.durable) && !b.inBackfill() && !b.spared.Swap(false) && b.beginDelete() {
+			if isNonDurableShared(b.durable) && !b.inBackfill() && !r.stopping.Load() && b.beginDeleteAfter(nonDurableSharedGrace) {
 				r.deleteShared(b)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
 	"github.com/quorate/quorate/store"
@@ -194,8 +195,8 @@ type SelectorCache struct {
 
 const (
 	maxQueueSelectors = 1000 // selectors of one queue
-	// selectorGrace is how long a new master applies the selectors of the consumers that were connected
-	// to the previous master, if the cache does not keep these selectors anyway.
+	// selectorGrace is how long a selector applies after a change of master, or after the broker has
+	// disconnected one of its consumers.
 	selectorGrace = time.Minute
 )
 
@@ -233,24 +234,20 @@ type knownSelector struct {
 	selector  *selector.Selector
 	consumers int
 	cached    bool
-	inherited bool // the selector belonged to a consumer of the previous master, and applies until selectorGrace ends
+	graceEnd  time.Time // the selector applies until then even without a consumer; zero outside a selectorGrace
 }
 
 func (c *selectorCache) init(r *master) {
 	c.r, c.loaded, c.queues = r, make(chan struct{}), map[store.QueueID]*queueSelectors{}
 }
 
-// run loads the stored selectors and ends their selectorGrace.
+// run loads the stored selectors and ends each selectorGrace.
 func (c *selectorCache) run() {
 	c.r.retained.state.awaitLoaded()
 	c.load()
 	close(c.loaded)
-	grace := time.NewTimer(selectorGrace)
-	defer grace.Stop()
-	select {
-	case <-grace.C:
-		c.endGrace()
-	case <-c.r.ctx.Done():
+	for wait := selectorGrace; sleep.For(c.r.ctx, wait) == nil && !c.r.stopping.Load(); { // the next master needs the selectors
+		wait = max(c.endGrace(), time.Second)
 	}
 }
 
@@ -263,8 +260,11 @@ func (c *selectorCache) load() {
 		if err != nil {
 			c.r.logFailure(err, "Cannot parse a cached selector; it matches every message")
 		}
-		cached := rec.value == selectorCached && c.r.cfg.SelectorCache.Enabled
-		c.ofLocked(rec.queue).byText[text] = &knownSelector{selector: sel, cached: cached, inherited: !cached}
+		k := &knownSelector{selector: sel, cached: rec.value == selectorCached && c.r.cfg.SelectorCache.Enabled}
+		if !k.cached {
+			k.graceEnd = time.Now().Add(selectorGrace)
+		}
+		c.ofLocked(rec.queue).byText[text] = k
 		c.bytes += sel.Size()
 	}
 	for id, q := range c.queues {
@@ -275,15 +275,25 @@ func (c *selectorCache) load() {
 	}
 }
 
-func (c *selectorCache) endGrace() {
+// endGrace ends the grace periods that are over, and returns the time until the next one can end.
+func (c *selectorCache) endGrace() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	now, next := time.Now(), selectorGrace
 	for _, q := range c.queues {
+		ended := false
 		for _, k := range q.byText {
-			k.inherited = false
+			if k.graceEnd.After(now) {
+				next = min(next, k.graceEnd.Sub(now))
+			} else if !k.graceEnd.IsZero() {
+				k.graceEnd, ended = time.Time{}, true
+			}
 		}
-		c.updateLocked(q)
+		if ended {
+			c.updateLocked(q)
+		}
 	}
+	return next
 }
 
 func (c *selectorCache) ofLocked(queue store.QueueID) *queueSelectors {
@@ -303,7 +313,7 @@ func (c *selectorCache) updateLocked(q *queueSelectors) {
 		switch {
 		case k.cached:
 			value, kept = selectorCached, append(kept, k.selector)
-		case k.inherited:
+		case !k.graceEnd.IsZero():
 			kept = append(kept, k.selector)
 		case k.consumers == 0:
 			value = ""
@@ -375,7 +385,7 @@ func (c *selectorCache) consumerAdded(l *source) {
 		c.bytes += sel.Size()
 	}
 	k.consumers++
-	k.cached, k.inherited = k.cached || cache, false
+	k.cached = k.cached || cache
 	q.bySource[l] = k
 	c.updateLocked(q)
 }
@@ -386,9 +396,7 @@ func (l *source) isNamed() bool {
 	return slices.Contains(all, l.box.dest) && !l.sub.virtual.watches(l.box.dest)
 }
 
-// consumerRemoved updates the cache after a consumer has closed. If the broker is stopping, the
-// selector is kept, because the consumer is expected to reconnect to the next master. So is a
-// consumer that an edge has resumed and then disconnects.
+// consumerRemoved updates the cache after a consumer has closed.
 func (c *selectorCache) consumerRemoved(l *source) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -400,8 +408,8 @@ func (c *selectorCache) consumerRemoved(l *source) {
 	delete(q.bySource, l)
 	k.consumers--
 	switch {
-	case c.r.stopping.Load(), l.sub.conn.expected.Load() && time.Since(c.r.began) < selectorGrace:
-		k.inherited = true
+	case l.sub.conn.interrupted():
+		k.graceEnd = time.Now().Add(selectorGrace)
 	case c.r.cfg.SelectorCache.SingleSelector && l.sub.selector == nil:
 		for _, other := range q.byText { // as in ActiveMQ, drop the match-all selector if a real selector is cached
 			k.cached = k.cached && (other == k || !other.cached)
@@ -550,7 +558,7 @@ func (b *Broker) DeleteCachedSelectors(ctx context.Context, queue, text string) 
 	const op = "delete cached selectors"
 	r, err := b.visitSelectors(ctx, op, queue, func(known string, k *knownSelector) {
 		if text == "" || text == known {
-			k.cached, k.inherited = false, false
+			k.cached, k.graceEnd = false, time.Time{}
 			n++
 		}
 	})
@@ -582,7 +590,7 @@ func (b *Broker) visitSelectors(ctx context.Context, op, queue string, visit fun
 		if text == "" {
 			text = matchAllSelector
 		}
-		if k.cached || k.inherited {
+		if k.cached || !k.graceEnd.IsZero() {
 			visit(text, k)
 		}
 	}

@@ -129,12 +129,7 @@ func (l *source) detach(why queue.Reason) {
 	}})
 	// The shard handles the event above before the next consumer's attach event, so the
 	// subscription can be released to that consumer at once.
-	switch c := l.sub.conn; {
-	case !box.release() || c.r.stopping.Load():
-	case c.expected.Load(): // the broker has disconnected the consumer, so sharedCleanupLoop decides
-		box.spared.Store(true)
-		box.endDelete(false)
-	default:
+	if c := l.sub.conn; box.release(c.interrupted()) {
 		c.r.deleteShared(box)
 	}
 }

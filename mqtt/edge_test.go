@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -508,6 +509,7 @@ func TestSharedSubscriptionOnEdges(t *testing.T) {
 		change()
 		pub.publish("t", "3")
 		members[1].receive("t", "3")
+		members[1].quietFor(session.SharedGrace)
 		members[1].disconnect()
 		if notes, subs := c.notes(filter, ""), durables(c.Node, "$share/g"); len(notes) > 0 || subs > 0 {
 			c.t.Errorf("the notes %q and %d subscriptions outlive the last member", notes, subs)

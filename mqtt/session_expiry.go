@@ -93,8 +93,8 @@ func (s *sweeper) sweep(ctx context.Context) {
 			if hasStoredMembers(notes) {
 				continue
 			}
-			if now-offlineSince >= sharedGracePeriod.Milliseconds() {
-				s.change(ctx, "", asBroker, func(c *connection, _ *storedSession) error { // the broker checks for members
+			if now-offlineSince >= session.SharedGrace.Milliseconds() {
+				s.change(ctx, "", asBroker, func(c *connection, _ *storedSession) error { // the broker checks for members and recent disconnects
 					_, err := c.commit(c.deletionOf(c.newSubscription(owner, 0, false)), false)
 					return err
 				})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -104,7 +105,8 @@ func TestAbandonedSharedSubscription(t *testing.T) {
 		n.Failover()
 		p, _ := login(t, address, "back", mqtt5(0))
 		p.subscribe(1, "$share/back/t")
-		sweepAfter(t, n.Broker, Options{}, sharedGracePeriod)
+		pass(session.SharedGrace)
+		sweepAfter(t, n.Broker, Options{}, session.SharedGrace)
 		if offlineCount, onlineCount := durables(n, "$share/gone"), durables(n, "$share/back"); offlineCount != 0 || onlineCount != 1 {
 			t.Errorf("the offline group has %d subscriptions and the connected group %d, want 0 and 1", offlineCount, onlineCount)
 		}
@@ -227,7 +229,7 @@ func TestSharedSubscriptionChangesItsOnlyMember(t *testing.T) {
 		want[*wire.Suback](leaving)
 		want[*wire.Suback](joining)
 		c.a.Detach()
-		synctest.Wait()
+		pass(session.SharedGrace + time.Second)
 		c.wantAllExpired()
 	})
 }

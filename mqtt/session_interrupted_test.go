@@ -326,7 +326,7 @@ func TestSweepKeepsSessionOfRecentClient(t *testing.T) {
 		"expired session":     {earlier: 1, filter: "t", idle: time.Second, limit: maxOfflineNotes},
 		"offline timeout":     {earlier: 3600, filter: "t", abandoned: time.Second, idle: time.Second, limit: maxOfflineNotes},
 		"empty session":       {earlier: 3600, filter: "t"},
-		"shared subscription": {filter: "$share/g/t", idle: sharedGracePeriod, limit: maxOfflineNotes},
+		"shared subscription": {filter: "$share/g/t", idle: session.SharedGrace, limit: maxOfflineNotes},
 	} {
 		inCluster(t, name, broker.Config{}, func(c *cluster) {
 			if p := c.login(nil, "device", mqtt5(test.earlier)); test.earlier == 0 {

@@ -1,9 +1,6 @@
 package mqtt
 
-import (
-	"strings"
-	"time"
-)
+import "strings"
 
 // A shared subscription, "$share/GROUP/FILTER", is a durable subscription with the client
 // ID "$share/GROUP". Its members are its consumers, so each message goes to one member. The
@@ -15,10 +12,6 @@ const (
 	sharePrefix  = "$share/"
 	maxSharedQoS = 1 // an unacknowledged message may go to another member
 )
-
-// sharedGracePeriod is how long a shared subscription without persistent members is kept, so that
-// its members can reconnect after a failover.
-const sharedGracePeriod = 5 * time.Minute
 
 // parseShared splits the filter of a shared subscription [MQTT-4.8.2]. ok is false for any other
 // filter.

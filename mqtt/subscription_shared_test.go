@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
@@ -176,4 +177,37 @@ func TestImportedBacklogKeepsItsPacketIDsWithVirtualTopics(t *testing.T) {
 			c.t.Errorf("the identifier has changed from %d to %d", id, p.ID)
 		}
 	})
+}
+
+// Neither the end of a session, nor another member, nor the sweeper shortens the grace period.
+func TestSharedSubscriptionAwaitsDisconnectedMembers(t *testing.T) {
+	for name, disconnect := range map[string]func(*cluster){
+		"dismissal": (*cluster).Crash,
+		"lost node": func(c *cluster) { c.a.CloseClients("test") },
+	} {
+		inCluster(t, name, broker.Config{}, func(c *cluster) {
+			leave := func(p *peer) {
+				p.Close()
+				synctest.Wait()
+			}
+			member := c.login(c.a, "member")
+			member.subscribe(1, "$share/g/t", "unshared")
+			pass(2 * session.SharedGrace)
+			disconnect(c)
+			pass(time.Second)
+			leave(member)
+			other := c.login(c.b, "other")
+			other.subscribe(1, "$share/g/t", "$share/new/t")
+			if leave(other); durables(c.Node, "$share/new") != 0 {
+				c.t.Error("a new subscription has outlived its last member")
+			}
+			for _, want := range []int{1, 0} {
+				pass(session.SharedGrace - time.Minute)
+				sweepAfter(c.t, c.Broker, Options{}, time.Hour)
+				if got := durables(c.Node, "$share/g"); got != want {
+					c.t.Fatalf("got %d subscriptions, want %d", got, want)
+				}
+			}
+		})
+	}
 }

@@ -2,6 +2,7 @@ package session
 
 import (
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/message"
 )
@@ -22,7 +23,7 @@ const (
 	Create Action = iota // check the permissions and limits, create the target if it is missing, and join it
 	Resume               // like Create, but the limits on consumers and sessions do not apply
 	Leave                // end the membership of a shared subscription
-	Delete               // leave the target, and delete it unless it has other members
+	Delete               // leave the target, and delete it unless it has other members or is within SharedGrace
 )
 
 // A Target is the source of a subscription's messages: a topic, a durable subscription, or a queue.
@@ -46,6 +47,10 @@ type Target struct {
 // TransientMember is the one note for all members of a shared subscription that have no stored session.
 // It is not a valid client id.
 const TransientMember = "\x00"
+
+// SharedGrace is how long a shared subscription waits for its members without a stored session after a change of master,
+// or after the broker has disconnected a member.
+const SharedGrace = 5 * time.Minute
 
 // Rewrite adds the difference between two lists of notes.
 func (c *Change) Rewrite(old, next []string) {
