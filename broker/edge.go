@@ -27,6 +27,7 @@ type Edge struct {
 	born   time.Time
 
 	leaseEnd  atomic.Int64 // time since born
+	discarded atomic.Int64 // see Discarded
 	callbacks edgeCallbacks
 	answer    answer // the answer that Attach is handling
 

@@ -43,6 +43,7 @@ type edgeConn struct {
 	lastDelivery              uint64
 	unwritten                 int64 // bytes of deliveries that are neither written nor suspended
 	unreported                int64 // bytes that were written, but that the master still counts
+	discarded                 int64 // see recordDiscarded
 
 	subs       map[uint64]*edgeSub
 	txs        map[uint64]*edgeTx
@@ -176,7 +177,8 @@ func (c *edgeLine) Close() {
 	}
 	ec.closing = true
 	q := callClose.request(ec.main, connEnd{c.dropped.Load()})
-	q.update = func(*answer) {
+	q.update = func(a *answer) {
+		ec.recordDiscarded(a)
 		ec.gone = true
 		delete(e.conns, ec.number)
 	}

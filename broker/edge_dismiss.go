@@ -165,6 +165,7 @@ func (c *edgeLine) PrepareDisconnect(ctx context.Context) {
 	defer cancel()
 	stopped := make(chan struct{})
 	q := callStopDeliveries.request(c, none{})
+	q.update = c.ec.recordDiscarded
 	q.done = func(error) { close(stopped) } // after an error, the connection has ended
 	c.ec.e.mu.Lock()
 	c.ec.departing = true

@@ -300,13 +300,10 @@ func (r *master) losesBacklog(box *mailbox) bool {
 	if box.id != 0 {
 		return false
 	}
-	waiting := box.stats.volatile.Load()
+	waiting := box.undeliveredVolatile()
 	for _, l := range box.allSources() {
 		if box.isTopicSubscriber() && l.sub.resumable() && !l.sub.conn.endsAtTransfer() {
 			return false
-		}
-		if c := l.sub.conn; c.room == nil || l.sub.room.Used() == 0 && (c.room.Used() == 0 || c.relayed()) { // otherwise some deliveries may not be sent
-			waiting -= int64(l.sub.unsettled())
 		}
 	}
 	var owner *localConn
@@ -324,6 +321,17 @@ func (r *master) losesBacklog(box *mailbox) bool {
 	}
 	d := r.detached.holder(owner)
 	return d == nil || d.parked[box.dest] == box
+}
+
+// undeliveredVolatile returns the number of messages of an unstored mailbox that no consumer has received.
+func (b *mailbox) undeliveredVolatile() int64 {
+	n := b.stats.volatile.Load()
+	for _, l := range b.allSources() {
+		if c := l.sub.conn; c.room == nil || l.sub.room.Used() == 0 && (c.room.Used() == 0 || c.relayed()) { // otherwise some deliveries may not be sent
+			n -= int64(l.sub.unsettled())
+		}
+	}
+	return n
 }
 
 // endsAtTransfer reports whether an edge may dismiss the connection, and its client would not return to its objects.

@@ -47,7 +47,6 @@ type mailbox struct {
 	retained *retainedStore                // set for the mailbox of the retained message store, which delivers nothing
 	deletion atomic.Pointer[chan struct{}] // set while the queue is being deleted; the channel is closed when the outcome is known
 
-	spared     atomic.Bool  // sharedCleanupLoop skips the subscription once, because its consumer has only just been disconnected
 	discarding atomic.Int32 // number of running calls of discardQueue and runBulkOp that stop the dispatch
 	emptying   atomic.Int32 // number of deletions that are moving non-persistent messages to the bin
 	selections atomic.Int32 // see keepPlaces

@@ -296,7 +296,7 @@ func (rl *relay) receive(typ byte, payload []byte, keep func([]byte) []byte) err
 func (rl *relay) route(q *relayRequest) {
 	rl.mu.Lock()
 	rc := rl.conns[q.Conn]
-	if rc == nil && q.Calls(callConnect.name, callSendDeferred.name) {
+	if rc == nil && q.Calls(callConnect.name, callSendDeferred.name, callEdgeBacklog.name) {
 		rc = rl.newConn(q.Conn)
 	}
 	rl.mu.Unlock()

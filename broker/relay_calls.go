@@ -20,8 +20,15 @@ var (
 	callReleaseClientID = declare("ReleaseClientID", repeatable, setter(func(c *localConn, _ none) { c.ReleaseClientID() }))
 	callTakenOver       = declare("Followed", repeatable, getter((*localConn).TakenOver))
 	callExpectReconnect = declare("ExpectReconnect", repeatable, setter(func(c *localConn, _ none) { c.ExpectReconnect() }))
-	callStopDeliveries  = declare("StopDeliveries", repeatable, withError(func(c *localConn, _ none) error { return c.stopDeliveries() }))
-	callDrained         = declare("Drained", repeatable, func(q *relayRequest, ended bool, done func(none, error)) {
+	callStopDeliveries  = declare("StopDeliveries", repeatable, withResult(func(c *localConn, _ none) (int64, error) {
+		err := c.stopDeliveries()
+		return c.countDiscarded(), err
+	}))
+	callEdgeBacklog = declare("EdgeBacklog", atMostOnce, func(q *relayRequest, wait time.Duration, done func(int64, error)) {
+		defer q.rc.forget() // it exists only for this call
+		done(q.rc.rl.backlog(wait))
+	})
+	callDrained = declare("Drained", repeatable, func(q *relayRequest, ended bool, done func(none, error)) {
 		q.rc.reportDrained(ended)
 		done(none{}, nil)
 	})
@@ -232,6 +239,9 @@ func (c *localConn) prepareEnd(end connEnd) {
 		c.dropped.Store(true)
 	}
 	c.awaitLastSends()
+	if n := c.countDiscarded(); n > c.discarded.Swap(n) {
+		c.r.cfg.Logger.Warn("A planned disconnect discards the messages of a client's temporary queues and non-durable subscriptions", "client", clip(c.name()), "node", c.info.Node, "discarded", n)
+	}
 }
 
 // close ends the connection. If sends are blocked, it first only releases the consumers and the
@@ -239,7 +249,7 @@ func (c *localConn) prepareEnd(end connEnd) {
 //
 // A connection with noted sends releases nothing, so that the client's next login cancels them. They
 // could otherwise be stored again after that client has resent them and deleted their notes.
-func (q *relayRequest) close(end connEnd, done func(none, error)) {
+func (q *relayRequest) close(end connEnd, done func(int64, error)) {
 	rc, c := q.rc, q.onLine.conn
 	c.prepareEnd(end)
 	rc.endReservation()
@@ -253,7 +263,7 @@ func (q *relayRequest) close(end connEnd, done func(none, error)) {
 		c.Close()
 		<-c.done // another goroutine may be closing it
 		rc.forget()
-		done(none{}, nil)
+		done(c.discarded.Load(), nil)
 		return
 	}
 	if noted {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica"
 )
@@ -104,9 +105,54 @@ func (n *Node) drainOwn(ctx context.Context, undo bool) error {
 		if loss := n.lastingLoss(ctx); loss != "" {
 			return fmt.Errorf("cannot drain the master %s: %s", st.Seat, loss)
 		}
+		if backlog := e.backlog(ctx); backlog > 0 {
+			return fmt.Errorf("cannot drain %s: that would discard %d messages in the temporary queues and non-durable subscriptions of its clients; "+
+				"consume them first, or accept that loss with 'quorate stop'", st.Seat, backlog)
+		}
 	}
 	e.setDraining(!undo)
 	return nil
+}
+
+// backlog returns the number of undelivered messages that a drain would discard. An error does not prevent the drain,
+// because an upgrade must work under a master of an earlier release.
+func (e *edge) backlog(ctx context.Context) int64 {
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(2*backlogTimeout))
+	defer cancel()
+	n, err := e.relay.Backlog(ctx, backlogTimeout)
+	if err != nil {
+		e.n.log.Warn("Cannot check whether the drain discards messages: the master is unavailable or runs an earlier version", "error", err)
+	}
+	return n
+}
+
+// watchDiscarded precedes the drain of a stop. Its result adds the messages that the drain has discarded to the stop's report.
+func (e *edge) watchDiscarded() (record func()) {
+	e.relay.ResetDiscarded()
+	earlier := e.n.lastTransfer.Load()
+	return func() {
+		var report console.Handover
+		if last := e.n.lastTransfer.Load(); last != earlier {
+			report = *last
+		}
+		if n := e.addDiscarded(&report); n > 0 {
+			report.At = e.n.env.Now()
+			e.n.lastTransfer.Store(&report)
+			e.n.log.Warn("The drain has discarded messages", "discarded", n, "reason", whyDrainDiscards)
+		}
+	}
+}
+
+const whyDrainDiscards = "the disconnected clients cannot resume a temporary queue or subscription"
+
+// addDiscarded adds the messages that the drain of a stop has discarded to a report, and returns their number.
+func (e *edge) addDiscarded(report *console.Handover) int64 {
+	n := e.relay.Discarded()
+	if n > 0 {
+		report.Discarded += n
+		report.Reason = strings.TrimPrefix(report.Reason+"; "+whyDrainDiscards, "; ")
+	}
+	return n
 }
 
 func (e *edge) countCheck(n int) {

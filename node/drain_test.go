@@ -203,3 +203,38 @@ func TestConcurrentDrainsLeaveANode(t *testing.T) {
 		}
 	}
 }
+
+// A backlog that ends with its connection prevents a drain, and a stop reports its loss.
+func TestBacklogOfDrainedClients(t *testing.T) {
+	t.Parallel()
+	for i, role := range []string{"master", "slave"} {
+		t.Run(role, func(t *testing.T) {
+			all := startEdges(t, nil, "all", "all", "all")
+			all[2].expectElections(uint64(1 - i))
+			m := all[i]
+			m.await("all nodes accept clients", func(st console.Status) bool {
+				return !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Edge != console.EdgeAccepting })
+			})
+			conn := dialTCP(t, m.address)
+			l := &stompLine{t, conn, frame.NewReader(conn)}
+			l.write("CONNECT\naccept-version:1.2\nhost:x\nlogin:ann\npasscode:secret\n\n")
+			l.read()
+			for _, to := range []string{"/topic/t", "/temp-queue/r"} {
+				l.write("SUBSCRIBE\nid:%s\ndestination:%[1]s\nack:client\nactivemq.prefetchSize:1\n\n", to)
+				for range 3 {
+					l.write("SEND\ndestination:%s\npersistent:true\nreceipt:r\n\n", to)
+					l.read()
+				}
+				l.read() // three receipts and one message
+			}
+			if err := m.Drain(t.Context(), "", false); err == nil || !strings.Contains(err.Error(), "would discard 4 messages") {
+				t.Errorf("the drain returned %v", err)
+			}
+			m.Stop()
+			<-m.Done()
+			if h := m.lastTransfer.Load(); h == nil || h.Discarded != 6 {
+				t.Errorf("the stop reported %+v", h)
+			}
+		})
+	}
+}

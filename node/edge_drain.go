@@ -61,6 +61,7 @@ func (e *edge) setDraining(on bool) {
 // drainForStop drains the node before it stops. The role loop keeps running meanwhile.
 func (e *edge) drainForStop(ctx context.Context) {
 	n := e.n
+	defer e.watchDiscarded()()
 	n.setStopping()
 	e.setDraining(true)
 	if e.ports == nil {

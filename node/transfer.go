@@ -223,6 +223,9 @@ func (f *roleLoop) resign(ctx context.Context) (electing bool) {
 		n.log.Warn("Cannot transfer leadership before stopping", "error", err)
 		electing = false
 	}
+	if e := n.edge.Load(); e != nil && n.stopRequested() {
+		e.addDiscarded(&report)
+	}
 	n.recordTransfer(report)
 	return electing
 }
