@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/internal/amqstore"
+	"github.com/quorate/quorate/internal/amqstore/kahadb"
 	"github.com/quorate/quorate/internal/testkit/oldstore"
 )
 
@@ -153,5 +154,20 @@ func TestArchiveOfAConvertedSchedulerIsNoStore(t *testing.T) {
 	}
 	if found, err := amqstore.Find(dir); err != nil || len(found) != 1 || found[0].Dir != dir {
 		t.Errorf("%v, %v", found, err)
+	}
+}
+
+func TestKahaDBFlagsARestoredMessage(t *testing.T) {
+	data, _ := oldstore.Unpack(t, stoppedKahaDB)
+	s, err := kahadb.Open(t.Context(), filepath.Join(data, "kahadb"))
+	check(t, err)
+	defer s.Close()
+	for _, b := range s.Backlogs {
+		for _, ref := range b.Messages {
+			ref.Redeliveries = 1
+			if m, err := s.Read(ref); err != nil || m.RedeliveryCounter == 0 {
+				t.Fatalf("%s has a message without the flag: %v", b, err)
+			}
+		}
 	}
 }

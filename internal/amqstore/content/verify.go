@@ -73,6 +73,10 @@ func (v *verifier) shouldKeep(selector string, r Ref, acknowledged bool) bool {
 	}
 	v.err = err
 	match := err != nil || v.matches(selector, m)
+	if !match && r.Redeliveries > 0 { // the selector may have accepted the message before it was flagged
+		m.RedeliveryCounter = 0
+		match = v.matches(selector, m)
+	}
 	if !match && acknowledged { // a rejection alone explains nothing, because ActiveMQ may disagree
 		v.explained++
 	}

@@ -95,3 +95,18 @@ func TestEachMessageIsKeptOrReported(t *testing.T) {
 		}
 	}
 }
+
+type flaggingReader struct{}
+
+func (flaggingReader) Close() {}
+
+func (flaggingReader) Read(r Ref) (*wire.Message, error) {
+	return &wire.Message{RedeliveryCounter: r.Redeliveries}, nil
+}
+
+func TestFlagDoesNotExcludeARestoredMessage(t *testing.T) {
+	v := &verifier{ctx: t.Context(), store: &Store{Reader: flaggingReader{}}, selectors: map[string]*selector.Selector{}}
+	if !v.shouldKeep("JMSRedelivered = FALSE", Ref{Redeliveries: 1}, false) {
+		t.Error("the message is left out")
+	}
+}

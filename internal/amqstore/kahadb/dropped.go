@@ -35,7 +35,7 @@ func (s *state) restore(logged *state, intact location, complete bool, store *co
 			continue // its acknowledgements can still be rolled back
 		}
 		for _, op := range tx.operations {
-			if d := logged.destinations[op.destination]; d != nil && op.command == cmdRemove && d.messages[op.id].at < intact {
+			if d := logged.destinations[op.destination]; d != nil && op.command == cmdRemove && d.storedAt(op.id) < intact {
 				d.remove(op) // ActiveMQ keeps the acknowledgements that it needs, but not their commits
 			}
 		}
@@ -49,17 +49,17 @@ func (s *state) restore(logged *state, intact location, complete bool, store *co
 			for id, m := range from.messages {
 				_, known := d.messages[id]
 				_, pending := loggedSub.pending[m.seq]
-				switch {
+				switch at := from.storedAt(id); {
 				case !pending || known && d.lists(sub, id):
-				case m.at < sub.since: // ActiveMQ writes the record again if nothing is pending, and a retroactive one would claim consumed messages
-				case m.at >= intact:
+				case at < sub.since: // ActiveMQ writes the record again if nothing is pending, and a retroactive one would claim consumed messages
+				case at >= intact:
 					if !known {
 						d.messages[id] = entry{d.next, m.at}
 						d.next++
 					}
 					seq := d.messages[id].seq
 					sub.pending[seq], sub.restored[seq], d.restored = struct{}{}, true, true
-				case !known && (sub.dangling > 1 || s.firstOpen != 0 && m.at >= s.firstOpen):
+				case !known && (sub.dangling > 1 || s.firstOpen != 0 && at >= s.firstOpen):
 					doubtful++
 				}
 			}
@@ -72,6 +72,12 @@ func (s *state) restore(logged *state, intact location, complete bool, store *co
 			store.LeaveOut(sub.Target.String(), doubtful, "ActiveMQ has dropped them from its index, and has deleted journal files that would show whether they were consumed")
 		}
 	}
+}
+
+// storedAt returns the location at which the record of a message took effect. For a transaction, this is the commit.
+func (d *destination) storedAt(id messageID) location {
+	at := d.messages[id].at
+	return cmp.Or(d.commits[at], at)
 }
 
 // lists reports whether a stored message is pending for sub.

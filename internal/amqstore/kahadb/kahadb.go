@@ -226,16 +226,16 @@ func (o *opener) addBranch(s *state, tx *transaction, part int32) {
 			continue
 		}
 		e, pending := d.messages[op.id]
-		target := content.Target{Queue: d.name.name}
+		ack := content.Operation{Target: content.Target{Queue: d.name.name}, Message: ref(e.at, part)}
 		if sub := d.subscriptions[op.subscription]; sub != nil && pending {
 			_, pending = sub.pending[e.seq]
-			target = sub.Target
+			ack = content.Operation{Target: sub.Target, Message: sub.ref(e, part)}
 		} else if d.kind != kindQueue {
 			continue
 		}
 		if pending {
 			d.remove(op)
-			b.Acks = append(b.Acks, content.Operation{Target: target, Message: ref(e.at, part)})
+			b.Acks = append(b.Acks, ack)
 		}
 	}
 }
@@ -253,6 +253,15 @@ func (d *destination) targets() (all []content.Target) {
 }
 
 func ref(at location, part int32) content.Ref { return content.Ref{Position: int64(at), Part: part} }
+
+// ref refers to a pending message. A restored message counts as redelivered.
+func (sub *subscription) ref(e entry, part int32) content.Ref {
+	r := ref(e.at, part)
+	if sub.restored[e.seq] {
+		r.Redeliveries = 1
+	}
+	return r
+}
 
 func (o *opener) collectBacklogs(s *state, part int32) {
 	for _, d := range s.destinations {
@@ -275,11 +284,7 @@ func (o *opener) collectBacklogs(s *state, part int32) {
 			b := &content.Backlog{Target: sub.Target}
 			for _, e := range entries {
 				if _, pending := sub.pending[e.seq]; pending {
-					r := ref(e.at, part)
-					if sub.restored[e.seq] {
-						r.Redeliveries = 1
-					}
-					b.Messages = append(b.Messages, r)
+					b.Messages = append(b.Messages, sub.ref(e, part))
 				}
 			}
 			o.Backlogs = append(o.Backlogs, b)
@@ -305,6 +310,7 @@ func (r *reader) Read(ref content.Ref) (*wire.Message, error) {
 	if err != nil {
 		return nil, &content.Damage{File: j.path(at.file()), From: at.offset(), To: rec.end, Reason: "a message cannot be decoded: " + err.Error()}
 	}
+	m.RedeliveryCounter = max(m.RedeliveryCounter, ref.Redeliveries)
 	return m, nil
 }
 

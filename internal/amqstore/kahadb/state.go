@@ -34,7 +34,8 @@ type destination struct {
 	messages      map[messageID]entry
 	next          int64
 	subscriptions map[string]*subscription
-	restored      bool // some messages have lost their sequence numbers, so the journal gives the order
+	commits       map[location]location // of the messages that transactions have sent; filled only with topicsOnly
+	restored      bool                  // some messages have lost their sequence numbers, so the journal gives the order
 }
 
 type subscription struct {
@@ -93,7 +94,7 @@ func (s *state) start() location {
 func (s *state) destination(n name) *destination {
 	d := s.destinations[n]
 	if d == nil {
-		d = &destination{name: n, messages: map[messageID]entry{}, subscriptions: map[string]*subscription{}}
+		d = &destination{name: n, messages: map[messageID]entry{}, commits: map[location]location{}, subscriptions: map[string]*subscription{}}
 		s.destinations[n] = d
 	}
 	return d
@@ -229,6 +230,9 @@ func (s *state) execute(op operation, now location) {
 		e = entry{d.next, op.at}
 		d.messages[op.id] = e
 		d.next++
+		if s.topicsOnly && now != op.at {
+			d.commits[op.at] = now
+		}
 	}
 	for _, sub := range d.subscriptions {
 		if sub.since < now {
@@ -251,6 +255,7 @@ func (d *destination) remove(op operation) {
 		}
 	}
 	delete(d.messages, op.id)
+	delete(d.commits, e.at)
 }
 
 // subscribe adds the durable subscription with the given key and returns it. If the subscription

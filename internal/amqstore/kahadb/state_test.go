@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -118,19 +119,68 @@ func TestUnknownCommandIsReported(t *testing.T) {
 	}
 }
 
+var topic = "\x08\x01" + text(2, "t")
+
+func subscriptionRecord(t *testing.T, key string) record {
+	e := wire.NewEncoder()
+	e.Use(wire.Options{Version: 11})
+	info, err := e.Append(nil, &wire.SubscriptionInfo{ClientID: "c", SubscriptionName: key})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return record{command: cmdSubscription, data: []byte(text(1, topic) + text(2, key) + text(4, string(info)))}
+}
+
+// ActiveMQ repeats the subscription record between the send and the commit of a message, and later drops the message.
+func TestDroppedMessageOfATransaction(t *testing.T) {
+	inXA := text(1, text(2, "\x08\x01"+text(2, "b")+text(3, "g")))
+	message := text(2, topic) + text(3, "1")
+	journal := []record{
+		subscriptionRecord(t, "a"),
+		{command: cmdAdd, data: []byte(inLocal + message)},
+		subscriptionRecord(t, "a"),
+		{command: cmdCommit, data: []byte(inLocal)},
+		{command: cmdRemove, data: []byte(inXA + message + text(5, "a"))},
+		{command: cmdPrepare, data: []byte(inXA)},
+	}
+	for name, c := range map[string]struct {
+		records int
+		intact  location
+		want    string
+	}{
+		"whole journal":            {4, 0, "pending [{2 0 1}], acknowledged [], 0 reports"},
+		"gap before the commit":    {4, 3, "pending [{2 0 1}], acknowledged [], 0 reports"},
+		"gap after the commit":     {4, 5, "pending [], acknowledged [], 1 reports"},
+		"prepared acknowledgement": {6, 0, "pending [], acknowledged [{2 0 1}], 0 reports"},
+	} {
+		s, logged, store := newState(), newState(), &content.Store{}
+		logged.seeds, logged.topicsOnly, s.firstOpen = s.seeds, true, 3
+		for i, r := range journal[:c.records] {
+			r.at = location(i + 1)
+			if err := errors.Join(s.apply(r), logged.apply(r)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, d := range s.destinations {
+			clear(d.messages)
+		}
+		s.restore(logged, c.intact, c.intact == 0, store)
+		o := collected(s, nil)
+		var acks []content.Ref
+		for _, b := range o.branches {
+			for _, op := range b.Acks {
+				acks = append(acks, op.Message)
+			}
+		}
+		if got := fmt.Sprintf("pending %v, acknowledged %v, %d reports", o.Backlogs[0].Messages, acks, len(store.Unproven)); got != c.want {
+			t.Errorf("%s: %s; want %s", name, got, c.want)
+		}
+	}
+}
+
 // The index has dropped the messages 1 and 2, which only a has acknowledged, and still has message 3.
 func TestMessagesDroppedFromTheIndex(t *testing.T) {
-	topic := "\x08\x01" + text(2, "t")
-	var journal []record
-	for _, key := range []string{"a", "b"} {
-		e := wire.NewEncoder()
-		e.Use(wire.Options{Version: 11})
-		info, err := e.Append(nil, &wire.SubscriptionInfo{ClientID: "c", SubscriptionName: key})
-		if err != nil {
-			t.Fatal(err)
-		}
-		journal = append(journal, record{command: cmdSubscription, data: []byte(text(1, topic) + text(2, key) + text(4, string(info)))})
-	}
+	journal := []record{subscriptionRecord(t, "a"), subscriptionRecord(t, "b")}
 	for _, id := range []string{"1", "2", "3"} {
 		journal = append(journal, record{command: cmdAdd, data: []byte(text(2, topic) + text(3, id))})
 	}
@@ -169,11 +219,15 @@ func TestMessagesDroppedFromTheIndex(t *testing.T) {
 			d.subscriptions["b"].dangling = 2
 		}
 		s.restore(logged, c.intact, c.intact == 0, store)
+		said, lost := fmt.Sprint(store.Warnings), name == "in a missing file"
+		if strings.Contains(said, "no file has") != lost || strings.Contains(said, "only in the journal") == lost {
+			t.Errorf("%s: warnings %s", name, said)
+		}
 		got := map[string]string{}
 		for _, b := range collected(s, nil).Backlogs {
 			got[b.Name] = fmt.Sprint(b.Messages)
 		}
-		if got["a"] != "[]" || got["b"] != c.want || len(store.Unproven) != c.reports || len(store.Warnings) == 0 {
+		if got["a"] != "[]" || got["b"] != c.want || len(store.Unproven) != c.reports {
 			t.Errorf("%s: pending %v, unproven %q; want %s for b and %d reports", name, got, store.Unproven, c.want, c.reports)
 		}
 	}
