@@ -194,6 +194,13 @@ func TestSalvageAroundLostMessages(t *testing.T) {
 			t.Errorf("%v ignores an interrupt: status %d, left %v: %s", args, code, left, &out)
 		}
 	}
+	if err := os.RemoveAll(data + "/store/log"); err != nil {
+		t.Fatal(err)
+	}
+	salvage("without a log after")
+	if _, errs, _ := quorate(t, "store", "salvage", data, "--after=0"); !strings.Contains(errs, "not a store directory") {
+		t.Errorf("the parent of a store: %s", errs)
+	}
 }
 
 // A reader such as head closes the output. The remaining clone would keep the space of all tables.

@@ -1,7 +1,9 @@
 package recovery
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -10,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/store"
 )
 
 // FindStore returns dir if it is a store directory. Otherwise dir must contain exactly one store
@@ -42,6 +45,12 @@ func isInactive(name string) bool {
 	return strings.HasSuffix(name, newSuffix) || strings.Contains(name, oldSuffix) || strings.Contains(name, ".away")
 }
 
+// hasOnlyIndex reports whether dir is a store that has lost its log directory.
+func hasOnlyIndex(disk FS, dir string) bool {
+	_, err := disk.Lstat(filepath.Join(dir, storedir.Log))
+	return errors.Is(err, fs.ErrNotExist) && !store.LacksIndex(disk, filepath.Join(dir, storedir.State))
+}
+
 // A LockError reports that a directory is not a store, or that another process is using the store.
 type LockError struct {
 	Dir string
@@ -56,7 +65,7 @@ func (e *LockError) Unwrap() error { return e.Err }
 
 // Lock locks the store in dir, so that no node can open it until release is called. A failure is a *LockError.
 func Lock(disk FS, dir string) (release func() error, err error) {
-	if _, err := disk.Stat(filepath.Join(dir, storedir.Log)); err != nil {
+	if _, err := disk.Stat(filepath.Join(dir, storedir.Log)); err != nil && !hasOnlyIndex(disk, dir) {
 		return nil, &LockError{dir, fmt.Errorf("%s is not a store directory: %w", dir, err)}
 	}
 	lock, err := durable.Lock(disk, filepath.Join(dir, "LOCK"))

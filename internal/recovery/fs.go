@@ -149,6 +149,9 @@ func cloneTree(disk FS, from, to string) error {
 // cloneData copies the log and the index of a store directory to another directory.
 func cloneData(disk FS, from, to string) error {
 	for _, part := range []string{storedir.Log, storedir.State} {
+		if part == storedir.Log && hasOnlyIndex(disk, from) {
+			continue
+		}
 		if err := cloneTree(disk, filepath.Join(from, part), filepath.Join(to, part)); err != nil {
 			return err
 		}
