@@ -448,6 +448,7 @@ func (m *mover) moveQueues(ctx context.Context, state *brokerState) error {
 func (m *mover) moveSubscriptions(ctx context.Context, set []*Subscription) error {
 	var remaining []*Subscription
 	for _, s := range set {
+		m.warnOfSelector(s)
 		moved, err := m.hasMoved(ctx, s)
 		if err != nil && m.connectionLost() {
 			return err

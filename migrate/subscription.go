@@ -42,7 +42,7 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	if err := m.opt.checkUnchanged(ctx, s); err != nil {
 		return err
 	}
-	if v := from.Offered().ProviderVersion; !from.isQuorate() && v < "5.17" { // later versions have no LevelDB
+	if from.mayUseLevelDB() {
 		m.warnOfNoLocal(s)
 	}
 	w, err := m.openAtQuorate(ctx, to, *s)
@@ -88,6 +88,28 @@ func (m *mover) hasMoved(ctx context.Context, s *Subscription) (bool, error) {
 
 func (m *mover) warnOfDefinition(s *Subscription) {
 	m.warnOnce("the subscription %s has another topic, selector, noLocal or QoS at the new broker, and is left unchanged: if that definition is outdated, delete it there, and run this again", s)
+}
+
+// mayUseLevelDB reports whether the broker is an ActiveMQ before 5.17.
+func (conn *connection) mayUseLevelDB() bool {
+	return !conn.isQuorate() && conn.Offered().ProviderVersion < "5.17"
+}
+
+// mayHideBacklog reports whether the broker is known to stop delivering the stored messages of a subscription like s.
+// ActiveMQ 5.15 does so after a restart with LevelDB, and after a crash with KahaDB.
+func (conn *connection) mayHideBacklog(s *Subscription) bool {
+	return conn.mayUseLevelDB() && strings.TrimSpace(s.Selector) != ""
+}
+
+// warnOfSelector warns if either broker may hide the backlog of s.
+func (m *mover) warnOfSelector(s *Subscription) {
+	const risk = "the subscription %s has a selector, so ActiveMQ before 5.17 can hide its backlog after a restart with LevelDB or a crash with KahaDB: %s"
+	if m.from.mayHideBacklog(s) {
+		m.warnOnce(risk, s, "after you stop ActiveMQ, count the remaining messages with quorate import --dry-run, and import them")
+	}
+	if m.to.mayHideBacklog(s) {
+		m.warnOnce(risk, s, "let its application consume the backlog before ActiveMQ stops")
+	}
 }
 
 // warnOfNoLocal warns of a definition that may be incomplete. With LevelDB, ActiveMQ neither stores nor compares noLocal.

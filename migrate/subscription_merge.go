@@ -124,7 +124,7 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	for i := range existing {
 		k := &existing[i]
 		if s := streamOf(streams, k); s != nil {
-			if (idle || len(prepared) > 0) && s.sub.checkSameDefinition(k) == nil {
+			if (idle || len(prepared) > 0 || m.to.mayHideBacklog(k)) && s.sub.checkSameDefinition(k) == nil {
 				s.exists = true
 			} else if err := s.removeIfEmpty(ctx, k); err != nil {
 				return nil, err

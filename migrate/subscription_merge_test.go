@@ -3,10 +3,13 @@ package migrate
 import (
 	"bytes"
 	"context"
+	"errors"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -75,6 +78,82 @@ func TestRollbackOfMessagesWithOneIdentity(t *testing.T) {
 		slices.Sort(keys)
 		if n := len(slices.Compact(keys)); n != between+2 {
 			t.Errorf("%d of %d messages have arrived with their own identity", n, between+2)
+		}
+	}
+}
+
+// selected is like pending, for the subscription s of a client to the topic t with a selector.
+func (s *testBroker) selected(client, selector string) []string {
+	conn := s.client(client)
+	defer conn.disconnect()
+	return s.texts(conn, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s", Selector: selector})
+}
+
+// hideMessage gives a subscription a message that no pull returns, if the broker has a redelivery delay.
+func (s *testBroker) hideMessage(sub *Subscription) {
+	ctx, conn := testContext(s.t), s.client(sub.Client)
+	defer conn.disconnect()
+	r, err := sub.open(ctx, conn)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.send(text(topic(sub.Topic), "hidden"))
+	b, err := r.nextBatch(ctx)
+	if err != nil || len(b.messages) != 1 {
+		s.t.Fatal(b, err)
+	}
+	reject := r.newAck(b.messages, nil)
+	reject.AckType = wire.AckPoison
+	if err := errors.Join(conn.Ask(ctx, reject), r.close(ctx)); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func TestRollbackKeepsAHiddenBacklog(t *testing.T) {
+	for name, c := range map[string]struct {
+		selector              string
+		consumed, allowCopies bool
+		pending, left         int
+	}{
+		"needs the message":        {selector: "other IS NULL", pending: 2},
+		"rejects the message":      {selector: "k IS NULL", pending: 1},
+		"has consumed the message": {selector: "other IS NULL", consumed: true, pending: 1, left: 2},
+		"may get a copy":           {selector: "other IS NULL", consumed: true, allowCopies: true, pending: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			policy := broker.DefaultPolicy()
+			policy.RedeliveryDelay = time.Hour
+			from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}})
+			to.hideMessage(&Subscription{Client: "c", Name: "s", Topic: "t", Selector: c.selector})
+			from.selected("c", c.selector)
+			from.selected("d", "")
+			from.send(text(topic("t"), "1", wire.Property{Name: "k", Value: true}))
+			if c.consumed {
+				from.selected("c", c.selector)
+			}
+			if p := move(t, Options{From: from.Broker, To: to.asActiveMQ("new"), AllowCopies: c.allowCopies}); len(p.Left) != c.left {
+				t.Errorf("Plan.Left = %v", p.Left)
+			}
+			p, err := Survey(testContext(t), Options{From: to.Broker})
+			if err != nil || !slices.ContainsFunc(p.Subscriptions, func(s Subscription) bool { return s.Client == "c" && s.Messages == c.pending }) {
+				t.Errorf("the new broker has %+v, %v; want %d messages for c", p, err, c.pending)
+			}
+		})
+	}
+}
+
+func TestWarningOfHiddenSelectorBacklogs(t *testing.T) {
+	from, to, direct := startBrokers(t)
+	from.selected("c", "k = 1")
+	from.selected("d", "")
+	for _, c := range []struct {
+		Options
+		want int
+	}{{direct, 0}, {Options{From: from.asActiveMQ("old"), To: to.Broker}, 1}, {Options{From: from.Broker, To: to.asActiveMQ("new")}, 1}} {
+		said := ""
+		c.Say = func(line string) { said += line }
+		if move(t, c.Options); strings.Count(said, "can hide its backlog") != c.want {
+			t.Errorf("want %d warnings in %q", c.want, said)
 		}
 	}
 }
