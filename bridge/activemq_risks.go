@@ -5,19 +5,11 @@ import "github.com/quorate/quorate/openwire/wire"
 // A bridge cannot read or replace the duplicate detection of an ActiveMQ target. A flow logs each
 // of these risks once.
 const (
-	riskResend   = "the connection ended with unconfirmed messages, and ActiveMQ may not detect their resend"
+	riskResend = "the connection ended with unconfirmed messages, and ActiveMQ may not detect their resend; " +
+		`keep its "duplicate from store" dead letters, which can be the only copies`
 	riskReturn   = "ActiveMQ can drop a message that returns to it while a connection fails"
-	riskSequence = `the messages of one producer arrive out of order, so ActiveMQ can drop some if it has auditNetworkProducers="true"`
+	riskSequence = `if ActiveMQ has auditNetworkProducers="true", it drops messages that arrive out of order: leave that option off`
 )
-
-// maxWatchedProducers limits risks.highest.
-const maxWatchedProducers = 1024
-
-// risks holds the state of a flow's warnings.
-type risks struct {
-	logged  map[string]bool
-	highest map[wire.ProducerID]int64 // the highest forwarded sequence number
-}
 
 // warnRisk logs a risk if the target is ActiveMQ. mu is held.
 func (f *flow) warnRisk(text string) {
@@ -28,31 +20,22 @@ func (f *flow) warnRisk(text string) {
 
 // warnOnce logs a warning, unless the flow has logged one for the same reason. mu is held.
 func (f *flow) warnOnce(text, reason string, args ...any) {
-	if r := &f.mu.risks; !r.logged[reason] {
-		r.logged[reason] = true
+	if !f.mu.warned[reason] {
+		f.mu.warned[reason] = true
 		f.near.Logger.Warn(text, append([]any{"connector", f.terms.Name, "broker", f.to.Broker().BrokerName, "reason", reason}, args...)...)
 	}
 }
 
 // watchRisks checks a message that is sent to the target. mu must not be held.
 func (f *flow) watchRisks(m *wire.Message, audited bool) {
-	id := m.MessageID
-	if !f.toActiveMQ() || !m.Persistent || id.ProducerID == nil {
+	if !f.toActiveMQ() || !m.Persistent || m.MessageID.ProducerID == nil {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	highest := f.mu.risks.highest
-	switch last, known := highest[*id.ProducerID]; {
-	case f.returns(m):
+	if f.returns(m) {
 		f.warnRisk(riskReturn)
-	case !audited:
-	case known && id.ProducerSequenceID <= last:
+	} else if audited { // an earlier connection or master may have sent a later message of the producer
 		f.warnRisk(riskSequence)
-	default:
-		if len(highest) == maxWatchedProducers {
-			clear(highest)
-		}
-		highest[*id.ProducerID] = id.ProducerSequenceID
 	}
 }

@@ -248,6 +248,11 @@ type occupation struct {
 func (r *registry) occupy(b *Bridge, remote *wire.BrokerInfo) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if last, ok := r.remotes[b]; ok && last.BrokerName == remote.BrokerName && *last.BrokerID != *remote.BrokerID {
+		// Broker paths cannot hold the name instead, because the bridges of other ActiveMQ brokers look for the ID.
+		b.near.Logger.Warn("ActiveMQ has a new id, so its earlier messages can echo back to it or miss a replay: set brokerId on its <broker>",
+			"connector", b.terms.Name, "broker", remote.BrokerName)
+	}
 	delete(r.remotes, b)
 	for o, other := range r.remotes {
 		sameClient := o.terms.Name+"_"+other.BrokerName == b.terms.Name+"_"+remote.BrokerName

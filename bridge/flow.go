@@ -54,7 +54,7 @@ type flow struct {
 		inFlight       int
 		inFlightTo     map[inFlightKey]int
 		problem        string
-		risks          risks
+		warned         map[string]bool             // the reasons that warnOnce has logged
 		remoteDurables []*wire.ConsumerInfo        // durable subscriptions at the remote broker
 		lists          int                         // how often the remote broker has sent remoteDurables
 		relistAgain    map[*peer.Peer]bool         // has the brokers within their relistGap
@@ -80,7 +80,7 @@ type flow struct {
 func newFlow(near *Near, t *Terms, inward bool) *flow {
 	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), started: make(chan struct{}), relist: make(chan struct{}, 1), sessionBase: rand.Int64N(1 << 62)}
 	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
-	f.mu.risks = risks{map[string]bool{}, map[wire.ProducerID]int64{}}
+	f.mu.warned = map[string]bool{}
 	f.mu.last, f.mu.relistAgain, f.mu.connections = firstDemand-1, map[*peer.Peer]bool{}, map[string]bool{}
 	f.mu.byNumber, f.mu.temps, f.mu.deletedTemps = map[int64]*demand{}, map[wire.Destination][]*wire.BrokerID{}, map[wire.Destination]struct{}{}
 	f.mu.mirrored, f.mu.answerable, f.advised = map[wire.Destination]bool{}, map[wire.Destination]bool{}, make(chan struct{}, 1)
