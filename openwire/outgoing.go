@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/duplex"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -85,6 +86,13 @@ func toBlank(b message.Blank) (remote wire.Blank) {
 		}
 	}
 	return remote
+}
+
+// releaseProperties frees large properties after their command is encoded. Every connection would otherwise keep a copy.
+func (o *outgoing) releaseProperties() {
+	if cap(o.properties) > duplex.FullBuffer {
+		o.properties, o.message.Properties, o.list = nil, nil, nil
+	}
 }
 
 // setProperties encodes the properties of the message, and adds the property redeliveryDelay where

@@ -109,6 +109,7 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 		c.newest.Store(d.ID)
 	}
 	c.Leased = true
+	w.outgoing.releaseProperties()
 	if err == nil {
 		err = c.EndFrame(w.outgoing.rest, tail, memory)
 	}

@@ -75,9 +75,9 @@ func decodeSpilled(k, v []byte) (m Spilled, err error) {
 	if m.Place, err = spillPlaceOf(k); err != nil {
 		return m, err
 	}
-	r := newReader(slices.Clone(v))
-	m.Header = r.bytes(len(v))
-	m.Body = r.B
+	r := newReader(v)
+	m.Header = slices.Clone(r.bytes(len(v)))
+	m.Body = append([]byte{}, r.B...) // a separate copy, because the body outlives the encoded header
 	return m, r.err()
 }
 

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"weak"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -91,6 +93,22 @@ func places(all []Spilled) []SpillPlace {
 
 // TestSpillRandom applies random operations to a spill, and compares its message lists with sorted
 // slices.
+func TestSpilledBodyDoesNotKeepItsHeader(t *testing.T) {
+	s := openTestSpill(t, SpillOptions{FS: vfs.NewMem()})
+	if err := s.Append(1, SpillPlace{Seq: 1}, make([]byte, 1000), []byte("x")); err != nil {
+		t.Fatal(err)
+	}
+	list, err := s.Load(1, SpillPlace{}, 1, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	header := weak.Make(&list[0].Header[0])
+	list[0].Header = nil
+	if runtime.GC(); header.Value() != nil || string(list[0].Body) != "x" {
+		t.Errorf("the header is still in memory, or the body %q is wrong", list[0].Body)
+	}
+}
+
 func TestSpillRandom(t *testing.T) {
 	t.Parallel()
 	seed.Each(t, 1, func(t *testing.T, n uint64) {

@@ -55,7 +55,7 @@ var (
 	ConversionMemory = Share{"conversion of one large message", 208 << 20, grows, ""}
 
 	// The consumers of a message share its body, but each connection encodes the rest.
-	HeaderMemory = Share{"headers and properties of one message, for each consumer", 2 << 20, grows, ""}
+	HeaderMemory = Share{"headers and properties of one message, for each consumer", 1 << 20, grows, ""}
 )
 
 // Buffers are the shares that traffic alone can fill, all at once. They add up to broker.memory at
