@@ -91,8 +91,6 @@ func places(all []Spilled) []SpillPlace {
 	return list
 }
 
-// TestSpillRandom applies random operations to a spill, and compares its message lists with sorted
-// slices.
 func TestSpilledBodyDoesNotKeepItsHeader(t *testing.T) {
 	s := openTestSpill(t, SpillOptions{FS: vfs.NewMem()})
 	if err := s.Append(1, SpillPlace{Seq: 1}, make([]byte, 1000), []byte("x")); err != nil {
@@ -109,6 +107,8 @@ func TestSpilledBodyDoesNotKeepItsHeader(t *testing.T) {
 	}
 }
 
+// TestSpillRandom applies random operations to a spill, and compares its message lists with sorted
+// slices.
 func TestSpillRandom(t *testing.T) {
 	t.Parallel()
 	seed.Each(t, 1, func(t *testing.T, n uint64) {
