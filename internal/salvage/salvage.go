@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/migrate"
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/replica"
@@ -67,7 +68,17 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (_
 	} else if d := state.Damage(); d.Files > 0 || d.Repairs > 0 {
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: "a file is damaged or missing, and the list may be wrong: keep this store"})
 	}
+	distrustLedger(s)
 	return s, nil
+}
+
+// distrustLedger removes the record of earlier imports from an incomplete list. With that record, the cluster would
+// skip the missing messages when they are imported again from their source.
+func distrustLedger(s *content.Store) {
+	if i := slices.IndexFunc(s.Backlogs, func(b *content.Backlog) bool { return b.Queue == migrate.Ledger }); i >= 0 && len(s.Damage) > 0 {
+		s.Backlogs = slices.Delete(s.Backlogs, i, i+1)
+		s.Warn("the queue %s is left out, because messages may be missing: repeating an earlier import brings them back, and duplicates the others", migrate.Ledger)
+	}
 }
 
 // unsearched lists the directories in which a node has set other data aside, with the next step for each.

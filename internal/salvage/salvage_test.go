@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/internal/testkit/lone"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/migrate"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -195,5 +196,15 @@ func TestMissingTable(t *testing.T) {
 	}
 	if partial == 0 {
 		t.Errorf("no list lacks only the messages of one of %v", tables)
+	}
+}
+
+func TestLedgerOfADamagedStoreIsLeftOut(t *testing.T) {
+	for damaged := range 2 {
+		s := content.Store{Damage: make([]content.Damage, damaged),
+			Backlogs: []*content.Backlog{{Target: content.Target{Queue: "q"}}, {Target: content.Target{Queue: migrate.Ledger}}}}
+		if distrustLedger(&s); len(s.Backlogs) != 2-damaged || s.Backlogs[0].Queue != "q" || len(s.Warnings) != damaged {
+			t.Errorf("%d damaged files: backlogs %v, warnings %q", damaged, s.Backlogs, s.Warnings)
+		}
 	}
 }
