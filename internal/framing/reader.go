@@ -35,6 +35,7 @@ type Reader struct {
 	conn   net.Conn
 	in     *bufio.Reader
 	shared bool // the last frame lies in the buffer of in
+	size   int  // of the last frame
 }
 
 // NewReader returns a reader for conn.
@@ -73,6 +74,7 @@ func (r *Reader) Next() (typ byte, payload []byte, err error) {
 }
 
 func (r *Reader) read(n int) ([]byte, error) {
+	r.size = n
 	switch r.shared = n <= bufferSize/2; {
 	case r.shared:
 		frame, err := r.in.Peek(n)
@@ -117,7 +119,7 @@ func (r *Reader) Watch(ended func()) (stop func()) {
 
 // Keep returns a part of the last payload in memory that later frames do not overwrite.
 func (r *Reader) Keep(part []byte) []byte {
-	if r.shared {
+	if r.shared || len(part) < r.size/2 { // a small part must not keep a large frame in memory
 		return bytes.Clone(part)
 	}
 	return part
