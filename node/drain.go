@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica"
 )
@@ -105,25 +106,31 @@ func (n *Node) drainOwn(ctx context.Context, undo bool) error {
 		if loss := n.lastingLoss(ctx); loss != "" {
 			return fmt.Errorf("cannot drain the master %s: %s", st.Seat, loss)
 		}
-		if backlog := e.backlog(ctx); backlog > 0 {
-			return fmt.Errorf("cannot drain %s: that would discard %d messages in the temporary queues and non-durable subscriptions of its clients; "+
-				"consume them first, or accept that loss with 'quorate stop'", st.Seat, backlog)
+		if err := e.checkBacklog(ctx); err != nil {
+			return fmt.Errorf("cannot drain %s: %w", st.Seat, err)
 		}
 	}
 	e.setDraining(!undo)
 	return nil
 }
 
-// backlog returns the number of undelivered messages that a drain would discard. An error does not prevent the drain,
-// because an upgrade must work under a master of an earlier release.
-func (e *edge) backlog(ctx context.Context) int64 {
-	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(2*backlogTimeout))
-	defer cancel()
-	n, err := e.relay.Backlog(ctx, backlogTimeout)
-	if err != nil {
-		e.n.log.Warn("Cannot check whether the drain discards messages: the master is unavailable or runs an earlier version", "error", err)
+// checkBacklog returns an error unless the master confirms that a drain would discard no undelivered message.
+func (e *edge) checkBacklog(ctx context.Context) error {
+	st := e.n.replica.Status()
+	if slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == st.Leader && lacks(p, feature.DrainCheck) }) {
+		e.n.log.Warn("Cannot check whether the drain discards messages: the master runs an earlier version")
+		return nil // an upgrade may need the drain
 	}
-	return n
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(3*backlogTimeout))
+	defer cancel()
+	switch n, err := e.relay.Backlog(ctx, backlogTimeout); {
+	case err != nil:
+		return fmt.Errorf("the master has not reported the backlogs of its clients, so try again: %w", err)
+	case n > 0:
+		return fmt.Errorf("that would discard %d messages in the temporary queues and non-durable subscriptions of its clients; "+
+			"consume them first, or accept that loss with 'quorate stop'", n)
+	}
+	return nil
 }
 
 // watchDiscarded precedes the drain of a stop. Its result adds the messages that the drain has discarded to the stop's report.

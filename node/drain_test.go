@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -229,6 +230,10 @@ func TestBacklogOfDrainedClients(t *testing.T) {
 			}
 			if err := m.Drain(t.Context(), "", false); err == nil || !strings.Contains(err.Error(), "would discard 4 messages") {
 				t.Errorf("the drain returned %v", err)
+			}
+			expired, cancel := context.WithCancel(t.Context())
+			if cancel(); m.edge.Load().checkBacklog(expired) == nil {
+				t.Error("an unanswered check allows the drain")
 			}
 			m.Stop()
 			<-m.Done()

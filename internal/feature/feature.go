@@ -31,6 +31,7 @@ var (
 	WideFanOut  = Feature{7, Logged}     // a message has more targets than fit into one operation
 	VolatileXA  = Feature{7, Logged}     // a later master commits prepared sends to volatile targets; needs no activation
 	SenderKeys  = Feature{7, Logged}     // the duplicate keys of a forwarded message include its sender; needs no activation
+	DrainCheck  = Feature{7, Connected}  // the master reports what a drain would discard; only the master is asked
 	QueueRetain = Feature{7, Logged}     // topics retain the messages that a queue forwards to them; needs no activation
 )
 
