@@ -124,7 +124,7 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 			b.header = b.letter.AppendHeader(b.header[:0])
 		}
 		if len(b.header) > store.MaxHeader {
-			s.abandonMove(&b)
+			s.keepInMailbox(&b, "the header is too long for the store")
 			return
 		}
 		if err := b.checkCopies(s.r); err != nil {
@@ -225,25 +225,6 @@ func (s *shard) moveToBin(b dlqMove) {
 			}
 		}})
 	})
-}
-
-// abandonMove ends a move that is impossible. A stored message is not delivered again until the
-// next term as master. The mailbox continues with its other messages.
-func (s *shard) abandonMove(b *dlqMove) {
-	s.r.cfg.Logger.Error("Cannot move a message: its header is too long with the dead letter properties",
-		"destination", b.box.dest.String(), "id", b.letter.ID, "bytes", len(b.header), "limit", store.MaxHeader, "lost", b.entry.Volatile)
-	switch {
-	case b.bulk != nil:
-		s.keepInMailbox(b, "the header is too long")
-	case b.entry.Volatile:
-		b.reason = ReasonFailedDiscarded
-		b.adviseFailure()
-		s.finishMove(b)
-	default:
-		b.entry.Value = nil
-		b.box.moveEnded(b.entry)
-		s.releaseMove(b.box)
-	}
 }
 
 func (b *dlqMove) logs() bool { return !b.entry.Volatile || len(b.stored()) > 0 || b.bin != 0 }

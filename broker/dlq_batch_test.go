@@ -28,18 +28,22 @@ func TestDeadLetterWithALongHeader(t *testing.T) {
 }
 
 // If the dead letter properties would make a message's header too long, the message stays in its
-// queue, and its move to the dead letter queue does not remain pending.
+// queue, and is delivered again.
 func TestDeadLetterThatCannotBeMoved(t *testing.T) {
-	r := newRig(t, nil)
-	a := r.connect("")
-	m := persistent(queueNamed("q"), "1")
-	m.Properties = []message.Property{{Name: "long", Value: ""}}
-	m.Properties[0].Value = strings.Repeat("x", store.MaxHeader-len(m.AppendHeader(nil))-4)
-	a.send(m, nil)
-	r.reject(Spec{Destination: queueNamed("q")}, "")
-	r.until("no move is pending", func() bool { return r.pendingMoves("q") == 0 }) // the dead letter queue is created first
-	if n := r.depth(queueNamed("q")); n != 1 {
-		t.Fatalf("the queue has %d messages, want 1", n)
+	for name, stored := range map[string]bool{"persistent": true, "non-persistent": false} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, nil)
+			r.reload(defaultEntry(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true }))
+			m := persistent(queueNamed("q"), "1")
+			m.Persistent, m.Properties = stored, []message.Property{{Name: "long", Value: ""}}
+			m.Properties[0].Value = strings.Repeat("x", store.MaxHeader-len(m.AppendHeader(nil))-4)
+			r.connect("").send(m, nil)
+			r.reject(Spec{Destination: queueNamed("q")}, "")
+			advance(2 * holdTime)
+			if got := r.take(queueNamed("q")); string(got.Body) != "1" || r.pendingMoves("q") != 0 {
+				t.Fatalf("got %q, with %d pending moves", got.Body, r.pendingMoves("q"))
+			}
+		})
 	}
 }
 
