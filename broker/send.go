@@ -201,11 +201,11 @@ func (r *master) checkSize(m *message.Message) error {
 	if max := r.cfg.Limits.MessageSize; len(m.Body) > max {
 		return errorf(KindResourceLimit, "send", "the message has a body of %d bytes, and the limit for one message is %d", len(m.Body), max)
 	}
-	if max := int(r.share(limits.HeaderMemory)); m.Size()-len(m.Body) > max { // Size is cheaper than encoding, and overestimates
-		if n := storedSize(m, 0); n > max {
-			return errorf(KindResourceLimit, "send", "the message has %d bytes of headers and properties, and the limit for one message is %d: "+
-				"move data into the body, or raise broker.memory", n, max)
-		}
+	// A header that fits the store may use twice the limit, which is enough for the shortest named properties.
+	if n, max := m.Size()-len(m.Body), int(r.share(limits.HeaderMemory)); n > 2*max || n > max && storedSize(m, 0) > store.MaxHeader {
+		// Bridges recognize the store's wording as a permanent refusal.
+		return errorf(KindResourceLimit, "send", "%v: message header is %d bytes in memory, the limit is %d: "+
+			"move properties into the body, or raise broker.memory", store.ErrTooLarge, n, max)
 	}
 	return nil
 }
