@@ -220,8 +220,10 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 	return jobs, err
 }
 
-// eachJob calls f for each message that a broker has scheduled.
+// eachJob calls f for each message that a broker has scheduled. Quorate lists a repeating job again if it fires
+// during the listing. Its job ids are unique, unlike those of ActiveMQ, so only the first listing counts.
 func (conn *connection) eachJob(ctx context.Context, f func(*job)) error {
+	seen := map[string]bool{}
 	reply, err := conn.createTemp(ctx, wire.TypeTempQueue)
 	if err != nil {
 		return err
@@ -240,7 +242,10 @@ func (conn *connection) eachJob(ctx context.Context, f func(*job)) error {
 			if err != nil {
 				return err
 			}
-			f(j)
+			if !seen[j.id] || !conn.isQuorate() {
+				f(j)
+			}
+			seen[j.id] = true
 		}
 		err = conn.Ask(ctx, r.newAck(b.messages, nil))
 	}

@@ -462,3 +462,24 @@ func TestJobWithoutTimestampIsInDoubt(t *testing.T) {
 		}
 	}
 }
+
+func TestJobListedTwice(t *testing.T) {
+	from, ctx := start(t, broker.Config{}), testContext(t)
+	from.send(text(queue("q"), "job", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
+	for want, b := range map[int]Broker{1: from.Broker, 2: from.asActiveMQ("old")} {
+		conn, err := b.connectAs(ctx, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(conn.disconnect)
+		n := 0
+		err = conn.eachJob(ctx, func(j *job) {
+			if n++; n == 1 {
+				from.send(text(j.listed.Destination, "job", wire.Property{Name: propJob, Value: j.id}))
+			}
+		})
+		if err != nil || n != want {
+			t.Errorf("got %d jobs, %v; want %d", n, err, want)
+		}
+	}
+}
