@@ -217,7 +217,7 @@ func (s *Subscription) isBridge() bool { return strings.HasPrefix(s.Name, "NC-DS
 func (m *mover) connectBoth(ctx context.Context, s *Subscription) (from, to *connection, err error) {
 	switch {
 	case s.InUse:
-		return nil, nil, fmt.Errorf("%w: stop its application or connect it to the new broker, and run this again", errInUse)
+		return nil, nil, fmt.Errorf("%w: stop its application and run this again", errInUse)
 	case m.busy[[2]string{s.Client, s.Name}]:
 		return nil, nil, fmt.Errorf("%w at the new broker: stop its application and run this again", errInUse)
 	}
