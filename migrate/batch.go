@@ -113,7 +113,8 @@ type writer struct {
 	// setMessageID uses the following fields to decide whether the new broker's duplicate detection
 	// may already have the id of a message.
 	history    *history // nil for topics
-	subscribed bool     // the new broker already had durable subscriptions of the topics
+	subscribed bool     // a durable subscription at the new broker may have any of the messages from an earlier run
+	remembered bool     // a durable subscription at the new broker remembers the messages that have been there
 	unmarked   bool     // see Plan.unmarked
 }
 

@@ -145,7 +145,17 @@ func (w *writer) mayBeDuplicate(m *wire.Message) bool {
 		return true
 	}
 	tagged := m.MessageID.Untagged() != m.MessageID
+	if w.remembered { // only a migration or a bridge brings a message to both brokers
+		return tagged || w.unmarked || w.resent || len(m.BrokerPath) > 0
+	}
 	return w.queue != nil && (w.unmarked && !tagged || len(m.BrokerPath) > 0) // a bridge may forward it again, to a broker that remembers it
+}
+
+// warnOfReusedIDs warns of the duplicates that mayBeDuplicate cannot detect in a rollback.
+func (m *mover) warnOfReusedIDs() {
+	if m.from.isQuorate() && !m.to.isQuorate() {
+		m.warnOnce("ActiveMQ can discard a message whose id it has received before this run: if a custom OpenWire client reuses message ids, consume its messages at Quorate")
+	}
 }
 
 // pathContains reports whether a broker path contains the broker of a connection.

@@ -360,3 +360,29 @@ func TestRollbackWarnsOfReusedIDs(t *testing.T) {
 		t.Errorf("got %d warnings, want 1", warnings)
 	}
 }
+
+// A subscription that stays at ActiveMQ would discard the messages that it has had before.
+func TestTopicIDsInReverseMove(t *testing.T) {
+	old, cluster, o := startBrokers(t)
+	o.From = old.asActiveMQ("old")
+	old.pending("c", "s", "t")
+	moved, forwarded, native := text(topic("t"), "moved"), text(topic("t"), "forwarded"), text(topic("t"), "native")
+	forwarded.BrokerPath = []*wire.BrokerID{{Value: "hub"}}
+	old.send(moved)
+	move(t, o)
+	cluster.send(forwarded, native)
+	said := ""
+	move(t, Options{From: o.To, To: o.From, Say: func(line string) { said += line }})
+	if !strings.Contains(said, "reuses message ids") {
+		t.Errorf("no warning of reused ids in %q", said)
+	}
+	got := old.consumeAll(old.client("c"), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"})
+	if len(got) != 3 {
+		t.Fatalf("got %d of 3 messages", len(got))
+	}
+	for i, m := range []*wire.Message{moved, forwarded, native} {
+		if id := got[i].Message.MessageID; (id.String() == m.MessageID.String()) != (m == native) {
+			t.Errorf("message %d: %s arrived as %s", i, m.MessageID, id)
+		}
+	}
+}

@@ -104,9 +104,7 @@ func (m *mover) moveBatch(ctx context.Context, r *consumer, w *writer, b *batch)
 	if err := m.checkFanOut(ctx, w, b.messages); err != nil {
 		return err
 	}
-	if m.from.isQuorate() && !m.to.isQuorate() {
-		m.warnOnce("ActiveMQ can discard a message whose id it has received before this run: if a custom OpenWire client reuses message ids, consume its messages at Quorate")
-	}
+	m.warnOfReusedIDs()
 	m.lastBatch = len(b.messages)
 	place, x := destinationURI(r.info.Destination), newBranch(m.to)
 	arrived := &record{name: x.GlobalTransactionID, from: m.from.String(), place: place, messages: len(b.messages), ids: joinKeys(b.messages, messageKey)}

@@ -68,6 +68,20 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 	return errors.Join(err, r.close(ctx))
 }
 
+var errNoScheduler = &peer.Refused{Message: "the new broker would deliver the scheduled messages immediately, because its schedulerSupport is off"}
+
+// hasJobs reports whether the broker lists a scheduled message. A broker without a scheduler gets no request,
+// because its wildcard subscriptions would store it.
+func (conn *connection) hasJobs(ctx context.Context) (found bool, err error) {
+	if err = conn.checkScheduler(ctx, nil); errors.Is(err, errNoScheduler) {
+		return false, nil
+	}
+	if err == nil {
+		err = conn.eachJob(ctx, func(*job) { found = true })
+	}
+	return found, err
+}
+
 // checkScheduler returns an error if the broker has no scheduler, refuses the repetitions of one of the jobs, or the
 // user may not send it requests.
 func (conn *connection) checkScheduler(ctx context.Context, jobs []*job) error {
@@ -120,7 +134,7 @@ func (conn *connection) tryDelay(ctx context.Context, m *wire.Message) (err erro
 		return err
 	}
 	if err = conn.Ask(ctx, conn.assignID(m)); err == nil {
-		return &peer.Refused{Message: "the new broker would deliver the scheduled messages immediately, because its schedulerSupport is off"}
+		return errNoScheduler
 	}
 	if refused, ok := errors.AsType[*peer.Refused](err); ok && strings.Contains(refused.Message, propDelay) {
 		return nil

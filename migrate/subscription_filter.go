@@ -86,10 +86,6 @@ func (s *stream) lacks(d *wire.MessageDispatch) bool {
 func (g *merger) checkRecipients(copies []*wire.MessageDispatch, receivers []*stream, bystanders []filter) error {
 	for _, s := range g.streams {
 		if s.exists && !slices.Contains(receivers, s) && slices.ContainsFunc(copies, s.filter.matches) {
-			if s.to.mayHideBacklog(s.sub) {
-				return fmt.Errorf("%w: the subscription %s would get messages that are not pending for it, and may have a hidden backlog there; "+
-					"delete it there if quorate import --dry-run shows none, or let the other subscribers consume their messages at the old broker, and run this again", errCopies, s.sub)
-			}
 			return fmt.Errorf("%w: the subscription %s would get message %s, which is not pending for that subscription; let its application consume its messages at the new broker, stop the application, and run this again", errCopies, s.sub, copies[0].Message.MessageID)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 // ActiveMQ cannot accept a message for a single durable subscription: every existing subscription
 // of the topic receives the message. The subscriptions of a topic therefore move to ActiveMQ
-// together, message by message, in the order in which the messages were published. Each
+// together, message by message, in the order in which the messages were published. A missing
 // subscription is created at ActiveMQ just before its first pending message is published. From then
 // on, the subscription needs the same messages as the other subscriptions, except those that its
 // selector rejects at both brokers.
@@ -105,14 +105,14 @@ func (m *mover) publish(ctx context.Context, streams []*stream, place string) er
 	return m.deleteRestored(ctx, restored, streams)
 }
 
-// newPublisher removes the streams' empty subscriptions at the new broker, and returns the writer
+// newPublisher looks up the streams' subscriptions at the new broker, and returns the writer
 // that publishes their messages there.
 func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, error) {
 	existing, err := m.targetSubscriptions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{conn: m.to, path: m.from.brokerPath(), resent: m.bridged, unmarked: m.plan.unmarked}
+	w := &writer{conn: m.to, path: m.from.brokerPath(), resent: m.bridged, unmarked: m.plan.unmarked || !m.from.isQuorate()}
 	idle, err := m.nothingPending(ctx, streams)
 	if err != nil {
 		return nil, err
@@ -124,9 +124,13 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	for i := range existing {
 		k := &existing[i]
 		if s := streamOf(streams, k); s != nil {
-			if (idle || len(prepared) > 0 || m.to.mayHideBacklog(k)) && s.sub.checkSameDefinition(k) == nil {
+			if err := s.sub.checkSameDefinition(k); err != nil { // the application would discard the moved messages when it reconnects
+				return nil, err
+			}
+			s.found, w.remembered = k, true
+			if idle || len(prepared) > 0 {
 				s.exists = true
-			} else if err := s.removeIfEmpty(ctx, k); err != nil {
+			} else if s.exists, err = s.showsBacklog(ctx); err != nil {
 				return nil, err
 			} else if s.exists && m.from.isQuorate() {
 				m.opt.warn("%s already has a backlog at the new broker. If it exceeds ActiveMQ's memory cache, ActiveMQ can deliver its first message twice and hold back the last", s.sub)
@@ -140,7 +144,7 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	}
 	for _, s := range streams {
 		switch {
-		case s.exists || s.removed:
+		case s.found != nil:
 		case isList(s.sub.Topic) || s.sub.NoLocal && !s.sub.isMQTT(): // ActiveMQ keeps the spelling of a list, and ignores STOMP's destination options
 			return nil, &peer.Refused{Message: fmt.Sprintf("ActiveMQ would discard the messages of the subscription %s if its client defines the list of topics or noLocal differently there: "+
 				"let its application subscribe once at the new broker, stop the application, and run this again", s.sub)}
@@ -285,6 +289,9 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 		b.add(entry)
 		exhausted = g.advance(leading)
 	}
+	if err := m.removeDormant(ctx, w, streams, b); err != nil {
+		return err
+	}
 	sent.messages, sent.ids = len(b.messages), lines.String()+receiverLines(streams)+checksumLine(originals)
 	return m.deliver(ctx, w, streams, b, sent)
 }
@@ -330,6 +337,7 @@ func (m *mover) deliver(ctx context.Context, w *writer, streams []*stream, b *ba
 		if err := m.checkSelectors(ctx, w, streams, b.messages, sent); err != nil {
 			return err
 		}
+		m.warnOfReusedIDs()
 		if err := w.write(ctx, b.messages, sent); err != nil {
 			return err
 		}

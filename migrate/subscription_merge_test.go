@@ -111,11 +111,14 @@ func (s *testBroker) hideMessage(sub *Subscription) {
 
 func TestRollbackKeepsAHiddenBacklog(t *testing.T) {
 	for name, c := range map[string]struct {
-		selector              string
-		consumed, allowCopies bool
-		pending, left         int
+		selector                         string
+		consumed, scheduled, allowCopies bool
+		pending, left                    int
 	}{
-		"needs the message":        {selector: "other IS NULL", pending: 2},
+		"needs the message":        {pending: 2},
+		"could miss a job":         {scheduled: true, consumed: true, pending: 1, left: 2},
+		"gets a copy and the job":  {scheduled: true, consumed: true, allowCopies: true, pending: 2},
+		"needs message and job":    {scheduled: true, pending: 2},
 		"rejects the message":      {selector: "k IS NULL", pending: 1},
 		"has consumed the message": {selector: "other IS NULL", consumed: true, pending: 1, left: 2},
 		"may get a copy":           {selector: "other IS NULL", consumed: true, allowCopies: true, pending: 2},
@@ -128,6 +131,9 @@ func TestRollbackKeepsAHiddenBacklog(t *testing.T) {
 			from.selected("c", c.selector)
 			from.selected("d", "")
 			from.send(text(topic("t"), "1", wire.Property{Name: "k", Value: true}))
+			if c.scheduled {
+				to.send(text(topic("t"), "job", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
+			}
 			if c.consumed {
 				from.selected("c", c.selector)
 			}
@@ -156,4 +162,17 @@ func TestWarningOfHiddenSelectorBacklogs(t *testing.T) {
 			t.Errorf("want %d warnings in %q", c.want, said)
 		}
 	}
+}
+
+func TestRemovalWithoutSchedulerPublishesNoRequest(t *testing.T) {
+	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", NoScheduler: true})
+	to.pending("watcher", "s", schedulerTopic.Name)
+	to.pending("late", "s", "t")
+	from.pending("early", "s", "t")
+	from.send(text(topic("t"), "1"))
+	from.pending("late", "s", "t")
+	move(t, Options{From: from.Broker, To: to.asActiveMQ("new")})
+	to.expectPending("early", "s", "t", "1")
+	to.expectPending("late", "s", "t")
+	to.expectPending("watcher", "s", schedulerTopic.Name)
 }

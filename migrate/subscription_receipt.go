@@ -93,7 +93,7 @@ func (r *record) names(s *Subscription) bool { return strings.Contains(r.ids, "\
 // restoreReceipts fills s.receipts from the records of interrupted runs.
 func (s *stream) restoreReceipts(records []*record) {
 	for _, r := range records {
-		applies := s.exists || s.removed
+		applies := s.found != nil
 		if r.namesReceivers() {
 			applies = r.names(s.sub)
 		}

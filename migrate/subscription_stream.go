@@ -1,8 +1,10 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -10,16 +12,16 @@ import (
 // A stream is a durable subscription that moves to ActiveMQ together with the other subscriptions
 // of its topic.
 type stream struct {
-	sub      *Subscription
-	filter   filter
-	source   *consumer   // the consumer at the old broker
-	to       *connection // the connection to the new broker, with the subscription's client id
-	exists   bool        // the subscription exists at the new broker
-	spelling string      // the topic list as the new broker had it; ActiveMQ treats another order as a new subscription
-	removed  bool        // removeIfEmpty has removed the subscription at the new broker
-	pending  []*wire.MessageDispatch
-	taken    int  // the number of messages in pending that belong to the current batch
-	whole    bool // pending holds the whole backlog; valid only while exists is false
+	sub     *Subscription
+	filter  filter
+	source  *consumer     // the consumer at the old broker
+	to      *connection   // the connection to the new broker, with the subscription's client id
+	exists  bool          // the subscription exists at the new broker, and is not dormant
+	found   *Subscription // the definition that the new broker had; ActiveMQ treats another order of a topic list as a new subscription
+	removed bool          // removeDormant has removed the subscription at the new broker
+	pending []*wire.MessageDispatch
+	taken   int  // the number of messages in pending that belong to the current batch
+	whole   bool // pending holds the whole backlog; valid only while exists is false
 
 	preloaded bool     // see preload
 	unwanted  []string // the keys of the messages to publish before the subscription is created
@@ -60,37 +62,88 @@ func (s *stream) head() *wire.MessageDispatch {
 	return s.pending[s.taken]
 }
 
-// removeIfEmpty removes the subscription at the new broker unless it has pending messages. existing
-// is the subscription's definition at that broker. A removed subscription is created again just
-// before its first message is published.
-func (s *stream) removeIfEmpty(ctx context.Context, existing *Subscription) error {
-	if err := s.sub.checkSameDefinition(existing); err != nil { // the application would discard the moved messages when it reconnects
-		return err
-	}
-	s.spelling = existing.Topic
-	r, err := existing.open(ctx, s.to)
+// dormant reports whether the subscription looks empty at the new broker, and has not needed a message yet. The merge
+// treats it as missing. It stays as long as possible, because a removal destroys any backlog that ActiveMQ hides, and
+// a removed subscription misses new messages.
+func (s *stream) dormant() bool { return s.found != nil && !s.exists && !s.removed }
+
+// showsBacklog reports whether the new broker delivers a message of the subscription s.found.
+func (s *stream) showsBacklog(ctx context.Context) (bool, error) {
+	r, err := s.found.open(ctx, s.to)
 	if err != nil {
-		return err
+		return false, err
 	}
 	d, err := r.pullOne(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
-	if err := r.close(ctx); err != nil || d != nil {
-		s.exists = true
-		return err
+	return d != nil, r.close(ctx)
+}
+
+// removeDormant removes the dormant subscriptions that would otherwise receive a message of b at the new broker.
+// Each is created again just before its first message is published. If one removal is refused, none happens.
+func (m *mover) removeDormant(ctx context.Context, w *writer, streams []*stream, b *batch) error {
+	skipping := slices.DeleteFunc(slices.Clone(streams), func(s *stream) bool {
+		return !s.dormant() || !slices.ContainsFunc(b.messages, s.filter.matches)
+	})
+	if len(skipping) == 0 {
+		return nil
 	}
-	s.removed = true
-	return s.to.Ask(ctx, &wire.RemoveSubscriptionInfo{ConnectionID: s.to.ID(), ClientID: s.sub.Client, SubscriptionName: s.sub.Name})
+	scheduled, err := m.to.hasJobs(ctx) // a virtual destination can lead any job to the topic
+	if err != nil {
+		return fmt.Errorf("list the scheduled messages of the new broker: %w", err)
+	}
+	for _, s := range skipping {
+		if err := s.checkRemoval(ctx, scheduled); errors.Is(err, errCopies) && m.opt.AllowCopies {
+			s.exists, w.subscribed = true, true
+		} else if err != nil {
+			return err
+		}
+	}
+	for _, s := range skipping {
+		if s.exists {
+			continue
+		}
+		m.opt.warn("the subscription %s looks empty at the new broker, and is recreated there to skip messages that are not pending for it. This discards any messages that ActiveMQ hides", s.sub)
+		s.removed = true
+		if err := s.to.Ask(ctx, &wire.RemoveSubscriptionInfo{ConnectionID: s.to.ID(), ClientID: s.sub.Client, SubscriptionName: s.sub.Name}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRemoval returns errCopies if the removal of a dormant subscription is known to risk a loss. scheduled means
+// that the new broker has scheduled messages.
+func (s *stream) checkRemoval(ctx context.Context, scheduled bool) error {
+	var obstacle string
+	switch backlog, err := s.showsBacklog(ctx); { // a message may have arrived since the move began
+	case err != nil:
+		return err
+	case backlog:
+		obstacle = "would discard its backlog; let its application consume that backlog"
+	case scheduled:
+		obstacle = "could lose that broker's scheduled messages; wait until none is left"
+	case s.to.mayHideBacklog(s.sub):
+		obstacle = "could discard a hidden backlog; stop ActiveMQ, and if quorate import --dry-run shows no backlog, start ActiveMQ and delete the subscription"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%w: the subscription %s would get messages that are not pending for it, and recreating it there %s. "+
+		"Alternatively, let the other subscribers consume their messages at the old broker, or accept the duplicates with --allow-copies. Then run this again", errCopies, s.sub, obstacle)
 }
 
 // create creates the subscription at the new broker unless it exists.
 func (s *stream) create(ctx context.Context) error {
-	if s.exists {
+	if s.exists || s.dormant() {
+		s.exists = true
 		return nil
 	}
 	sub := *s.sub
-	sub.Topic, sub.NoLocal = cmp.Or(s.spelling, wire.TrimName(sub.Topic)), sub.NoLocal && !sub.isMQTT()
+	sub.Topic, sub.NoLocal = wire.TrimName(sub.Topic), sub.NoLocal && !sub.isMQTT()
+	if s.found != nil {
+		sub.Topic = s.found.Topic
+	}
 	r, err := sub.open(ctx, s.to)
 	if err != nil {
 		return err

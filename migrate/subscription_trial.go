@@ -23,7 +23,7 @@ import (
 func (m *mover) checkSelectors(ctx context.Context, w *writer, streams []*stream, all []*wire.MessageDispatch, sent *record) error {
 	filters := slices.Clone(w.otherSubscriptions)
 	for _, s := range streams {
-		if s.exists {
+		if s.exists || s.dormant() {
 			filters = append(filters, s.filter)
 		}
 	}
