@@ -156,10 +156,8 @@ func (im *importer) importStore(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, b := range im.store.Backlogs {
-		if err := im.importPlace(b.String(), len(b.Messages), func(r *Imported) error { return im.importBacklog(ctx, b, r) }); err != nil {
-			return err
-		}
+	if err := im.importBacklogs(ctx, func(b *content.Backlog) bool { return b.Queue != Ledger }); err != nil {
+		return err
 	}
 	if n := len(im.store.Jobs); n > 0 {
 		if err := im.importPlace(jobsPlace, n, func(r *Imported) error { return im.importJobs(ctx, r) }); err != nil {
@@ -169,7 +167,26 @@ func (im *importer) importStore(ctx context.Context) error {
 	if slices.ContainsFunc(im.results[first:], func(r *Imported) bool { return !r.Complete() }) {
 		return nil
 	}
+	// The store's own ledger comes last, because the next run would skip everything that it lists.
+	if err := im.importBacklogs(ctx, func(b *content.Backlog) bool { return b.Queue == Ledger }); err != nil {
+		return err
+	}
 	return im.recordReplica(ctx, true)
+}
+
+func (im *importer) importBacklogs(ctx context.Context, selected func(*content.Backlog) bool) error {
+	for _, b := range im.store.Backlogs {
+		if !selected(b) {
+			continue
+		}
+		if isConsumerQueue(b.Queue) {
+			im.warnOnce(selectorAdvice)
+		}
+		if err := im.importPlace(b.String(), len(b.Messages), func(r *Imported) error { return im.importBacklog(ctx, b, r) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // importPlace calls run to import one place: a queue, a subscription, an XA branch or the scheduled

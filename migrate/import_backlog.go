@@ -205,7 +205,7 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 			im.missing.unplanned = true // its refusal may be permanent
 		}
 	}()
-	if key := content.NewKey("target", b.Queue, b.Client, b.Name, b.Topic, b.Selector); !im.ledger.has(key) && !im.superseded {
+	if key := im.targetKey(b); !im.ledger.has(key) && !im.superseded {
 		if changed, err := im.hasChanged(ctx, b); err != nil || changed {
 			return err
 		}
@@ -225,6 +225,16 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		}
 	}
 	return s.flush(ctx)
+}
+
+// targetKey returns the key which records that b was created. A salvage may have copied the plain key from another
+// store's ledger without the empty b, so salvaged jobs get a key of their own.
+func (im *importer) targetKey(b *content.Backlog) content.Key {
+	kind := "target"
+	if jobs := im.store.Jobs; im.store.Format == "Quorate" && len(jobs) > 0 {
+		kind += " of " + jobs[len(jobs)-1].ID
+	}
+	return content.NewKey(kind, b.Queue, b.Client, b.Name, b.Topic, b.Selector)
 }
 
 // hasChanged reports whether b is an empty subscription that the broker has with another definition. Opening it would

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 const yearlyCron = "0 0 29 2 *"
@@ -53,4 +54,39 @@ func TestLaterImportOwesNoCronRun(t *testing.T) {
 	if jobs, got := to.jobs(), to.drain("q"); len(jobs) != 1 || len(got) != 0 {
 		t.Errorf("%d jobs, and the messages %q", len(jobs), got)
 	}
+}
+
+// A salvaged store has the ledger of an import that created its subscription.
+func TestSalvagedLedgerHidesNothing(t *testing.T) {
+	sub := &content.Backlog{Target: content.Target{Client: "app", Name: "s", Topic: "t"}}
+	old := start(t, broker.Config{})
+	old.importTwice(&content.Store{Backlogs: []*content.Backlog{sub}})
+	messages, ledger := listStore{text(topic("t"), "job")}, &content.Backlog{Target: content.Target{Queue: Ledger}}
+	for _, d := range old.consumeAll(old.client(""), &wire.ConsumerInfo{Destination: ledgerQueue}) {
+		ledger.Messages = append(ledger.Messages, content.Ref{Position: int64(len(messages))})
+		messages = append(messages, d.Message)
+	}
+	salvaged := func(jobs []content.Job, all ...*content.Backlog) *content.Store {
+		return &content.Store{Format: "Quorate", Reader: messages, Backlogs: all, Jobs: jobs}
+	}
+	wantSubscription := func(to *testBroker) {
+		t.Helper()
+		if plan, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || len(plan.Subscriptions) != 1 {
+			t.Errorf("the subscription is missing: %+v, %v", plan, err)
+		}
+	}
+
+	to := start(t, broker.Config{})
+	app := to.client("app")
+	if results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{salvaged(nil, ledger, sub)}}); err != nil || results[0].Complete() {
+		t.Fatalf("while the application is connected: %+v, %v", results, err)
+	}
+	app.disconnect()
+	to.importTwice(salvaged(nil, ledger, sub))
+	wantSubscription(to)
+
+	to = start(t, broker.Config{})
+	to.importTwice(salvaged(nil, ledger))
+	to.importTwice(salvaged([]content.Job{{ID: "j", Next: time.Now().Add(time.Hour).UnixMilli()}}, ledger, sub))
+	wantSubscription(to)
 }

@@ -132,7 +132,7 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 		o.warn("ActiveMQ does not list a scheduled message that is older than its time to live, and may not list a queue that its scheduler or a wildcard consumer of a virtual topic has created: if applications use these, or its memory is full, stop it after the last run, and move the rest with 'quorate import'")
 	}
 	if slices.ContainsFunc(p.Queues, func(q Queue) bool { return isConsumerQueue(q.Name) }) {
-		o.warn("if a virtual topic is selectorAware, connect its consumers to the new broker after this run and before its producers; ActiveMQ's selector cache can gain or lose selectors of a wildcard queue")
+		o.warn(selectorAdvice + "; ActiveMQ's selector cache can gain or lose selectors of a wildcard queue")
 	}
 	if p.hasTopics {
 		o.warn("MQTT retained messages are not moved: if the old broker's topics have any, publish them again at the new broker")

@@ -58,6 +58,8 @@ func (r *missingRecipients) left() Left {
 	return Left{"scheduled messages", "some may be for durable subscriptions or consumer queues that are not at the new broker: move " + cmp.Or(r.example, "those") + ", and run this again"}
 }
 
+const selectorAdvice = "if a virtual topic is selectorAware, connect its consumers to the new broker after this run and before its producers"
+
 // isConsumerQueue reports whether a queue has the usual name for a consumer of some virtual topic.
 func isConsumerQueue(name string) bool {
 	return strings.HasPrefix(name, "Consumer.") || strings.Contains(name, ".VirtualTopic")
