@@ -226,7 +226,7 @@ type queueSelectors struct {
 	queue    store.QueueID
 	byText   map[string]*knownSelector // the empty text matches every message
 	bySource map[*source]*knownSelector
-	// kept lists the selectors that apply without a consumer. Senders read it without a lock.
+	// kept lists the selectors that apply without a consumer, and is nil if no selector is known. Senders read it without a lock.
 	kept atomic.Pointer[[]*selector.Selector]
 }
 
@@ -322,7 +322,11 @@ func (c *selectorCache) updateLocked(q *queueSelectors) {
 		}
 		c.r.retained.state.set(q.queue, selectorPrefix+text, value)
 	}
-	q.kept.Store(&kept)
+	if len(q.byText) == 0 {
+		q.kept.Store(nil)
+	} else {
+		q.kept.Store(&kept)
+	}
 }
 
 // condition returns the condition under which a queue receives a message of a selector-aware virtual topic.
@@ -335,7 +339,11 @@ func (c *selectorCache) condition(box *mailbox) condition {
 			return true
 		}
 		kept := q.kept.Load()
-		return kept != nil && slices.ContainsFunc(*kept, func(sel *selector.Selector) bool { return selects(sel, m) })
+		if kept == nil { // a migration, import or salvage brings scheduled messages, but not the cache that would route them
+			_, scheduled := m.Property(propJob)
+			return scheduled && c.r.cfg.SelectorCache.Enabled
+		}
+		return slices.ContainsFunc(*kept, func(sel *selector.Selector) bool { return selects(sel, m) })
 	}
 }
 

@@ -329,3 +329,22 @@ func TestRestoreKeepsTheCachedSelectors(t *testing.T) {
 		})
 	}
 }
+
+func TestScheduledMessageIsKeptUntilASelectorIsKnown(t *testing.T) {
+	for enabled, want := range map[bool]uint64{true: 1, false: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			r := cacheRig(t, SelectorCache{Enabled: enabled})
+			c := r.connect("")
+			c.sends(queueNamed(cachedQueue), 1, 1)
+			r.wantRegions(cachedQueue)
+			for range 2 { // the second message does not match the cached selector
+				c.send(persistent(topicNamed("VirtualTopic.orders"), "job").With(propDelay, int64(1000)), nil)
+				advance(2 * time.Second)
+				if got := r.depth(queueNamed(cachedQueue)) - 1; got != want {
+					t.Errorf("cache %v: the queue has %d scheduled messages, want %d", enabled, got, want)
+				}
+				r.visit(cachedQueue, "region = 'eu'")
+			}
+		})
+	}
+}
