@@ -104,7 +104,9 @@ func (r *master) readdressed(m *message.Message, from, to message.Destination) *
 	c := *m
 	switch c.Destination = to; {
 	case !hasFailed(m):
-		c.Original = m.Destination
+		if c.Original = m.Destination; r.isDLQ(to) {
+			c.Expiration = 0 // expiry there would destroy the message
+		}
 	case !r.keepsOriginIn(to, from, m):
 		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
 	}

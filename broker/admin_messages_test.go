@@ -470,3 +470,17 @@ func TestOperatorDoesNotReplaceANewSubscription(t *testing.T) {
 		}
 	})
 }
+
+func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		m := persistent(queueNamed("q"), "parked")
+		m.Expiration = time.Now().Add(time.Second).UnixMilli()
+		r.connect("").send(m, nil)
+		if got, err := r.b.Move(t.Context(), "q", Selection{}, queueNamed("ActiveMQ.DLQ")); got.Done != 1 || err != nil {
+			t.Fatalf("%+v, %v", got, err)
+		}
+		advance(time.Minute)
+		r.wantBodies("ActiveMQ.DLQ", "parked")
+	})
+}
