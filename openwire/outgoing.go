@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -109,7 +110,11 @@ func (o *outgoing) setProperties(m *message.Message, d *broker.Delivery) {
 	if len(m.Properties) == 0 && !markDelayed {
 		return
 	}
-	o.list = appendProperties(o.list[:0], m.Properties)
+	all := m.Properties
+	if !o.quorateClient { // a bridge or a migration passes on the repeated names of an MQTT message
+		all = payload.Properties(m)
+	}
+	o.list = appendProperties(o.list[:0], all)
 	o.list = slices.DeleteFunc(o.list, func(p wire.Property) bool { return p.Name == message.BrokerPath }) // OpenWire has a separate field for the path
 	if len(o.list) == 0 && !markDelayed {
 		return

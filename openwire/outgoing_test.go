@@ -69,3 +69,12 @@ func TestUndecodableDestinationIsEscaped(t *testing.T) {
 		}
 	}
 }
+
+// A Java client would keep the last value, whereas selectors have read the first.
+func TestRepeatedPropertyHasItsFirstValue(t *testing.T) {
+	var o outgoing
+	o.setProperties(&message.Message{Properties: []message.Property{{Name: "a", Value: "1"}, {Name: "a", Value: "2"}}}, &broker.Delivery{})
+	if got, err := wire.DecodeMap(o.message.Properties); err != nil || len(got) != 1 || got[0].Value != "1" {
+		t.Errorf("got %v, %v", got, err)
+	}
+}

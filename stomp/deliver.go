@@ -121,7 +121,7 @@ func (s *session) appendOptional(b []byte, d *broker.Delivery) []byte {
 	if _, o := d.Addresses(); !o.IsZero() {
 		b = s.appendDestination(b, "original-destination", o)
 	}
-	for _, p := range m.Properties {
+	for _, p := range payload.Properties(m) {
 		if !becomesHeader(m, p) {
 			continue
 		}

@@ -1,11 +1,11 @@
 package mapping
 
 import (
-	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 	openwire "github.com/quorate/quorate/openwire/wire"
 )
@@ -66,19 +66,5 @@ func char(r rune) wire.Char {
 // uniqueKeys keeps the first entry for each key, because a map with duplicate keys is invalid [AMQP
 // 1.6.23]. The keys must be strings or symbols.
 func uniqueKeys(m wire.Map) wire.Map {
-	const few = 16 // up to this size, a linear search is cheaper than a set
-	var seen map[any]bool
-	if len(m) > few {
-		seen = make(map[any]bool, len(m))
-	}
-	out := m[:0]
-	for _, p := range m {
-		if seen[p.Key] || seen == nil && slices.ContainsFunc(out, func(q wire.Pair) bool { return q.Key == p.Key }) {
-			continue
-		}
-		if out = append(out, p); seen != nil {
-			seen[p.Key] = true
-		}
-	}
-	return out
+	return payload.FirstOfEach(m, func(p wire.Pair) any { return p.Key })
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 )
 
@@ -138,7 +139,7 @@ func messageOf(m *model.Session, s *broker.Seen, body Body) Message {
 		Place: string(s.Place), ID: s.Message.JMSMessageID(), Destination: s.Message.Destination.String(), Original: s.Message.Original.String(), ReplyTo: s.Message.ReplyTo.String(),
 		CorrelationID: s.Message.CorrelationID, Type: s.Message.Type, Group: s.Message.GroupID, User: s.Message.UserID, Sent: timeFromMillis(s.Message.Timestamp), Expires: timeFromMillis(s.Message.Expiration),
 		Priority: int(s.Message.Priority), Persistent: s.Message.Persistent, Redelivered: s.Redelivered, Failures: s.Count,
-		Properties: properties(s.Message.Properties), Size: len(s.Message.Body), Body: body,
+		Properties: properties(payload.Properties(s.Message)), Size: len(s.Message.Body), Body: body,
 	}
 	if s.Consumer != nil {
 		o.Consumer = m.Client(s.Consumer.Conn().ID())

@@ -121,7 +121,7 @@ func row(s *broker.Seen) object {
 	}
 	for _, t := range propertyTables {
 		values := object{}
-		for _, p := range m.Properties {
+		for _, p := range payload.Properties(m) {
 			if v, ok := t.takes(p.Value); ok {
 				values = append(values, field{p.Name, v})
 			}

@@ -397,7 +397,7 @@ func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery, m 
 	h.Set("Content-Type", kind)
 	to, _ := d.Addresses()
 	h["destination"], h["id"] = headerValue(to.String()), headerValue(m.JMSMessageID())
-	for _, p := range m.Properties {
+	for _, p := range payload.Properties(m) {
 		if mayBeHeader(p.Name) {
 			h[p.Name] = headerValue(fmt.Sprint(p.Value))
 		}
