@@ -656,8 +656,8 @@ func TestPropertiesOfNonPersistentMessagesAreLimited(t *testing.T) {
 	sized := func(n int64) *message.Message {
 		return (&message.Message{Destination: queueNamed("q")}).With("p", make([]byte, n))
 	}
-	c.send(sized(limits.HeaderMemory.Base-1000), nil)
-	wantLimit(t, c.trySend(sized(limits.HeaderMemory.Base), nil), "broker.memory")
+	c.send(sized(limits.HeaderMemory.Base/limits.HeaderGrowth-1000), nil)
+	wantLimit(t, c.trySend(sized(limits.HeaderMemory.Base/limits.HeaderGrowth), nil), "broker.memory")
 	wantLimit(t, c.trySend(sized(0).With("list", make([]any, 100_000)), nil), store.ErrTooLarge.Error()+": message header is ")
 }
 

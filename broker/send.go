@@ -201,8 +201,8 @@ func (r *master) checkSize(m *message.Message) error {
 	if max := r.cfg.Limits.MessageSize; len(m.Body) > max {
 		return errorf(KindResourceLimit, "send", "the message has a body of %d bytes, and the limit for one message is %d", len(m.Body), max)
 	}
-	// A header that fits the store may use twice the limit, which is enough for the shortest named properties.
-	if n, max := m.Size()-len(m.Body), int(r.share(limits.HeaderMemory)); n > 2*max || n > max && storedSize(m, 0) > store.MaxHeader {
+	// A header that fits the store may use four times the limit, which is enough for the shortest named properties.
+	if n, max := m.Size()-len(m.Body), int(r.share(limits.HeaderMemory))/limits.HeaderGrowth; n > 4*max || n > max && storedSize(m, 0) > store.MaxHeader {
 		// Bridges recognize the store's wording as a permanent refusal.
 		return errorf(KindResourceLimit, "send", "%v: message header is %d bytes in memory, the limit is %d: "+
 			"move properties into the body, or raise broker.memory", store.ErrTooLarge, n, max)

@@ -101,7 +101,7 @@ var messages = []Limit{
 		Beyond: "The send or acknowledgement is refused."},
 	{Resource: "Headers and properties", Scope: "persistent message", Source: "store.MaxHeader", Unit: Bytes,
 		Beyond: "The send is refused. An AMQP message can have more, but selectors do not see its longest values beyond 224 KiB."},
-	{Resource: "Decoded headers and properties; grows with `broker.memory`", Scope: "message", Value: HeaderMemory.Base, Unit: Bytes,
+	{Resource: "Decoded headers and properties; grows with `broker.memory`", Scope: "message", Value: HeaderMemory.Base / HeaderGrowth, Unit: Bytes,
 		Beyond: "The send is refused."},
 	{Resource: "Nesting of property values", Scope: "message", Source: "message.maxDepth",
 		Beyond: "The send is refused."},

@@ -58,6 +58,9 @@ var (
 	HeaderMemory = Share{"headers and properties of one message, for each consumer", 1 << 20, grows, ""}
 )
 
+// HeaderGrowth is the factor by which escaping can lengthen the properties of a message for a consumer.
+const HeaderGrowth = 2
+
 // Buffers are the shares that traffic alone can fill, all at once. They add up to broker.memory at
 // most. A full buffer delays work or moves it to disk, but refuses nothing.
 var Buffers = []Share{
