@@ -143,7 +143,7 @@ func checkRecords(ctx context.Context, ix *index, w io.Writer) error {
 			return fmt.Errorf("verify: %w", err)
 		}
 	}
-	fmt.Fprintf(w, "applied %d, term %d: %d queues, %d messages, %d bytes, %d jobs, %d producers, %d staged (%d prepared), %d uploads\n",
+	fmt.Fprintf(w, "applied %d, term %d: %d queues, %d messages, %d bytes, %d jobs, %d producers, %d staged (%d prepared), %d uploads, including internal records\n",
 		st.applied, st.term, len(st.queues), v.messages, v.bytes, st.jobs, len(st.producers.byName), len(st.stages), len(st.branches), len(st.uploads))
 	if v.findings > 0 {
 		return fmt.Errorf("%w: %d problems found", ErrCorrupt, v.findings)
