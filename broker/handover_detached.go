@@ -324,11 +324,11 @@ func (r *master) detachedLoop() {
 	}
 }
 
-// expireDetached deletes the objects of the clients whose grace period has ended. While all
-// detached objects together hold more than twice Limits.Handover, it also deletes those of the
-// client with the largest backlog, unless a handover has begun. It reports whether detached clients remain.
+// expireDetached deletes the objects of the clients whose grace period has ended, and reports whether detached clients
+// remain. Until then, flow control bounds their backlog. If the spill overruns nevertheless (see abortAtOverrun), it also
+// deletes the largest backlogs down to twice Limits.Handover, unless a handover has begun.
 func (r *master) expireDetached(now time.Time) (more bool) {
-	reg := &r.registry
+	reg, overrun := &r.registry, r.usage.spillOverrun() != nil
 	reg.mu.Lock()
 	var ended []*detachedClient
 	var total int64
@@ -348,7 +348,7 @@ func (r *master) expireDetached(now time.Time) (more bool) {
 			ended = append(ended, d)
 		}
 	}
-	if limit := 2*max(r.cfg.Limits.Handover, r.share(limits.HandoverMemory)) + r.handover.imported.Load(); total > limit && !r.handover.begun.Load() {
+	if limit := 2*max(r.cfg.Limits.Handover, r.share(limits.HandoverMemory)) + r.handover.imported.Load(); overrun && total > limit && !r.handover.begun.Load() {
 		for _, d := range slices.SortedFunc(maps.Keys(sizes), func(a, b *detachedClient) int { return cmp.Compare(sizes[b], sizes[a]) }) {
 			if total > limit {
 				ended, total = append(ended, d), total-sizes[d]

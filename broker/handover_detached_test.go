@@ -1,12 +1,14 @@
 package broker
 
 import (
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/message"
 )
 
@@ -116,5 +118,25 @@ func TestListThatBeginsWithAnAdvisoryTopicIsHandedOver(t *testing.T) {
 		spec.Pull = false
 		back.subscribe(spec)
 		back.expect("1")
+	})
+}
+
+func TestDetachedClientKeepsALargeBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Limits.Budget = budget.New(128 << 20) })
+		a, m := r.connectAs(resuming), persistent(topicNamed("t"), "m")
+		m.Body = make([]byte, 1<<20)
+		for i := range 2*r.b.current().cfg.Limits.Handover>>20 + 1 {
+			a.subscribe(Spec{ID: fmt.Sprint(i), Destination: m.Destination})
+		}
+		r.connect("").send(m, nil)
+		a.c.ExpectReconnect()
+		a.c.Close()
+		advance(2 * detachedCheck)
+		b := r.connectAs(resuming)
+		if !b.subscribe(Spec{ID: "0", Destination: m.Destination}).carriedOver {
+			t.Fatal("the subscription was deleted")
+		}
+		b.expect(string(m.Body))
 	})
 }
