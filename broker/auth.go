@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -427,13 +426,13 @@ func (c *localConn) refreshPrincipal() {
 // recheckTransactions checks again that the user may read the stored queues and subscriptions from which open
 // transactions consume. Their consumers may have closed.
 func (c *localConn) recheckTransactions() error {
-	c.mu.Lock()
-	txs := slices.Collect(maps.Keys(c.mu.txs))
-	c.mu.Unlock()
 	var refusal error
-	for _, t := range txs {
-		for d := range t.storedSources() {
-			if err := c.mayReadStored(d); err != nil {
+	for _, t := range c.transactions() {
+		for l := range t.sources() {
+			if l.box.id == 0 {
+				continue
+			}
+			if err := c.mayReadStored(l.box.dest); err != nil {
 				refusal = err
 				t.Fail(err) // the protocol may already have read the commit
 			}

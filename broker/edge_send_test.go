@@ -133,6 +133,12 @@ func TestBacklogOfADismissedConnectionPreventsATransfer(t *testing.T) {
 	for name, prepare := range map[string]func(*client){
 		"browser": func(c *client) { c.subscribe(broker.Spec{Destination: q, Browser: true, Pull: true}) },
 		"branch":  func(c *client) { c.branch() },
+		"closed consumer of a transaction": func(c *client) {
+			c.send(nil, stored(q, "work"))
+			sub := c.consume("q")
+			c.ack(c.begin(), c.expect("work")...)
+			check(c.t, finish(c.t, sub.Close))
+		},
 		"prepared acknowledgement": func(c *client) {
 			c.send(nil, stored(q, "work"))
 			c.consume("q")
@@ -149,6 +155,11 @@ func TestBacklogOfADismissedConnectionPreventsATransfer(t *testing.T) {
 			prepare(c)
 			if _, after := k.Broker.HandoverSize(); !before || after {
 				t.Errorf("the handover is complete: %v before, %v afterwards", before, after)
+			}
+			k.Broker.BeginHandover(t.Context())
+			report, err := k.Broker.HandOver(t.Context())
+			if certain := name == "browser" || name == "branch"; err != nil || certain && report.Discarded != 1 {
+				t.Errorf("a forced transfer reports %+v, %v", report, err)
 			}
 		})
 	}

@@ -276,7 +276,7 @@ func (b *Broker) WatchHandover() func() (size int64, complete bool) {
 		r.eachEndangeredSend(func(s *outgoing, _ *mailbox) { note(s, 0, 1) })
 		for _, box := range r.volatileMailboxes() {
 			size += box.stats.volatileBytes.Load()
-			if r.losesBacklog(box) {
+			if r.losesBacklog(box, (*localConn).mayEndAtTransfer) {
 				note(box, box.stats.dequeued.Load(), uint64(max(box.stats.volatile.Load(), 0)))
 			}
 		}
@@ -295,20 +295,20 @@ func (r *master) countArrivals(ctx context.Context) error {
 	return nil
 }
 
-// losesBacklog reports whether a mailbox has undelivered messages, and a client that cannot resume it.
-func (r *master) losesBacklog(box *mailbox) bool {
+// losesBacklog reports whether a mailbox has undelivered messages, and a client that cannot resume it or that ends.
+func (r *master) losesBacklog(box *mailbox, ends func(*localConn) bool) bool {
 	if box.id != 0 {
 		return false
 	}
 	waiting := box.undeliveredVolatile()
 	for _, l := range box.allSources() {
-		if box.isTopicSubscriber() && l.sub.resumable() && !l.sub.conn.endsAtTransfer() {
+		if box.isTopicSubscriber() && l.sub.resumable() && !ends(l.sub.conn) {
 			return false
 		}
 	}
 	var owner *localConn
 	if sources := box.allSources(); !box.isTopicSubscriber() {
-		if owner = tempOwner(box); owner.resumable() && !owner.endsAtTransfer() {
+		if owner = tempOwner(box); owner.resumable() && !ends(owner) {
 			return false
 		}
 	} else if len(sources) > 0 {
@@ -334,11 +334,30 @@ func (b *mailbox) undeliveredVolatile() int64 {
 	return n
 }
 
-// endsAtTransfer reports whether an edge may dismiss the connection, and its client would not return to its objects.
+// endsAtTransfer reports whether an edge will dismiss the connection, and its client would not return to its objects.
 // See edgeConn.dismissIfIncomplete.
 func (c *localConn) endsAtTransfer() bool {
+	return c.relayed() && !c.info.Resumes && (slices.ContainsFunc(c.subscriptions(), func(s *Subscription) bool { return s.spec.Browser }) ||
+		slices.ContainsFunc(c.transactions(), func(t *Tx) bool { return t.xid != nil && !t.hasEnded() }))
+}
+
+// mayEndAtTransfer adds the doubtful cases to endsAtTransfer. A prepared branch may hold its messages, and STOMP
+// disconnects after a transaction that edgeConn.repeatState has failed.
+func (c *localConn) mayEndAtTransfer() bool {
 	rc, relayed := c.out.(*relayConn)
-	return relayed && !c.info.Resumes && (rc.usesXA() || slices.ContainsFunc(c.subscriptions(), func(s *Subscription) bool { return s.spec.Browser }))
+	return c.endsAtTransfer() || relayed && !c.info.Resumes && (rc.usesXA() || c.acksOutliveConsumer())
+}
+
+// acksOutliveConsumer reports whether an open transaction holds a message of a consumer that has closed.
+func (c *localConn) acksOutliveConsumer() bool {
+	for _, t := range c.transactions() {
+		for l := range t.sources() {
+			if !l.box.isTopicSubscriber() && l.sub.isClosed() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // countVolatile returns the number of messages that are not in the store, and the number of

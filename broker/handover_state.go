@@ -274,7 +274,12 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 			x.report.Bytes += int64(list[i].Size)
 		}
 	}
-	x.report.Messages += int64(passed)
+	var doomed int64 // the next master discards them with their connection
+	if x.r.losesBacklog(box, (*localConn).endsAtTransfer) {
+		doomed = min(int64(passed), max(box.undeliveredVolatile(), 0))
+	}
+	x.report.Messages += int64(passed) - doomed
+	x.report.Discarded += doomed
 	x.report.Discarded += snap.leaving // a rollback cannot return them
 	x.report.Excess += snap.leaving
 	(&exit{box: box, reason: ReasonPurged}).countVolatile(snap.purged)

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -90,18 +91,22 @@ func (t *Tx) send(s outgoing, extra int64, done func(error)) error {
 	return nil
 }
 
-// storedSources returns the destinations of the stored mailboxes from which the transaction has consumed.
-func (t *Tx) storedSources() (all map[message.Destination]struct{}) {
+// sources returns the sources of the messages that t has acknowledged.
+func (t *Tx) sources() (all map[*source]struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, a := range t.acks {
 		for _, d := range a.held {
-			if box := d.source.box; box.id != 0 {
-				put(&all, box.dest, struct{}{})
-			}
+			put(&all, d.source, struct{}{})
 		}
 	}
 	return all
+}
+
+func (c *localConn) transactions() []*Tx {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.mu.txs))
 }
 
 // ackBytes is the charge for one acknowledgement in an open transaction.
