@@ -170,13 +170,16 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 		if toList || *in.Destination != *sent && (shared || f.mayMeetOtherParts(d, *in.Destination)) {
 			in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
 		}
-	} else if isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 {
+	} else if isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 && !deadLetterProperty.Match(in.Message.Properties) {
 		f.warnOnce("A bridge forwards both a topic and a queue that the topic feeds, so exclude one of them",
 			"the queue gets each message twice if the other broker has the same virtual destination", "topic", sent.Name, "queue", in.Destination.Name)
 	}
 	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
 		hops: len(in.Message.BrokerPath), round: d.round, opened: d.opened, counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
 }
+
+// deadLetterProperty matches the encoded properties of a dead letter. ActiveMQ records no cause after a STOMP NACK.
+var deadLetterProperty = regexp.MustCompile("dlqDeliveryFailureCause|originalExpiration")
 
 // mayMeetOtherParts reports whether a subscriber of d may get a message that a rule has routed from another subscription or
 // route too. Like a part of a list, that copy has another destination, so no broker detects the duplicate. mu is held.

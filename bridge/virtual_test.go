@@ -117,6 +117,32 @@ func TestForwardingATopicAndItsQueueLogsAWarning(t *testing.T) {
 	}
 }
 
+func TestForwardingATopicAndItsDeadLettersLogsNoWarning(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, "near"), start(t, "far")
+	var log strings.Builder
+	near.network.near.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	there := far.client()
+	far.consume(there, client.Spec{Destination: "/topic/t"})
+	letters := far.consume(there, client.Spec{Destination: "/queue/ActiveMQ.DLQ"})
+	near.connect(far)
+	near.awaitConsumers("topic://t", 1)
+	sub := near.consume(near.client(func(o *client.Options) { o.ClientID = "a" }), client.Spec{Destination: "/topic/t", Durable: "s"})
+	near.send(near.client(), "/topic/t", "1")
+	d, err := sub.Receive(near.ctx())
+	if err == nil {
+		err = d.Nack(near.ctx())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	far.receive(letters, "1")
+	near.network.Stop()
+	if strings.Contains(log.String(), "A bridge forwards both") {
+		t.Errorf("the log has a warning:\n%s", &log)
+	}
+}
+
 // A consumer queue gets a message from the forwarded topic and from the forwarded queue, in either order.
 func TestSecondCopyInAConsumerQueueIsFlagged(t *testing.T) {
 	t.Parallel()
