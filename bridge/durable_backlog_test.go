@@ -361,7 +361,7 @@ func TestUnrecordedOmissionsAreLogged(t *testing.T) {
 	}
 }
 
-// The source derives the topic of a routed message from its current rules.
+// A routed message keeps its topic after the rule is removed.
 func TestOwedMessageOfARemovedRoute(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		to := []broker.Forward{{Destination: topics("t.a")[0]}}
@@ -377,8 +377,7 @@ func TestOwedMessageOfARemovedRoute(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.up()
-		l.target.receive(sub, "t.b")
-		l.source.expectDeadLetters(Durable{}, "q", "x")
+		l.target.receive(sub, "q", "x", "t.b")
 	})
 }
 

@@ -142,7 +142,9 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		}
 		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m))}
 		if sub != nil {
-			back.boxes = []*mailbox{sub}
+			if back.boxes = []*mailbox{sub}; sub.subscribesToAny(m.Original) {
+				back.msg = withReached(back.msg)
+			}
 			return back, checkVerified(op, m, true)
 		}
 		if !unrouted && !m.Original.Kind.IsTopic() && r.isTarget(m.Original) {

@@ -68,7 +68,14 @@ func (c *localConn) mayRollBack(b *branch) error {
 		}
 		protected := func(to store.Target) bool { // the rules may have changed since the prepare
 			box := c.r.boxOf(to.Queue)
-			return box != nil && (box.durable == nil || len(box.topicsOf(m)) == 0) && !c.mayDiscardAt(box.dest)
+			if box == nil || c.mayDiscardAt(box.dest) {
+				return false
+			}
+			var names []string
+			if box.durable != nil {
+				names = box.topicsOf(m)
+			}
+			return len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return !c.mayDiscardAt(message.Topics(name)) })
 		}
 		if d := m.Destination; !c.mayDiscardCopies(d) || d.Kind.IsTemp() && c.mayInspect(access.Read, d) != nil || slices.ContainsFunc(t.Targets, protected) {
 			return c.refuseBranch(b.xid)

@@ -496,6 +496,7 @@ func causeText(m *message.Message, e *queue.Entry, box *mailbox, cause queue.Cau
 // deadLetter returns the copy of m for the dead letter queue. As in ActiveMQ, the copy is always
 // persistent, and properties record the original delivery mode and expiration.
 func deadLetter(m *message.Message, box *mailbox, fate letterFate, cause string, now int64) *message.Message {
+	m = withoutReached(m)
 	c := *m
 	c.Properties = make([]message.Property, 0, len(m.Properties)+4)
 	for _, p := range m.Properties {

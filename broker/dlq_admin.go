@@ -333,6 +333,7 @@ func onlyTemporary(d message.Destination) bool {
 // withoutDeadLetterFields returns a dead letter as it was before it was dead-lettered, but
 // persistent and without an expiration.
 func withoutDeadLetterFields(m *message.Message) *message.Message {
+	m = withoutReached(m)
 	c := *m
 	c.Properties = nil
 	for _, p := range m.Properties {

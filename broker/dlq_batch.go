@@ -115,7 +115,7 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 			return
 		}
 	}
-	if b.logs() {
+	if b.recordTopics(); b.logs() {
 		if b.letter != nil {
 			b.letter, b.header = successor(b.letter, b.msg, b.box, b.to.boxes...)
 		}

@@ -200,7 +200,7 @@ func TestMessageOfTwoTopicsIsKeptByEither(t *testing.T) {
 	}
 }
 
-// The message has reached the subscription through a.orders. A reload then removes the rule.
+// A message without a record has reached the subscription through a.orders. A reload then removes the rule.
 func TestMessageOfAnUnknownTopicIsKept(t *testing.T) {
 	simulate(t, "reload", func(t *testing.T) {
 		ps := Policies{
@@ -213,9 +213,9 @@ func TestMessageOfAnUnknownTopicIsKept(t *testing.T) {
 		})
 		spec := Spec{Destination: topicNamed("a.>"), DurableName: "s"}
 		a := r.connect("a")
-		a.subscribe(spec)
-		a.c.Close()
-		r.connect("").sends(queueNamed("in"), 1, 2)
+		s := a.subscribe(spec)
+		a.sends(queueNamed("in"), 1, 1)
+		r.storeWithoutRecord(s, persistent(queueNamed("in"), "2"))
 		r.makeDeadLetters(spec, "a", 1)
 		if err := r.b.Reload(Rules{Policies: ps}); err != nil {
 			t.Fatal(err)

@@ -74,7 +74,7 @@ func selectorCondition(sel *selector.Selector) condition {
 // route sets the target mailboxes and topics of s. It creates missing queues, and may block to do
 // so.
 func (r *master) route(ctx context.Context, op string, s *outgoing, from *localConn) error {
-	if s.only != nil {
+	if s.msg = withoutReached(s.msg); s.only != nil {
 		return s.routeToOnly(op)
 	}
 	s.epoch = r.registry.epoch.Load()
@@ -115,15 +115,20 @@ func (r *master) route(ctx context.Context, op string, s *outgoing, from *localC
 		}
 	}
 	if s.retain {
-		return s.addRetainedTarget(ctx, op, r)
+		if err := s.addRetainedTarget(ctx, op, r); err != nil {
+			return err
+		}
 	}
-	return nil
+	return s.recordTopics(op)
 }
 
 // routeToOnly routes a message that goes to the mailbox s.only and nowhere else.
 func (s *outgoing) routeToOnly(op string) error {
 	if s.only.removed.Load() {
 		return errorf(KindInvalidDestination, op, "%s was deleted", s.only.dest)
+	}
+	if s.only.durable != nil {
+		s.msg = withReached(s.msg, s.only.topicsOf(s.msg)...)
 	}
 	s.only.baseLane()
 	s.boxes, s.topics, s.stored = []*mailbox{s.only}, nil, 0
@@ -307,7 +312,7 @@ func (e *routeEpoch) publish(t *topic, m *message.Message, boxes []*mailbox, fro
 			if m.Destination != t.dest {
 				routed = m.RoutedTo(t.dest)
 			}
-			box.enqueueVolatile(routed, from, 0)
+			box.enqueueVolatile(withReached(routed), from, 0)
 		}
 	}
 	return subscribed

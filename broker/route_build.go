@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
@@ -517,41 +516,3 @@ func (r *master) asDelivered(d message.Destination, m *message.Message) *message
 
 // bridgePrefix begins the name of a durable subscription that a network bridge owns.
 const bridgePrefix = "NC-DS_"
-
-// topicsOf returns the topics through which the current rules lead a message to a durable subscription.
-func (b *mailbox) topicsOf(m *message.Message) (names []string) {
-	if rt, err := b.shard.r.plannedRoute(m.Destination); err == nil {
-		for _, l := range rt.toTopics {
-			if b.subscribesTo(l.to.Name) && l.takes(m) && !slices.Contains(names, l.to.Name) {
-				names = append(names, l.to.Name)
-			}
-		}
-	}
-	return names
-}
-
-// subscribedTopic returns the topic through which a message reached a durable subscription. If the
-// message arrived through several topics, the subscription of a bridge gets a list of all of them,
-// because the bridge forwards a single message for all these topics.
-func (b *mailbox) subscribedTopic(m *message.Message) message.Destination {
-	r, sent := b.shard.r, m.Destination
-	var names []string
-	if sent.Kind == message.Topic && !sent.Composite() && (!b.wildcard && sent == b.dest || !r.rules().applyTo(sent)) {
-		if b.wildcard || b.subscribesTo(sent.Name) {
-			return sent
-		}
-	} else {
-		names = b.topicsOf(m)
-	}
-	switch {
-	case !b.wildcard && (len(names) == 0 || slices.Contains(names, b.dest.Name)):
-		return b.dest
-	case len(names) == 0: // the rules have changed since the message was sent
-		return sent
-	case strings.HasPrefix(b.durable.Name, bridgePrefix):
-		return message.Topics(strings.Join(names, ","))
-	case sent.Kind == message.Topic && slices.Contains(names, sent.Name):
-		return sent
-	}
-	return message.Destination{Kind: message.Topic, Name: names[0]}
-}

@@ -64,7 +64,7 @@ func (c *localConn) SendTo(to *Subscription, m *message.Message, failed uint32, 
 	switch {
 	case !c.is(to.conn) || box == nil:
 		return errorf(KindInvalidDestination, "send", "%s is not a single queue or a durable subscription of this connection", to.spec.Destination)
-	case box.durable == nil && box.dest != m.Destination, box.durable != nil && !box.subscribesToAny(m.Destination) && len(box.topicsOf(m)) == 0:
+	case box.durable == nil && box.dest != m.Destination, box.durable != nil && !box.subscribesToAny(m.Destination) && len(box.topicsOf(withoutReached(m))) == 0:
 		return errorf(KindInvalidDestination, "send", "a message to %s does not match the consumer of %s", m.Destination, to.spec.Destination)
 	}
 	return c.sendTo(outgoing{msg: m, only: box, noDrop: true, failed: failed}, tx, done)

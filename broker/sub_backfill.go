@@ -197,7 +197,7 @@ func (f *backfill) run() error {
 	// follow newer messages, so theirs stay in memory.
 	p.deliver = func(m *message.Message, _ int64) {
 		if f.remember(m) {
-			box.enqueueVolatile(m, nil, 0)
+			box.enqueueVolatile(box.replayed(m), nil, 0)
 		}
 	}
 	return p.catchUp(func() error {
@@ -296,6 +296,9 @@ func (f *backfill) replayBuffered(all []*message.Message, deliver func(*message.
 // replay adds a retained or buffered message to the batch, unless the subscription has it. It does not block.
 func (f *backfill) replay(m *message.Message, _ int64) {
 	if f.remember(m) && (m.Expiration == 0 || m.Expiration > f.r.now()) {
+		if c := f.box.replayed(m); storedSize(c, 0) <= store.MaxHeader {
+			m = c
+		}
 		f.add(m, m.AppendHeader(nil))
 	}
 }
@@ -514,7 +517,7 @@ func (f *backfill) flaggedIfDoubtful(from *mailbox, m *message.Message, header [
 }
 
 // takes reports whether the subscription has the topic of a message in another one. If a rule has routed the message, that topic
-// is a guess from the current rules, so the user must be permitted to read all topics of the source.
+// may be a guess from the current rules, so the user must be permitted to read all topics of the source.
 func (f *backfill) takes(from *mailbox, m *message.Message) bool {
 	sent, _ := m.Destination.Split() // the send has checked the list
 	wanted := func(to message.Destination) bool {
@@ -523,8 +526,7 @@ func (f *backfill) takes(from *mailbox, m *message.Message) bool {
 	if wanted(from.destination(m)) {
 		return true
 	}
-	rt, err := f.r.plannedRoute(m.Destination) // one copy may stand for several topics
-	return err == nil && slices.ContainsFunc(rt.toTopics, func(l leg) bool { return from.subscribesTo(l.to.Name) && l.takes(m) && wanted(l.to) })
+	return slices.ContainsFunc(from.topicsOf(m), func(name string) bool { return wanted(message.Topics(name)) }) // one copy may stand for several topics
 }
 
 // add adds a message to the batch, or sets f.err if the subscription has no space for it.
@@ -564,7 +566,7 @@ func (f *backfill) rememberCopy(m *message.Message) {
 // keyDigest identifies a message and its copies for other topics.
 func keyDigest(m *message.Message) [16]byte {
 	if m.Key() == "" {
-		return backfillDigest(append(m.AppendHeader(nil), m.Body...))
+		return backfillDigest(append(withoutReached(m).AppendHeader(nil), m.Body...))
 	}
 	return backfillDigest([]byte(m.Key()))
 }
@@ -573,7 +575,7 @@ func keyDigest(m *message.Message) [16]byte {
 func contentDigest(m *message.Message) [16]byte {
 	w := wireOf(m)
 	w.Resent = true
-	c := withWire(m, w).WithIdentity(m.Key())
+	c := withWire(withoutReached(m), w).WithIdentity(m.Key())
 	c.Destination, c.Original = message.Destination{}, message.Destination{}
 	body := backfillDigest(m.Body) // the sender may have reused its id
 	return backfillDigest(c.AppendHeader(body[:]))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
@@ -106,7 +107,7 @@ func identifier(m *message.Message, name string) any {
 		}
 	}
 	v, _ := m.Property(name)
-	if s, ok := v.(string); ok && len(s) > maxSelected {
+	if s, ok := v.(string); ok && (len(s) > maxSelected || name == reached.Property) {
 		return nil
 	}
 	return v

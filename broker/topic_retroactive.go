@@ -248,7 +248,7 @@ func (s *Subscription) recoverUnused() {
 	}
 	if buffered := s.bufferedFor(box); box.stats.enqueued.Load() == 0 { // a message that arrived in the meantime may also be in a buffer
 		for _, m := range buffered {
-			box.enqueueVolatile(m, nil, 0)
+			box.enqueueVolatile(box.replayed(m), nil, 0)
 		}
 	}
 }

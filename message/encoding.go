@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/varint"
 )
 
@@ -15,7 +16,7 @@ import (
 // unless noted.
 //
 //	byte    version, 1
-//	uvarint present, a bit for each optional field below
+//	uvarint present, a bit for each optional field below; a redundant final zero byte means reached.Known
 //	byte    destination kind, string destination name
 //	string  Identity if it is set, else ID (see storedNative)
 //	varint  timestamp, milliseconds
@@ -78,6 +79,10 @@ func (m *Message) AppendHeader(b []byte) []byte {
 	}
 	b = append(b, headerVersion)
 	b = binary.AppendUvarint(b, present)
+	if m.Blank&reached.Known != 0 {
+		b[len(b)-1] |= 0x80
+		b = append(b, 0)
+	}
 	b = appendDestination(b, m.Destination)
 	b = appendString(b, cmp.Or(m.Identity, m.ID))
 	b = binary.AppendVarint(b, m.Timestamp)
@@ -276,7 +281,11 @@ func (d *decoder) header(m *Message) error {
 	if v := d.Byte(); !d.Bad && v != headerVersion {
 		return fmt.Errorf("%w: found version %d, this release supports version %d", ErrVersion, v, headerVersion)
 	}
+	start := d.B
 	present := d.Uvarint()
+	if n := len(start) - len(d.B); !d.Bad && n > 1 && start[n-1] == 0 {
+		m.Blank |= reached.Known
+	}
 	if !d.Bad && present&^uint64(knownFields) != 0 {
 		return fmt.Errorf("%w: unknown field bits in %#x", ErrVersion, present)
 	}

@@ -4,7 +4,7 @@
 // A message consists of a header and a body. The header (everything except the body) has a
 // canonical encoding, so a selector can be evaluated over a backlog without reading any bodies. The
 // body is opaque: Format gives its JMS type, and Encoding gives the layout of its bytes. The
-// package deals only with bytes and structs. Its only import from this project is package limits.
+// package deals only with bytes and structs. From this project, it imports only constants and package varint.
 package message
 
 import (
@@ -247,7 +247,7 @@ const (
 )
 
 // Blank is a set of optional string fields that are present but empty. JMS distinguishes an empty
-// string from an absent (null) one.
+// string from an absent (null) one. The highest bit is reserved for the broker.
 type Blank uint8
 
 // The optional string fields that an application can set.

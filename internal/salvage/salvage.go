@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/message"
@@ -254,7 +255,7 @@ func (r *reader) Read(ref content.Ref) (*wire.Message, error) {
 	case !strings.ContainsAny(q.Subscription.Topic, "*>,"):
 		to = message.Destination{Kind: message.Topic, Name: q.Subscription.Topic}
 	}
-	w := openwire.Export(m, to)
+	w := openwire.Export(m.Without(reached.Property), to)
 	if p.queue != nil {
 		// The old master may have delivered the message. So may the cluster, if it has the job or the XA transaction too.
 		w.RedeliveryCounter = 1
