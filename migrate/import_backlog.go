@@ -148,13 +148,14 @@ func owedRuns(j content.Job, now time.Time) []content.Job {
 
 // Parts of the broker's error messages. OpenWire has one exception class for all limits, so only the text distinguishes them.
 const (
-	sizeLimitText = "the limit for one " // followed by "message" or "transaction"
-	storeFullText = "Persistent store is Full"
+	sizeLimitText  = "the limit for one " // followed by "message" or "transaction"
+	storeLimitText = "too large: "        // store.ErrTooLarge, for example for a header
+	storeFullText  = "Persistent store is Full"
 )
 
-// tooLarge reports whether a transaction, a message or a frame exceeds the broker's size limit.
+// tooLarge reports whether a transaction, a message, a header or a frame exceeds the broker's size limit.
 func tooLarge(r *peer.Refused) bool {
-	return strings.Contains(r.Message, sizeLimitText) || strings.Contains(r.Message, errTooLong.Error())
+	return strings.Contains(r.Message, sizeLimitText) || strings.Contains(r.Message, storeLimitText) || strings.Contains(r.Message, errTooLong.Error())
 }
 
 // storeFull reports whether the broker has refused a message because its store is full.

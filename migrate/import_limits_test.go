@@ -56,7 +56,30 @@ func TestImportStopsAtAnOversizedMessage(t *testing.T) {
 	t.Parallel()
 	var cfg broker.Config
 	cfg.Limits.MessageSize = 64 << 10
-	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: sizedStore(1, 1, 1, 128<<10, 1)}
+	expectStopAtFourth(t, cfg, sizedStore(1, 1, 1, 128<<10, 1))
+}
+
+func TestImportStopsAtAnOversizedHeader(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{300 << 10, 8 << 20} {
+		properties, err := wire.AppendMap(nil, []wire.Property{{Name: "p", Value: strings.Repeat("x", size)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stores := sizedStore(1, 1, 1, 1, 1)
+		stores[0].Reader = editedStore{numberedStore{ordersQueue}, func(n int64, m *wire.Message) {
+			if n == 4 {
+				m.Properties = properties
+			}
+		}}
+		expectStopAtFourth(t, broker.Config{}, stores)
+	}
+}
+
+// expectStopAtFourth checks that two runs import the first three messages once, and name the fourth.
+func expectStopAtFourth(t *testing.T, cfg broker.Config, stores []*content.Store) {
+	t.Helper()
+	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, cfg)}, Stores: stores}
 	for _, want := range []string{"1 2 3", ""} {
 		results, err := migrate.Import(t.Context(), o)
 		if err != nil {
