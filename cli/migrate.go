@@ -66,6 +66,10 @@ If the target is an ActiveMQ:
     A dead letter queue can keep a probe, which has the property QuorateMigrationProbe. Probes
     try the first 32 values of each property, and miss a filter that matches only other values.
   - The messages of durable subscriptions become persistent.
+  - ActiveMQ stores a subscription only with a topic. If no topic matches a wildcard such as A.>,
+    the command creates A.QuorateMigration. Keep that topic until another topic matches.
+  - With keepDurableSubsActive="false", an offline subscription misses topics that producers
+    create after the move. Start wildcard subscribers before their producers.
   - Connected non-durable subscribers also receive the messages of durable subscriptions.`,
 		Args: cobra.ExactArgs(1),
 	}

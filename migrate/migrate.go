@@ -68,6 +68,7 @@ type mover struct {
 	defined    map[[2]string]*Subscription // durable subscriptions of the new broker
 	emptied    map[[2]string]bool          // durable subscriptions that need no record of an interrupted run any more
 	changedQoS map[[2]string]bool          // see checkQoS
+	topics     []string                    // topics of the new broker at the start of the pass
 	missing    missingRecipients
 	prober     prober
 	plan       *Plan
@@ -393,7 +394,7 @@ func (m *mover) pass(ctx context.Context) error {
 	if err := m.readImported(ctx, state); err != nil {
 		return err
 	}
-	m.busy, m.defined = state.durables, map[[2]string]*Subscription{}
+	m.busy, m.topics, m.defined = state.durables, state.topics(), map[[2]string]*Subscription{}
 	if len(m.plan.allSubscriptions) > 0 {
 		defined, err := m.targetSubscriptions(ctx)
 		if err != nil {

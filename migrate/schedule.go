@@ -326,6 +326,9 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	if err := m.tryJobs(ctx, jobs); err != nil {
 		return err
 	}
+	if err := m.attachJobs(ctx, jobs); err != nil {
+		return err
+	}
 	m.warnOfJobOwner()
 	if m.missing.unplanned {
 		m.warnOnce("scheduled messages move before some durable subscriptions or consumer queues: if a composite queue or a mirror leads to one of those, move it before they are due")

@@ -169,7 +169,7 @@ func (o *Options) checkUnchanged(ctx context.Context, s *Subscription) (err erro
 	}
 	i := slices.IndexFunc(o.current, func(k Subscription) bool { return k.Client == s.Client && k.Name == s.Name })
 	if i < 0 || s.checkSameDefinition(&o.current[i]) != nil {
-		return fmt.Errorf("%w: its application has just changed it at the old broker, so run this again", errInUse)
+		return fmt.Errorf("%w: its application has just changed it, so run this again", errInUse)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package migrate
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -78,7 +77,7 @@ func findUnwanted(streams []*stream) {
 
 func needsPreload(ctx context.Context, streams []*stream) (bool, error) {
 	for _, s := range streams {
-		if len(streams) == 1 || !s.source.conn.isQuorate() || !strings.ContainsAny(s.sub.Topic, "*>,") {
+		if len(streams) == 1 || !s.source.conn.isQuorate() || !s.sub.spansTopics() {
 			continue
 		}
 		d, err := s.source.pullOne(ctx)

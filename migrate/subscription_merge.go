@@ -49,7 +49,7 @@ func (m *mover) moveTogether(ctx context.Context, all []*Subscription) error {
 	err := m.publish(ctx, streams, groupPlace(all))
 	for _, s := range streams {
 		if err != nil && s.removed && !m.connectionLost() {
-			err = errors.Join(err, s.create(ctx))
+			err = errors.Join(err, s.persist(ctx, m.topics))
 		}
 	}
 	return m.recordGroupRefusal(all, all[0], err)
@@ -98,7 +98,7 @@ func (m *mover) publish(ctx context.Context, streams []*stream, place string) er
 		}
 	}
 	for _, s := range streams {
-		if err := s.create(ctx); err != nil {
+		if err := s.persist(ctx, m.topics); err != nil {
 			return err
 		}
 	}
@@ -335,6 +335,9 @@ func (m *mover) deliver(ctx context.Context, w *writer, streams []*stream, b *ba
 			return err
 		}
 		if err := m.checkSelectors(ctx, w, streams, b.messages, sent); err != nil {
+			return err
+		}
+		if err := attachBatch(ctx, streams, b); err != nil {
 			return err
 		}
 		m.warnOfReusedIDs()

@@ -23,6 +23,8 @@ type stream struct {
 	taken   int  // the number of messages in pending that belong to the current batch
 	whole   bool // pending holds the whole backlog; valid only while exists is false
 
+	attached map[string]bool // the topics that attach has confirmed
+
 	preloaded bool     // see preload
 	unwanted  []string // the keys of the messages to publish before the subscription is created
 
@@ -33,7 +35,7 @@ type stream struct {
 }
 
 func newStream(sub *Subscription) *stream {
-	return &stream{sub: sub, filter: newFilter(sub), buffered: map[string][]*wire.MessageDispatch{}, receipts: map[string][]receipt{}}
+	return &stream{sub: sub, filter: newFilter(sub), attached: map[string]bool{}, buffered: map[string][]*wire.MessageDispatch{}, receipts: map[string][]receipt{}}
 }
 
 // streamOf returns the stream with the client id and the name of a subscription, or nil.
@@ -139,17 +141,22 @@ func (s *stream) create(ctx context.Context) error {
 		s.exists = true
 		return nil
 	}
+	err := s.definition().touch(ctx, s.to)
+	s.exists = err == nil
+	return err
+}
+
+// definition returns the subscription as it must be opened at the new broker.
+func (s *stream) definition() *Subscription {
+	if s.found != nil && !s.removed {
+		return s.found
+	}
 	sub := *s.sub
 	sub.Topic, sub.NoLocal = wire.TrimName(sub.Topic), sub.NoLocal && !sub.isMQTT()
 	if s.found != nil {
 		sub.Topic = s.found.Topic
 	}
-	r, err := sub.open(ctx, s.to)
-	if err != nil {
-		return err
-	}
-	s.exists = true
-	return r.close(ctx)
+	return &sub
 }
 
 // read buffers the messages that have arrived. It waits for a batch if the buffer is empty.

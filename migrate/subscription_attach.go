@@ -1,0 +1,201 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// ActiveMQ stores a durable subscription with each topic that it is attached to. A subscription to a wildcard or a
+// list creates none of its topics, and is lost at a restart if none exists. Without keepDurableSubsActive, it is
+// attached to a new topic only when it is open. A message therefore leaves the old broker only after ActiveMQ has
+// confirmed that its topic exists and is readable, and has then opened the subscription.
+
+// placeholderSegment replaces the wildcards in the name of a topic that exists only to store a subscription.
+const placeholderSegment = "QuorateMigration"
+
+// spansTopics reports whether the subscription has a wildcard or a list.
+func (s *Subscription) spansTopics() bool { return strings.ContainsAny(s.Topic, "*>,") }
+
+// touch opens and closes the subscription without receiving a message.
+func (s *Subscription) touch(ctx context.Context, conn *connection) error {
+	r, err := s.open(ctx, conn)
+	if err != nil {
+		return err
+	}
+	return r.close(ctx)
+}
+
+// createTopics creates topics, and returns a refusal unless the user may read them. For a wildcard subscription,
+// ActiveMQ would skip a forbidden topic silently.
+func (conn *connection) createTopics(ctx context.Context, names []string) error {
+	for _, name := range names {
+		d := &wire.Destination{Kind: wire.TypeTopic, Name: name}
+		r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: d, Selector: "FALSE", BrokerPath: conn.distantPath()})
+		if err == nil {
+			err = r.close(ctx)
+		}
+		if err == nil && (!conn.isQuorate() || !wildcard.IsPattern(name)) { // only ActiveMQ has topics with a literal wildcard
+			err = conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: d})
+		}
+		if err != nil {
+			return fmt.Errorf("create and read topic://%s at the new broker: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// attach attaches the subscription to those of the topics that it matches, if it exists at the new broker.
+func (s *stream) attach(ctx context.Context, topics []string) error {
+	if !s.exists || !s.sub.spansTopics() {
+		return nil
+	}
+	topics = slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return s.attached[name] || !topicsOverlap(s.sub.Topic, name) })
+	if len(topics) == 0 {
+		return nil
+	}
+	if err := s.to.createTopics(ctx, topics); err != nil {
+		return err
+	}
+	if err := s.definition().touch(ctx, s.to); err != nil {
+		return err
+	}
+	for _, name := range topics {
+		s.attached[name] = true
+	}
+	return nil
+}
+
+// attachBatch attaches the subscriptions to the topics of a batch.
+func attachBatch(ctx context.Context, streams []*stream, b *batch) error {
+	var topics []string
+	for _, d := range b.messages {
+		topics = append(topics, topicsOf(d)...)
+	}
+	slices.Sort(topics)
+	topics = slices.Compact(topics)
+	for _, s := range streams {
+		if err := s.attach(ctx, topics); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// persist creates the subscription, and attaches each part of its list to one topic, so that it survives a restart
+// even without messages. existing holds the topics of the new broker.
+func (s *stream) persist(ctx context.Context, existing []string) error {
+	if err := s.create(ctx); err != nil || !s.sub.spansTopics() {
+		return err
+	}
+	known := append(slices.Sorted(maps.Keys(s.attached)), existing...)
+	topics := s.sub.topics()
+	for i, pattern := range topics {
+		topics[i] = topicFor(pattern, known)
+	}
+	return s.attach(ctx, topics)
+}
+
+// topicFor returns the first known topic that matches every segment of a pattern, or else a new name that does.
+func topicFor(pattern string, known []string) string {
+	segments := strings.Split(pattern, ".")
+	for _, name := range known {
+		if wildcard.Match(pattern, name) && strings.Count(name, ".") >= len(segments)-1 {
+			return name
+		}
+	}
+	for i, segment := range segments {
+		if wildcard.IsPattern(segment) {
+			segments[i] = placeholderSegment
+		}
+	}
+	return strings.Join(segments, ".")
+}
+
+// topics returns the sorted names of the applications' topics.
+func (a *brokerState) topics() (names []string) {
+	for d := range a.destinations {
+		if d.Kind == wire.TypeTopic && !isInternal(d) && !isList(d.Name) && !wildcard.IsPattern(d.Name) {
+			names = append(names, d.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// attachJobs attaches the moved subscriptions to the topics that the jobs will reach at ActiveMQ.
+func (m *mover) attachJobs(ctx context.Context, jobs []*job) error {
+	var all []*Subscription
+	for _, s := range m.plan.allSubscriptions {
+		if k := m.counterpart(&s); k != nil && k.spansTopics() && !k.isBridge() {
+			all = append(all, k)
+		}
+	}
+	if len(all) == 0 || m.to.isQuorate() && !m.opt.asActiveMQ {
+		return nil
+	}
+	topics, err := m.topicsOfJobs(ctx, jobs)
+	topics = slices.DeleteFunc(topics, func(name string) bool {
+		return !slices.ContainsFunc(all, func(s *Subscription) bool { return topicsOverlap(s.Topic, name) })
+	})
+	if err != nil || len(topics) == 0 {
+		return err
+	}
+	if err := m.to.createTopics(ctx, topics); err != nil {
+		return err
+	}
+	state, err := m.to.readAdvisories(ctx) // a subscription that is open now is attached
+	if err != nil {
+		return err
+	}
+	target := &Options{From: m.opt.To}
+	for _, s := range all {
+		if state.durables[[2]string{s.Client, s.Name}] || !slices.ContainsFunc(topics, func(name string) bool { return topicsOverlap(s.Topic, name) }) {
+			continue
+		}
+		conn, err := m.connectAs(ctx, &m.opt.To, s.Client)
+		if err == nil {
+			if err = target.checkUnchanged(ctx, s); err == nil {
+				err = s.touch(ctx, conn)
+			}
+			conn.disconnect()
+		}
+		if err != nil {
+			return fmt.Errorf("attach the subscription %s to their topics at the new broker: %w", s, err)
+		}
+	}
+	return nil
+}
+
+// topicsOfJobs returns the topics of the jobs, and those to which the new broker forwards their messages.
+func (m *mover) topicsOfJobs(ctx context.Context, jobs []*job) (_ []string, err error) {
+	defer func() { err = errors.Join(err, m.prober.pause(ctx)) }()
+	reached := newBrokerState()
+	for _, j := range jobs {
+		to := j.listed.OriginalDestination
+		parts, _ := message.Destination{Kind: kindOf(to), Name: to.Name}.Split() // a broker has accepted the list
+		for _, part := range parts {
+			d := wire.Destination{Kind: wire.TypeQueue, Name: activeMQName(part.Name)}
+			if part.Kind == message.Topic {
+				d.Kind = wire.TypeTopic
+			} else if part.Kind != message.Queue {
+				continue
+			}
+			if reached.destinations[d] = true; m.prober.enabled {
+				r, err := m.prober.route(ctx, &writer{conn: m.to}, d, j.listed)
+				if err != nil {
+					return nil, err
+				}
+				maps.Copy(reached.destinations, r.copies)
+			}
+		}
+	}
+	return reached.topics(), nil
+}

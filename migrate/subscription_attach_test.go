@@ -1,0 +1,60 @@
+package migrate
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// watchAttachments returns a function that lists the topics that were created before a durable subscription was last
+// opened. Without keepDurableSubsActive, ActiveMQ stores the subscription with only these topics.
+func (s *testBroker) watchAttachments() func() []string {
+	ctx, conn := testContext(s.t), s.client("")
+	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: topic("ActiveMQ.Advisory.Topic,ActiveMQ.Advisory.TempQueue,ActiveMQ.Advisory.Consumer.>"), PrefetchSize: 1 << 30})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return func() (attached []string) {
+		last, err := conn.createTemp(ctx, wire.TypeTempQueue)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		for state := newBrokerState(); !state.destinations[*last]; {
+			d, err := r.next(ctx)
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			state.apply(d.Message)
+			if c, ok := d.Message.DataStructure.(*wire.ConsumerInfo); ok && c.SubscriptionName != "" {
+				attached = state.topics()
+			}
+		}
+		return attached
+	}
+}
+
+func TestSubscriptionIsAttachedBeforeMessagesLeave(t *testing.T) {
+	delay := wire.Property{Name: propDelay, Value: int64(3_600_000)}
+	for name, c := range map[string]struct {
+		pattern, step, want string
+		messages            []*wire.Message
+	}{
+		"empty":     {pattern: "t.*.x.>", want: "t.QuorateMigration.x.QuorateMigration"},
+		"backlog":   {"t.>", "sent", "t.a t.b", []*wire.Message{text(topic("t.a"), "1"), text(topic("t.b"), "2")}},
+		"scheduled": {"t.>", "held", "t.QuorateMigration t.a", []*wire.Message{text(topic("t.a"), "1", delay)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			from, to, o := startBrokers(t)
+			o.asActiveMQ = true
+			from.pending("c", "s", c.pattern)
+			from.send(c.messages...)
+			attached := to.watchAttachments()
+			runUntilKilled(t, o, c.step, 1)
+			if got := attached(); !slices.Equal(got, strings.Fields(c.want)) {
+				t.Errorf("the subscription is attached to %q, want %q", got, c.want)
+			}
+		})
+	}
+}
