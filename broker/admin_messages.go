@@ -87,6 +87,9 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	forward := forwardTo(r, op, box.dest, to)
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		on, err := forward(ctx, m)
+		if slices.ContainsFunc(on.boxes, (*mailbox).isDLQ) {
+			on.msg.Expiration = 0 // expiry there would destroy the message
+		}
 		return on, cmp.Or(err, checkNotOnlyBridged(op, on))
 	}})
 }
@@ -104,9 +107,7 @@ func (r *master) readdressed(m *message.Message, from, to message.Destination) *
 	c := *m
 	switch c.Destination = to; {
 	case !hasFailed(m):
-		if c.Original = m.Destination; r.isDLQ(to) {
-			c.Expiration = 0 // expiry there would destroy the message
-		}
+		c.Original = m.Destination
 	case !r.keepsOriginIn(to, from, m):
 		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
 	}

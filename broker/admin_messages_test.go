@@ -472,15 +472,20 @@ func TestOperatorDoesNotReplaceANewSubscription(t *testing.T) {
 }
 
 func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, nil)
-		m := persistent(queueNamed("q"), "parked")
-		m.Expiration = time.Now().Add(time.Second).UnixMilli()
-		r.connect("").send(m, nil)
-		if got, err := r.b.Move(t.Context(), "q", Selection{}, queueNamed("ActiveMQ.DLQ")); got.Done != 1 || err != nil {
-			t.Fatalf("%+v, %v", got, err)
-		}
-		advance(time.Minute)
-		r.wantBodies("ActiveMQ.DLQ", "parked")
-	})
+	for _, to := range []string{"ActiveMQ.DLQ", "parking"} {
+		simulate(t, to, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Virtual.Composites = []Composite{{Destination: queueNamed("parking"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("ActiveMQ.DLQ")}}}}
+			})
+			for _, m := range []*message.Message{persistent(queueNamed("q"), "new"), persistent(queueNamed("q"), "failed").With(propCause, "x")} {
+				m.Expiration = time.Now().Add(time.Second).UnixMilli()
+				r.connect("").send(m, nil)
+			}
+			if got, err := r.b.Move(t.Context(), "q", Selection{}, queueNamed(to)); got.Done != 2 || err != nil {
+				t.Fatalf("%+v, %v", got, err)
+			}
+			advance(time.Minute)
+			r.wantBodies("ActiveMQ.DLQ", "new", "failed")
+		})
+	}
 }
