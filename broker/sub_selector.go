@@ -342,7 +342,7 @@ func (c *selectorCache) condition(box *mailbox) condition {
 		kept := q.kept.Load()
 		if kept == nil { // a migration, import or salvage brings scheduled messages, but not the cache that would route them
 			_, scheduled := m.Property(propJob)
-			return scheduled && c.r.cfg.SelectorCache.Enabled
+			return scheduled && from == c.r.scheduler.c && c.r.cfg.SelectorCache.Enabled
 		}
 		return slices.ContainsFunc(*kept, func(sel *selector.Selector) bool { return selects(sel, m) })
 	}

@@ -336,7 +336,7 @@ func TestScheduledMessageIsKeptUntilASelectorIsKnown(t *testing.T) {
 			r := cacheRig(t, SelectorCache{Enabled: enabled})
 			c := r.connect("")
 			c.sends(queueNamed(cachedQueue), 1, 1)
-			r.wantRegions(cachedQueue)
+			c.send(persistent(topicNamed("VirtualTopic.orders"), "resent").With(propJob, "1"), nil)
 			for range 2 { // the second message does not match the cached selector
 				c.send(persistent(topicNamed("VirtualTopic.orders"), "job").With(propDelay, int64(1000)), nil)
 				advance(2 * time.Second)
