@@ -5,8 +5,10 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/store"
 )
 
 // incoming converts an OpenWire message to a broker message.
@@ -23,6 +25,12 @@ func (c *connection) incoming(w *wire.Message) (*message.Message, error) {
 	case w.Excess > 0:
 		return nil, &exception{class: exceptionClasses[broker.KindResourceLimit],
 			text: fmt.Sprintf("message %s has %d bytes, this connector takes %d at most (wireFormat.maxFrameSize)", w.MessageID, w.Excess, c.opt.MaxFrame)}
+	case len(w.Properties) > store.MaxHeader:
+		// The broker would refuse them too, but only after decoding has multiplied their size. Bridges recognize the wording.
+		if share := c.bc.Budget().Of(limits.HeaderMemory); int64(len(w.Properties)) > share {
+			return nil, &exception{class: exceptionClasses[broker.KindResourceLimit], text: fmt.Sprintf(
+				"%v: message header is %d bytes, the limit is %d: move properties into the body, or raise broker.memory", store.ErrTooLarge, len(w.Properties), share/limits.HeaderGrowth)}
+		}
 	}
 	m := &message.Message{
 		ID: w.MessageID.String(), Identity: c.identityOf(w), Destination: fromDestination(w.Destination), Original: fromDestination(w.OriginalDestination), ReplyTo: fromDestination(w.ReplyTo),

@@ -232,3 +232,15 @@ func TestNullBodyFromADiskHasNoContent(t *testing.T) {
 		}
 	}
 }
+
+// Decoding would report that these bytes are no map.
+func TestHugePropertiesAreRefusedBeforeDecoding(t *testing.T) {
+	_, address := serve(t, broker.Config{}, Options{})
+	p := login(t, address, "c")
+	m := p.message("q", "m")
+	m.Properties = bytes.Repeat([]byte{0x7f}, 2<<20)
+	if got := p.mustFail(m).Message; !strings.Contains(got, "too large: message header is ") {
+		t.Errorf("got %q", got)
+	}
+	p.send("q", "next")
+}
