@@ -251,6 +251,7 @@ type scheduler struct {
 	rewind   store.JobPos // the earliest job added since the last page was read; zero: none
 	until    int64        // end of the current sleep; 0 while the scheduler is awake
 	inFlight map[store.JobPos]struct{}
+	held     []store.JobID // see hold
 }
 
 // discardOutlet is the Outlet of an internal connection.
@@ -324,11 +325,28 @@ func (s *scheduler) signal() {
 	}
 }
 
-// begin marks an occurrence as in flight. It reports false if the occurrence is already in flight.
+// hold keeps a job from firing until release is called. A job whose period is shorter than a commit would otherwise
+// overtake every change that depends on its due time.
+func (s *scheduler) hold(id store.JobID) (release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.held = append(s.held, id)
+	return func() {
+		s.mu.Lock()
+		i := slices.Index(s.held, id)
+		s.held = slices.Delete(s.held, i, i+1)
+		s.mu.Unlock()
+		if j, err := s.r.cfg.Store.Job(id); !errors.Is(err, store.ErrNoJob) { // the cursor may have passed the job
+			s.arrived(store.JobPos{Due: max(j.Due, 1), ID: id})
+		}
+	}
+}
+
+// begin marks an occurrence as in flight. It reports false if the occurrence is already in flight, or its job is held.
 func (s *scheduler) begin(p store.JobPos) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, exists := s.inFlight[p]; exists {
+	if _, exists := s.inFlight[p]; exists || slices.Contains(s.held, p.ID) {
 		return false
 	}
 	s.inFlight[p] = struct{}{}

@@ -58,11 +58,16 @@ func describeJob(j *store.Job) (Job, error) {
 // RemoveJob removes a job by its scheduledJobId, or by the JMSMessageID of its message.
 // RestoreFromBin can restore it; see Review.
 func (b *Broker) RemoveJob(ctx context.Context, id string) error {
-	const op = "remove job"
-	r, n, err := b.job(op, id)
+	r, n, err := b.job("remove job", id)
 	if err != nil {
 		return err
 	}
+	return r.discardJob(ctx, id, n)
+}
+
+// discardJob moves the job n to the bin. id names the job in errors.
+func (r *master) discardJob(ctx context.Context, id string, n store.JobID) error {
+	const op = "remove job"
 	j, err := r.cfg.Store.Job(n)
 	if err != nil {
 		return jobError(op, id, err)
@@ -73,7 +78,8 @@ func (b *Broker) RemoveJob(ctx context.Context, id string) error {
 
 // removeJob removes the job n after discardVia has checked the request. id names the job in errors.
 func (r *master) removeJob(ctx context.Context, op, id string, n store.JobID, toBin bool) error {
-	for { // retry if the job fires between the read and the change
+	defer r.scheduler.hold(n)()
+	for { // retry if a delivery was already in flight
 		j, err := r.cfg.Store.Job(n)
 		if err != nil {
 			return jobError(op, id, err)
@@ -329,11 +335,17 @@ func (c *localConn) manageJobs(m *message.Message, done func(error)) error {
 		id, _ := m.Property(propJob)
 		name, _ := id.(string)
 		var n store.JobID
-		if n, err = c.jobToRemove(name); err == nil && n != 0 {
+		if n, err = c.jobToRemove(name); err != nil || n == 0 {
+			break
+		}
+		if _, moves := m.Property(propJobMove); !moves {
 			var b store.Batch
 			b.Unschedule(n)
 			c.propose(&op{name: "remove job", done: done, applied: ignoreOutcome}, &b)
 			return nil
+		}
+		if err = c.r.discardJob(c.reviewed(false), name, n); KindOf(err) == KindNotFound {
+			err = nil
 		}
 	case actionRemoveAll:
 		if err = c.awaitRequests(); err == nil {
@@ -490,6 +502,14 @@ const (
 	propJobExpiration = "QuorateExpiration" // the reply must not expire, because the job's time to live restarts at its delivery
 )
 
+// propJobMove marks the requests of a migration. The new broker routes a job only when it is due, and may then miss a
+// recipient, so REMOVE keeps the job in the bin. BROWSE adds the other two properties to its replies.
+const (
+	propJobMove = "QuorateMove"
+	propJobType = "QuorateJMSType" // the job's own type, because that of a reply is advisoryType
+	propBinTime = "QuorateBinTime" // Bin.Keep in milliseconds
+)
+
 // jobMessage returns the BROWSE reply for a job, or an error if the user may not see the job.
 func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budget.Hold) (*message.Message, error) {
 	r := c.r
@@ -509,6 +529,9 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 		return nil, err
 	}
 	m.Body = c.Budget().Intern(m.Body)
+	if _, moves := ask.Property(propJobMove); moves {
+		m = m.With(propJobType, m.Type).With(propBinTime, r.cfg.Bin.Keep.Milliseconds())
+	}
 	m.Original, m.Destination = m.Destination, ask.ReplyTo
 	m.ID, m.Type, m.Persistent = r.name("ID:"), advisoryType, false
 	m = m.Without(propOwner).With(propJob, jobName(j.ID))

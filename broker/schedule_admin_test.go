@@ -212,3 +212,28 @@ func TestCopyExecutesNoRequest(t *testing.T) {
 		wantKind(t, err, KindInvalidDestination)
 	}
 }
+
+// A distantStore adds the round trip of a cluster to each proposal.
+type distantStore struct{ *store.Store }
+
+func (s distantStore) Propose(b *store.Batch, done func(store.Result, error)) {
+	own := *b
+	time.AfterFunc(10*time.Millisecond, func() { s.Store.Propose(&own, done) })
+}
+
+// A delivery is always in flight if the period is shorter than a commit.
+func TestRapidJobReachesTheBin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { withBin(c); c.Store = distantStore{c.Store.(*store.Store)} })
+		o, m := r.connect(""), persistent(queueNamed("q"), "x").With(propPeriod, "1").With(propRepeat, "500")
+		m.ID = "rapid"
+		o.send(m, nil)
+		o.send(persistent(queueNamed("q"), "later").With(propDelay, "200"), nil)
+		advance(55 * time.Millisecond)
+		r.must(o.manage(actionRemove, message.Property{Name: propJob, Value: m.ID}, message.Property{Name: propJobMove, Value: true}))
+		advance(200 * time.Millisecond)
+		if r.wantJobs(); len(r.b.InBin()) != 1 {
+			t.Error("the job is not in the bin")
+		}
+	})
+}
