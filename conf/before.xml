@@ -11,6 +11,10 @@
   <bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"/>
 
   <broker xmlns="http://activemq.apache.org/schema/core" brokerName="localhost" dataDirectory="${activemq.data}" schedulerSupport="false">
+    <!--
+      REQUIRED: copy <destinationInterceptors> and <destinationPolicy> from activemq.xml to here, with any <plugins> and
+      broker attributes that route messages. A scheduled message that becomes due without those rules misses its recipients.
+    -->
     <persistenceAdapter>
       <kahaDB directory="${activemq.data}/kahadb"/>
     </persistenceAdapter>

@@ -79,6 +79,9 @@ type mover struct {
 	removed    int             // messages removed from the old broker, including those of an interrupted run
 	dueSoon    int             // scheduled messages that the old broker is about to deliver
 
+	typeSelector string // see findTypeSelector
+	binRefusal   string // see isBinRefusal; the remaining jobs then stay for the rest of the run
+
 	warned  []string // the texts that warnOnce has printed
 	bridged bool     // see detectBridge
 
@@ -413,6 +416,7 @@ func (m *mover) pass(ctx context.Context) error {
 		}
 	}
 	m.findMissing(state)
+	m.findTypeSelector(state)
 	if err := m.recordRefusal("scheduled messages", m.retrySmaller(func() error { return m.moveSchedule(ctx) })); err != nil {
 		return err
 	}

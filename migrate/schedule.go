@@ -26,6 +26,9 @@ import (
 // that is about to be delivered is left to the old broker, and then moves with its destination.
 // The records distinguish a job that the old broker has since delivered from a removed job. A job
 // that may have become due before its removal is delivered with the redelivered flag.
+//
+// The new broker routes a job only when it is due, so no check can prove that the job will reach the
+// same recipients. In step 2, Quorate therefore keeps the job in its bin. Only an operator restores it.
 
 // stagedPlace is the record.place of the records of step 1. Their name is the job id.
 const stagedPlace = "staged"
@@ -186,6 +189,10 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 		switch {
 		case !moves(j):
 			excluded[j.id] = true
+		case m.binRefusal != "":
+			leave(j, Left{"scheduled messages", "the old broker cannot keep copies in its bin: fix the cause, or set binTime to 0 there to move them without copies, and run this again (" + m.binRefusal + ")"})
+		case m.needsType(j):
+			leave(j, m.untypedJobs())
 		case m.missing.mayReceive(j.listed.OriginalDestination) || m.missing.unplanned && m.feedsMissing(ctx, j):
 			leave(j, m.missing.left())
 		case hasWildcardTopic(j.listed.OriginalDestination) && !m.to.isQuorate():
@@ -304,7 +311,7 @@ func (w *writer) preventScheduling(m *wire.Message) error {
 
 // sendSchedulerRequest sends a management request to the broker's scheduler.
 func (conn *connection) sendSchedulerRequest(ctx context.Context, reply *wire.Destination, request ...wire.Property) error {
-	properties, err := wire.AppendMap(nil, request)
+	properties, err := wire.AppendMap(nil, append(request, wire.Property{Name: propMove, Value: true}))
 	if err != nil {
 		return err
 	}
@@ -324,6 +331,9 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 		return err
 	}
 	if err := m.tryJobs(ctx, jobs); err != nil {
+		return err
+	}
+	if err := m.checkJobSelectors(ctx, jobs); err != nil {
 		return err
 	}
 	if err := m.attachJobs(ctx, jobs); err != nil {
@@ -451,8 +461,8 @@ func (m *mover) nextStaged(ctx context.Context, r *consumer) (b *batch, jobs []*
 }
 
 // takeJob removes a staged job from the old scheduler. It returns false for a job that the old
-// broker has delivered or cancelled, or is about to deliver. resumed means that the job was staged
-// before the latest list was read.
+// broker has delivered or cancelled, is about to deliver, or cannot keep in its bin. resumed means that
+// the job was staged before the latest list was read.
 func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, err error) {
 	if j.from != m.from.String() {
 		return false, fmt.Errorf("a migration of scheduled messages from %s was interrupted: finish that migration first", j.from)
@@ -469,7 +479,8 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 		if taken, decided := m.takenJobs[j.id]; decided { // a removal hits any job with this id
 			return !taken
 		}
-		return j.isDue(time.Now()) || j.hasUnknownCount(time.Now()) || j.repeatsCronRun(time.Now()) || m.missing.mayReceive(j.listed.OriginalDestination)
+		return j.isDue(time.Now()) || j.hasUnknownCount(time.Now()) || j.repeatsCronRun(time.Now()) ||
+			m.missing.mayReceive(j.listed.OriginalDestination) || m.needsType(j) || m.binRefusal != ""
 	}
 	if untouched := m.records.byName[j.id]; untouched != nil {
 		if !listed || stays() {
@@ -486,7 +497,29 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 	if err = m.removeJob(ctx, j.id); listed {
 		j.held, j.removed = began, time.Now()
 	}
+	if isBinRefusal(err) { // an error would strand the jobs of this batch that have left the old broker
+		m.binRefusal = err.Error()
+		return false, nil
+	}
 	return true, err
+}
+
+// isBinRefusal reports whether Quorate has left a job unchanged because its bin cannot keep the job.
+func isBinRefusal(err error) bool {
+	refused, ok := errors.AsType[*peer.Refused](err)
+	return ok && (strings.Contains(refused.Message, "the bin cannot keep") || strings.Contains(refused.Message, "too long for the bin"))
+}
+
+// warnOfTaken reports what a job has lost, and whether the old broker has a copy.
+func (m *mover) warnOfTaken(j *job) {
+	switch {
+	case !j.typeKnown:
+		m.warnOnce("scheduled messages lose their JMSType, which the old broker does not report: a selector or filteredDestination that needs it will miss them")
+	case j.binTime > 0:
+		m.warnOnce("the old broker keeps copies of the moved scheduled messages in its bin for up to %v (quorate bin list): restore them only if the new broker misses a recipient, because both brokers then deliver them", time.Duration(j.binTime)*time.Millisecond)
+	default:
+		m.warnOnce("the old broker keeps no copies of the moved scheduled messages, because its bin is disabled: the new broker needs the same routing rules when they are due")
+	}
 }
 
 // markInDoubt marks the jobs that may have become due before their removal from the old broker.
@@ -527,6 +560,7 @@ func (m *mover) moveStagedJobs(ctx context.Context, r *consumer, resumed bool) e
 			case err != nil:
 				return err
 			case taken:
+				m.warnOfTaken(j)
 				moved++
 			default:
 				jobs[i] = nil
@@ -552,7 +586,7 @@ const removeAttempts = 20
 func (m *mover) removeJob(ctx context.Context, id string) (err error) {
 	for range removeAttempts {
 		err = m.from.sendSchedulerRequest(ctx, nil, wire.Property{Name: propAction, Value: "REMOVE"}, wire.Property{Name: propJob, Value: id})
-		if _, refused := errors.AsType[*peer.Refused](err); !refused {
+		if _, refused := errors.AsType[*peer.Refused](err); !refused || isBinRefusal(err) {
 			return err
 		}
 		if stopped := sleep.For(ctx, 50*time.Millisecond); stopped != nil {

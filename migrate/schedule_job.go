@@ -28,6 +28,10 @@ const (
 	propDue  = "QuorateDue"  // reported by Quorate: the time of the next delivery
 	propLeft = "QuorateLeft" // reported by Quorate: the number of deliveries after the next one
 
+	propMove    = "QuorateMove"    // asks Quorate after 0.3 to keep a removed job in its bin, and to report the next two
+	propType    = "QuorateJMSType" // the original JMSType
+	propBinTime = "QuorateBinTime" // binTime in milliseconds
+
 	propExpiration = "QuorateExpiration" // reported by Quorate, and in the staging queue: the original expiration
 	propSent       = "QuorateSent"       // in the staging queue: the original timestamp
 	propFrom       = "QuorateFrom"       // in the staging queue: the old broker
@@ -41,6 +45,8 @@ type job struct {
 	due, remaining        int64  // the next delivery and the number of later ones, if the broker reports them
 	cron                  string
 	expiration            int64
+	typeKnown             bool            // listed has the original JMSType
+	binTime               int64           // how many milliseconds the old broker keeps a copy
 	properties            []wire.Property // the application's properties
 	verbatim              string          // see wire.DecodeProperties
 	listed                *wire.Message
@@ -74,6 +80,10 @@ func readJob(m *wire.Message) (*job, error) {
 			j.expiration, err = parseNumber(p.Value)
 		case propSent:
 			m.Timestamp, err = parseNumber(p.Value)
+		case propType:
+			m.JMSType, j.typeKnown = p.Value.(string)
+		case propBinTime:
+			j.binTime, err = parseNumber(p.Value)
 		case propDue:
 			j.due, err = parseNumber(p.Value)
 		case propLeft:
@@ -232,13 +242,15 @@ func (j *job) timing(now time.Time) (delay, left int64) {
 	return max(at-now.UnixMilli(), 1), left
 }
 
-// message returns the message that schedules the job at the new broker. ActiveMQ's scheduler
-// reports neither the JMSType nor the delivery mode of a scheduled message. The result therefore
-// has no JMSType. It is persistent, because ActiveMQ keeps all scheduled messages on disk.
+// message returns the message that schedules the job at the new broker. A scheduler does not report
+// the delivery mode. The result is persistent, because ActiveMQ keeps all scheduled messages on disk.
 func (j *job) message(now time.Time) (*wire.Message, error) {
 	m := *j.listed
 	m.Destination, m.OriginalDestination = m.OriginalDestination, nil
-	m.JMSType, m.Persistent, m.Expiration = "", true, j.expiration
+	m.Persistent, m.Expiration = true, j.expiration
+	if !j.typeKnown {
+		m.JMSType = ""
+	}
 	m.TargetConsumerID, m.BrokerPath, m.Cluster, m.RedeliveryCounter = nil, nil, nil, 0
 	m.Arrival, m.BrokerInTime, m.BrokerOutTime = 0, 0, 0
 	m.TransactionID, m.OriginalTransactionID = nil, nil // ActiveMQ's scheduler reports the transaction in which the message was originally sent

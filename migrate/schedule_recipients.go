@@ -3,11 +3,14 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -58,6 +61,63 @@ func (r *missingRecipients) left() Left {
 	return Left{"scheduled messages", "some may be for durable subscriptions or consumer queues that are not at the new broker: move " + cmp.Or(r.example, "those") + ", and run this again"}
 }
 
+// findTypeSelector looks for a selector that reads JMSType among the consumers and subscriptions of both brokers.
+func (m *mover) findTypeSelector(target *brokerState) {
+	all := slices.Concat(m.plan.selectors, target.selectors)
+	for _, s := range m.plan.allSubscriptions {
+		all = append(all, s.Selector)
+	}
+	for _, s := range m.defined {
+		all = append(all, s.Selector)
+	}
+	if i := slices.IndexFunc(all, func(s string) bool { return strings.Contains(s, "JMSType") }); i >= 0 {
+		m.typeSelector = all[i]
+	}
+}
+
+// needsType reports whether a job would lose a JMSType that a selector reads. The destination of the job does not
+// matter, because routing rules can lead from any destination to that selector.
+func (m *mover) needsType(j *job) bool { return !j.typeKnown && m.typeSelector != "" }
+
+// untypedJobs describes the jobs that stay because of needsType.
+func (m *mover) untypedJobs() Left {
+	remedy := "stop it and run quorate import"
+	if m.from.isQuorate() {
+		remedy = "upgrade it first"
+	}
+	return Left{"scheduled messages", fmt.Sprintf("the old broker does not report their JMSType, which the selector %q reads: let that broker deliver them and run this again, or %s", m.typeSelector, remedy)}
+}
+
+// checkJobSelectors returns a refusal if a subscription selects a job at Quorate, but would not at ActiveMQ.
+func (m *mover) checkJobSelectors(ctx context.Context, jobs []*job) error {
+	if !m.from.isQuorate() || m.to.isQuorate() {
+		return nil
+	}
+	var all []*wire.MessageDispatch
+	for _, j := range jobs {
+		w, err := j.message(time.Now())
+		if err != nil {
+			return err
+		}
+		all = append(all, &wire.MessageDispatch{Message: w})
+	}
+	for _, s := range m.plan.allSubscriptions {
+		f := newFilter(&s)
+		if f.selector == nil || !slices.ContainsFunc(all, f.matches) {
+			continue
+		}
+		selected := slices.DeleteFunc(slices.Clone(all), func(d *wire.MessageDispatch) bool { return !f.matches(d) })
+		accepted, err := (&writer{conn: m.to}).trial(ctx, []filter{f}, selected)
+		if err != nil {
+			return fmt.Errorf("test the selector %q of the subscription %s at the new broker: %w", s.Selector, &s, err)
+		}
+		if slices.Contains(accepted[s.Selector], false) {
+			return &peer.Refused{Message: fmt.Sprintf("the selector %q of the subscription %s would reject some at the new broker: let its application receive them at the old broker, and run this again", s.Selector, &s)}
+		}
+	}
+	return nil
+}
+
 const selectorAdvice = "if a virtual topic is selectorAware, connect its consumers to the new broker after this run and before its producers"
 
 // isConsumerQueue reports whether a queue has the usual name for a consumer of some virtual topic.
@@ -90,8 +150,10 @@ func (m *mover) findMissing(target *brokerState) {
 		switch {
 		case s.isBridge() && !m.isRedirected(&s, target):
 			m.missing.unplanned, m.missing.example = true, s.place()+" (connect that bridge to the new broker, or delete its subscription)"
-		case s.isBridge() || !m.to.isQuorate() && s.isShared():
+		case s.isBridge():
 			continue
+		case s.isShared() && !m.to.isQuorate():
+			m.missing.unplanned, m.missing.example = true, s.place()+" (ActiveMQ has no shared subscriptions: let the old broker deliver the messages, or subscribe its consumers at ActiveMQ and delete it)"
 		case m.counterpart(&s) == nil:
 			add(topic, s.place())
 		case m.checkDefinition(&s) != nil:

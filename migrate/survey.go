@@ -31,6 +31,8 @@ type Plan struct {
 	allSubscriptions []Subscription
 	allQueues        []string
 
+	selectors []string // of the connected consumers
+
 	// unmarked means that an earlier Quorate release may have moved messages to this broker. That
 	// release did not tag the identities of moved messages. Any message may therefore have come
 	// from an ActiveMQ whose duplicate detection still has its identity.
@@ -104,7 +106,7 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 	if seen.hidden && o.Takes == nil {
 		p.Left = append(p.Left, Left{"an unknown place", "the old broker has durable subscriptions, prepared transactions or scheduled messages that this user cannot see: run this as a user with all permissions, and with schedulerSupport on at the old broker"})
 	}
-	p.bridged = seen.hasBridge()
+	p.bridged, p.selectors = seen.hasBridge(), seen.selectors
 	for _, s := range p.allSubscriptions {
 		if p.bridged = p.bridged || s.isBridge(); !o.includes(&wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}) {
 			continue
@@ -175,6 +177,7 @@ type brokerState struct {
 	durables     map[[2]string]bool   // client id and name of the durable subscriptions that are in use
 	clients      map[string]string    // client ids by connection id, because ActiveMQ's consumer advisories omit the client id
 	bridges      []*wire.ConsumerInfo // network subscriptions of queues
+	selectors    []string             // of the consumers
 	hidden       bool                 // listDurables has found that a subscription, a prepared transaction or a job is hidden
 	changedQoS   map[[2]string]bool   // filled by listDurables unless it is nil; see checkQoS
 }
@@ -245,6 +248,9 @@ func (a *brokerState) apply(m *wire.Message) (added wire.Destination) {
 	case *wire.ConsumerInfo:
 		if d.ConsumerID != nil && strings.HasPrefix(d.ConsumerID.ConnectionID, connectionIDPrefix) {
 			break // ignore the consumer of a migration run that was just killed
+		}
+		if d.Selector != "" {
+			a.selectors = append(a.selectors, d.Selector)
 		}
 		if d.Destination != nil {
 			a.consumers[*d.Destination]++
