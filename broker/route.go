@@ -128,7 +128,7 @@ func (s *outgoing) routeToOnly(op string) error {
 		return errorf(KindInvalidDestination, op, "%s was deleted", s.only.dest)
 	}
 	if s.only.durable != nil {
-		s.msg = withReached(s.msg, s.only.topicsOf(s.msg)...)
+		s.msg = withReached(s.msg, s.only.importedTopics(s.msg, s.unrecorded)...)
 	}
 	s.only.baseLane()
 	s.boxes, s.topics, s.stored = []*mailbox{s.only}, nil, 0

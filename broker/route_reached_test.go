@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -113,5 +114,102 @@ func TestRulesDecideWithoutARecord(t *testing.T) {
 		a := r.connect("a")
 		a.subscribe(spec)
 		a.expectAt(t, topicNamed("t.b"))
+	})
+}
+
+func TestRecoveredSendKeepsItsTopics(t *testing.T) {
+	simulate(t, "no durable subscription", func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Virtual = forwardingTopic("in", "t.a") })
+		a := r.recoverBranch(func(a *client, tx *Tx) { a.send(persistent(topicNamed("in"), "1"), tx) })
+		r.reload(Rules{Virtual: forwardingTopic("in", "t.b")})
+		a.subscribe(Spec{Destination: topicNamed("t.>")})
+		a.mustCommit()
+		a.expectAt(t, topicNamed("t.a"))
+	})
+}
+
+func TestDollarTopicIsDeliveredLast(t *testing.T) {
+	for _, sent := range []string{"in", "$a.b"} {
+		simulate(t, sent, func(t *testing.T) {
+			a := newRig(t, func(c *Config) { c.Virtual = forwardingTopic(sent, "$a.b,t.b") }).connect("a")
+			a.subscribe(Spec{Destination: topicNamed("*.b"), DurableName: "s"})
+			a.send(persistent(topicNamed(sent), "1"), nil)
+			a.expectAt(t, topicNamed("t.b"))
+		})
+	}
+}
+
+func TestReplayKeepsItsTopics(t *testing.T) {
+	for _, retain := range []bool{false, true} {
+		for _, before := range []string{"t.a", "t.a,t.b"} {
+			simulate(t, fmt.Sprint(before, retain), func(t *testing.T) {
+				ps := Policies{Default: &Entry{Policy: DefaultPolicy()}}
+				if !retain {
+					ps.Default.Policy.Recovery = RecoverLast
+				}
+				r := newRig(t, func(c *Config) { c.Virtual, c.Policies = forwardingTopic("t.a", before), ps })
+				a := r.connect("a")
+				a.send(persistent(topicNamed("t.a"), "1").With(propRetain, retain), nil)
+				r.reload(Rules{Virtual: forwardingTopic("t.a", "t.a,t.c"), Policies: ps})
+				a.subscribe(Spec{Destination: topicNamed("t.a,t.b,t.c"), DurableName: bridgePrefix + "s", Retroactive: true})
+				a.expectAt(t, topicNamed(before))
+			})
+		}
+	}
+}
+
+func TestWideRecordIsAbridged(t *testing.T) {
+	wide := "t.a,t.b"
+	for i := range 200 {
+		wide += fmt.Sprintf(",t.x.%0200d", i)
+	}
+	for name, c := range map[string]struct{ name, topic, after, backfill, want string }{
+		"pattern":            {"s", "t.>", "t.c", "", "t.a"},
+		"bridge":             {bridgePrefix + "s", "t.*", "t.c", "", "t.a,t.b"},
+		"backfill":           {"s", "t.b", "t.c", "t.>", "t.b"},
+		"unchanged backfill": {"s", "t.>", wide, "*.b", "t.b"},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) { c.Virtual = forwardingTopic("in", wide) })
+			a, spec := r.connect("a"), Spec{Destination: topicNamed(c.topic), DurableName: c.name}
+			box := a.subscribe(spec).storedMailbox()
+			a.c.Close()
+			a = r.connect("a")
+			a.send(persistent(topicNamed("in"), "1"), nil)
+			if q, _ := box.shard.r.cfg.Store.Queue(box.id); q.Bytes > 300 {
+				t.Errorf("the copy has %d bytes", q.Bytes)
+			}
+			r.reload(Rules{Virtual: forwardingTopic("in", c.after)})
+			if c.backfill != "" {
+				spec = Spec{Destination: topicNamed(c.backfill), DurableName: "new", Backfill: true}
+			}
+			a.subscribe(spec)
+			a.expectAt(t, topicNamed(c.want))
+		})
+	}
+}
+
+func TestImportKeepsItsTopic(t *testing.T) {
+	for property, want := range map[string]string{"t.forged": "t.a", reached.Unknown: "t.b"} {
+		simulate(t, want, func(t *testing.T) {
+			a := newRig(t, func(c *Config) { c.Virtual = forwardingTopic("t.a", "t.b") }).connect("a")
+			sub := a.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: "s"})
+			if err := a.c.SendTo(sub, persistent(topicNamed("t.a"), "1").With(reached.Property, property), 0, nil, func(error) {}); err != nil {
+				t.Fatal(err)
+			}
+			a.expectAt(t, topicNamed(want))
+		})
+	}
+}
+
+func TestListThatABridgeDeclinesIsDeadLettered(t *testing.T) {
+	simulate(t, "list", func(t *testing.T) {
+		r := newRig(t, nil)
+		a, b := r.connect("a"), r.connect("b")
+		sub := a.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: bridgePrefix + "s"})
+		b.subscribe(Spec{Destination: sharedDLQ})
+		a.send(persistent(topicNamed("t.a,t.b"), "1"), nil)
+		sub.Decline(a.expect("1")[0], "too long")
+		b.expect("1")
 	})
 }

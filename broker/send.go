@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -31,6 +32,7 @@ type outgoing struct {
 	missing    int            // the length of a body that is only in the log, and not in msg
 	bodyLost   bool           // the log has the prepared message, but no node can read its body
 	forceStore bool           // store the message where possible, even if it is not persistent
+	unrecorded bool           // with only: see reached.Unknown
 	prepared   bool           // an XA branch prepares the message
 	noDrop     bool           // refuse the message if it would displace an older one
 	only       *mailbox       // if not nil, the only target; the message is not routed
@@ -67,7 +69,8 @@ func (c *localConn) SendTo(to *Subscription, m *message.Message, failed uint32, 
 	case box.durable == nil && box.dest != m.Destination, box.durable != nil && !box.subscribesToAny(m.Destination) && len(box.topicsOf(withoutReached(m))) == 0:
 		return errorf(KindInvalidDestination, "send", "a message to %s does not match the consumer of %s", m.Destination, to.spec.Destination)
 	}
-	return c.sendTo(outgoing{msg: m, only: box, noDrop: true, failed: failed}, tx, done)
+	unrecorded := textProperty(m, reached.Property) == reached.Unknown
+	return c.sendTo(outgoing{msg: m, only: box, unrecorded: unrecorded, noDrop: true, failed: failed}, tx, done)
 }
 
 // storedMailbox returns the subscription's mailbox if it has exactly one and that mailbox is in the

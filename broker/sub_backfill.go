@@ -296,8 +296,10 @@ func (f *backfill) replayBuffered(all []*message.Message, deliver func(*message.
 // replay adds a retained or buffered message to the batch, unless the subscription has it. It does not block.
 func (f *backfill) replay(m *message.Message, _ int64) {
 	if f.remember(m) && (m.Expiration == 0 || m.Expiration > f.r.now()) {
-		if c := f.box.replayed(m); storedSize(c, 0) <= store.MaxHeader {
-			m = c
+		for _, m = range []*message.Message{f.box.replayed(m), withReached(m), withoutReached(m)} {
+			if storedSize(m, 0) <= store.MaxHeader {
+				break
+			}
 		}
 		f.add(m, m.AppendHeader(nil))
 	}
@@ -481,7 +483,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[[16]byte]*mail
 		}
 	}
 	f.rememberCopy(m)
-	f.add(m, header)
+	f.add(box.copiedFrom(from, m, header))
 	return f.flushIfFull()
 }
 

@@ -329,6 +329,10 @@ func (s localSub) decline(d *Delivery, cause string) {
 		s.Settle(d.ID, d.ID, Outcome{Skipped: true, Cause: cause}, nil, nil)
 		return
 	}
+	if l.box.ofBridge() && d.Destination.Composite() && !s.conn.isTool() { // no other consumer will forward it
+		s.Settle(d.ID, d.ID, Outcome{Result: Poisoned, Cause: "the bridge cannot forward the message with the list of its topics: " + cause}, nil, nil)
+		return
+	}
 	l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() { l.decline(d.entry) }})
 	s.Settle(d.ID, d.ID, Outcome{Result: Unread}, nil, nil)
 }

@@ -569,6 +569,7 @@ func (c *localConn) readRetained(name string, last store.Pos) (Retained, error) 
 	}
 	m, at, err := c.r.retained.read(name)
 	if m != nil {
+		m = withoutRecordedTopics(m)
 		m.Destination = topic
 	}
 	return Retained{m, last.Less(at)}, err
@@ -596,7 +597,7 @@ func (ret *retainedStore) topicsOf(pattern string) (names []string, last store.P
 }
 
 // read returns the retained message of a topic and its position. The message is nil if there is
-// none.
+// none. It still has its records of topics.
 func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error) {
 	for {
 		ret.mu.Lock()
@@ -634,6 +635,6 @@ func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error
 		if err != nil {
 			return nil, e.pos, &Error{Kind: KindInternal, Op: "read a retained message", Err: err}
 		}
-		return withoutRecordedTopics(m), e.pos, nil
+		return m, e.pos, nil
 	}
 }

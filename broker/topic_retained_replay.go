@@ -179,6 +179,10 @@ func (p *retainedReplay) selected(topic string, m *message.Message) *message.Mes
 	if s.spec.NoLocal && s.conn.sameClient(r.senderOf(m)) {
 		return nil
 	}
+	stored := m
+	if m = withoutRecordedTopics(m); p.fill != nil && m.Destination == message.Topics(topic) {
+		m = withReached(m, retainingTopics(stored)...)
+	}
 	if m = r.publishedIn(message.Destination{Kind: message.Topic, Name: topic}, m).With(propRetained, true); !selects(s.selector, m) {
 		return nil
 	}

@@ -54,7 +54,7 @@ func (r *master) recoverSends(op string, touches []store.Touch) ([]outgoing, err
 				sends[i].scheduled = &scheduledSend{due: t.Due}
 			} else if readable && slices.Contains(t.Targets, volatileTarget) {
 				if m.Body, err = bodies.PreparedBody(t); err == nil {
-					err = r.routeRecovered(op, t, &sends[i])
+					r.routeRecovered(op, t, &sends[i])
 				} else if !errors.Is(err, store.ErrLost) {
 					return nil, &Error{Kind: KindInternal, Op: op, Detail: "cannot read message " + m.ID, Err: err}
 				}
@@ -73,15 +73,19 @@ type preparedBodies interface {
 }
 
 // routeRecovered finds the topics and temporary queues of a recovered send that has its body.
-func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) error {
+func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) {
 	s.missing, s.epoch = 0, r.registry.epoch.Load()
-	rt, _, err := r.planRoute(op, s.msg.Destination)
-	if err != nil {
-		return err
+	all, _ := s.msg.Destination.Split() // the send has checked the list
+	all = slices.DeleteFunc(all, func(d message.Destination) bool { return !d.Kind.IsTemp() })
+	topics, _ := r.reachedTopics(s.msg)
+	for _, name := range topics {
+		all = append(all, message.Topics(name))
 	}
-	b, from := router{r: r, rt: rt, needed: func(leg) bool { return true }}, r.senderOf(s.msg)
-	for _, l := range rt.legs {
-		if l.to.Kind != message.Queue && (l.condition == nil || l.condition(s.msg, from)) && b.add(r.ctx, op, l, r.scheduler.c) != nil {
+	rt := &route{rules: r.rules()}
+	b, from := router{r: r, rt: rt}, r.senderOf(s.msg)
+	for _, d := range all {
+		l := leg{to: d, from: r.publishedIn(d, s.msg).Original}
+		if b.add(r.ctx, op, l, r.scheduler.c) != nil {
 			r.notEnqueued(ReasonDestinationDeleted, l.to, nil, s.msg, from)
 		}
 	}
@@ -100,7 +104,6 @@ func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) error {
 			s.boxes = append(s.boxes, to.box)
 		}
 	}
-	return nil
 }
 
 // senderOf returns the connection whose id begins the id of m, so that noLocal applies to a recovered

@@ -1,9 +1,55 @@
 // Package reached names the parts of a message header that record which topics the message has reached.
 package reached
 
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+)
+
 // Known is the bit of message.Blank that marks a header with a record. No protocol sets it. Release 0.3 ignores
 // its encoding and never writes it, so a Property that a sender has stored there is no record.
 const Known = 1 << 7
 
 // Property has the comma-separated topics. It is omitted if they are those of the message's destination.
 const Property = "quorate-reached-topics"
+
+// Unknown is the value of Property in an imported message that has its sender's destination, because it had no record.
+const Unknown = "?"
+
+// Abridge returns a value of Property that lists only some topics, after a comma and the Digest of all.
+func Abridge(all, some []string) string {
+	return strings.Join(append([]string{"", Digest(all)}, some...), ",")
+}
+
+// Parse returns the topics in a value of Property. The digest is empty unless the value is abridged.
+func Parse(value string) (names []string, digest string) {
+	if names = strings.Split(value, ","); len(names) > 1 && names[0] == "" {
+		return names[2:], names[1]
+	}
+	return names, ""
+}
+
+// Digest identifies a set of topics.
+func Digest(names []string) string {
+	names = slices.Clone(names)
+	slices.Sort(names)
+	sum := sha256.Sum256([]byte(strings.Join(slices.Compact(names), ",")))
+	return hex.EncodeToString(sum[:12])
+}
+
+// Delivered returns the topics that a delivery reports, out of those that match a durable subscription. A bridge
+// forwards a single message for all of them. Other subscribers get one, preferably the topic that the sender has named.
+// A name that begins with $ comes last, because wildcards may hide it [MQTT-4.7.2-1].
+func Delivered(names []string, sent string, bridge bool) []string {
+	if bridge || len(names) < 2 {
+		return names
+	}
+	ordinary := func(name string) bool { return !strings.HasPrefix(name, "$") }
+	i := slices.IndexFunc(names, ordinary)
+	if k := slices.Index(names, sent); k >= 0 && (i < 0 || ordinary(sent)) {
+		i = k
+	}
+	return names[max(i, 0):][:1]
+}

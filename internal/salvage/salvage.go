@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/migrate"
 	"github.com/quorate/quorate/openwire"
@@ -247,20 +248,47 @@ func (r *reader) Read(ref content.Ref) (*wire.Message, error) {
 		return nil, err
 	}
 	m.Body = body
-	to := m.Destination
+	to, topics := m.Destination, recordedTopics(m)
+	m = m.Without(reached.Property)
 	switch q := p.queue; {
 	case q == nil:
 	case q.Subscription == nil:
 		to = message.Destination{Kind: message.Queue, Name: q.Name}
 	case !strings.ContainsAny(q.Subscription.Topic, "*>,"):
 		to = message.Destination{Kind: message.Topic, Name: q.Subscription.Topic}
+	default:
+		topics = slices.DeleteFunc(topics, func(name string) bool { return !wildcard.Reaches(q.Subscription.Topic, name) })
+		if len(topics) == 0 {
+			m = m.With(reached.Property, reached.Unknown)
+		} else {
+			to = message.Topics(strings.Join(reached.Delivered(topics, to.Name, strings.HasPrefix(q.Subscription.Name, "NC-DS_")), ","))
+		}
 	}
-	w := openwire.Export(m.Without(reached.Property), to)
+	w := openwire.Export(m, to)
 	if p.queue != nil {
 		// The old master may have delivered the message. So may the cluster, if it has the job or the XA transaction too.
 		w.RedeliveryCounter = 1
 	}
 	return w, nil
+}
+
+// recordedTopics returns the topics that a message has reached according to its header.
+func recordedTopics(m *message.Message) (names []string) {
+	if m.Blank&reached.Known == 0 {
+		return nil
+	}
+	v, _ := m.Property(reached.Property)
+	if list, ok := v.(string); ok {
+		names, _ = reached.Parse(list)
+		return names
+	}
+	all, _ := m.Destination.Split() // the broker has accepted the list
+	for _, d := range all {
+		if d.Kind == message.Topic {
+			names = append(names, d.Name)
+		}
+	}
+	return names
 }
 
 func (r *reader) load(p place) (header, body []byte, err error) {

@@ -15,10 +15,12 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/internal/testkit/lone"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/migrate"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/store"
@@ -205,6 +207,24 @@ func TestLedgerOfADamagedStoreIsLeftOut(t *testing.T) {
 			Backlogs: []*content.Backlog{{Target: content.Target{Queue: "q"}}, {Target: content.Target{Queue: migrate.Ledger}}}}
 		if distrustLedger(&s); len(s.Backlogs) != 2-damaged || s.Backlogs[0].Queue != "q" || len(s.Warnings) != damaged {
 			t.Errorf("%d damaged files: backlogs %v, warnings %q", damaged, s.Backlogs, s.Warnings)
+		}
+	}
+}
+
+func TestMessageKeepsItsRecordedTopic(t *testing.T) {
+	for want, mark := range map[string]message.Blank{"t.a": reached.Known, "in": 0} {
+		state, q, apply := withBacklog(t, "t.>")
+		m := &message.Message{Destination: message.Topics("in"), Blank: mark}
+		var send store.Batch
+		send.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: q}}, Header: m.With(reached.Property, "u,t.a").AppendHeader(nil)})
+		apply(&send)
+		r := &reader{state: state}
+		if err := r.list(t.Context(), new(content.Store)); err != nil {
+			t.Fatal(err)
+		}
+		w, err := r.Read(content.Ref{Position: 1})
+		if err != nil || w.Destination.Name != want || strings.Contains(string(w.Properties), reached.Property) != (mark == 0) {
+			t.Errorf("read %+v, %v; want the topic %s", w, err, want)
 		}
 	}
 }
