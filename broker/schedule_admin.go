@@ -338,7 +338,7 @@ func (c *localConn) manageJobs(m *message.Message, done func(error)) error {
 		if n, err = c.jobToRemove(name); err != nil || n == 0 {
 			break
 		}
-		if _, moves := m.Property(propJobMove); !moves {
+		if _, moves := m.Property(propJobMove); !moves || c.movedJobsKept() == 0 {
 			var b store.Batch
 			b.Unschedule(n)
 			c.propose(&op{name: "remove job", done: done, applied: ignoreOutcome}, &b)
@@ -507,8 +507,16 @@ const (
 const (
 	propJobMove = "QuorateMove"
 	propJobType = "QuorateJMSType" // the job's own type, because that of a reply is advisoryType
-	propBinTime = "QuorateBinTime" // Bin.Keep in milliseconds
+	propBinTime = "QuorateBinTime" // movedJobsKept in milliseconds
 )
+
+// movedJobsKept returns how long the bin keeps the jobs that c moves. An ordinary user must not be able to fill the bin.
+func (c *localConn) movedJobsKept() time.Duration {
+	if c.mayMigrate() != nil {
+		return 0
+	}
+	return c.r.cfg.Bin.Keep
+}
 
 // jobMessage returns the BROWSE reply for a job, or an error if the user may not see the job.
 func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budget.Hold) (*message.Message, error) {
@@ -530,7 +538,7 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 	}
 	m.Body = c.Budget().Intern(m.Body)
 	if _, moves := ask.Property(propJobMove); moves {
-		m = m.With(propJobType, m.Type).With(propBinTime, r.cfg.Bin.Keep.Milliseconds())
+		m = m.With(propJobType, m.Type).With(propBinTime, c.movedJobsKept().Milliseconds())
 	}
 	m.Original, m.Destination = m.Destination, ask.ReplyTo
 	m.ID, m.Type, m.Persistent = r.name("ID:"), advisoryType, false

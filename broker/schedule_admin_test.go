@@ -237,3 +237,13 @@ func TestRapidJobReachesTheBin(t *testing.T) {
 		}
 	})
 }
+
+func TestOrdinaryUserCannotMoveJobsToTheBin(t *testing.T) {
+	r := newRig(t, func(c *Config) { withBin(c); withPermissions(c) })
+	o, m := r.login("rwa"), scheduledTo(queueNamed("t.q"), "own")
+	o.send(m, nil)
+	r.must(o.manage(actionRemove, message.Property{Name: propJob, Value: m.ID}, message.Property{Name: propJobMove, Value: true}))
+	if r.wantJobs(); len(r.b.InBin()) != 0 {
+		t.Error("the job is in the bin")
+	}
+}

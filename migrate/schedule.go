@@ -518,7 +518,7 @@ func (m *mover) warnOfTaken(j *job) {
 	case j.binTime > 0:
 		m.warnOnce("the old broker keeps copies of the moved scheduled messages in its bin for up to %v (quorate bin list): restore them only if the new broker misses a recipient, because both brokers then deliver them", time.Duration(j.binTime)*time.Millisecond)
 	default:
-		m.warnOnce("the old broker keeps no copies of the moved scheduled messages, because its bin is disabled: the new broker needs the same routing rules when they are due")
+		m.warnOnce("the old broker keeps no copies of the moved scheduled messages, because its bin is disabled or the user may not write to Quorate.Migration there: the new broker needs the same routing rules when they are due")
 	}
 }
 
