@@ -87,9 +87,6 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	forward := forwardTo(r, op, box.dest, to)
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		on, err := forward(ctx, m)
-		if slices.ContainsFunc(on.boxes, (*mailbox).isDLQ) {
-			on.msg.Expiration = 0 // expiry there would destroy the message
-		}
 		return on, cmp.Or(err, checkNotOnlyBridged(op, on))
 	}})
 }
@@ -111,7 +108,19 @@ func (r *master) readdressed(m *message.Message, from, to message.Destination) *
 	case !r.keepsOriginIn(to, from, m):
 		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
 	}
+	if c.Expiration != 0 && r.onlyReachesDLQs(&c) {
+		c.Expiration = 0 // expiry there would destroy the message
+	}
 	return &c
+}
+
+// onlyReachesDLQs reports whether m names a dead letter queue, or the rules lead it to one and to no other queue.
+func (r *master) onlyReachesDLQs(m *message.Message) bool {
+	rt, err := r.plannedRoute(m.Destination)
+	reaches := func(dlq bool) bool {
+		return slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to.Kind == message.Queue && r.isDLQ(l.to) == dlq && l.takes(m) })
+	}
+	return err == nil && (r.isDLQ(m.Destination) || reaches(true) && !reaches(false))
 }
 
 func forwardTo(r *master, op string, from, to message.Destination) forwarder {

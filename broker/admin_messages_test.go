@@ -481,11 +481,13 @@ func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {
 				m.Expiration = time.Now().Add(time.Second).UnixMilli()
 				r.connect("").send(m, nil)
 			}
+			_, err := r.b.Copy(t.Context(), "q", Selection{Most: 1}, queueNamed(to))
+			r.must(err)
 			if got, err := r.b.Move(t.Context(), "q", Selection{}, queueNamed(to)); got.Done != 2 || err != nil {
 				t.Fatalf("%+v, %v", got, err)
 			}
 			advance(time.Minute)
-			r.wantBodies("ActiveMQ.DLQ", "new", "failed")
+			r.wantBodies("ActiveMQ.DLQ", "new", "new", "failed")
 		})
 	}
 }
