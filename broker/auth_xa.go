@@ -66,15 +66,14 @@ func (c *localConn) mayRollBack(b *branch) error {
 		if err != nil || tx == nil && slices.Contains(own, wireOf(m).Sender) {
 			continue // a removal has no header
 		}
-		topics, complete := c.r.reachedTopics(m)
 		protected := func(to store.Target) bool { // the rules may have changed since the prepare
 			box := c.r.boxOf(to.Queue)
 			if box == nil || c.mayDiscardAt(box.dest) {
 				return false
 			}
 			var names []string
-			if box.durable != nil && complete {
-				names = box.subscribedAmong(topics)
+			if box.durable != nil {
+				names = box.topicsOf(m)
 			}
 			return len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return !c.mayDiscardAt(message.Topics(name)) })
 		}

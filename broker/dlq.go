@@ -249,9 +249,8 @@ func (b *mailbox) fateOf(e *queue.Entry, m *message.Message, cause queue.Cause) 
 	}
 	volatile, p, from := b.nonPersistent(e, m), b.policy().DeadLetter, b.destination(m)
 	if b.durable != nil && b.wildcard && !b.shard.r.rules().Policies.Drop.All {
-		all, complete := b.shard.r.reachedTopics(m)
-		names, found := b.subscribedAmong(all), false
-		if (len(names) == 0 || !complete) && p.discards(volatile, cause) { // the rules have changed, so a topic is unknown
+		names, found := b.topicsOf(m), false
+		if len(names) == 0 && p.discards(volatile, cause) { // the rules have changed, so the topic is unknown
 			p = DefaultPolicy().DeadLetter
 		}
 		for _, name := range names {

@@ -12,7 +12,7 @@ import (
 // The rules can change while a message is pending in a durable subscription. The header therefore records the
 // topics that the message has reached. Each enqueue replaces the record, except for a backfill or a restore from the bin.
 
-// Each copy stores the record. It is abridged if it has more than fewTopics, and its copies exceed maxRecordBytes together.
+// Each copy stores the record. A fan-out is wide if its record has more than fewTopics, and the copies exceed maxRecordBytes together.
 const (
 	fewTopics      = 16
 	maxRecordBytes = 32 << 10
@@ -59,8 +59,9 @@ func needsRecord(boxes []*mailbox, topics []topicTarget) bool {
 		len(topics) > 1 && slices.ContainsFunc(topics, func(t topicTarget) bool { return t.topic.retroactive.Load() != nil })
 }
 
-// recordedFor returns m with a record of its topics.
-func recordedFor(boxes []*mailbox, m *message.Message, topics []topicTarget) *message.Message {
+// recordedFor returns m with a record of its topics. A wide fan-out gets one only if the record selects recipients,
+// which it does for a prepared send and behind a bridge.
+func recordedFor(boxes []*mailbox, m *message.Message, topics []topicTarget, prepared bool) *message.Message {
 	names, size := make([]string, 0, fewTopics), 0
 	for _, t := range topics {
 		if d := t.topic.dest; d.Kind == message.Topic {
@@ -68,37 +69,19 @@ func recordedFor(boxes []*mailbox, m *message.Message, topics []topicTarget) *me
 		}
 	}
 	wide := len(names) > fewTopics && size > maxRecordBytes/max(len(boxes), 1)
-	if (wide || len(names) == 0) && !slices.Equal(names, namedTopics(m)) {
-		return withReached(m).With(reached.Property, reached.Abridge(names, essentialTopics(boxes, m, names)))
+	switch {
+	case wide && !prepared && !slices.ContainsFunc(boxes, func(b *mailbox) bool { return b.wildcard && b.ofBridge() }):
+		return m
+	case len(names) == 0 && len(namedTopics(m)) > 0:
+		return withReached(m).With(reached.Property, "")
 	}
 	return withReached(m, names...)
-}
-
-// essentialTopics returns the topics that an abridged record lists: those that are delivered to bridges, and to
-// the first few other wildcard subscriptions. A subscription to one topic needs none.
-func essentialTopics(boxes []*mailbox, m *message.Message, all []string) []string {
-	kept, patterns := map[string]bool{}, map[message.Destination]bool{}
-	for _, b := range boxes {
-		if !b.wildcard {
-			continue
-		}
-		if !b.ofBridge() {
-			if patterns[b.dest] || len(patterns) == fewTopics {
-				continue
-			}
-			patterns[b.dest] = true
-		}
-		for _, name := range reached.Delivered(b.subscribedAmong(all), m.Destination.Name, b.ofBridge()) {
-			kept[name] = true
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(all), func(name string) bool { return !kept[name] })
 }
 
 // recordTopics is the last step of routing.
 func (s *outgoing) recordTopics(op string) error {
 	if s.needsVolatileTarget() || needsRecord(s.boxes, s.topics) {
-		s.msg = recordedFor(s.boxes, s.msg, s.topics)
+		s.msg = recordedFor(s.boxes, s.msg, s.topics, s.prepared)
 	}
 	if s.stored > 0 && s.msg.Blank&reached.Known != 0 && s.msg.Size()-len(s.msg.Body) > store.MaxHeader/2 {
 		if n := storedSize(s.msg, 0); n > store.MaxHeader { // bridges recognize the store's wording as a permanent refusal
@@ -118,7 +101,7 @@ func (b *dlqMove) recordTopics() {
 		topics = append(topics, topicTarget{topic: t})
 	}
 	if needsRecord(b.to.boxes, topics) {
-		b.letter = recordedFor(b.to.boxes, b.letter, topics)
+		b.letter = recordedFor(b.to.boxes, b.letter, topics, false)
 	}
 }
 
@@ -138,7 +121,7 @@ func (b *mailbox) replayed(m *message.Message) *message.Message {
 
 // copiedFrom returns a message of another subscription and its header, with a record of the topics that b needs.
 func (b *mailbox) copiedFrom(from *mailbox, m *message.Message, header []byte) (*message.Message, []byte) {
-	if _, digest := reached.Parse(textProperty(m, reached.Property)); !b.wildcard || m.Blank&reached.Known != 0 && digest == "" {
+	if !b.wildcard || m.Blank&reached.Known != 0 {
 		return m, header
 	}
 	names := b.topicsOf(m)
@@ -161,36 +144,28 @@ func (b *mailbox) importedTopics(m *message.Message, unrecorded bool) []string {
 	return b.topicsOf(withoutReached(m))
 }
 
-// reachedTopics returns the topics that a message has reached, possibly with repetitions. The current rules complete an
-// abridged record only if they lead to the same topics. Without a record, as in a message that release 0.3 has stored, they decide.
-func (r *master) reachedTopics(m *message.Message) (names []string, complete bool) {
+// reachedTopics returns the topics that a message has reached, possibly with repetitions. Without a record, as in a
+// message that release 0.3 has stored, the current rules decide.
+func (r *master) reachedTopics(m *message.Message) (names []string) {
 	if reachedOnlyNamed(m) {
-		return namedTopics(m), true
+		return namedTopics(m)
 	}
-	var digest string
 	if m.Blank&reached.Known != 0 {
-		if names, digest = reached.Parse(textProperty(m, reached.Property)); digest == "" {
-			return names, true
-		}
+		return reached.Topics(textProperty(m, reached.Property))
 	}
-	var planned []string
 	if rt, err := r.plannedRoute(m.Destination); err == nil {
 		for _, l := range rt.toTopics {
 			if l.takes(m) {
-				planned = append(planned, l.to.Name)
+				names = append(names, l.to.Name)
 			}
 		}
 	}
-	if digest == "" || digest == reached.Digest(planned) {
-		return planned, true
-	}
-	return names, false
+	return names
 }
 
-// topicsOf returns the known topics through which a message has reached a durable subscription.
+// topicsOf returns the topics through which a message has reached a durable subscription.
 func (b *mailbox) topicsOf(m *message.Message) []string {
-	all, _ := b.shard.r.reachedTopics(m)
-	return b.subscribedAmong(all)
+	return b.subscribedAmong(b.shard.r.reachedTopics(m))
 }
 
 func (b *mailbox) subscribedAmong(topics []string) (names []string) {

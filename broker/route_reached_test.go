@@ -118,8 +118,12 @@ func TestRulesDecideWithoutARecord(t *testing.T) {
 }
 
 func TestRecoveredSendKeepsItsTopics(t *testing.T) {
+	wide := "t.a"
+	for i := range 200 {
+		wide += fmt.Sprintf(",x.%0200d", i)
+	}
 	simulate(t, "no durable subscription", func(t *testing.T) {
-		r := newRig(t, func(c *Config) { c.Virtual = forwardingTopic("in", "t.a") })
+		r := newRig(t, func(c *Config) { c.Virtual = forwardingTopic("in", wide) })
 		a := r.recoverBranch(func(a *client, tx *Tx) { a.send(persistent(topicNamed("in"), "1"), tx) })
 		r.reload(Rules{Virtual: forwardingTopic("in", "t.b")})
 		a.subscribe(Spec{Destination: topicNamed("t.>")})
@@ -158,13 +162,13 @@ func TestReplayKeepsItsTopics(t *testing.T) {
 	}
 }
 
-func TestWideRecordIsAbridged(t *testing.T) {
+func TestWideFanOutIsRecordedOnlyForBridges(t *testing.T) {
 	wide := "t.a,t.b"
 	for i := range 200 {
 		wide += fmt.Sprintf(",t.x.%0200d", i)
 	}
 	for name, c := range map[string]struct{ name, topic, after, backfill, want string }{
-		"pattern":            {"s", "t.>", "t.c", "", "t.a"},
+		"pattern":            {"s", "t.>", wide + ",t.c", "", "t.a"},
 		"bridge":             {bridgePrefix + "s", "t.*", "t.c", "", "t.a,t.b"},
 		"backfill":           {"s", "t.b", "t.c", "t.>", "t.b"},
 		"unchanged backfill": {"s", "t.>", wide, "*.b", "t.b"},
@@ -176,7 +180,7 @@ func TestWideRecordIsAbridged(t *testing.T) {
 			a.c.Close()
 			a = r.connect("a")
 			a.send(persistent(topicNamed("in"), "1"), nil)
-			if q, _ := box.shard.r.cfg.Store.Queue(box.id); q.Bytes > 300 {
+			if q, _ := box.shard.r.cfg.Store.Queue(box.id); q.Bytes > 300 && !box.ofBridge() {
 				t.Errorf("the copy has %d bytes", q.Bytes)
 			}
 			r.reload(Rules{Virtual: forwardingTopic("in", c.after)})
@@ -211,5 +215,15 @@ func TestListThatABridgeDeclinesIsDeadLettered(t *testing.T) {
 		a.send(persistent(topicNamed("t.a,t.b"), "1"), nil)
 		sub.Decline(a.expect("1")[0], "too long")
 		b.expect("1")
+	})
+}
+
+func TestBridgeReplaysAllForwardedTopics(t *testing.T) {
+	simulate(t, "buffer", func(t *testing.T) {
+		ps := Policies{Default: &Entry{Policy: policyWith(func(p *Policy) { p.Recovery = RecoverLast })}}
+		a := newRig(t, func(c *Config) { c.Virtual, c.Policies = forwardingTopic("in", "t.a,t.b"), ps }).connect("a")
+		a.send(persistent(topicNamed("in"), "1"), nil)
+		a.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: bridgePrefix + "s", Retroactive: true})
+		a.expectAt(t, topicNamed("t.a,t.b"))
 	})
 }

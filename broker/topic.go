@@ -210,7 +210,7 @@ func (t *topic) publish(m *message.Message, from *localConn, bytes int64, enqueu
 // publishedIn returns m as the subscribers of the topic d receive it.
 func (r *master) publishedIn(d message.Destination, m *message.Message) *message.Message {
 	if m.Destination != d {
-		if m = r.copyIn(d, withoutReached(m)); m.Destination != d {
+		if m = r.copyIn(d, m); m.Destination != d {
 			m = m.RoutedTo(d)
 		}
 	}

@@ -77,8 +77,7 @@ func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) {
 	s.missing, s.epoch = 0, r.registry.epoch.Load()
 	all, _ := s.msg.Destination.Split() // the send has checked the list
 	all = slices.DeleteFunc(all, func(d message.Destination) bool { return !d.Kind.IsTemp() })
-	topics, _ := r.reachedTopics(s.msg)
-	for _, name := range topics {
+	for _, name := range r.reachedTopics(s.msg) {
 		all = append(all, message.Topics(name))
 	}
 	rt := &route{rules: r.rules()}

@@ -2,8 +2,6 @@
 package reached
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"slices"
 	"strings"
 )
@@ -18,25 +16,9 @@ const Property = "quorate-reached-topics"
 // Unknown is the value of Property in an imported message that has its sender's destination, because it had no record.
 const Unknown = "?"
 
-// Abridge returns a value of Property that lists only some topics, after a comma and the Digest of all.
-func Abridge(all, some []string) string {
-	return strings.Join(append([]string{"", Digest(all)}, some...), ",")
-}
-
-// Parse returns the topics in a value of Property. The digest is empty unless the value is abridged.
-func Parse(value string) (names []string, digest string) {
-	if names = strings.Split(value, ","); len(names) > 1 && names[0] == "" {
-		return names[2:], names[1]
-	}
-	return names, ""
-}
-
-// Digest identifies a set of topics.
-func Digest(names []string) string {
-	names = slices.Clone(names)
-	slices.Sort(names)
-	sum := sha256.Sum256([]byte(strings.Join(slices.Compact(names), ",")))
-	return hex.EncodeToString(sum[:12])
+// Topics returns the topics in a value of Property, which may be empty.
+func Topics(value string) []string {
+	return strings.FieldsFunc(value, func(c rune) bool { return c == ',' })
 }
 
 // Delivered returns the topics that a delivery reports, out of those that match a durable subscription. A bridge

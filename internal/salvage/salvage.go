@@ -279,8 +279,7 @@ func recordedTopics(m *message.Message) (names []string) {
 	}
 	v, _ := m.Property(reached.Property)
 	if list, ok := v.(string); ok {
-		names, _ = reached.Parse(list)
-		return names
+		return reached.Topics(list)
 	}
 	all, _ := m.Destination.Split() // the broker has accepted the list
 	for _, d := range all {
