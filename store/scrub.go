@@ -203,7 +203,8 @@ func (c *scrubber) generations() []*retainedGeneration {
 	return slices.Clone(c.ix.retained.generations)
 }
 
-// retained checks the pending bodies in the retained segments. Nothing reads their other bytes.
+// retained checks the pending bodies in the retained segments. Their other bytes need only be readable, because
+// snapshots and backups copy whole files.
 func (c *scrubber) retained() error {
 	for _, g := range c.generations() {
 		needed := func() bool { return slices.Contains(c.generations(), g) }
@@ -230,10 +231,16 @@ func checkBodies(f *scrub.File, size int64, bodies []location) error {
 	}
 	slices.SortFunc(bodies, func(a, b location) int { return cmp.Compare(a.offset, b.offset) })
 	buf := make([]byte, 32<<10)
+	var read int64
+	skipTo := func(end int64) error {
+		_, err := io.Copy(io.Discard, io.NewSectionReader(f, read, max(end-read, 0)))
+		return err
+	}
 	for _, l := range bodies {
-		if err := checkRange(f, int64(l.offset), int64(l.size), l.checksum, buf); err != nil {
+		if err := cmp.Or(skipTo(int64(l.offset)), checkRange(f, int64(l.offset), int64(l.size), l.checksum, buf)); err != nil {
 			return err
 		}
+		read = max(read, int64(l.offset)+int64(l.size))
 	}
-	return nil
+	return skipTo(f.Size())
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/scrub"
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -151,5 +152,28 @@ func TestCheckpointAt(t *testing.T) {
 		if err := errors.Join(err, <-restored); err != nil {
 			t.Errorf("a snapshot brings the awaited entry: %v", err)
 		}
+	})
+}
+
+// A snapshot copies a retained segment even if all of its messages are consumed.
+func TestUnreadableSegmentWithoutPendingBodiesIsReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := memdisk.New()
+		x := newRetainRig(t, disk, func(o *Options) { o.Peers = func() []Peer { return nil } })
+		x.send(100, x.a)
+		x.expect(1)
+		x.consume(x.a, 1, 25)
+		x.expect(1)
+		ix := x.s.currentIndex()
+		path := disk.PathJoin(ix.dir, ix.retained.generations[0].files[0].name)
+		if err := disk.Damage(path, memdisk.Unreadable, 0); err != nil {
+			t.Fatal(err)
+		}
+		if got := scrubFindings(t, x.s); !slices.Equal(got, []string{path}) {
+			t.Fatalf("found %q", got)
+		}
+		x.s.Damaged(path, ErrCorrupt)
+		synctest.Wait()
+		x.expect(0)
 	})
 }
