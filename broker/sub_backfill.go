@@ -528,7 +528,7 @@ func (f *backfill) takes(from *mailbox, m *message.Message) bool {
 	if wanted(from.destination(m)) {
 		return true
 	}
-	return slices.ContainsFunc(from.topicsOf(m), func(name string) bool { return wanted(message.Topics(name)) }) // one copy may stand for several topics
+	return slices.ContainsFunc(from.topicsOf(m), func(name string) bool { return wanted(message.Topics(name)) }) // one copy may belong to several topics
 }
 
 // add adds a message to the batch, or sets f.err if the subscription has no space for it.

@@ -510,7 +510,7 @@ func isBinRefusal(err error) bool {
 	return ok && (strings.Contains(refused.Message, "the bin cannot keep") || strings.Contains(refused.Message, "too long for the bin"))
 }
 
-// warnOfTaken reports what a job has lost, and whether the old broker has a copy.
+// warnOfTaken warns that a job has lost its JMSType, or reports whether the old broker has a copy.
 func (m *mover) warnOfTaken(j *job) {
 	switch {
 	case !j.typeKnown:
