@@ -76,7 +76,7 @@ func (c *Client) Watched(conn net.Conn, cfg *tls.Config) (net.Conn, error) {
 	verify, anyHost := cfg.VerifyConnection, c.AnyHost
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
 		chains, err := serverChains(s, cfg.RootCAs, anyHost)
-		return cmp.Or(err, verify(s), lists.track(conn, cfg, slices.Concat(chains...)))
+		return cmp.Or(err, verify(s), lists.track(cfg, &peer{conn: conn, chain: slices.Concat(chains...)}))
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	w := &watchedConn{Conn: conn, cfg: cfg, stop: stop}

@@ -63,7 +63,7 @@ func trackServer(conn net.Conn, conf *tls.Config, s tls.ConnectionState) error {
 	if err != nil {
 		return err
 	}
-	return q.answer.track(conn, conf, chain)
+	return q.answer.track(conf, &peer{conn: conn, chain: chain})
 }
 
 // clientCertificate selects the certificate to present to a server. If none matches the request, it
@@ -102,7 +102,7 @@ func (c *Context) nodeServerConfig(conn net.Conn) *tls.Config {
 		if err != nil {
 			return err
 		}
-		return c.track(conn, cfg, chain)
+		return c.track(cfg, &peer{conn: conn, chain: chain})
 	}
 	return cfg
 }

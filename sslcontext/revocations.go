@@ -261,30 +261,47 @@ type revocable interface {
 type peer struct {
 	conn  net.Conn
 	chain []*x509.Certificate
+	// client is true on a connector. Only clients are disconnected when the trust store changes, because
+	// one wrong file would otherwise stop a running cluster.
+	client bool
+}
+
+// withdrawn returns why the peer must be disconnected, or nil.
+func (m *material) withdrawn(p *peer) error {
+	if p.client && !slices.ContainsFunc(p.chain, m.vouchesFor) {
+		return fmt.Errorf("the trustStore no longer contains the certificate of %s or its CA", p.chain[0].Subject)
+	}
+	return m.revoked.anyListed(p.chain)
+}
+
+// vouchesFor reports whether the trust store contains c or its issuer, which may have been renewed.
+func (m *material) vouchesFor(c *x509.Certificate) bool {
+	return m.trusts(c) || slices.ContainsFunc(m.trusted, func(ca *x509.Certificate) bool {
+		return bytes.Equal(c.RawIssuer, ca.RawSubject) && c.CheckSignatureFrom(ca) == nil
+	})
 }
 
 // track records a connection for closeRevoked. It fails if a reload has revoked the chain during the handshake.
 //
 // Only a revocable reports its end. Any other connection is forgotten when the garbage collector frees cfg, so
-// cfg must belong to that TLS connection alone, and conn must not refer to the TLS connection.
-func (c *Context) track(conn net.Conn, cfg *tls.Config, chain []*x509.Certificate) error {
-	if conn != nil && c.settings.Revoked != "" {
-		p := &peer{conn, chain}
+// cfg must belong to that TLS connection alone, and p.conn must not refer to the TLS connection.
+func (c *Context) track(cfg *tls.Config, p *peer) error {
+	if p.conn != nil && (p.client || c.settings.Revoked != "") {
 		c.peers.Store(p, nil)
-		if r, ok := conn.(revocable); ok {
+		if r, ok := p.conn.(revocable); ok {
 			context.AfterFunc(r.Context(), func() { c.peers.Delete(p) })
 		} else {
 			runtime.AddCleanup(cfg, c.peers.Delete, any(p))
 		}
 	}
-	return c.material.Load().revoked.anyListed(chain)
+	return c.material.Load().withdrawn(p)
 }
 
-// closeRevoked closes the connections of revoked peers. An expired list or certificate closes none.
+// closeRevoked closes the connections of revoked peers and untrusted clients. An expired list or certificate closes none.
 func (c *Context) closeRevoked(log *slog.Logger) {
 	for key := range c.peers.Range {
 		p := key.(*peer)
-		err := c.material.Load().revoked.anyListed(p.chain)
+		err := c.material.Load().withdrawn(p)
 		if err == nil {
 			continue
 		}

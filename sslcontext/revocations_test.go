@@ -295,3 +295,38 @@ func TestCertificateThatIsNotForClients(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovalFromTheTrustStoreDisconnectsClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		root, removed, dir := ca.New(t, "root"), ca.New(t, "removed"), t.TempDir()
+		pinned, unpinned, issued := removed.Issue(t, "pinned"), ca.New(t, "other").Issue(t, "unpinned"), root.Issue(t, "issued")
+		own, err := Open(Settings{KeyStore: File{Path: ca.File(t, dir, "own.pem", root.Issue(t, "own").PEM(t))},
+			TrustStore: File{Path: ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert, removed.Cert, unpinned.Cert, issued.Cert))}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		go own.Watch(t.Context(), slog.New(slog.DiscardHandler))
+		stays := map[*ca.Pair]bool{root.Issue(t, "kept"): true, pinned: true, issued: true, unpinned: false, removed.Issue(t, "orphan"): false}
+		clients, nodes := map[*ca.Pair]Conn{}, map[*ca.Pair]Conn{}
+		for p := range stays {
+			other := nodeContext(t, t.TempDir(), root, p)
+			clients[p], nodes[p] = connect(t, other.Client(), own.Config(Terms{Need: true})), connect(t, other.Mutual(), own.Mutual())
+		}
+		synctest.Wait()
+		renewed := *root.Cert
+		renewed.NotAfter = renewed.NotAfter.Add(time.Hour)
+		if renewed.Raw, err = x509.CreateCertificate(rand.Reader, &renewed, &renewed, root.Cert.PublicKey, root.Key); err != nil {
+			t.Fatal(err)
+		}
+		ca.File(t, dir, "trust.pem", ca.Certificates(&renewed, pinned.Cert))
+		time.Sleep(10 * time.Second)
+		for p, want := range stays {
+			if _, err := clients[p].Write([]byte(".")); (err == nil) != want {
+				t.Errorf("write as the client %s: %v", p.Cert.Subject, err)
+			}
+			if _, err := nodes[p].Write([]byte(".")); err != nil {
+				t.Errorf("write as the node %s: %v", p.Cert.Subject, err)
+			}
+		}
+	})
+}
