@@ -140,3 +140,27 @@ func TestDetachedClientKeepsALargeBacklog(t *testing.T) {
 		b.expect(string(m.Body))
 	})
 }
+
+// Flow control admits one send, whose copies then exceed tempUsage.
+func TestDetachedClientIsDeletedAtAnOverrun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := spillRig(t, 4000, func(c *Config) {
+			c.Limits.Budget, c.Limits.Temp, c.Policies.Default.Policy.PendingLimit = budget.New(128<<20), 4<<20, -1
+		})
+		a, m := r.connectAs(resuming), persistent(topicNamed("t"), "m")
+		m.Body = make([]byte, 1<<20)
+		copies := 2*r.b.current().cfg.Limits.Handover>>20 + 1
+		for i := range copies {
+			a.subscribe(Spec{ID: fmt.Sprint(i), Destination: m.Destination})
+		}
+		a.c.ExpectReconnect()
+		a.c.Close()
+		sender := r.connect("")
+		sender.send(persistent(m.Destination, string(m.Body[:5000])), nil) // fills the subscriptions' memory
+		sender.send(m, nil)
+		advance(3 * detachedCheck)
+		if n := r.b.Totals().Count(ReasonNotResumed); n != 2*uint64(copies) {
+			t.Errorf("%d messages were discarded, want %d", n, 2*copies)
+		}
+	})
+}
