@@ -58,6 +58,7 @@ func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, 
 	err = r.discardVia(ctx, op, v, v.bytes, func(toBin bool) (err error) {
 		if toBin {
 			z.bin, err = r.removalBins.find(ctx, r, box)
+			defer r.removalBins.release(z.bin)
 		}
 		if err == nil {
 			c, err = r.runBulkOp(ctx, op, s, z)
@@ -284,7 +285,6 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 		return Change{}, err
 	}
 	defer box.keepPlaces()()
-	defer r.removalBins.fill(z.bin)()
 	ctx, turn := r.takeTurns(ctx, op)
 	defer turn.end(&err)
 	if err := z.awaitTurn(turn); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -105,7 +106,7 @@ func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	if err != nil {
 		return err
 	}
-	if r.removalBins.isFilling(q.ID) {
+	if !r.removalBins.closeIdle(q.ID) {
 		return errorf(KindInUse, op, "a running request is still adding messages to entry %d: list the bin again after it has ended", id)
 	}
 	if err := ReviewOf(ctx).proceed(int64(q.Depth), true); err != nil {
@@ -154,7 +155,7 @@ type removalBin struct {
 const removalBinAge = time.Minute
 
 // find returns the bin entry for messages that are removed now. It creates the entry in the log if
-// necessary.
+// necessary. Broker.Forget refuses the entry until the caller has called release.
 func (p *removalBins) find(ctx context.Context, r *master, box *mailbox) (store.QueueID, error) {
 	return p.findOrCreate(ctx, r, box.id, func(user string, wall int64) (store.QueueID, error) {
 		var b store.Batch
@@ -191,15 +192,18 @@ func (p *removalBins) findOrCreate(ctx context.Context, r *master, from store.Qu
 		entry, owned := p.claim(key, r.cfg.Now())
 		if owned {
 			id, err := create(key.user, entry.since.UnixMilli())
-			p.complete(key, entry, id, err)
+			if err != nil {
+				id = 0
+			}
+			p.complete(key, entry, id)
 			return id, err
 		}
 		select {
 		case <-entry.created:
-			if _, exists := r.cfg.Store.Discarded(entry.id); exists {
+			if _, exists := r.cfg.Store.Discarded(entry.id); exists && p.join(key, entry) {
 				return entry.id, nil
 			}
-			p.forget(key, entry) // the entry was deleted in the meantime, or its creation failed
+			p.forget(key, entry) // the entry was closed or deleted in the meantime, or its creation failed
 		case <-ctx.Done():
 			return 0, &Error{Kind: KindUnknown, Op: op, Err: ctx.Err()}
 		}
@@ -234,23 +238,32 @@ func (p *removalBins) closeAll() {
 	clear(p.all)
 }
 
-// fill protects an entry from Broker.Forget until the caller calls done.
-func (p *removalBins) fill(id store.QueueID) (done func()) {
+// join adds a removal to an entry, unless the entry has been closed.
+func (p *removalBins) join(key removalKey, entry *removalBin) bool {
 	p.Lock()
 	defer p.Unlock()
-	p.filling = append(p.filling, id)
-	return func() {
-		p.Lock()
-		defer p.Unlock()
-		i := slices.Index(p.filling, id)
+	if p.all[key] != entry {
+		return false
+	}
+	p.filling = append(p.filling, entry.id)
+	return true
+}
+
+// release ends a removal. It ignores the id 0.
+func (p *removalBins) release(id store.QueueID) {
+	p.Lock()
+	defer p.Unlock()
+	if i := slices.Index(p.filling, id); i >= 0 {
 		p.filling = slices.Delete(p.filling, i, i+1)
 	}
 }
 
-func (p *removalBins) isFilling(id store.QueueID) bool {
+// closeIdle keeps later removals out of an entry, and reports whether no removal is still using it.
+func (p *removalBins) closeIdle(id store.QueueID) bool {
 	p.Lock()
 	defer p.Unlock()
-	return slices.Contains(p.filling, id)
+	maps.DeleteFunc(p.all, func(_ removalKey, entry *removalBin) bool { return entry.id == id })
+	return !slices.Contains(p.filling, id)
 }
 
 func (p *removalBins) forget(key removalKey, entry *removalBin) {
@@ -262,11 +275,11 @@ func (p *removalBins) forget(key removalKey, entry *removalBin) {
 }
 
 // complete records the result of creating an entry, and wakes the goroutines that wait for it.
-func (p *removalBins) complete(key removalKey, entry *removalBin, id store.QueueID, err error) {
+func (p *removalBins) complete(key removalKey, entry *removalBin, id store.QueueID) {
 	p.Lock()
 	defer p.Unlock()
-	if err == nil && id != 0 {
-		entry.id = id
+	if id != 0 {
+		entry.id, p.filling = id, append(p.filling, id)
 	} else if p.all[key] == entry {
 		delete(p.all, key)
 	}
@@ -313,8 +326,8 @@ func binnedVolume(j *store.Job) volume {
 	return volume{1, int64(len(j.Header) + j.BodySize + len(j.Spec) + added)}
 }
 
-// binJob adds the move of a job into the bin to a batch.
-func (r *master) binJob(ctx context.Context, op string, b *store.Batch, j *store.Job) error {
+// binJob adds the move of a job into a bin entry to a batch.
+func binJob(ctx context.Context, op string, b *store.Batch, j *store.Job, bin store.QueueID) error {
 	var header []byte
 	if m, err := message.DecodeHeader(j.Header); err == nil {
 		m.Properties = append(m.Properties, message.Property{Name: propDue, Value: j.Due}, message.Property{Name: "QuorateSpec", Value: j.Spec})
@@ -327,9 +340,8 @@ func (r *master) binJob(ctx context.Context, op string, b *store.Batch, j *store
 		b.Unschedule(j.ID)
 		return nil
 	}
-	bin, err := r.removalBins.findForJobs(ctx, r)
 	b.Fire(store.Fire{Job: j.ID, Due: j.Due, Header: header, Targets: []store.Target{{Queue: bin}}})
-	return err
+	return nil
 }
 
 // restoreJobs schedules the messages of a bin entry again, with their due times and new job ids.

@@ -515,3 +515,24 @@ func TestEntryOfARunningRemovalIsNotDeleted(t *testing.T) {
 		r.restoreAll(Change{Done: 3})
 	})
 }
+
+func TestRemovedJobAvoidsAnEntryThatIsBeingDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		for _, body := range []string{"1", "2"} {
+			r.connect("").send(delayed(queueNamed("q"), body, 60_000), nil)
+		}
+		jobs, err := r.b.Jobs(store.JobPos{}, 2)
+		r.must(err)
+		r.must(r.b.RemoveJob(t.Context(), jobs[0].ID))
+		resume, results := r.log.pause(), make(chan error)
+		go func() { results <- r.b.Forget(t.Context(), uint64(r.st.InBin()[0].ID)) }()
+		synctest.Wait()
+		go func() { results <- r.b.RemoveJob(t.Context(), jobs[1].ID) }()
+		synctest.Wait()
+		resume()
+		r.must(<-results)
+		r.must(<-results)
+		r.restoreAll(Change{Done: 1})
+	})
+}

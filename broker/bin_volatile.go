@@ -52,6 +52,7 @@ func (r *master) moveVolatileToBin(ctx context.Context, op string, x *exit, urge
 	if x.bin, err = r.removalBins.find(ctx, r, x.box); err != nil {
 		return err
 	}
+	defer r.removalBins.release(x.bin)
 	z := &bulkOp{box: x.box, reason: x.reason, memory: true, urgent: urgent, bin: x.bin, forced: ReviewOf(ctx).mayDestroy()}
 	c, err := r.runBulkOp(ctx, op, Selection{}, z)
 	if err != nil {

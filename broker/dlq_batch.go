@@ -211,6 +211,7 @@ func (s *shard) moveToBin(b dlqMove) {
 		if r.cfg.Bin.Keep > 0 {
 			if err = r.activate(r.ctx, createDLQOp, feature.Bin); err == nil { // fails while a node may run a version without the bin
 				b.bin, err = r.removalBins.find(r.ctx, r, b.box)
+				r.removalBins.release(b.bin) // a stored message stays in its mailbox if the entry is gone
 			}
 		}
 		s.inbox.post(event{kind: evFunc, box: b.box, call: func() {

@@ -77,8 +77,15 @@ func (r *master) discardJob(ctx context.Context, id string, n store.JobID) error
 }
 
 // removeJob removes the job n after discardVia has checked the request. id names the job in errors.
-func (r *master) removeJob(ctx context.Context, op, id string, n store.JobID, toBin bool) error {
+func (r *master) removeJob(ctx context.Context, op, id string, n store.JobID, toBin bool) (err error) {
 	defer r.scheduler.hold(n)()
+	var bin store.QueueID
+	if toBin {
+		if bin, err = r.removalBins.findForJobs(ctx, r); err != nil {
+			return err
+		}
+		defer r.removalBins.release(bin)
+	}
 	for { // retry if a delivery was already in flight
 		j, err := r.cfg.Store.Job(n)
 		if err != nil {
@@ -87,7 +94,7 @@ func (r *master) removeJob(ctx context.Context, op, id string, n store.JobID, to
 		var batch store.Batch
 		if !toBin {
 			batch.Unschedule(n)
-		} else if err := r.binJob(ctx, op, &batch, &j); err != nil {
+		} else if err := binJob(ctx, op, &batch, &j, bin); err != nil {
 			return err
 		}
 		if err := r.jobChange(ctx, op, id, &batch, func() {}); KindOf(err) != KindNotFound {
