@@ -216,7 +216,7 @@ func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int,
 		} else {
 			m = r.asCopy(m)
 		}
-		if err = c.sendTo(outgoing{msg: m, noDrop: true}, nil, func(err error) { ended <- err }); err != nil {
+		if err = c.sendTo(outgoing{msg: m, noDrop: true, copied: true}, nil, func(err error) { ended <- err }); err != nil {
 			break
 		}
 		sent++

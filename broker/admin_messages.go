@@ -109,26 +109,31 @@ func (r *master) readdressed(m *message.Message, from, to message.Destination) *
 	case !r.keepsOriginIn(to, from, m):
 		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
 	}
-	if c.Expiration != 0 && r.onlyReachesDLQs(&c) {
-		c.Expiration = 0 // expiry there would destroy the message
-	}
 	return &c
 }
 
-// onlyReachesDLQs reports whether m names a dead letter queue, or the rules lead it to one and to no other queue.
-func (r *master) onlyReachesDLQs(m *message.Message) bool {
-	rt, err := r.plannedRoute(m.Destination)
-	reaches := func(dlq bool) bool {
-		return slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to.Kind == message.Queue && r.isDLQ(l.to) == dlq && l.takes(m) })
+// park removes the expiry of a routed message that an operator sends to a dead letter queue, where it would destroy
+// the message. All copies share one header, so park refuses a message that other recipients need with its expiry.
+func (r *master) park(op string, s *outgoing) error {
+	if s.msg.Expiration == 0 || !slices.ContainsFunc(s.boxes, (*mailbox).isDLQ) && !r.isDLQ(s.msg.Destination) {
+		return nil
 	}
-	return err == nil && (r.isDLQ(m.Destination) || reaches(true) && !reaches(false))
+	if !r.isDLQ(s.msg.Destination) && slices.ContainsFunc(s.boxes, func(b *mailbox) bool { return !b.isDLQ() }) {
+		return errorf(KindInvalidDestination, op, "%s leads to a dead letter queue and to other recipients, but the message must expire only for the others: "+
+			"copy it to them, and then name only the dead letter queue", s.msg.Destination)
+	}
+	s.msg.Expiration = 0
+	return nil
 }
 
 func forwardTo(r *master, op string, from, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		c := r.readdressed(r.asCopy(m), from, to)
 		on := &outgoing{msg: c, forceStore: true}
-		return on, r.route(ctx, op, on, r.scheduler.c)
+		if err := r.route(ctx, op, on, r.scheduler.c); err != nil {
+			return on, err
+		}
+		return on, r.park(op, on)
 	}
 }
 

@@ -491,3 +491,24 @@ func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {
 		})
 	}
 }
+
+func TestExpiringMessageIsNotSplitBetweenLiveAndDeadLetterQueues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Stamp = Stamp{On: true, ZeroTTL: time.Second} })
+		m, both := persistent(queueNamed("q"), "m"), queueNamed("ActiveMQ.DLQ,audit")
+		m.Timestamp = time.Now().UnixMilli()
+		m.Expiration = m.Timestamp + time.Hour.Milliseconds()
+		r.connect("").send(m, nil)
+		if n, err := r.b.Copy(t.Context(), "q", Selection{}, both); n != 0 || err == nil {
+			t.Errorf("copied %d: %v", n, err)
+		}
+		if got, err := r.b.Move(t.Context(), "q", Selection{}, both); got.Done != 0 || got.Left == 0 && err == nil {
+			t.Errorf("moved %+v: %v", got, err)
+		}
+		_, err := r.b.Copy(t.Context(), "q", Selection{}, queueNamed("ActiveMQ.DLQ"))
+		r.must(err)
+		advance(time.Minute)
+		r.wantBodies("q", "m")
+		r.wantBodies("ActiveMQ.DLQ", "m")
+	})
+}

@@ -35,6 +35,7 @@ type outgoing struct {
 	unrecorded bool           // with only: see reached.Unknown
 	prepared   bool           // an XA branch prepares the message
 	noDrop     bool           // refuse the message if it would displace an older one
+	copied     bool           // an operator copies the message; see park
 	only       *mailbox       // if not nil, the only target; the message is not routed
 	failed     uint32         // failed deliveries at another broker
 	retain     bool           // the message becomes the retained message of its topic
@@ -122,6 +123,11 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	}
 	if err := c.r.routeOrSchedule(c.ctx, s, c); err != nil {
 		return err
+	}
+	if s.copied {
+		if err := c.r.park("copy", s); err != nil {
+			return err
+		}
 	}
 	c.sendsTo(s.msg.Destination)
 	if tx != nil {
