@@ -55,12 +55,15 @@ func reachedOnlyNamed(m *message.Message) bool {
 
 // needsRecord reports whether a durable subscription may get a message, now or from a replay of several topics.
 func needsRecord(boxes []*mailbox, topics []topicTarget) bool {
-	return slices.ContainsFunc(boxes, func(b *mailbox) bool { return b.durable != nil }) ||
-		len(topics) > 1 && slices.ContainsFunc(topics, func(t topicTarget) bool { return t.topic.retroactive.Load() != nil })
+	return slices.ContainsFunc(boxes, func(b *mailbox) bool { return b.durable != nil }) || replaysSeveral(topics)
 }
 
-// recordedFor returns m with a record of its topics. A wide fan-out gets one only if the record selects recipients,
-// which it does for a prepared send and behind a bridge.
+func replaysSeveral(topics []topicTarget) bool {
+	return len(topics) > 1 && slices.ContainsFunc(topics, func(t topicTarget) bool { return t.topic.retroactive.Load() != nil })
+}
+
+// recordedFor returns m with a record of its topics. A wide fan-out gets none if each recipient knows its topic
+// without one, and neither a commit nor a replay can add a recipient.
 func recordedFor(boxes []*mailbox, m *message.Message, topics []topicTarget, prepared bool) *message.Message {
 	names, size := make([]string, 0, fewTopics), 0
 	for _, t := range topics {
@@ -70,7 +73,7 @@ func recordedFor(boxes []*mailbox, m *message.Message, topics []topicTarget, pre
 	}
 	wide := len(names) > fewTopics && size > maxRecordBytes/max(len(boxes), 1)
 	switch {
-	case wide && !prepared && !slices.ContainsFunc(boxes, func(b *mailbox) bool { return b.wildcard && b.ofBridge() }):
+	case wide && !prepared && !slices.ContainsFunc(boxes, func(b *mailbox) bool { return b.wildcard }) && !replaysSeveral(topics):
 		return m
 	case len(names) == 0 && len(namedTopics(m)) > 0:
 		return withReached(m).With(reached.Property, "")
@@ -125,7 +128,7 @@ func (b *mailbox) copiedFrom(from *mailbox, m *message.Message, header []byte) (
 		return m, header
 	}
 	names := b.topicsOf(m)
-	if len(from.topicsOf(m)) == 0 { // the rules have changed
+	if !from.wildcard && !b.ofBridge() || len(from.topicsOf(m)) == 0 { // one certain topic is enough, or the rules have changed
 		names = []string{from.destination(m).Name}
 	}
 	c := withReached(m, names...)
@@ -191,7 +194,7 @@ func (b *mailbox) subscribedTopic(m *message.Message) message.Destination {
 	switch {
 	case !b.wildcard && (len(names) == 0 || slices.Contains(names, b.dest.Name)):
 		return b.dest
-	case len(names) == 0: // the rules have changed, and the record is missing or abridged
+	case len(names) == 0: // the rules have changed, and the record is missing
 		return sent
 	}
 	return message.Topics(strings.Join(reached.Delivered(names, sent.Name, b.ofBridge()), ","))

@@ -162,13 +162,14 @@ func TestReplayKeepsItsTopics(t *testing.T) {
 	}
 }
 
-func TestWideFanOutIsRecordedOnlyForBridges(t *testing.T) {
+func TestWideFanOutIsRecordedOnlyForWildcards(t *testing.T) {
 	wide := "t.a,t.b"
 	for i := range 200 {
 		wide += fmt.Sprintf(",t.x.%0200d", i)
 	}
 	for name, c := range map[string]struct{ name, topic, after, backfill, want string }{
-		"pattern":            {"s", "t.>", wide + ",t.c", "", "t.a"},
+		"pattern":            {"s", "t.>", "t.c", "", "t.a"},
+		"widened backfill":   {"s", "t.b", "t.c," + wide, "t.>", "t.b"},
 		"bridge":             {bridgePrefix + "s", "t.*", "t.c", "", "t.a,t.b"},
 		"backfill":           {"s", "t.b", "t.c", "t.>", "t.b"},
 		"unchanged backfill": {"s", "t.>", wide, "*.b", "t.b"},
@@ -180,7 +181,7 @@ func TestWideFanOutIsRecordedOnlyForBridges(t *testing.T) {
 			a.c.Close()
 			a = r.connect("a")
 			a.send(persistent(topicNamed("in"), "1"), nil)
-			if q, _ := box.shard.r.cfg.Store.Queue(box.id); q.Bytes > 300 && !box.ofBridge() {
+			if q, _ := box.shard.r.cfg.Store.Queue(box.id); q.Bytes > 300 && !box.wildcard {
 				t.Errorf("the copy has %d bytes", q.Bytes)
 			}
 			r.reload(Rules{Virtual: forwardingTopic("in", c.after)})
