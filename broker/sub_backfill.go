@@ -523,7 +523,7 @@ func (f *backfill) flaggedIfDoubtful(from *mailbox, m *message.Message, header [
 func (f *backfill) takes(from *mailbox, m *message.Message) bool {
 	sent, _ := m.Destination.Split() // the send has checked the list
 	wanted := func(to message.Destination) bool {
-		return to.Kind == message.Topic && f.box.subscribesTo(to.Name) && (slices.Contains(sent, to) || f.sub.conn.mayReadStored(from.dest) == nil)
+		return to.Kind == message.Topic && f.box.subscribesTo(to.Name) && (slices.Contains(sent, to) && from.subscribesTo(to.Name) || f.sub.conn.mayReadStored(from.dest) == nil)
 	}
 	if wanted(from.destination(m)) {
 		return true
