@@ -158,7 +158,7 @@ func TestBacklogOfADismissedConnectionPreventsATransfer(t *testing.T) {
 			}
 			k.Broker.BeginHandover(t.Context())
 			report, err := k.Broker.HandOver(t.Context())
-			if certain := name == "browser" || name == "branch"; err != nil || certain && report.Discarded != 1 {
+			if certain := name != "prepared acknowledgement"; err != nil || certain && (report.Discarded != 1 || report.Excess != 1) {
 				t.Errorf("a forced transfer reports %+v, %v", report, err)
 			}
 		})
@@ -604,6 +604,34 @@ func TestBridgeDeletesNothingAtAnEarlierMaster(t *testing.T) {
 			done := make(chan error, 1)
 			c.RemoveDurable("client", "name", func(err error) { done <- err })
 			wantKind(t, await(t, done), want)
+		}
+	})
+}
+
+func TestTransferWaitsForAConnectionWithABacklog(t *testing.T) {
+	withBacklog := func(t *testing.T) (*cluster, *client) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.subscribe(broker.Spec{Destination: topic("t"), Pull: true})
+		c.send(nil, stored(topic("t"), "m"))
+		return k, c
+	}
+	simulate(t, "silent edge", func(t *testing.T) {
+		k, _ := withBacklog(t)
+		k.Broker.BeginHandover(t.Context())
+		k.a.LoseAnswers()
+		began := time.Now()
+		if report, err := k.Broker.HandOver(t.Context()); err != nil || report.Excess != 1 || time.Since(began) < 2*time.Second {
+			t.Errorf("after %v: %+v, %v", time.Since(began), report, err)
+		}
+	})
+	simulate(t, "closing browser", func(t *testing.T) {
+		k, c := withBacklog(t)
+		browser := c.subscribe(broker.Spec{Destination: queue("q"), Browser: true, Pull: true})
+		defer time.AfterFunc(100*time.Millisecond, func() { browser.Close(nil) }).Stop()
+		k.Broker.BeginHandover(t.Context())
+		if report, err := k.Broker.HandOver(t.Context()); err != nil || report.Messages != 1 || report.Discarded != 0 {
+			t.Errorf("%+v, %v", report, err)
 		}
 	})
 }

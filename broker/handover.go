@@ -40,7 +40,7 @@ type HandoverReport struct {
 	Temporary     int   // temporary destinations that were passed on
 	Subscriptions int   // non-durable topic subscriptions that were passed on
 	Discarded     int64 // messages that were not passed on; see ReasonNotHandedOver
-	Excess        int64 // those of them that exceeded the limit, were held by a prepared XA branch, or could not be read or written
+	Excess        int64 // those of them that exceeded the limit, were held by a prepared XA branch, end with a relayed connection, or could not be read or written
 
 	// Unacknowledged names the consumers that were disconnected with unacknowledged messages, and whose
 	// clients may reject those messages as duplicates.
@@ -122,8 +122,9 @@ func (r *master) beginHandover(ctx context.Context) {
 	}
 	poll := time.NewTicker(handoverPoll)
 	defer poll.Stop()
+	fragile := r.fragileConns()
 	for last, moved := -1, time.Now(); ; {
-		n := r.unsettled() + len(r.branches.preparedVolatileAcks())
+		n := r.unsettled(fragile) + len(r.branches.preparedVolatileAcks())
 		if n != last {
 			last, moved = n, time.Now()
 		}
@@ -138,12 +139,29 @@ func (r *master) beginHandover(ctx context.Context) {
 	}
 }
 
-// unsettled returns the number of deliveries to direct clients and XA clients that the next master would repeat.
+// fragileConns returns the relayed connections that would lose a backlog if their edge closed them.
+func (r *master) fragileConns() map[*relayConn]bool {
+	all := map[*relayConn]bool{}
+	for _, box := range r.volatileMailboxes() {
+		var owner *relayConn
+		if r.losesBacklog(box, func(c *localConn) bool {
+			owner, _ = c.out.(*relayConn)
+			return !c.info.Resumes
+		}) && owner != nil {
+			all[owner] = true
+		}
+	}
+	return all
+}
+
+// unsettled returns the number of deliveries to direct, fragile and XA clients that the next master would repeat.
 // It includes the deliveries that open transactions have acknowledged.
-func (r *master) unsettled() (n int) {
+func (r *master) unsettled(fragile map[*relayConn]bool) (n int) {
 	for _, c := range r.connections() {
-		if rc, ok := c.out.(*relayConn); c.relayed() && !(ok && rc.usesXA()) { // a later prepare could hold a non-persistent message
+		if rc, ok := c.out.(*relayConn); c.relayed() && !(ok && (fragile[rc] || rc.usesXA())) { // a later prepare could hold a non-persistent message
 			continue
+		} else if fragile[rc] && c.endsAtTransfer() {
+			n++
 		}
 		for _, s := range c.subscriptions() {
 			if s.browser != nil || !slices.ContainsFunc(s.currentSources(), func(l *source) bool { return s.outlivesTransfer(l.box) }) {
@@ -335,17 +353,18 @@ func (b *mailbox) undeliveredVolatile() int64 {
 }
 
 // endsAtTransfer reports whether an edge will dismiss the connection, and its client would not return to its objects.
-// See edgeConn.dismissIfIncomplete.
+// See edgeConn.dismissIfIncomplete. STOMP also disconnects after a transaction that edgeConn.repeatState has failed,
+// and a silent edge may resume too late.
 func (c *localConn) endsAtTransfer() bool {
-	return c.relayed() && !c.info.Resumes && (slices.ContainsFunc(c.subscriptions(), func(s *Subscription) bool { return s.spec.Browser }) ||
+	return c.relayed() && !c.info.Resumes && (c.edgeLost() || c.acksOutliveConsumer() ||
+		slices.ContainsFunc(c.subscriptions(), func(s *Subscription) bool { return s.spec.Browser }) ||
 		slices.ContainsFunc(c.transactions(), func(t *Tx) bool { return t.xid != nil && !t.hasEnded() }))
 }
 
-// mayEndAtTransfer adds the doubtful cases to endsAtTransfer. A prepared branch may hold its messages, and STOMP
-// disconnects after a transaction that edgeConn.repeatState has failed.
+// mayEndAtTransfer adds to endsAtTransfer that a prepared branch may hold the connection's messages.
 func (c *localConn) mayEndAtTransfer() bool {
 	rc, relayed := c.out.(*relayConn)
-	return c.endsAtTransfer() || relayed && !c.info.Resumes && (rc.usesXA() || c.acksOutliveConsumer())
+	return c.endsAtTransfer() || relayed && !c.info.Resumes && rc.usesXA()
 }
 
 // acksOutliveConsumer reports whether an open transaction holds a message of a consumer that has closed.

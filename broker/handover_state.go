@@ -279,9 +279,8 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 		doomed = min(int64(passed), max(box.undeliveredVolatile(), 0))
 	}
 	x.report.Messages += int64(passed) - doomed
-	x.report.Discarded += doomed
-	x.report.Discarded += snap.leaving // a rollback cannot return them
-	x.report.Excess += snap.leaving
+	x.report.Discarded += doomed + snap.leaving // a rollback cannot return the latter
+	x.report.Excess += doomed + snap.leaving
 	(&exit{box: box, reason: ReasonPurged}).countVolatile(snap.purged)
 	if lost := box.stats.volatile.Load() - snap.leaving - int64(passed); lost > 0 {
 		(&exit{box: box, reason: ReasonNotHandedOver}).countVolatile(lost)

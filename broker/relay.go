@@ -530,7 +530,9 @@ const (
 	freezeLimit = 30 * time.Second
 	// freezeReply is how long a handover waits for an edge to read the end of the stream.
 	freezeReply = 500 * time.Millisecond
-	freezePoll  = time.Millisecond
+	// freezePatience replaces freezeReply if a backlog depends on the edge. It is below relaySilence.
+	freezePatience = 2 * time.Second
+	freezePoll     = time.Millisecond
 )
 
 // freezeEdges prepares the relayed connections for a handover. The relays stop executing requests
@@ -550,8 +552,15 @@ func (b *Broker) freezeEdges(ctx context.Context) {
 	for _, rl := range all {
 		rl.frozen.Store(true) // all at once, because a login on one relay may depend on another relay
 	}
+	patience, replies := freezePatience, map[*relay]time.Duration{}
+	if deadline, ok := ctx.Deadline(); ok {
+		patience = min(patience, time.Until(deadline)/4) // the export needs the rest
+	}
+	for rc := range r.fragileConns() {
+		replies[rc.rl] = patience
+	}
 	for _, rl := range all {
-		frozen.Go(func() { rl.freeze(ctx) })
+		frozen.Go(func() { rl.freeze(ctx, max(freezeReply, replies[rl])) })
 	}
 	frozen.Wait()
 }
@@ -572,7 +581,7 @@ func (r *master) awaitLogged(ctx context.Context) {
 	}
 }
 
-func (rl *relay) freeze(ctx context.Context) {
+func (rl *relay) freeze(ctx context.Context, reply time.Duration) {
 	silent := true
 	defer func() { rl.silent.Store(silent) }()
 	conns := rl.connections()
@@ -610,7 +619,7 @@ func (rl *relay) freeze(ctx context.Context) {
 	select { // an edge that learns of the next master first would abandon the unread rest of the stream
 	case <-rl.informed:
 		silent = false
-	case <-time.After(liveness.Timeout(freezeReply)):
+	case <-time.After(liveness.Timeout(reply)):
 		rl.r.cfg.Logger.Warn("A node does not answer during the transfer: the latest non-persistent messages of its clients may be lost", "node", rl.node)
 	case <-ctx.Done():
 	case <-rl.ctx.Done():
