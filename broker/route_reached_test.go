@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -226,5 +227,20 @@ func TestBridgeReplaysAllForwardedTopics(t *testing.T) {
 		a.send(persistent(topicNamed("in"), "1"), nil)
 		a.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: bridgePrefix + "s", Retroactive: true})
 		a.expectAt(t, topicNamed("t.a,t.b"))
+	})
+}
+
+func TestBackfillDoesNotTrustTheSentTopic(t *testing.T) {
+	simulate(t, "removed rule", func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			p, root := c.Access().Permissions, []string{"root"}
+			p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "hidden.>", Read: root, Admin: root})
+		})
+		r.storeWithoutRecord(r.login("root").subscribe(Spec{Destination: topicNamed("hidden.>"), DurableName: "s"}), persistent(topicNamed("t.in"), "secret"))
+		a := r.login("rwa")
+		a.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: "s", Backfill: true})
+		a.send(persistent(topicNamed("t.in"), "own"), nil)
+		a.expect("own")
 	})
 }
