@@ -62,22 +62,22 @@ func (b *Broker) RemoveJob(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	return r.discardJob(ctx, id, n)
+	return r.discardJob(ctx, id, n, 0)
 }
 
-// discardJob moves the job n to the bin. id names the job in errors.
-func (r *master) discardJob(ctx context.Context, id string, n store.JobID) error {
+// discardJob moves the job n to the bin. id names the job in errors. See checkDue for due.
+func (r *master) discardJob(ctx context.Context, id string, n store.JobID, due int64) error {
 	const op = "remove job"
 	j, err := r.cfg.Store.Job(n)
 	if err != nil {
 		return jobError(op, id, err)
 	}
 	v := binnedVolume(&j)
-	return r.discardVia(ctx, op, v, v.bytes, func(toBin bool) error { return r.removeJob(ctx, op, id, n, toBin) })
+	return r.discardVia(ctx, op, v, v.bytes, func(toBin bool) error { return r.removeJob(ctx, op, id, n, due, toBin) })
 }
 
 // removeJob removes the job n after discardVia has checked the request. id names the job in errors.
-func (r *master) removeJob(ctx context.Context, op, id string, n store.JobID, toBin bool) (err error) {
+func (r *master) removeJob(ctx context.Context, op, id string, n store.JobID, due int64, toBin bool) (err error) {
 	defer r.scheduler.hold(n)()
 	var bin store.QueueID
 	if toBin {
@@ -91,9 +91,12 @@ func (r *master) removeJob(ctx context.Context, op, id string, n store.JobID, to
 		if err != nil {
 			return jobError(op, id, err)
 		}
+		if err := checkDue(op, &j, due); err != nil {
+			return err
+		}
 		var batch store.Batch
 		if !toBin {
-			batch.Unschedule(n)
+			batch.Fire(store.Fire{Job: n, Due: j.Due})
 		} else if err := binJob(ctx, op, &batch, &j, bin); err != nil {
 			return err
 		}
@@ -137,7 +140,7 @@ func (b *Broker) discardJobs(ctx context.Context, r *master, request *message.Me
 			var wg sync.WaitGroup
 			errs := make([]error, len(some))
 			for i, id := range some {
-				wg.Go(func() { errs[i] = unlessGone(r.removeJob(ctx, op, jobName(id), id, toBin)) })
+				wg.Go(func() { errs[i] = unlessGone(r.removeJob(ctx, op, jobName(id), id, 0, toBin)) })
 			}
 			wg.Wait()
 			if err := cmp.Or(errs...); err != nil {
@@ -325,8 +328,15 @@ func (c *localConn) manageJobs(m *message.Message, done func(error)) error {
 	if err != nil {
 		return err
 	}
+	_, moves := m.Property(propJobMove)
+	id, named := m.Property(propJob)
+	name, _ := id.(string)
 	switch action {
 	case actionBrowse:
+		if moves && named {
+			err = c.checkListedJob(name, listedDue(m))
+			break
+		}
 		if m.ReplyTo.IsZero() {
 			break
 		}
@@ -339,21 +349,17 @@ func (c *localConn) manageJobs(m *message.Message, done func(error)) error {
 			err = c.browseJobs(from, to, &ask)
 		}
 	case actionRemove:
-		id, _ := m.Property(propJob)
-		name, _ := id.(string)
 		var n store.JobID
 		if n, err = c.jobToRemove(name); err != nil || n == 0 {
 			break
 		}
-		if _, moves := m.Property(propJobMove); !moves || c.movedJobsKept() == 0 {
+		if !moves {
 			var b store.Batch
 			b.Unschedule(n)
 			c.propose(&op{name: "remove job", done: done, applied: ignoreOutcome}, &b)
 			return nil
 		}
-		if err = c.r.discardJob(c.reviewed(false), name, n); KindOf(err) == KindNotFound {
-			err = nil
-		}
+		err = c.removeMovedJob(name, n, listedDue(m))
 	case actionRemoveAll:
 		if err = c.awaitRequests(); err == nil {
 			return c.removeJobs(from, to, done)
@@ -514,15 +520,55 @@ const (
 const (
 	propJobMove = "QuorateMove"
 	propJobType = "QuorateJMSType" // the job's own type, because that of a reply is advisoryType
-	propBinTime = "QuorateBinTime" // movedJobsKept in milliseconds
+	propBinTime = "QuorateBinTime" // Bin.Keep in milliseconds
 )
 
-// movedJobsKept returns how long the bin keeps the jobs that c moves. An ordinary user must not be able to fill the bin.
-func (c *localConn) movedJobsKept() time.Duration {
-	if c.mayMigrate() != nil {
-		return 0
+// jobChanged is the error text by which a migration recognizes that its copy of a job is outdated.
+const jobChanged = "has changed since it was listed"
+
+// listedDue returns the due time that the request of a migration expects, or 0.
+func listedDue(request *message.Message) int64 {
+	v, _ := request.Property(propDue)
+	due, _ := v.(int64)
+	return due
+}
+
+// checkDue returns an error unless due is 0 or the job's due time, which every delivery changes.
+func checkDue(op string, j *store.Job, due int64) error {
+	if due != 0 && due != j.Due {
+		return errorf(KindInvalidArgument, op, "%s %s", jobName(j.ID), jobChanged)
 	}
-	return c.r.cfg.Bin.Keep
+	return nil
+}
+
+// checkListedJob answers a migration's BROWSE request for one job. It returns an error if the job is gone or has changed.
+func (c *localConn) checkListedJob(name string, due int64) error {
+	const op = "check job"
+	n, err := c.jobToRemove(name)
+	if err != nil {
+		return err
+	}
+	j, err := c.r.cfg.Store.Job(n)
+	if errors.Is(err, store.ErrNoJob) {
+		return errorf(KindInvalidArgument, op, "%s %s", clip(name), jobChanged)
+	} else if err != nil {
+		return jobError(op, name, err)
+	}
+	return checkDue(op, &j, due)
+}
+
+// removeMovedJob executes a migration's REMOVE request. It succeeds if the job is gone, because the request may be a
+// repetition. An ordinary user must not be able to fill the bin.
+func (c *localConn) removeMovedJob(name string, n store.JobID, due int64) error {
+	if c.r.cfg.Bin.Keep > 0 {
+		if err := c.mayMigrate(); err != nil {
+			return errorf(KindSecurity, "remove job", "nothing was changed, because the bin cannot keep the job: %v", err)
+		}
+	}
+	if err := c.r.discardJob(c.reviewed(false), name, n, due); KindOf(err) != KindNotFound {
+		return err
+	}
+	return nil
 }
 
 // jobMessage returns the BROWSE reply for a job, or an error if the user may not see the job.
@@ -545,7 +591,7 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 	}
 	m.Body = c.Budget().Intern(m.Body)
 	if _, moves := ask.Property(propJobMove); moves {
-		m = m.With(propJobType, m.Type).With(propBinTime, c.movedJobsKept().Milliseconds())
+		m = m.With(propJobType, m.Type).With(propBinTime, r.cfg.Bin.Keep.Milliseconds())
 	}
 	m.Original, m.Destination = m.Destination, ask.ReplyTo
 	m.ID, m.Type, m.Persistent = r.name("ID:"), advisoryType, false

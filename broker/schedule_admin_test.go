@@ -242,8 +242,14 @@ func TestOrdinaryUserCannotMoveJobsToTheBin(t *testing.T) {
 	r := newRig(t, func(c *Config) { withBin(c); withPermissions(c) })
 	o, m := r.login("rwa"), scheduledTo(queueNamed("t.q"), "own")
 	o.send(m, nil)
-	r.must(o.manage(actionRemove, message.Property{Name: propJob, Value: m.ID}, message.Property{Name: propJobMove, Value: true}))
-	if r.wantJobs(); len(r.b.InBin()) != 0 {
+	remove := func() error {
+		return o.manage(actionRemove, message.Property{Name: propJob, Value: jobName(1)}, message.Property{Name: propJobMove, Value: true})
+	}
+	wantKind(t, remove(), KindSecurity)
+	r.wantJobs(m.ID)
+	r.must(o.cancel(jobName(1)))
+	r.must(remove()) // after a refusal, the migration would discard its copy
+	if len(r.b.InBin()) != 0 {
 		t.Error("the job is in the bin")
 	}
 }

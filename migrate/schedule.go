@@ -27,6 +27,10 @@ import (
 // The records distinguish a job that the old broker has since delivered from a removed job. A job
 // that may have become due before its removal is delivered with the redelivered flag.
 //
+// Quorate after 0.3 confirms before step 2 that it still has the job, and removes a finite job only if its due time, and
+// thus its count, is the staged one. The removal itself cannot report a cancellation: a job that is gone counts as
+// removed, because an earlier attempt may have succeeded.
+//
 // The new broker routes a job only when it is due, so no check can prove that the job will reach the
 // same recipients. In step 2, Quorate therefore keeps the job in its bin. Only an operator restores it.
 
@@ -160,6 +164,8 @@ var cronRepetitions = Left{"scheduled messages", "the old broker may still be de
 
 var unknownRepetitions = Left{"scheduled messages", "ActiveMQ does not report how many repetitions of some messages remain: let it finish them and run this again, or stop it and run quorate import"}
 
+var rapidRepetitions = Left{"scheduled messages", "some repeat too often to move with their exact count: let the old broker finish them, or postpone them there with quorate job move, and run this again"}
+
 var wildcardJobs = Left{"scheduled messages", "some are for a topic with a wildcard, and would miss their subscribers at ActiveMQ: let the old broker deliver them, or delete them there, and run this again"}
 
 // chooseJobs selects the next batch from the jobs that list yields. At ActiveMQ, several
@@ -189,6 +195,8 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 		switch {
 		case !moves(j):
 			excluded[j.id] = true
+		case j.unreadable != nil:
+			leave(j, Left{"scheduled message " + j.id, fmt.Sprintf("it is unreadable: let the old broker deliver it, or delete it there, and run this again (%v)", j.unreadable)})
 		case m.binRefusal != "":
 			leave(j, Left{"scheduled messages", "the old broker cannot keep copies in its bin: fix the cause, or set binTime to 0 there to move them without copies, and run this again (" + m.binRefusal + ")"})
 		case m.needsType(j):
@@ -203,6 +211,8 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			leave(j, unknownRepetitions)
 		case j.behind(time.Now()) > maxOverdue:
 			leave(j, overdueJobs)
+		case j.repeatsRapidly(time.Now()):
+			leave(j, rapidRepetitions)
 		case j.isDue(time.Now()):
 			stays[j.id] = true
 			m.dueSoon++
@@ -260,9 +270,7 @@ func (conn *connection) eachJob(ctx context.Context, f func(*job)) error {
 		}
 		for _, d := range b.messages {
 			j, err := readJob(d.Message)
-			if err != nil {
-				return err
-			}
+			j.unreadable = err
 			if !seen[j.id] || !conn.isQuorate() {
 				f(j)
 			}
@@ -448,7 +456,7 @@ func (m *mover) nextStaged(ctx context.Context, r *consumer) (b *batch, jobs []*
 	m.lastBatch, jobs = len(b.messages), make([]*job, len(b.messages))
 	for i, d := range b.messages {
 		if jobs[i], err = readJob(d.Message); err != nil {
-			return nil, nil, err
+			return nil, nil, fmt.Errorf("scheduled message %s in %s: %w", jobs[i].id, Waiting, err)
 		}
 		if jobs[i].from == "" { // with a selector, a page of such messages would make ActiveMQ report an empty queue
 			return nil, nil, &peer.Refused{Message: fmt.Sprintf("an application has sent message %s to the queue %s of the new broker: remove only that message, and run this again", d.Message.MessageID, Waiting)}
@@ -486,6 +494,9 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 		if !listed || stays() {
 			return false, nil
 		}
+		if outdated, err := m.isOutdated(ctx, j); outdated || err != nil {
+			return false, err
+		}
 		if err := m.records.delete(ctx, untouched); err != nil {
 			return false, err
 		}
@@ -494,14 +505,44 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 		return false, nil
 	}
 	began := time.Now()
-	if err = m.removeJob(ctx, j.id); listed {
+	if err = m.removeJob(ctx, j); listed {
 		j.held, j.removed = began, time.Now()
 	}
 	if isBinRefusal(err) { // an error would strand the jobs of this batch that have left the old broker
 		m.binRefusal = err.Error()
 		return false, nil
 	}
+	if isChangeRefusal(err) {
+		return false, nil
+	}
 	return true, err
+}
+
+// isOutdated reports whether Quorate has delivered, rescheduled or cancelled a staged job. Release 0.3 ignores the request.
+func (m *mover) isOutdated(ctx context.Context, j *job) (bool, error) {
+	if !m.from.isQuorate() {
+		return false, nil
+	}
+	err := m.from.sendJobRequest(ctx, "BROWSE", j)
+	if _, refused := errors.AsType[*peer.Refused](err); refused { // the removal reports other refusals
+		return isChangeRefusal(err), nil
+	}
+	return false, err
+}
+
+// sendJobRequest sends a request for one job. For a finite job, it is conditional on the listed due time.
+func (conn *connection) sendJobRequest(ctx context.Context, action string, j *job) error {
+	request := []wire.Property{{Name: propAction, Value: action}, {Name: propJob, Value: j.id}}
+	if j.remaining >= 0 && j.due < maxMillis { // parseNumber has changed a later time
+		request = append(request, wire.Property{Name: propDue, Value: j.due})
+	}
+	return conn.sendSchedulerRequest(ctx, nil, request...)
+}
+
+// isChangeRefusal reports whether Quorate has refused sendJobRequest because the staged job is outdated.
+func isChangeRefusal(err error) bool {
+	refused, ok := errors.AsType[*peer.Refused](err)
+	return ok && strings.Contains(refused.Message, "has changed since it was listed")
 }
 
 // isBinRefusal reports whether Quorate has left a job unchanged because its bin cannot keep the job.
@@ -518,7 +559,7 @@ func (m *mover) warnOfTaken(j *job) {
 	case j.binTime > 0:
 		m.warnOnce("the old broker keeps copies of the moved scheduled messages in its bin for up to %v (quorate bin list): restore them only if the new broker misses a recipient, because both brokers then deliver them", time.Duration(j.binTime)*time.Millisecond)
 	default:
-		m.warnOnce("the old broker keeps no copies of the moved scheduled messages, because its bin is disabled or the user may not write to Quorate.Migration there: the new broker needs the same routing rules when they are due")
+		m.warnOnce("the old broker keeps no copies of the moved scheduled messages, because its bin is disabled: the new broker needs the same routing rules when they are due")
 	}
 }
 
@@ -583,17 +624,17 @@ func (m *mover) moveStagedJobs(ctx context.Context, r *consumer, resumed bool) e
 // fails with a NullPointerException and succeeds at the next attempt.
 const removeAttempts = 20
 
-func (m *mover) removeJob(ctx context.Context, id string) (err error) {
+func (m *mover) removeJob(ctx context.Context, j *job) (err error) {
 	for range removeAttempts {
-		err = m.from.sendSchedulerRequest(ctx, nil, wire.Property{Name: propAction, Value: "REMOVE"}, wire.Property{Name: propJob, Value: id})
-		if _, refused := errors.AsType[*peer.Refused](err); !refused || isBinRefusal(err) {
+		err = m.from.sendJobRequest(ctx, "REMOVE", j)
+		if _, refused := errors.AsType[*peer.Refused](err); !refused || isBinRefusal(err) || isChangeRefusal(err) {
 			return err
 		}
 		if stopped := sleep.For(ctx, 50*time.Millisecond); stopped != nil {
 			return stopped
 		}
 	}
-	return fmt.Errorf("remove scheduled message %s from the old broker: %w", id, err)
+	return fmt.Errorf("remove scheduled message %s from the old broker: %w", j.id, err)
 }
 
 // scheduleBatch schedules the jobs at the new broker, the earliest first, and removes them from the

@@ -50,19 +50,25 @@ type job struct {
 	properties            []wire.Property // the application's properties
 	verbatim              string          // see wire.DecodeProperties
 	listed                *wire.Message
+	unreadable            error // from readJob; such a job stays at its broker
 
 	// The old broker has stopped delivering a staged job at some time between held and removed.
 	held, removed time.Time
 	inDoubt       bool // the next delivery may be a duplicate
 }
 
+// readJob decodes a job. After an error, the result still identifies the job.
 func readJob(m *wire.Message) (*job, error) {
 	all, verbatim, err := wire.DecodeProperties(m.Properties)
 	if err != nil {
-		return nil, fmt.Errorf("read a scheduled message: %w", err)
+		return &job{id: fmt.Sprint(m.MessageID), listed: m}, fmt.Errorf("read the properties: %w", err)
 	}
 	j := &job{listed: m, verbatim: verbatim, expiration: m.Expiration}
+	var invalid error
 	for _, p := range all {
+		if p.Value == nil && slices.Contains([]string{propDelay, propPeriod, propRepeat, propCron}, p.Name) {
+			continue // as both schedulers do
+		}
 		switch p.Name {
 		case propDelay:
 			j.delay, err = parseNumber(p.Value)
@@ -91,11 +97,11 @@ func readJob(m *wire.Message) (*job, error) {
 		default:
 			j.properties = append(j.properties, p)
 		}
-		if err != nil {
-			return nil, fmt.Errorf("scheduled message %s: property %s: %w", j.id, p.Name, err)
+		if err != nil && invalid == nil {
+			invalid = fmt.Errorf("property %s: %w", p.Name, err)
 		}
 	}
-	return j, nil
+	return j, invalid
 }
 
 // checksum distinguishes jobs that have the same id.
@@ -138,36 +144,41 @@ func (j *job) hasUnknownCount(now time.Time) bool {
 	return j.due == 0 && j.cron == "" && j.repeat > 0 && (j.listed.Timestamp == 0 || j.estimateDue(now) <= now.UnixMilli())
 }
 
+// repeatsRapidly reports whether Quorate delivers a limited number of repetitions too often for a move between two of
+// them, and for too long to wait for the last one.
+func (j *job) repeatsRapidly(now time.Time) bool {
+	return j.period < 2*dueMargin.Milliseconds() && j.remaining*max(j.period, 1) > maxOverdue.Milliseconds() && j.isDue(now)
+}
+
 // maxMillis limits the times of a job to 10,000 years, in milliseconds.
 const maxMillis = 10_000 * 365 * 86_400_000
 
-// parseNumber converts a property value to a number as ActiveMQ does, and limits it to ±maxMillis.
+// parseNumber converts a property value to a number as a scheduler does, and limits it to ±maxMillis.
 func parseNumber(v any) (int64, error) {
+	switch f := v.(type) {
+	case float32:
+		return parseNumber(float64(f))
+	case float64:
+		v = strconv.FormatFloat(f, 'f', -1, 64)
+	}
 	n, err := strconv.ParseInt(strings.TrimSpace(fmt.Sprint(v)), 10, 64)
 	return max(min(n, maxMillis), -maxMillis), err
 }
 
 // next returns the time of the next delivery of a job that has no cron expression, and the number
-// of deliveries that follow. A time in the past means that the job is overdue.
+// of deliveries that follow. A time in the past means that the job is overdue. Only an endless job
+// advances with the clock, because a broker postpones late repetitions and still owes all of them.
 func (j *job) next(now time.Time) (at, left int64) {
 	if at, left = j.due, j.remaining; at == 0 {
 		at, left = j.estimateDue(now), j.repeat
 	}
-	if late := now.UnixMilli() - at; late >= 0 && j.period > 0 && left != 0 {
-		times := late/j.period + 1
-		if left > 0 {
-			times = min(times, left)
-		}
-		at += times * j.period
-		if left > 0 {
-			left -= times
-		}
+	if late := now.UnixMilli() - at; late >= 0 && j.period > 0 && left < 0 {
+		at += (late/j.period + 1) * j.period
 	}
 	return at, left
 }
 
-// resume is like next, but includes the deliveries that have become due while no broker had the job.
-// A job that repeats forever skips them.
+// resume is like next, but the delay of a finite job without a timestamp counts from held.
 func (j *job) resume(now time.Time) (at, left int64) {
 	if j.repeat < 0 || j.held.IsZero() || j.held.After(now) {
 		return j.next(now)
@@ -203,7 +214,7 @@ func (j *job) estimateDue(now time.Time) int64 {
 const maxOverdue = time.Minute
 
 // behind returns how long Quorate has owed a delivery of a repeating job, for example because its
-// queue is full. The new broker would skip that delivery. A job with a short period is always
+// queue is full. The new broker would skip that delivery of an endless job. A job with a short period is always
 // slightly late by the time its listing arrives, which does not count.
 func (j *job) behind(now time.Time) time.Duration {
 	const listingDelay = 1000 // milliseconds
@@ -215,7 +226,7 @@ func (j *job) behind(now time.Time) time.Duration {
 }
 
 // isDue reports whether the job's next delivery is within dueMargin, in which case the job is left
-// to the old broker. For a repeating job the margin is at most half the period, because the job
+// to the old broker. For an endless job the margin is at most half the period, because the job
 // would otherwise always count as due and never move.
 func (j *job) isDue(now time.Time) bool {
 	if j.behind(now) > 0 {
@@ -226,7 +237,7 @@ func (j *job) isDue(now time.Time) bool {
 	}
 	at, left := j.next(now)
 	margin := dueMargin.Milliseconds()
-	if left != 0 {
+	if left < 0 {
 		margin = min(margin, j.period/2)
 	}
 	wait := at - now.UnixMilli()

@@ -19,13 +19,12 @@ func TestJobTimes(t *testing.T) {
 		{"not yet", 5000, 0, 0, 1000, 5000, 0, 0},
 		{"late", 5000, 0, 0, 9000, 5000, 0, 0},
 		{"before the first", 5000, 100, 3, 1000, 5000, 3, 0},
-		{"after the first", 5000, 100, 3, 5050, 5100, 2, 0},
-		{"after the third", 5000, 100, 3, 5250, 5300, 0, 0},
-		{"after all", 5000, 100, 3, 9000, 5300, 0, 0},
+		{"after the first", 5000, 100, 3, 5050, 5000, 3, 0},
+		{"after all", 5000, 100, 3, 9000, 5000, 3, 0},
 		{"forever", 0, 100, -1, 1050, 1100, -1, 0},
 		{"the period is the delay", 0, 100, 2, 50, 100, 2, 0},
 		{"reported", 5000, 100, 3, 50, 700, 1, 700},
-		{"reported and late", 5000, 100, 3, 750, 800, 0, 700},
+		{"reported and late", 5000, 100, 3, 750, 700, 1, 700},
 	} {
 		j := &job{delay: c.delay, period: c.period, repeat: c.repeat, listed: &wire.Message{Timestamp: sent}}
 		if c.due > 0 {

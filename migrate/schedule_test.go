@@ -10,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -76,6 +77,9 @@ func TestOverdueRepeatingJobStays(t *testing.T) {
 		"cron with repeat":   {job{id: "ID:vm-39869-1798701728566-4:1:1:1:1", cron: "0 6 * * *", repeat: 5}, -time.Hour, 1, 0, 0},
 		"its repetitions":    {job{id: "ID:vm-39869-1798701728566-4:1", cron: "0 6 * * *", repeat: 5}, -time.Hour, 0, 0, 1},
 		"once, hours late":   {job{}, 2 * time.Hour, 1, 0, 0},
+		"rapid, short":       {job{period: 100, remaining: 19}, 610 * time.Millisecond, 0, 1, 0},
+		"rapid, long":        {job{period: 1000, remaining: 999}, -900 * time.Millisecond, 0, 0, 1},
+		"rapid, postponed":   {job{period: 1000, remaining: 999}, -time.Hour, 1, 0, 0},
 		"rapid, just listed": {job{period: 1, remaining: -1}, 10 * time.Millisecond, 1, 0, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -481,5 +485,49 @@ func TestJobListedTwice(t *testing.T) {
 		if err != nil || n != want {
 			t.Errorf("got %d jobs, %v; want %d", n, err, want)
 		}
+	}
+}
+
+func TestJobChangesAfterStaging(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.sendScheduled(2)
+	ctx, old, jobs, later := testContext(t), from.node.Broker, from.jobs(), time.Now().Add(24*time.Hour)
+	change := sync.OnceValue(func() error {
+		return errors.Join(old.RemoveJob(ctx, jobs[0].id), old.Reschedule(ctx, jobs[1].id, later))
+	})
+	o.interrupt = func(string) error { return change() }
+	left := move(t, o).Left
+	if got := to.jobs(); len(left) > 0 || len(got) != 1 || got[0].due < later.Add(-time.Hour).UnixMilli() {
+		t.Errorf("%d jobs have moved, want only the postponed one with its new time; left: %v", len(got), left)
+	}
+}
+
+// Without a record, an earlier attempt may have removed the job after the list was read.
+func TestRemovalIsConditionalAndRepeatable(t *testing.T) {
+	for _, keep := range []time.Duration{0, time.Hour} {
+		from := start(t, broker.Config{Name: "old", Bin: broker.Bin{Keep: keep, Bytes: 1 << 20}})
+		from.sendScheduled(1)
+		listed, conn := from.jobs()[0], from.client("")
+		for i, want := range []bool{false, true, true} {
+			j := *listed
+			if j.from = conn.String(); !want {
+				j.due--
+			}
+			m := &mover{from: conn, records: new(records), takenJobs: map[string]bool{}, listedJobs: map[string][]uint32{j.id: {j.checksum()}}}
+			if taken, err := m.takeJob(testContext(t), &j, true); err != nil || taken != want || (len(from.jobs()) == 0) != want {
+				t.Errorf("binTime %v, attempt %d: taken is %t, and %d jobs stay; %v", keep, i, taken, len(from.jobs()), err)
+			}
+		}
+	}
+}
+
+func TestOnlyAnUnreadableJobStays(t *testing.T) {
+	from, to, o := startBrokers(t)
+	for _, p := range []wire.Property{{Name: propSent, Value: "x"}, {Name: propPeriod}, {Name: propRepeat}, {Name: propCron}, {Name: propPeriod, Value: float32(1 << 30)}} {
+		from.send(text(queue("q"), "job", wire.Property{Name: propDelay, Value: 3.6e6}, p))
+	}
+	left := move(t, o).Left
+	if stay := from.jobs(); len(stay) != 1 || len(to.jobs()) != 4 || len(left) != 1 || !strings.HasSuffix(left[0].Place, "ID:job-1") {
+		t.Errorf("%d jobs stay and %d have moved; left: %v", len(stay), len(to.jobs()), left)
 	}
 }
