@@ -494,8 +494,11 @@ func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {
 
 func TestExpiringMessageIsNotSplitBetweenLiveAndDeadLetterQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(c *Config) { c.Stamp = Stamp{On: true, ZeroTTL: time.Second} })
-		m, both := persistent(queueNamed("q"), "m"), queueNamed("ActiveMQ.DLQ,audit")
+		r := newRig(t, func(c *Config) {
+			c.Stamp = Stamp{On: true, ZeroTTL: time.Second}
+			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind, p.DeadLetter.QueuePrefix = DeadLetterIndividual, "DLQ." })}
+		})
+		m, both := persistent(queueNamed("q"), "m"), queueNamed("DLQ.q,audit")
 		m.Timestamp = time.Now().UnixMilli()
 		m.Expiration = m.Timestamp + time.Hour.Milliseconds()
 		r.connect("").send(m, nil)
@@ -505,10 +508,10 @@ func TestExpiringMessageIsNotSplitBetweenLiveAndDeadLetterQueues(t *testing.T) {
 		if got, err := r.b.Move(t.Context(), "q", Selection{}, both); got.Done != 0 || got.Left == 0 && err == nil {
 			t.Errorf("moved %+v: %v", got, err)
 		}
-		_, err := r.b.Copy(t.Context(), "q", Selection{}, queueNamed("ActiveMQ.DLQ"))
+		_, err := r.b.Copy(t.Context(), "q", Selection{}, queueNamed("DLQ.q"))
 		r.must(err)
 		advance(time.Minute)
 		r.wantBodies("q", "m")
-		r.wantBodies("ActiveMQ.DLQ", "m")
+		r.wantBodies("DLQ.q", "m")
 	})
 }

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -25,7 +26,8 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 		return Change{}, err
 	}
 	if q.Name == removedJobs && q.Subscription == nil {
-		return r.restoreJobs(ctx, op, q)
+		c, err := r.restoreJobs(ctx, op, q)
+		return c, cmp.Or(err, r.checkRestored(op, q, c))
 	}
 	box, err := r.restoreTarget(ctx, op, q)
 	if err != nil {
@@ -43,8 +45,8 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 			return back.change, err
 		}
 	}
-	if _, exists := r.cfg.Store.Discarded(q.ID); !exists && back.change.Done < int(q.Depth) {
-		return back.change, errorf(KindNotFound, op, "entry %d left the bin during the restore", q.ID)
+	if err := r.checkRestored(op, q, back.change); err != nil {
+		return back.change, err
 	}
 	if back.review.DryRun {
 		back.review.Expected = back.change
@@ -57,6 +59,14 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 	end.DeleteIdle(q.ID)
 	_, err = r.proposeAndWait(ctx, op, &end, nil)
 	return back.change, err
+}
+
+// checkRestored returns an error if an entry was deleted before all its messages were restored.
+func (r *master) checkRestored(op string, q *store.QueueInfo, c Change) error {
+	if _, exists := r.cfg.Store.Discarded(q.ID); !exists && c.Done < int(q.Depth) {
+		return errorf(KindNotFound, op, "entry %d left the bin during the restore", q.ID)
+	}
+	return nil
 }
 
 // restoreTarget returns the mailbox into which a bin entry is restored.

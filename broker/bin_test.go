@@ -536,3 +536,22 @@ func TestRemovedJobAvoidsAnEntryThatIsBeingDeleted(t *testing.T) {
 		r.restoreAll(Change{Done: 1})
 	})
 }
+
+func TestJobRestoreReportsADeletedEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		for _, body := range []string{"1", "2", "3"} {
+			r.connect("").send(delayed(queueNamed("q"), body, 60_000), nil)
+			jobs, err := r.b.Jobs(store.JobPos{}, 1)
+			r.must(err)
+			r.must(r.b.RemoveJob(t.Context(), jobs[0].ID))
+		}
+		id, resume, deleted := r.b.InBin()[0].ID, r.log.pause(), make(chan error)
+		go func() { deleted <- r.b.Forget(t.Context(), id) }()
+		synctest.Wait()
+		time.AfterFunc(time.Millisecond, resume)
+		_, err := r.b.RestoreFromBin(t.Context(), id)
+		r.must(<-deleted)
+		wantKind(t, err, KindNotFound)
+	})
+}
