@@ -470,9 +470,9 @@ func (b *dlqMove) count() {
 // publishToTopics passes the moved message to the non-durable subscribers of its target topics.
 func (b *dlqMove) publishToTopics() {
 	topics := b.to.topics()
-	audit := newTopicAudit(len(topics))
+	audit, published := newTopicAudit(len(topics)), forReplay(b.letter, b.topicTargets())
 	for _, t := range topics {
-		b.to.epoch.publish(t.r.currentTopic(t), b.letter, b.to.boxes, nil, 0, len(b.to.boxes) > 0, audit)
+		b.to.epoch.publish(t.r.currentTopic(t), published, b.to.boxes, nil, 0, len(b.to.boxes) > 0, audit)
 	}
 }
 

@@ -53,38 +53,46 @@ func reachedOnlyNamed(m *message.Message) bool {
 	return !listed && m.Blank&reached.Known != 0
 }
 
-// needsRecord reports whether a durable subscription may get a message, now or from a replay of several topics.
-func needsRecord(boxes []*mailbox, topics []topicTarget) bool {
-	return slices.ContainsFunc(boxes, func(b *mailbox) bool { return b.durable != nil }) || replaysSeveral(topics)
+func hasDurable(boxes []*mailbox) bool {
+	return slices.ContainsFunc(boxes, func(b *mailbox) bool { return b.durable != nil })
 }
 
-func replaysSeveral(topics []topicTarget) bool {
-	return len(topics) > 1 && slices.ContainsFunc(topics, func(t topicTarget) bool { return t.topic.retroactive.Load() != nil })
-}
-
-// recordedFor returns m with a record of its topics. A wide fan-out gets none if each recipient knows its topic
-// without one, and neither a commit nor a replay can add a recipient.
-func recordedFor(boxes []*mailbox, m *message.Message, topics []topicTarget, prepared bool) *message.Message {
+// recordedFor returns m with a record of its topics. That of a wide fan-out has only the topics of the wildcard
+// subscriptions among boxes, because any other subscription knows its topic. Without boxes, the record has all topics.
+func recordedFor(boxes []*mailbox, m *message.Message, topics []topicTarget) *message.Message {
 	names, size := make([]string, 0, fewTopics), 0
 	for _, t := range topics {
 		if d := t.topic.dest; d.Kind == message.Topic {
 			names, size = append(names, d.Name), size+len(d.Name)+1
 		}
 	}
-	wide := len(names) > fewTopics && size > maxRecordBytes/max(len(boxes), 1)
-	switch {
-	case wide && !prepared && !slices.ContainsFunc(boxes, func(b *mailbox) bool { return b.wildcard }) && !replaysSeveral(topics):
-		return m
-	case len(names) == 0 && len(namedTopics(m)) > 0:
+	if len(names) > fewTopics && len(boxes) > 0 && size > maxRecordBytes/len(boxes) && !slices.Equal(names, namedTopics(m)) {
+		wildcards := slices.DeleteFunc(slices.Clone(boxes), func(b *mailbox) bool { return !b.wildcard })
+		names = slices.DeleteFunc(names, func(name string) bool {
+			return !slices.ContainsFunc(wildcards, func(b *mailbox) bool { return b.subscribesTo(name) })
+		})
+	}
+	if len(names) == 0 && len(namedTopics(m)) > 0 {
 		return withReached(m).With(reached.Property, "")
 	}
 	return withReached(m, names...)
 }
 
+// forReplay returns m as its topics publish it. A buffered message needs all of them, for subscribers that come later.
+func forReplay(m *message.Message, topics []topicTarget) *message.Message {
+	if len(topics) > 1 && slices.ContainsFunc(topics, func(t topicTarget) bool { return t.topic.retroactive.Load() != nil }) {
+		return recordedFor(nil, m, topics)
+	}
+	return m
+}
+
 // recordTopics is the last step of routing.
 func (s *outgoing) recordTopics(op string) error {
-	if s.needsVolatileTarget() || needsRecord(s.boxes, s.topics) {
-		s.msg = recordedFor(s.boxes, s.msg, s.topics, s.prepared)
+	switch {
+	case s.needsVolatileTarget(): // the commit publishes to all topics
+		s.msg = recordedFor(nil, s.msg, s.topics)
+	case hasDurable(s.boxes):
+		s.msg = recordedFor(s.boxes, s.msg, s.topics)
 	}
 	if s.stored > 0 && s.msg.Blank&reached.Known != 0 && s.msg.Size()-len(s.msg.Body) > store.MaxHeader/2 {
 		if n := storedSize(s.msg, 0); n > store.MaxHeader { // bridges recognize the store's wording as a permanent refusal
@@ -96,16 +104,16 @@ func (s *outgoing) recordTopics(op string) error {
 
 // recordTopics records the topics of a dead letter. An operator's move is already routed.
 func (b *dlqMove) recordTopics() {
-	if b.bulk != nil || b.letter == nil {
-		return
+	if b.bulk == nil && b.letter != nil && hasDurable(b.to.boxes) {
+		b.letter = recordedFor(b.to.boxes, b.letter, b.topicTargets())
 	}
-	var topics []topicTarget
+}
+
+func (b *dlqMove) topicTargets() (topics []topicTarget) {
 	for _, t := range b.to.topics() {
 		topics = append(topics, topicTarget{topic: t})
 	}
-	if needsRecord(b.to.boxes, topics) {
-		b.letter = recordedFor(b.to.boxes, b.letter, topics, false)
-	}
+	return topics
 }
 
 // replayed returns a retained or buffered message with a record for the subscription. A bridge gets one copy
@@ -122,20 +130,36 @@ func (b *mailbox) replayed(m *message.Message) *message.Message {
 	return withReached(m)
 }
 
-// copiedFrom returns a message of another subscription and its header, with a record of the topics that b needs.
-func (b *mailbox) copiedFrom(from *mailbox, m *message.Message, header []byte) (*message.Message, []byte) {
-	if !b.wildcard || m.Blank&reached.Known != 0 {
-		return m, header
+// recorded returns the message m of the first cursor and its header, with a record of the topics that the new
+// subscription needs. Other subscriptions that hold the message supply the topics that a wide fan-out has omitted.
+func (f *backfill) recorded(m *message.Message, header []byte) (*message.Message, []byte, error) {
+	if !f.box.wildcard {
+		return m, header, nil
 	}
-	names := b.topicsOf(m)
-	if !from.wildcard && !b.ofBridge() || len(from.topicsOf(m)) == 0 { // one certain topic is enough, or the rules have changed
-		names = []string{from.destination(m).Name}
+	first, names := f.cursors[0], f.box.topicsOf(m)
+	if m.Blank&reached.Known == 0 && len(first.from.topicsOf(m)) == 0 { // the rules have changed
+		names = []string{first.from.destination(m).Name}
 	}
-	c := withReached(m, names...)
-	if h := c.AppendHeader(nil); len(h) <= store.MaxHeader {
-		return c, h
+	listed, st := len(names), &first.page[0]
+	for _, c := range f.cursors.at(st.Index) {
+		if name := c.from.dest.Name; !c.from.wildcard && !slices.Contains(names, name) && len(c.from.topicsOf(m)) == 0 {
+			if holds, err := f.holds(c, st); err != nil {
+				return nil, nil, err
+			} else if holds {
+				names = append(names, name)
+			}
+		}
 	}
-	return m, header
+	if len(names) > listed || m.Blank&reached.Known == 0 {
+		slices.Sort(names[listed:])
+		c := withReached(m, names...)
+		if h := c.AppendHeader(nil); len(h) <= store.MaxHeader {
+			return c, h, nil
+		} else if len(names) > listed {
+			return nil, nil, errorf(KindResourceLimit, "subscribe", "the header of an earlier message exceeds %d bytes with the names of its topics: subscribe to fewer topics, or not retroactively", store.MaxHeader)
+		}
+	}
+	return m, header, nil
 }
 
 // importedTopics returns the topics of a message that a migration sends to a durable subscription. Its destination

@@ -244,3 +244,30 @@ func TestBackfillDoesNotTrustTheSentTopic(t *testing.T) {
 		a.expect("own")
 	})
 }
+
+func TestBackfillCollectsTheTopicsOfAWideFanOut(t *testing.T) {
+	wide := "t.a,t.b"
+	for i := range 400 { // too long for one header
+		wide += fmt.Sprintf(",x.%0900d", i)
+	}
+	simulate(t, "transaction", func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Virtual = forwardingTopic("in", wide) })
+		for _, topic := range []string{"t.a", "t.b", "t.c", "*.a"} {
+			r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: topic, Topic: topic}))
+		}
+		a := r.connect("a")
+		tx, err := a.c.Begin()
+		r.must(err)
+		for i, topic := range []string{"in", "t.c", "in"} {
+			m := persistent(topicNamed(topic), "1")
+			m.ID = fmt.Sprint("ID:", i)
+			a.send(m, tx)
+		}
+		r.must(wait(t, tx.Commit))
+		r.reload(Rules{Virtual: forwardingTopic("in", "t.a,t.c")})
+		a.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: bridgePrefix + "s", Backfill: true})
+		for _, want := range []string{"t.a,t.b", "t.a,t.b", "t.c"} {
+			a.expectAt(t, topicNamed(want))
+		}
+	})
+}

@@ -522,10 +522,10 @@ func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
 	}
 	rest := s.boxes[s.stored:]
 	enqueued := arrived > 0 || len(rest) > 0
-	audit := newTopicAudit(len(s.topics))
+	audit, published := newTopicAudit(len(s.topics)), forReplay(s.msg, s.topics)
 	for i := len(s.topics) - 1; i >= 0; i-- {
 		t := c.r.currentTopic(s.topics[i].topic)
-		if s.epoch.publish(t, s.msg, s.boxes, c, bytes, enqueued, audit) {
+		if s.epoch.publish(t, published, s.boxes, c, bytes, enqueued, audit) {
 			bytes = 0
 		}
 	}

@@ -70,6 +70,9 @@ type cursor struct {
 	from  *mailbox
 	depth uint64 // the pending messages of from when the cursor was made
 	page  []store.Stored
+
+	entry   wal.Index         // the log entry that backfill.holds has last read
+	headers map[[16]byte]bool // the digests of its messages
 }
 
 // cursors is a heap with the oldest message first. Within one log entry, the longest backlog determines the order,
@@ -410,7 +413,7 @@ func (f *backfill) open() error {
 				break
 			}
 			if page[0].Lane == lane {
-				f.cursors = append(f.cursors, &cursor{from, from.pending(), page})
+				f.cursors = append(f.cursors, &cursor{from: from, depth: from.pending(), page: page})
 			} else {
 				lane = page[0].Lane - 1
 			}
@@ -483,8 +486,36 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[[16]byte]*mail
 		}
 	}
 	f.rememberCopy(m)
-	f.add(box.copiedFrom(from, m, header))
+	if m, header, err = f.recorded(m, header); err != nil {
+		return err
+	}
+	f.add(m, header)
 	return f.flushIfFull()
+}
+
+// at returns the cursors whose next message is in the log entry of the first one. They form the top of the heap.
+func (h cursors) at(index wal.Index) (all []*cursor) {
+	for next := []int{0}; len(next) > 0; next = next[1:] {
+		if i := next[0]; i < len(h) && h[i].page[0].Index == index {
+			all, next = append(all, h[i]), append(next, 2*i+1, 2*i+2)
+		}
+	}
+	return all
+}
+
+// holds reports whether the subscription of c has a copy of st. The cursor must be at the log entry of st.
+func (f *backfill) holds(c *cursor, st *store.Stored) (_ bool, err error) {
+	if c.entry != st.Index {
+		c.entry, c.headers = st.Index, map[[16]byte]bool{}
+		for page := c.page; len(page) > 0 && page[0].Index == st.Index && err == nil; {
+			c.headers[backfillDigest(page[0].Header)] = true
+			at := page[0].Pos
+			if page = page[1:]; len(page) == 0 {
+				page, err = f.r.cfg.Store.Load(c.from.id, at, len(c.headers), backfillBytes)
+			}
+		}
+	}
+	return c.headers[backfillDigest(st.Header)], err
 }
 
 // repeatsRetry reports whether m and an earlier copy are one message, which an operator has retried for another subscription.
