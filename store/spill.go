@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -88,16 +89,21 @@ type Spilled struct {
 }
 
 // spillKeyLen is the length of a message's key: key:8 lane:1 seq:8 sub:8, big-endian. The value is
-// the header length as a varint, the header and the body.
+// two varints, the header and the first part of the body. The varints are the size of the remaining
+// parts and the size of the header. The key of a remaining part is the message's key and offset:8.
 const spillKeyLen = 8 + 1 + 8 + 8
+
+// spillPartBytes is the largest part of a body. Pebble holds several copies of a value in each flush,
+// compaction and read, so its memory grows with the largest value.
+const spillPartBytes = 256 << 10
 
 func spillKey(key uint64, p SpillPlace) []byte {
 	b := append(binary.BigEndian.AppendUint64(make([]byte, 0, spillKeyLen+1), key), p.Lane)
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, p.Seq), p.Sub)
 }
 
-// afterSpillKey returns the smallest key that is greater than the key of p.
-func afterSpillKey(key uint64, p SpillPlace) []byte { return append(spillKey(key, p), 0) }
+// afterSpillKey returns the end of the key range of the message at p and its parts.
+func afterSpillKey(key uint64, p SpillPlace) []byte { return append(spillKey(key, p), 0xff) }
 
 func spillPlaceOf(k []byte) (SpillPlace, error) {
 	if len(k) != spillKeyLen {
@@ -181,19 +187,61 @@ func (s *Spill) useLocked() (*index, error) {
 // Append adds a message to a list at position p, which must be unused. The header and body are
 // copied.
 func (s *Spill) Append(key uint64, p SpillPlace, header, body []byte) error {
-	v := make([]byte, 0, stringLen(len(header))+len(body))
-	v = append(append(binary.AppendUvarint(v, uint64(len(header))), header...), body...)
+	first := body[:min(len(body), spillPartBytes)]
+	rest := body[len(first):]
+	v := make([]byte, 0, binary.MaxVarintLen64+stringLen(len(header))+len(first))
+	v = binary.AppendUvarint(binary.AppendUvarint(v, uint64(len(rest))), uint64(len(header)))
+	v = append(append(v, header...), first...)
+	size := int64(len(v) + len(rest))
 	if err := s.throttle(int64(len(v))); err != nil {
 		return fmt.Errorf("spill: %w", err)
 	}
-	ix, l, err := s.reserve(key, p, int64(len(v)))
+	ix, l, err := s.reserve(key, p, size)
 	if err != nil {
 		return fmt.Errorf("spill: %w", err)
 	}
 	defer ix.users.Done()
-	if err := ix.db.Set(spillKey(key, p), v, noSync); err != nil {
-		s.unreserve(key, l, int64(len(v)))
+	written, err := s.writeParts(ix, key, p, rest)
+	if err == nil {
+		err = ix.db.Set(spillKey(key, p), v, noSync) // last, so that Load finds only complete messages
+	}
+	if err != nil {
+		if written > 0 {
+			err = errors.Join(err, ix.db.DeleteRange(spillKey(key, p), afterSpillKey(key, p), noSync))
+		}
+		s.unreserve(key, l, size, written)
 		return fmt.Errorf("spill: %w", err)
+	}
+	return nil
+}
+
+// writeParts writes the parts of a body that follow the first part, and returns the bytes written.
+func (s *Spill) writeParts(ix *index, key uint64, p SpillPlace, rest []byte) (written int64, err error) {
+	for part := range slices.Chunk(rest, spillPartBytes) {
+		if err := s.throttle(int64(len(part))); err != nil {
+			return written, err
+		}
+		if err := s.checkCurrent(ix); err != nil { // throttle limits only the current index
+			return written, err
+		}
+		if err := ix.db.Set(binary.BigEndian.AppendUint64(spillKey(key, p), uint64(written)), part, noSync); err != nil {
+			return written, err
+		}
+		written += int64(len(part))
+	}
+	return written, nil
+}
+
+// checkCurrent returns an error if ix has failed or the spill is closed.
+func (s *Spill) checkCurrent(ix *index) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.resetIfFailedLocked()
+	switch {
+	case s.mu.closed:
+		return ErrClosed
+	case s.mu.ix != ix:
+		return errors.New("the temporary store failed during the write")
 	}
 	return nil
 }
@@ -227,16 +275,23 @@ func (s *Spill) reserve(key uint64, p SpillPlace, size int64) (*index, *spillLis
 	return ix, l, nil
 }
 
-// unreserve undoes reserve for a message that could not be written.
-func (s *Spill) unreserve(key uint64, l *spillList, size int64) {
+// unreserve undoes reserve for a message that could not be written completely.
+func (s *Spill) unreserve(key uint64, l *spillList, size, written int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.lists[key] != l {
-		return // the index has failed and all of its lists were dropped
+	if s.mu.lists[key] != l { // the index has failed and all of its lists were dropped
+		if lost := s.mu.lost[key]; lost != nil { // the caller still has this message
+			lost.Bytes -= size
+			if lost.Messages--; lost.Messages == 0 {
+				delete(s.mu.lost, key)
+			}
+		}
+		return
 	}
 	l.n--
 	l.bytes -= size
-	s.mu.bytes -= size
+	s.mu.bytes -= size - written
+	s.freeLocked(written)
 	if l.n == 0 {
 		delete(s.mu.lists, key)
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -47,18 +48,8 @@ func (s *Spill) Load(key uint64, after SpillPlace, n, maxBytes int) ([]Spilled, 
 	if after.Less(l.head) {
 		lo = spillKey(key, l.head)
 	}
-	var out []Spilled
-	size := 0
-	err = scan(ix.db, lo, afterSpillList(key), func(k, v []byte) error {
-		if len(out) == n || len(out) > 0 && size+len(v) > maxBytes {
-			return errStopScan
-		}
-		m, err := decodeSpilled(k, v)
-		out = append(out, m)
-		size += len(v)
-		return err
-	})
-	if err != nil && !errors.Is(err, errStopScan) {
+	out, err := readSpilled(ix, lo, afterSpillList(key), n, maxBytes)
+	if err != nil {
 		s.discard(ix, err)
 		if lost := s.takeLost(key); lost != nil {
 			return nil, lost
@@ -71,13 +62,51 @@ func (s *Spill) Load(key uint64, after SpillPlace, n, maxBytes int) ([]Spilled, 
 // afterSpillList returns the end of a list's key range.
 func afterSpillList(key uint64) []byte { return after(binary.BigEndian.AppendUint64(nil, key)) }
 
-func decodeSpilled(k, v []byte) (m Spilled, err error) {
+// readSpilled reads the messages in a key range, within the limits of Load.
+func readSpilled(ix *index, lo, hi []byte, n, maxBytes int) (out []Spilled, err error) {
+	size, missing := 0, 0 // missing counts the unread bytes of the last body
+	err = scan(ix.db, lo, hi, func(k, v []byte) error {
+		if len(k) > spillKeyLen {
+			if missing > 0 { // otherwise the part belongs to a concurrent Append
+				m := &out[len(out)-1]
+				m.Body, missing = append(m.Body, v...), missing-len(v)
+			}
+			return nil
+		}
+		rest, first := splitSpilled(v)
+		if size += len(v) + rest; missing != 0 || len(out) == n || len(out) > 0 && size > maxBytes {
+			return errStopScan
+		}
+		m, err := decodeSpilled(k, first, rest)
+		out, missing = append(out, m), rest
+		return err
+	})
+	if err != nil && !errors.Is(err, errStopScan) {
+		return nil, err
+	}
+	if missing != 0 {
+		return nil, fmt.Errorf("%w: a spilled body lacks %d bytes", ErrCorrupt, missing)
+	}
+	return out, nil
+}
+
+// splitSpilled splits the value of a message into the size of its remaining parts, and what follows that size.
+func splitSpilled(v []byte) (rest int, first []byte) {
+	size, n := binary.Uvarint(v)
+	if n <= 0 || size > math.MaxInt32 {
+		return 0, nil // decodeSpilled reports the damage
+	}
+	return int(size), v[n:]
+}
+
+// decodeSpilled returns a message whose body has room for rest more bytes.
+func decodeSpilled(k, v []byte, rest int) (m Spilled, err error) {
 	if m.Place, err = spillPlaceOf(k); err != nil {
 		return m, err
 	}
 	r := newReader(v)
 	m.Header = slices.Clone(r.bytes(len(v)))
-	m.Body = append([]byte{}, r.B...) // a separate copy, because the body outlives the encoded header
+	m.Body = append(make([]byte, 0, len(r.B)+rest), r.B...) // a separate copy, because the body outlives the encoded header
 	return m, r.err()
 }
 

@@ -17,6 +17,7 @@ type spillRemoval struct {
 	front SpillPlace // position of the first message
 	b     *pebble.Batch
 	short []SpillPlace // positions in the current run, as long as it is short
+	parts bool         // a body in the current run has several parts
 	first SpillPlace
 	last  SpillPlace
 	err   error
@@ -53,9 +54,8 @@ func (c *spillRemoval) pick(it iterator, places []SpillPlace) error {
 			i++
 		}
 		if i < len(places) && places[i] == p {
-			c.take(it, p)
+			ok = c.take(it, p)
 			i++
-			ok = it.Next()
 			continue
 		}
 		c.endRun()
@@ -66,12 +66,13 @@ func (c *spillRemoval) pick(it iterator, places []SpillPlace) error {
 	return nil
 }
 
-// take adds the message at the iterator to the run.
-func (c *spillRemoval) take(it iterator, p SpillPlace) {
+// take adds the message at the iterator to the run. It moves to the next message, and reports whether there is one.
+func (c *spillRemoval) take(it iterator, p SpillPlace) bool {
 	v, err := it.ValueAndErr()
 	c.err = errors.Join(c.err, err)
+	rest, _ := splitSpilled(v)
 	c.n++
-	c.bytes += int64(len(v))
+	c.bytes += int64(len(v) + rest)
 	if c.last == (SpillPlace{}) {
 		c.first = p
 	}
@@ -79,6 +80,11 @@ func (c *spillRemoval) take(it iterator, p SpillPlace) {
 	if len(c.short) <= shortRun {
 		c.short = append(c.short, p)
 	}
+	if rest == 0 {
+		return it.Next()
+	}
+	c.parts = true
+	return it.SeekGE(afterSpillKey(c.key, p))
 }
 
 // endRun deletes the current run. A short run is deleted key by key, because a range deletion slows
@@ -87,7 +93,7 @@ func (c *spillRemoval) endRun() {
 	if c.last == (SpillPlace{}) {
 		return
 	}
-	if len(c.short) <= shortRun {
+	if len(c.short) <= shortRun && !c.parts {
 		for _, p := range c.short {
 			c.err = errors.Join(c.err, c.b.Delete(spillKey(c.key, p), nil))
 		}
@@ -97,5 +103,5 @@ func (c *spillRemoval) endRun() {
 	if c.first == c.front {
 		c.head = c.last
 	}
-	c.short, c.first, c.last = c.short[:0], SpillPlace{}, SpillPlace{}
+	c.short, c.parts, c.first, c.last = c.short[:0], false, SpillPlace{}, SpillPlace{}
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"weak"
 
@@ -305,5 +307,90 @@ func TestReclaimWithoutIndex(t *testing.T) {
 	s.reclaim()
 	if err := s.Append(1, SpillPlace{Seq: 1}, []byte("h"), []byte("b")); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// spillValues returns the number of values in the index, and the size of the largest.
+func spillValues(t *testing.T, s *Spill) (n, largest int) {
+	t.Helper()
+	if err := scan(s.mu.ix.db, nil, nil, func(_, v []byte) error {
+		n, largest = n+1, max(largest, len(v))
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return n, largest
+}
+
+func TestSpillWritesLargeBodiesInParts(t *testing.T) {
+	const part = 256 << 10
+	s := openTestSpill(t, SpillOptions{FS: vfs.NewMem()})
+	body := make([]byte, 9*part)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
+	sizes := []uint64{1, part, part + 1, 2 * part, 2*part + 1, 9 * part}
+	for _, n := range sizes {
+		if err := s.Append(1, SpillPlace{Seq: n}, []byte("h"), body[:n]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, largest := spillValues(t, s); largest > part+100 {
+		t.Errorf("a value has %d bytes", largest)
+	}
+	if got, err := s.Load(1, SpillPlace{Seq: part + 1}, 9, 3*part); len(got) != 1 {
+		t.Errorf("got %d messages, but only one is within maxBytes: %v", len(got), err)
+	}
+	for _, i := range []int{3, 0, 0, 0, 1, 0} {
+		got, err := s.Load(1, SpillPlace{}, 9, 99*part)
+		if !slices.EqualFunc(got, sizes, func(m Spilled, n uint64) bool { return bytes.Equal(m.Body, body[:n]) }) {
+			t.Fatalf("the bodies of sizes %v have changed: %v", sizes, err)
+		}
+		used := s.Usage()
+		if err := s.Remove(1, got[i].Place); err != nil || used-s.Usage() < int64(sizes[i]) {
+			t.Fatalf("freed %d of %d bytes: %v", used-s.Usage(), sizes[i], err)
+		}
+		sizes = slices.Delete(sizes, i, i+1)
+	}
+	if n, _ := spillValues(t, s); n != 0 {
+		t.Errorf("%d values are left", n)
+	}
+}
+
+// A partly written message is invisible. After a disk error, it is neither kept nor counted as lost.
+func TestSpillDiskFailsBetweenParts(t *testing.T) {
+	for _, cause := range []error{syscall.ENOSPC, syscall.EIO} {
+		t.Run(cause.Error(), func(t *testing.T) {
+			disk, throttled := &badDisk{}, make(chan struct{})
+			slow := errorfs.Wrap(disk.fs(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+				if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
+					<-throttled
+				}
+				return nil
+			}))
+			var s *Spill
+			fail := sync.OnceFunc(func() {
+				if n, err := s.count(1); n != 1 || err != nil {
+					t.Errorf("%d messages during the write: %v", n, err)
+				}
+				disk.fail(cause)
+				close(throttled)
+			})
+			s = openTestSpill(t, SpillOptions{FS: slow, Memory: 80 << 20, throttled: fail})
+			defer disk.repair()
+			defer fail()
+			if err := s.Append(1, SpillPlace{Seq: 2}, nil, nil); err != nil {
+				t.Fatal(err)
+			}
+			used := s.Usage()
+			if s.Append(1, SpillPlace{Seq: 1}, nil, make([]byte, 32<<20)) == nil {
+				t.Fatal("the message was accepted")
+			}
+			if errors.Is(cause, syscall.ENOSPC) {
+				if n, _ := spillValues(t, s); n != 1 || s.Usage() != used {
+					t.Errorf("%d values and %d bytes are left", n, s.Usage())
+				}
+			} else if lost := s.takeLost(1); lost == nil || lost.Messages != 1 || lost.Bytes != used {
+				t.Errorf("got %v, want one lost message", lost)
+			}
+		})
 	}
 }
