@@ -58,10 +58,28 @@ type incoming struct {
 	awaited     bool // a planned disconnect waits for the outcome
 	resumed     bool // the message is ignored, because the broker keeps no state of earlier links [AMQP 2.7.5]
 	state       wire.State
-	payload     []byte
+	payload     []byte   // all sections, or only the last part until the message is complete
+	parts       [][]byte // the earlier parts of an incomplete message
+	size        int      // bytes received
 
 	tx  *transaction // the message's transaction, or nil
 	err error        // set if the message names an unknown transaction
+}
+
+// partBytes is the size from which a payload is collected in parts. Growing one slice would allocate
+// five times the size of the message.
+const partBytes = 64 << 10
+
+// add copies the payload of a frame, and joins the parts after the last frame.
+func (m *incoming) add(payload []byte, more bool) {
+	if len(m.payload) >= partBytes {
+		m.parts, m.payload = append(m.parts, m.payload), nil
+	}
+	m.payload = append(m.payload, payload...)
+	m.size += len(payload)
+	if !more && m.parts != nil {
+		m.parts, m.payload = nil, slices.Concat(append(m.parts, m.payload)...)
+	}
 }
 
 func newProducer(s *session, a *wire.Attach, handle uint32) *producer {
@@ -187,7 +205,7 @@ func (p *producer) detach(_ bool, done func(error)) {
 	p.closed = true
 	var incomplete *transaction
 	if m := p.current; m != nil {
-		c.mu.partialBytes -= len(m.payload)
+		c.mu.partialBytes -= m.size
 		incomplete, p.current = c.transactionOf(m.state), nil
 	}
 	p.awaitOutcomes(ended)
@@ -248,7 +266,7 @@ func (s *session) transfer(t *wire.Transfer, payload []byte) error {
 		}
 		m.tx, m.err = c.enlist(m.state)
 		if err == nil {
-			c.Handle(c.partialBytes(), func() { c.Turns.Do(&l.line, len(m.payload), func() { l.execute(m) }) })
+			c.Handle(c.partialBytes(), func() { c.Turns.Do(&l.line, m.size, func() { l.execute(m) }) })
 			break
 		}
 		m.tx.markRollbackOnly(err)
@@ -281,28 +299,28 @@ func (p *producer) addTransfer(t *wire.Transfer, payload []byte) (*incoming, err
 	}
 	if t.Aborted || m.resumed && !t.More {
 		p.current = nil
-		c.mu.partialBytes -= len(m.payload)
+		c.mu.partialBytes -= m.size
 		p.finished++
 		p.replenish()
 		return nil, nil
 	}
-	if n := len(m.payload) + len(payload); n > c.opt.MaxMessage {
+	if n := m.size + len(payload); n > c.opt.MaxMessage {
 		return m, newError(wire.MessageSizeExceeded, "the message exceeds the limit of %d bytes (wireFormat.maxFrameSize)", c.opt.MaxMessage)
 	}
 	if c.mu.partialBytes+len(payload) > 2*c.opt.MaxMessage {
 		return m, newError(wire.ResourceLimitExceeded, "the partly received messages on this connection exceed the limit of %d bytes", 2*c.opt.MaxMessage)
 	}
 	c.mu.partialBytes += len(payload)
-	m.payload = append(m.payload, payload...)
+	m.add(payload, t.More)
 	if t.More {
 		return nil, nil
 	}
 	p.current = nil
-	c.mu.partialBytes -= len(m.payload)
+	c.mu.partialBytes -= m.size
 	p.received++
 	p.pending++
 	m.sequence = p.received
-	p.recentSize = max(len(m.payload), p.recentSize-p.recentSize/8)
+	p.recentSize = max(m.size, p.recentSize-p.recentSize/8)
 	return m, nil
 }
 

@@ -1,8 +1,12 @@
 package amqp
 
 import (
+	"bytes"
 	"errors"
+	"math/rand/v2"
 	"net"
+	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/quorate/quorate/amqp/wire"
@@ -48,4 +52,27 @@ func TestSenderDetachBeforeAttachReply(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestFramesAreJoinedOnce(t *testing.T) {
+	server, client := net.Pipe()
+	defer client.Close()
+	p := &producer{s: &session{c: newConnection(server, nil, Options{}.withDefaults())}, limit: 1}
+	sent := make([]byte, 16<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for frame := range slices.Chunk(sent, 100_000) {
+		if _, err := p.addTransfer(&wire.Transfer{More: true}, frame); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m, err := p.addTransfer(&wire.Transfer{}, nil)
+	runtime.ReadMemStats(&after)
+	if err != nil || !bytes.Equal(m.payload, sent) || p.s.c.partialBytes() != 0 {
+		t.Fatalf("the payload has changed or is still counted: %v", err)
+	}
+	if n := after.TotalAlloc - before.TotalAlloc; n > 4*uint64(len(sent)) {
+		t.Errorf("allocated %d bytes for a message of %d", n, len(sent))
+	}
 }

@@ -12,7 +12,7 @@
 //	   rebuilt       dropped      |<------ Before ------>|Body|<-- After -->|
 //
 // If JMS encodes the body differently, as with a map, a small body is stored in both encodings. A
-// larger body is re-encoded on delivery, provided that this reproduces the sender's bytes. In all
+// body of up to 4 MiB is re-encoded on delivery, provided that this reproduces the sender's bytes. In all
 // other cases, and if the sections around the body are large, the whole AMQP message is stored as
 // the body. Package jms then builds the JMS body for consumers of other protocols.
 //

@@ -28,9 +28,14 @@ func (i incoming) add(name string, v any) {
 	}
 }
 
-// body sets the JMS body. It returns false if the AMQP body has no JMS equivalent.
-func (i incoming) body() bool {
-	origin, ok := jms.SetBody(i.m, i.w)
+// body sets the JMS body, unless later is set. It returns false if the AMQP body has no JMS equivalent.
+func (i incoming) body(later bool) (ok bool) {
+	var origin int16
+	if later {
+		origin, ok = jms.CheckBody(i.w)
+	} else {
+		origin, ok = jms.SetBody(i.m, i.w)
+	}
 	i.add(propEncoding, origin)
 	return ok
 }

@@ -21,6 +21,22 @@ const (
 	maxPrefixOverhead = 32
 )
 
+// maxCopied limits the sections that are copied several times on arrival. A larger body is converted
+// on delivery, within the memory budget. Larger properties and annotations must be within the header limit.
+const maxCopied = 4 << 20
+
+// convertsLater reports whether the body is large, and its JMS form is not a part of payload.
+func (i incoming) convertsLater(payload []byte) bool {
+	if len(payload) <= maxCopied {
+		return false
+	}
+	_, body := i.splitSections(payload)
+	v, _ := i.w.Body.(wire.Value)
+	text, _ := v.Value.(string)
+	repaired := len(text) > len(body) || text != string(body[len(body)-len(text):])
+	return repaired || !i.hasVerbatimBody()
+}
+
 // keepNative records the sender's AMQP encoding in the message's Native field. It returns false if
 // the sender's bytes cannot be rebuilt from Native and the JMS body, or if Native would be too
 // large.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +19,10 @@ func with(change func(*wire.Message)) *wire.Message {
 	w := routed()
 	change(w)
 	return w
+}
+
+func withValue(v any) *wire.Message {
+	return with(func(w *wire.Message) { w.Body = wire.Value{Value: v} })
 }
 
 func traced(size int) *wire.Message {
@@ -46,6 +51,7 @@ var large = map[string]struct {
 	"huge data sections": {sections(store.MaxHeader), message.Bytes, 2 * store.MaxHeader, 0},
 	"sequences":          {with(func(w *wire.Message) { w.Body = wire.Sequence{{make([]byte, 20_000)}, {true}} }), message.Stream, 20_007, 0},
 	"invalid text":       {with(func(w *wire.Message) { w.Body = wire.Value{Value: strings.Repeat("x", 20_000) + "\xff"} }), message.Text, 20_003, 0},
+	"huge map":           {withValue(wire.Map{{Key: "k", Value: make([]byte, 5<<20)}}), message.Map, 5<<20 + 12, 0},
 	"properties":         {traced(70_000), message.Text, 1, 70_000},
 	"more properties":    {traced(200_000), message.Text, 1, 200_000},
 	"huge properties":    {traced(2 * store.MaxHeader), message.Text, 1, 2 * store.MaxHeader},
@@ -125,6 +131,7 @@ func TestUndecodableValueAffectsNoOtherValue(t *testing.T) {
 	}
 	for name, c := range map[string]struct{ sent, mapped any }{
 		"invalid text":    {"a\xffb", "a\uFFFDb"},
+		"invalid runs":    {"é\xff\xc3\uFFFD\xf0\x9f", "é\uFFFD\uFFFD\uFFFD"},
 		"invalid symbol":  {wire.Symbol("\xff"), "\uFFFD"},
 		"deep list":       {deep, nil},
 		"wrong composite": {wire.Described{Descriptor: uint64(wire.TypeHeader), Value: "x"}, nil},
@@ -172,4 +179,39 @@ func TestPropertiesBeyondTheHeader(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAcceptAllocatesOnlyRepairedText(t *testing.T) {
+	const size = 6 << 20
+	text, binary := strings.Repeat("a", size), make([]byte, size)
+	for name, c := range map[string]struct {
+		sent    *wire.Message
+		copies  uint64
+		refused bool
+	}{
+		"map":            {withValue(wire.Map{{Key: "k", Value: text}}), 0, false},
+		"list":           {withValue([]any{string(binary)}), 0, false},
+		"invalid text":   {withValue(strings.Repeat("a\xff", size/2)), 2, false},
+		"data sections":  {sections(size / 2), 0, false},
+		"correlation id": {with(func(w *wire.Message) { w.Properties.CorrelationID = binary }), 0, true},
+		"footer":         {with(func(w *wire.Message) { w.Footer = wire.Map{{Key: wire.Symbol("k"), Value: binary}} }), 0, true},
+	} {
+		sent := wire.AppendMessage(nil, c.sent)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		m, err := JMS.Accept(sent, 0, now, func() bool { return false }, 512<<10)
+		runtime.ReadMemStats(&after)
+		if n := after.TotalAlloc - before.TotalAlloc; n > c.copies*size+size/2 || (err != nil) != c.refused {
+			t.Errorf("%s: allocated %d bytes, error %v", name, n, err)
+		}
+		if err == nil && !bytes.Equal(deliver(stored(t, m), 0), sent) {
+			t.Errorf("%s: the message has changed", name)
+		}
+	}
+}
+
+func TestLargestMapIsConverted(t *testing.T) {
+	const size = 99 << 20
+	m := JMS.Message(wire.AppendMessage(nil, withValue(wire.Map{{Key: "k", Value: make([]byte, size)}})), 0, now)
+	wantJMSForm(t, payload.Portable(m), message.Map, size+12, 0)
 }

@@ -52,7 +52,7 @@ func (t Transformer) MessageFor(payload []byte, format uint32, now time.Time, ol
 // Accept is MessageFor for a broker. Beside the message, it returns an error if the message has too many
 // properties for selectors, or more than headerLimit bytes of them.
 func (t Transformer) Accept(payload []byte, format uint32, now time.Time, older func() bool, headerLimit int64) (*message.Message, error) {
-	m, omitted := t.transform(payload, now, older)
+	m, omitted := t.transform(payload, now, older, headerLimit)
 	if format != 0 {
 		m.Properties = append(m.Properties, message.Property{Name: propFormat, Value: int64(format)})
 		if m.Native != nil {
@@ -63,7 +63,7 @@ func (t Transformer) Accept(payload []byte, format uint32, now time.Time, older 
 }
 
 // transform chooses the stored form. A payload without well-formed sections is stored as bytes.
-func (t Transformer) transform(payload []byte, now time.Time, older func() bool) (_ *message.Message, o omission) {
+func (t Transformer) transform(payload []byte, now time.Time, older func() bool, headerLimit int64) (_ *message.Message, o omission) {
 	if t == Raw && wire.HasSections(payload) {
 		return packed(payload, now), o
 	}
@@ -72,18 +72,32 @@ func (t Transformer) transform(payload []byte, now time.Time, older func() bool)
 		i := incoming{m: packed(payload, now)}
 		return i.m, i.pack()
 	}
-	if i := (incoming{&message.Message{}, w, now.UnixMilli()}); t == JMS && i.body() {
-		if i.fields(); !i.keepNative(payload) && !(older() && i.keepPartialNative(payload)) {
+	if n := sizeWithoutBody(w); int64(n) > max(headerLimit, maxCopied) {
+		return packed(payload, now), omission{header: n, shortest: n}
+	}
+	i := incoming{&message.Message{}, w, now.UnixMilli()}
+	if later := i.convertsLater(payload) && !older(); t == JMS && i.body(later) {
+		if i.fields(); later || !i.keepNative(payload) && !(older() && i.keepPartialNative(payload)) {
 			o = i.postpone(payload)
 		}
 		return i.m, o
 	}
-	i := incoming{packed(payload, now), w, now.UnixMilli()}
+	i.m = packed(payload, now)
 	i.fields()
 	if o = i.pack(); t == Native {
 		i.m.Native.Form = message.Lost // properties added by the broker are not written into the sections
 	}
 	return i.m, o
+}
+
+// sizeWithoutBody returns the encoded size of the sections before and after the body.
+func sizeWithoutBody(w *wire.Message) (n int) {
+	for _, s := range w.Sections {
+		if s.Type < wire.TypeData || s.Type == wire.TypeFooter {
+			n += s.End - s.Begin
+		}
+	}
+	return n
 }
 
 // packed returns a bytes message that holds all sections. The message is persistent, because the

@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 	"unicode/utf8"
+	"unsafe"
 )
 
 const (
@@ -32,6 +33,8 @@ type decoder struct {
 	depth   int
 	lenient bool // see tolerate
 	repair  bool // invalid UTF-8 is replaced
+
+	shareText bool // decoded strings alias in
 }
 
 // newDecoder returns a decoder whose allocations are bounded by the length of in.
@@ -109,12 +112,36 @@ func (d *decoder) text(wide bool) string {
 	b := d.take(d.length(wide))
 	switch {
 	case utf8.Valid(b):
+		if d.shareText {
+			return unsafe.String(unsafe.SliceData(b), len(b))
+		}
 	case d.repair:
-		return strings.ToValidUTF8(string(b), "\uFFFD")
+		return repaired(b)
 	default:
 		d.fail("a string or symbol is not valid UTF-8")
 	}
 	return string(b)
+}
+
+// repaired replaces each run of invalid UTF-8 with U+FFFD. Unlike strings.ToValidUTF8, it allocates only the result.
+func repaired(b []byte) string {
+	size := 0
+	repairRunes(b, func(r rune) { size += utf8.RuneLen(r) })
+	var s strings.Builder
+	s.Grow(size)
+	repairRunes(b, func(r rune) { s.WriteRune(r) })
+	return s.String()
+}
+
+func repairRunes(b []byte, emit func(rune)) {
+	for inRun := false; len(b) > 0; {
+		r, n := utf8.DecodeRune(b)
+		invalid := r == utf8.RuneError && n == 1
+		if !invalid || !inRun {
+			emit(r)
+		}
+		b, inRun = b[n:], invalid
+	}
 }
 
 func (d *decoder) binary(wide bool) []byte {

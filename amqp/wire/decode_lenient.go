@@ -3,10 +3,14 @@ package wire
 // Unreadable replaces a value that DecodeLeniently has skipped. It cannot be encoded.
 type Unreadable struct{}
 
+// maxCopiedText is the size of the largest body whose strings DecodeLeniently copies.
+const maxCopiedText = 4 << 20
+
 // DecodeLeniently is like DecodeMessage, for a caller that keeps the original bytes and needs as
 // much of the message as can be decoded. Invalid UTF-8 in a string becomes U+FFFD. An undecodable
 // body, map key or map value becomes Unreadable. An undecodable field of the header or properties
-// section is treated as absent. The sections themselves must be well-formed.
+// section is treated as absent. The sections themselves must be well-formed. In a message above 4 MiB,
+// the strings of the body may share memory with b, as byte slices do.
 func DecodeLeniently(b []byte) (*Message, error) {
 	d := newDecoder(b, true)
 	d.lenient, d.repair = true, true

@@ -148,7 +148,9 @@ func (m *Message) decode(d *decoder, t Type) {
 	case TypeFooter:
 		m.Footer = as[Map](d, "a map")
 	default:
+		d.shareText = d.lenient && len(d.in) > maxCopiedText
 		m.decodeBody(d, t)
+		d.shareText = false // a property can outlive its message, and must not keep the body in memory
 	}
 	if d.problem != "" {
 		d.problem = t.String() + ": " + d.problem

@@ -49,14 +49,7 @@ const minPreview = 1 << 20
 
 func portable(m *message.Message, preview int, memory *meter) (_ *message.Message, err error) {
 	if !needsConversion(m) {
-		if !jms.Postponed(m) {
-			return m, nil
-		}
-		const amqpValues, valueBytes = 2 << 20, 32 // the decoder's limit, and the memory of each
-		if err := memory.add(2*len(m.Body) + min(len(m.Body), amqpValues)*valueBytes); err != nil {
-			return nil, err
-		}
-		return jms.Convert(m), nil
+		return jms.ConvertWithin(m, memory.add)
 	}
 	c, w := *m, message.Wire{}
 	if m.Wire != nil {

@@ -34,11 +34,67 @@ func SetBody(m *message.Message, w *wire.Message) (origin int16, ok bool) {
 	return c.origin, ok
 }
 
+// CheckBody returns the results of SetBody without copying the body.
+func CheckBody(w *wire.Message) (origin int16, ok bool) {
+	c := converter{m: new(message.Message), w: w, checkOnly: true}
+	ok = c.body()
+	return c.origin, ok
+}
+
+// A bodySize measures a decoded body.
+type bodySize struct {
+	bytes  int // upper bound of the JMS encoding
+	values int
+}
+
+func sizeOf(body any) (s bodySize) {
+	s.add(body)
+	return s
+}
+
+func (s *bodySize) add(v any) {
+	s.values++
+	s.bytes += 9 // a type code with a number, a length, or a surrogate pair and its length
+	switch v := v.(type) {
+	case string:
+		s.bytes += len(v)
+		for i := range len(v) { // Java's encoding is longer for NUL and for four-byte sequences
+			if v[i] == 0 {
+				s.bytes++
+			} else if v[i] >= 0xf0 {
+				s.bytes += 2
+			}
+		}
+	case []byte:
+		s.bytes += len(v)
+	case wire.Value:
+		s.add(v.Value)
+	case wire.Data:
+		addEach(s, v)
+	case wire.Sequence:
+		addEach(s, v)
+	case []any:
+		addEach(s, v)
+	case wire.Map:
+		for _, p := range v {
+			s.add(p.Key)
+			s.add(p.Value)
+		}
+	}
+}
+
+func addEach[T any](s *bodySize, all []T) {
+	for _, v := range all {
+		s.add(v)
+	}
+}
+
 // A converter fills the body of m from w.
 type converter struct {
-	m      *message.Message
-	w      *wire.Message
-	origin int16
+	m         *message.Message
+	w         *wire.Message
+	origin    int16
+	checkOnly bool
 }
 
 // body sets the JMS format and body from the AMQP body sections. It returns false if there is no
@@ -82,7 +138,7 @@ func (c *converter) noBody() {
 
 func (c *converter) data(sections wire.Data) {
 	b := sections[0]
-	if len(sections) > 1 {
+	if len(sections) > 1 && !c.checkOnly {
 		b = slices.Concat(sections...)
 	}
 	c.m.Body = b
@@ -104,7 +160,9 @@ func (c *converter) value(v any) bool {
 		return true
 	case string:
 		c.origin = EncodedValueString
-		c.m.Format, c.m.Body = message.Text, []byte(v)
+		if !c.checkOnly {
+			c.m.Format, c.m.Body = message.Text, []byte(v)
+		}
 		return true
 	case []byte:
 		c.origin = EncodedValueBinary
@@ -131,20 +189,20 @@ func (c *converter) stream(l []any) bool {
 		}
 	}
 	values, ok := list(l, 0)
-	if !ok {
-		return false
+	if !ok || c.checkOnly {
+		return ok
 	}
-	b, err := openwire.AppendStream(nil, toOpenWire(values).([]any))
+	b, err := openwire.AppendStream(make([]byte, 0, sizeOf(l).bytes), toOpenWire(values).([]any))
 	c.m.Format, c.m.Encoding, c.m.Body = message.Stream, message.OpenWire, b
 	return err == nil
 }
 
 func (c *converter) mapping(m wire.Map) bool {
 	values, ok := pairs(m, 0)
-	if !ok {
-		return false
+	if !ok || c.checkOnly {
+		return ok
 	}
-	b, err := openwire.AppendMap(nil, toOpenWire(values).([]openwire.Property))
+	b, err := openwire.AppendMap(make([]byte, 0, sizeOf(m).bytes), toOpenWire(values).([]openwire.Property))
 	c.m.Format, c.m.Encoding, c.m.Body = message.Map, message.OpenWire, b
 	return err == nil
 }

@@ -37,22 +37,38 @@ func Postponed(m *message.Message) bool {
 
 // Convert returns the JMS form of a postponed message. It returns any other message unchanged.
 func Convert(m *message.Message) *message.Message {
+	c, _ := ConvertWithin(m, func(int) error { return nil })
+	return c
+}
+
+// ConvertWithin is like Convert. Before each step, it calls reserve with the additional memory, and
+// stops if reserve returns an error.
+func ConvertWithin(m *message.Message, reserve func(bytes int) error) (*message.Message, error) {
 	if !Postponed(m) {
-		return m
+		return m, nil
+	}
+	const maxValues, valueBytes = 2 << 20, 32 // the decoder's limit, and the memory of each
+	assumed := min(len(m.Body), maxValues) * valueBytes
+	if err := reserve(len(m.Body) + assumed); err != nil {
+		return nil, err
 	}
 	w, err := wire.DecodeLeniently(m.Body)
 	var body message.Message
 	if err != nil || len(m.Body) == 0 { // the body is empty if only the header was loaded
-		return m
+		return m, nil
+	}
+	size := sizeOf(w.Body)
+	if err := reserve(max(0, size.bytes+size.values*valueBytes-assumed)); err != nil {
+		return nil, err
 	}
 	if _, ok := SetBody(&body, w); !ok {
-		return m
+		return m, nil
 	}
 	c := m.Without(PropNative)
 	c.Format, c.Encoding, c.Body = body.Format, body.Encoding, body.Body
 	c.Native = &message.Native{ID: m.Native.ID, Form: message.Lost}
 	c.Properties = appendOmitted(c.Properties, w.ApplicationProperties)
-	return c
+	return c, nil
 }
 
 // interpreted lists the name prefixes of the properties that the broker acts on.
