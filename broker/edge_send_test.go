@@ -3,6 +3,7 @@ package broker_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"strings"
 	"testing"
@@ -617,11 +618,13 @@ func TestTransferWaitsForAConnectionWithABacklog(t *testing.T) {
 		return k, c
 	}
 	simulate(t, "silent edge", func(t *testing.T) {
-		k, _ := withBacklog(t)
-		k.Broker.BeginHandover(t.Context())
+		k, c := withBacklog(t)
+		c.subscribe(broker.Spec{Destination: topic("in.flight")})
 		k.a.LoseAnswers()
+		k.connect(k.b, "").send(nil, stored(topic("in.flight"), "n"))
+		k.Broker.BeginHandover(t.Context())
 		began := time.Now()
-		if report, err := k.Broker.HandOver(t.Context()); err != nil || report.Excess != 1 || time.Since(began) < 2*time.Second {
+		if report, err := k.Broker.HandOver(t.Context()); err != nil || report.Excess != 2 || time.Since(began) < 2*time.Second {
 			t.Errorf("after %v: %+v, %v", time.Since(began), report, err)
 		}
 	})
@@ -632,6 +635,9 @@ func TestTransferWaitsForAConnectionWithABacklog(t *testing.T) {
 		k.Broker.BeginHandover(t.Context())
 		if report, err := k.Broker.HandOver(t.Context()); err != nil || report.Messages != 1 || report.Discarded != 0 {
 			t.Errorf("%+v, %v", report, err)
+		}
+		if got := k.Broker.EdgeBacklogs(); !maps.Equal(got, map[string]int64{"a": 1}) {
+			t.Errorf("the backlogs are %v", got)
 		}
 	})
 }

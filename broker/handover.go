@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -61,7 +62,8 @@ type handoverProgress struct {
 	changing atomic.Int64 // running calls of unlessFenced
 
 	mu             sync.Mutex
-	unacknowledged []string // see noteUnacknowledged
+	unacknowledged []string         // see noteUnacknowledged
+	atEdges        map[string]int64 // see EdgeBacklogs
 }
 
 // holds reports whether the handover has stopped the deliveries from a mailbox. A mailbox that
@@ -128,7 +130,16 @@ func (r *master) beginHandover(ctx context.Context) {
 		if n != last {
 			last, moved = n, time.Now()
 		}
-		if n == 0 || time.Since(moved) >= handoverQuiet || r.handover.growth.tooLarge() {
+		var quiet time.Duration
+		if n > 0 {
+			quiet = handoverQuiet
+		}
+		for _, c := range fragile {
+			if c.endsAtTransfer() { // its browser or transaction may be about to end
+				quiet = 2 * handoverQuiet
+			}
+		}
+		if time.Since(moved) >= quiet || r.handover.growth.tooLarge() {
 			return
 		}
 		select {
@@ -139,29 +150,47 @@ func (r *master) beginHandover(ctx context.Context) {
 	}
 }
 
-// fragileConns returns the relayed connections that would lose a backlog if their edge closed them.
-func (r *master) fragileConns() map[*relayConn]bool {
-	all := map[*relayConn]bool{}
+// fragileConns returns the fragileOwner of each mailbox that has messages.
+func (r *master) fragileConns() (all map[*relayConn]*localConn) {
 	for _, box := range r.volatileMailboxes() {
-		var owner *relayConn
-		if r.losesBacklog(box, func(c *localConn) bool {
-			owner, _ = c.out.(*relayConn)
-			return !c.info.Resumes
-		}) && owner != nil {
-			all[owner] = true
+		if c, rc := box.fragileOwner(); rc != nil {
+			put(&all, rc, c)
 		}
 	}
 	return all
 }
 
+// fragileOwner returns the open, relayed connection with which a mailbox ends for good. rc is nil if there is none.
+func (b *mailbox) fragileOwner() (c *localConn, rc *relayConn) {
+	if b.id == 0 && !b.isTopicSubscriber() {
+		c = tempOwner(b)
+	} else if sources := b.allSources(); b.id == 0 && len(sources) > 0 && !sources[0].sub.readsAdvisories() {
+		c = sources[0].sub.conn
+	}
+	if c != nil && !c.info.Resumes {
+		rc, _ = c.out.(*relayConn)
+	}
+	return c, rc
+}
+
+// EdgeBacklogs returns, for each member, how many of the messages that HandOver has passed on are lost unless
+// its edge resumes at the next master. That requires the member to have the whole log.
+func (b *Broker) EdgeBacklogs() map[string]int64 {
+	r := b.current()
+	if r == nil {
+		return nil
+	}
+	r.handover.mu.Lock()
+	defer r.handover.mu.Unlock()
+	return maps.Clone(r.handover.atEdges)
+}
+
 // unsettled returns the number of deliveries to direct, fragile and XA clients that the next master would repeat.
 // It includes the deliveries that open transactions have acknowledged.
-func (r *master) unsettled(fragile map[*relayConn]bool) (n int) {
+func (r *master) unsettled(fragile map[*relayConn]*localConn) (n int) {
 	for _, c := range r.connections() {
-		if rc, ok := c.out.(*relayConn); c.relayed() && !(ok && (fragile[rc] || rc.usesXA())) { // a later prepare could hold a non-persistent message
+		if rc, ok := c.out.(*relayConn); c.relayed() && !(ok && (fragile[rc] != nil || rc.usesXA())) { // a later prepare could hold a non-persistent message
 			continue
-		} else if fragile[rc] && c.endsAtTransfer() {
-			n++
 		}
 		for _, s := range c.subscriptions() {
 			if s.browser != nil || !slices.ContainsFunc(s.currentSources(), func(l *source) bool { return s.outlivesTransfer(l.box) }) {
@@ -353,10 +382,9 @@ func (b *mailbox) undeliveredVolatile() int64 {
 }
 
 // endsAtTransfer reports whether an edge will dismiss the connection, and its client would not return to its objects.
-// See edgeConn.dismissIfIncomplete. STOMP also disconnects after a transaction that edgeConn.repeatState has failed,
-// and a silent edge may resume too late.
+// See edgeConn.dismissIfIncomplete. STOMP also disconnects after a transaction that edgeConn.repeatState has failed.
 func (c *localConn) endsAtTransfer() bool {
-	return c.relayed() && !c.info.Resumes && (c.edgeLost() || c.acksOutliveConsumer() ||
+	return c.relayed() && !c.info.Resumes && (c.acksOutliveConsumer() ||
 		slices.ContainsFunc(c.subscriptions(), func(s *Subscription) bool { return s.spec.Browser }) ||
 		slices.ContainsFunc(c.transactions(), func(t *Tx) bool { return t.xid != nil && !t.hasEnded() }))
 }

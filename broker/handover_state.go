@@ -278,6 +278,13 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 	if x.r.losesBacklog(box, (*localConn).endsAtTransfer) {
 		doomed = min(int64(passed), max(box.undeliveredVolatile(), 0))
 	}
+	if c, rc := box.fragileOwner(); rc != nil && c.edgeLost() { // even a delivered message may not have reached the client
+		doomed = int64(passed)
+	} else if h := &x.r.handover; rc != nil {
+		h.mu.Lock()
+		put(&h.atEdges, rc.rl.node, h.atEdges[rc.rl.node]+int64(passed)-doomed)
+		h.mu.Unlock()
+	}
 	x.report.Messages += int64(passed) - doomed
 	x.report.Discarded += doomed + snap.leaving // a rollback cannot return the latter
 	x.report.Excess += doomed + snap.leaving

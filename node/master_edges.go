@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/wal"
 )
 
 const (
@@ -173,4 +174,28 @@ func (n *Node) serveRelay(member string, stream net.Conn) {
 		err = b.ServeEdge(stream, member)
 	}
 	n.log.Debug("Relay stream ended", "node", member, "error", err)
+}
+
+// awaitCatchUp waits until the slaves with backlogs have the log so far, because the next master waits only briefly for
+// their edges. It returns the number of messages at the slaves that are still behind or silent.
+func awaitCatchUp(ctx context.Context, status func() replica.Status, backlogs map[string]int64) int64 {
+	const stall, poll = 2 * time.Second, 5 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(exportTimeout))
+	defer cancel()
+	end := status().Applied
+	for last, moved := end, time.Now(); ; {
+		var late int64
+		var missing wal.Index
+		for _, p := range status().Peers {
+			if n := backlogs[p.Seat]; n > 0 && (p.Match < end || !p.Up || p.Heard >= liveness.Timeout(edgeSilence)) {
+				late, missing = late+n, missing+end-min(p.Match, end)
+			}
+		}
+		if missing != last {
+			last, moved = missing, time.Now()
+		}
+		if late == 0 || time.Since(moved) >= liveness.Timeout(stall) || sleep.For(ctx, poll) != nil {
+			return late
+		}
+	}
 }

@@ -278,6 +278,10 @@ func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool
 	n.setServing(nil) // an operator's command would not affect the exported messages
 	export := func(ctx context.Context) {
 		passed, err := r.broker.HandOver(ctx)
+		if err == nil {
+			late := awaitCatchUp(ctx, n.replica.Status, r.broker.EdgeBacklogs())
+			passed.Messages, passed.Discarded, passed.Excess = passed.Messages-late, passed.Discarded+late, passed.Excess+late
+		}
 		report = console.Handover{Messages: passed.Messages, Bytes: passed.Bytes, Temporary: passed.Temporary, Subscriptions: passed.Subscriptions, Discarded: passed.Discarded}
 		report.Cut, report.Unacknowledged, excess = cut, passed.Unacknowledged, passed.Excess
 		if broker.KindOf(err) == broker.KindUnknown {
@@ -285,7 +289,7 @@ func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool
 		} else if err != nil {
 			report.Reason = "the messages could not be written to the log: " + err.Error()
 		} else if passed.Discarded > 0 {
-			report.Reason = "they exceed usage.handoverLimit or the free disk space, a prepared XA transaction holds them, or their clients cannot resume a temporary queue or subscription"
+			report.Reason = "they exceed usage.handoverLimit or the free disk space, a prepared XA transaction holds them, their clients' node lags, or their clients cannot resume a temporary queue or subscription"
 		}
 	}
 	if lossless {
