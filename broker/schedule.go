@@ -125,7 +125,7 @@ func (r *master) plan(m *message.Message) (*schedule.Plan, error) {
 			asked = true
 		}
 		if err != nil {
-			return nil, errorf(KindInvalidArgument, "send", "property %s: %v", p.Name, err)
+			return nil, errorf(KindInvalidArgument, "send", "property %s: %v%s", p.Name, err, r.cronAnswer(m))
 		}
 	}
 	if !asked {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -516,12 +517,32 @@ const (
 )
 
 // propJobMove marks the requests of a migration. The new broker routes a job only when it is due, and may then miss a
-// recipient, so REMOVE keeps the job in the bin. BROWSE adds the other two properties to its replies.
+// recipient, so REMOVE keeps the job in the bin. BROWSE adds the other properties to its replies.
 const (
 	propJobMove = "QuorateMove"
 	propJobType = "QuorateJMSType" // the job's own type, because that of a reply is advisoryType
 	propBinTime = "QuorateBinTime" // Bin.Keep in milliseconds
+	propSeries  = "QuorateSeries"  // the number of running series of a cron job
 )
+
+// propCronAfter asks for the first time of the message's cron entry after a time, in this broker's time zone. A
+// migration adds an invalid delay, so that every release refuses the message.
+const propCronAfter = "QuorateCronAfter"
+
+// cronAnswer returns the end of that refusal, or "" if m does not ask.
+func (r *master) cronAnswer(m *message.Message) string {
+	v, _ := m.Property(propCronAfter)
+	after, asks := v.(int64)
+	if !asks || after < 0 {
+		return ""
+	}
+	entry, _ := m.Property(propCron)
+	plan, err := schedule.New(schedule.Request{Cron: fmt.Sprint(entry)})
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("; the next cron time is %d", plan.First(after, r.cfg.Now().Location()))
+}
 
 // jobChanged is the error text by which a migration recognizes that its copy of a job is outdated.
 const jobChanged = "has changed since it was listed"
@@ -592,6 +613,11 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 	m.Body = c.Budget().Intern(m.Body)
 	if _, moves := ask.Property(propJobMove); moves {
 		m = m.With(propJobType, m.Type).With(propBinTime, r.cfg.Bin.Keep.Milliseconds())
+		if plan.Cron != "" {
+			var series int32
+			plan.EachSeries(func(int64, int, int64) { series++ })
+			m = m.With(propSeries, series)
+		}
 	}
 	m.Original, m.Destination = m.Destination, ask.ReplyTo
 	m.ID, m.Type, m.Persistent = r.name("ID:"), advisoryType, false

@@ -102,10 +102,14 @@ func (s *batchSender) send(ctx context.Context, all []*wire.MessageDispatch, key
 
 // write writes messages, their keys, and the owed runs of the cron jobs among them in one transaction. A run has no key
 // of its own: once the broker has the job, it delivers the runs that a later import would find overdue.
-func (s *batchSender) write(ctx context.Context, all []*wire.MessageDispatch, keys []content.Key) error {
+func (s *batchSender) write(ctx context.Context, all []*wire.MessageDispatch, keys []content.Key) (err error) {
 	now, withRuns := time.Now(), make([]*wire.MessageDispatch, 0, len(all))
-	for _, d := range all {
-		for _, run := range owedRuns(s.crons[d.Message], now) {
+	owed := make([][]content.Job, len(all))
+	for i, d := range all {
+		if owed[i], err = s.im.owedRuns(ctx, s.crons[d.Message], now); err != nil {
+			return err
+		}
+		for _, run := range owed[i] {
 			m, err := reschedule(*d.Message, run, now)
 			if err != nil {
 				return err
@@ -118,8 +122,9 @@ func (s *batchSender) write(ctx context.Context, all []*wire.MessageDispatch, ke
 	if err := s.im.ledger.write(ctx, s.writer, s.result.Place, withRuns, keys); err != nil {
 		return err
 	}
-	for _, d := range all {
-		if j := s.crons[d.Message]; j.Cron != "" && len(owedRuns(j, time.Now())) > len(owedRuns(j, now)) {
+	for i, d := range all {
+		j := s.crons[d.Message]
+		if runs, err := s.im.owedRuns(ctx, j, time.Now()); err != nil || len(runs) > len(owed[i]) {
 			text := fmt.Sprintf("the cron schedule %s became due during its import, and may have skipped that run", j.ID)
 			s.im.opt.warn("%s", text)
 			s.result.Problem = cmp.Or(s.result.Problem, text)
@@ -128,22 +133,43 @@ func (s *batchSender) write(ctx context.Context, all []*wire.MessageDispatch, ke
 	return nil
 }
 
-// owedRuns returns, as jobs without a cron entry, the runs of a cron job whose time has passed and whose deliveries are
-// not all made. A new broker starts at the next cron time, so it would skip them. A migration leaves such a job to the
-// old broker (see repeatsCronRun), which an import cannot do. Several missed times count as one, as in both brokers.
-func owedRuns(j content.Job, now time.Time) []content.Job {
+// owedRuns returns, as jobs without a cron entry, the deliveries of a cron job that the new broker would not make,
+// because it starts at its own next cron time. A migration leaves such a job to the old broker, which an import cannot
+// do. Several missed times count as one, as in both brokers.
+func (m *mover) owedRuns(ctx context.Context, j content.Job, now time.Time) (runs []content.Job, err error) {
+	if j.Cron == "" {
+		return nil, nil
+	}
+	for _, series := range j.Series {
+		series.Next = max(series.Next, j.Due)
+		runs = append(runs, series)
+	}
+	regular := true // the new broker has a run at j.Next, unless that time has passed
+	if j.Due != 0 {
+		first, err1 := m.nextCron(ctx, j.Cron, now.UnixMilli())
+		at, err2 := m.nextCron(ctx, j.Cron, max(j.Next, j.Due)-1)
+		if err := cmp.Or(err1, err2); err != nil {
+			return nil, err
+		}
+		if j.Next < j.Due {
+			j.Next = at
+		}
+		if regular = at == j.Next; first < j.Next {
+			m.warnOnce("a cron schedule was postponed or had another time zone: it keeps its next run, and also runs at this broker's cron times before then")
+		}
+	}
 	offset, cronTime := cmp.Or(max(j.Delay, 0), j.Period), j.Next
 	if !j.OnTime {
 		cronTime -= offset
 	}
-	if j.Cron == "" || cronTime > now.UnixMilli() {
-		return j.Series
+	if regular && cronTime > now.UnixMilli() {
+		return runs, nil
 	}
 	run := content.Job{Next: j.Next}
 	if j.Repeat != 0 {
 		run = content.Job{Next: j.Next + offset, Period: j.Period, Repeat: j.Repeat}
 	}
-	return append(slices.Clip(j.Series), run)
+	return append(runs, run), nil
 }
 
 // Parts of the broker's error messages. OpenWire has one exception class for all limits, so only the text distinguishes them.

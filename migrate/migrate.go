@@ -34,7 +34,8 @@ type Options struct {
 	// ActiveMQ.
 	interrupt  func(step string) error
 	asActiveMQ bool
-	timeSlice  time.Duration // for tests; 0 means queueTimeSlice
+	zone       *time.Location // for tests: replaces time.Local
+	timeSlice  time.Duration  // for tests; 0 means queueTimeSlice
 
 	current      []Subscription // see checkUnchanged
 	currentUntil time.Time
@@ -78,6 +79,8 @@ type mover struct {
 	confirmed  int             // messages that the new broker has confirmed, including those of an interrupted run
 	removed    int             // messages removed from the old broker, including those of an interrupted run
 	dueSoon    int             // scheduled messages that the old broker is about to deliver
+
+	cronTimes map[cronQuery]int64 // see nextCron
 
 	typeSelector string // see findTypeSelector
 	binRefusal   string // see isBinRefusal; the remaining jobs then stay for the rest of the run

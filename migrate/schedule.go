@@ -27,8 +27,8 @@ import (
 // The records distinguish a job that the old broker has since delivered from a removed job. A job
 // that may have become due before its removal is delivered with the redelivered flag.
 //
-// Quorate after 0.3 confirms before step 2 that it still has the job, and removes a finite job only if its due time, and
-// thus its count, is the staged one. The removal itself cannot report a cancellation: a job that is gone counts as
+// Quorate after 0.3 confirms before step 2 that it still has the job, and removes it only if its due time, and
+// thus its state, is the staged one. The removal itself cannot report a cancellation: a job that is gone counts as
 // removed, because an earlier attempt may have succeeded.
 //
 // The new broker routes a job only when it is due, so no check can prove that the job will reach the
@@ -135,18 +135,24 @@ func (conn *connection) tryRepeat(ctx context.Context, to *wire.Destination, job
 
 // tryDelay sends m with an invalid delay, and returns a refusal if the broker accepts it. Only a scheduler reads the
 // delay. Quorate's error quotes the property's name and ActiveMQ's its value, so both are the same text.
-func (conn *connection) tryDelay(ctx context.Context, m *wire.Message) (err error) {
+func (conn *connection) tryDelay(ctx context.Context, m *wire.Message) error {
+	_, err := conn.sendInvalidDelay(ctx, m)
+	return err
+}
+
+// sendInvalidDelay is tryDelay with more properties. It also returns the scheduler's error text.
+func (conn *connection) sendInvalidDelay(ctx context.Context, m *wire.Message, more ...wire.Property) (refusal string, err error) {
 	m.Kind = wire.TypeMessage
-	if m.Properties, err = wire.AppendMap(nil, []wire.Property{{Name: propDelay, Value: propDelay}}); err != nil {
-		return err
+	if m.Properties, err = wire.AppendMap(nil, append(more, wire.Property{Name: propDelay, Value: propDelay})); err != nil {
+		return "", err
 	}
 	if err = conn.Ask(ctx, conn.assignID(m)); err == nil {
-		return errNoScheduler
+		return "", errNoScheduler
 	}
 	if refused, ok := errors.AsType[*peer.Refused](err); ok && strings.Contains(refused.Message, propDelay) {
-		return nil
+		return refused.Message, nil
 	}
-	return err
+	return "", err
 }
 
 // nextJobs returns the next batch of scheduled messages that are not due soon. The jobs that are
@@ -180,6 +186,9 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 		return m.opt.includes(to) && (to == nil || to.Kind == wire.TypeQueue || to.Kind == wire.TypeTopic || strings.Contains(to.Name, ","))
 	}
 	leave := func(j *job, why Left) {
+		if j.due != 0 {
+			m.takenJobs[j.id] = false // an interrupted run may have staged an earlier state
+		}
 		if stays[j.id] = true; !slices.Contains(m.plan.Left, why) {
 			m.plan.Left = append(m.plan.Left, why)
 		}
@@ -190,6 +199,7 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			jobs, bytes = jobs[1:], bytes-approxSize(jobs[0].listed)
 		}
 	}
+	var cronErr error
 	err = list(func(j *job) {
 		shared, m.listedJobs[j.id] = shared || m.listedJobs[j.id] != nil, append(m.listedJobs[j.id], j.checksum())
 		switch {
@@ -216,11 +226,16 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 		case j.isDue(time.Now()):
 			stays[j.id] = true
 			m.dueSoon++
-		default:
-			choose(j)
+		case cronErr == nil:
+			var changes bool
+			if changes, cronErr = m.changesNextRun(ctx, j, time.Now()); !changes {
+				choose(j)
+			} else if cronErr == nil {
+				leave(j, changedCronRun)
+			}
 		}
 	})
-	if err != nil || !shared {
+	if err = cmp.Or(err, cronErr); err != nil || !shared {
 		return jobs, err
 	}
 	m.warnOnce("some scheduled messages share a job id at ActiveMQ: if one of them becomes due during the move, they can be lost or duplicated")
@@ -491,7 +506,7 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 			m.missing.mayReceive(j.listed.OriginalDestination) || m.needsType(j) || m.binRefusal != ""
 	}
 	if untouched := m.records.byName[j.id]; untouched != nil {
-		if !listed || stays() {
+		if !listed || stays() || resumed && j.due != 0 { // Quorate's job is staged again, in its current state
 			return false, nil
 		}
 		if outdated, err := m.isOutdated(ctx, j); outdated || err != nil {
@@ -530,10 +545,12 @@ func (m *mover) isOutdated(ctx context.Context, j *job) (bool, error) {
 	return false, err
 }
 
-// sendJobRequest sends a request for one job. For a finite job, it is conditional on the listed due time.
+// sendJobRequest sends a request for one job. It is conditional on the listed due time, unless the job is endless
+// and so rapid that it would always have changed.
 func (conn *connection) sendJobRequest(ctx context.Context, action string, j *job) error {
 	request := []wire.Property{{Name: propAction, Value: action}, {Name: propJob, Value: j.id}}
-	if j.remaining >= 0 && j.due < maxMillis { // parseNumber has changed a later time
+	rapid := j.remaining < 0 && j.cron == "" && j.period < maxOverdue.Milliseconds()
+	if !rapid && j.due < maxMillis { // parseNumber has changed a later time
 		request = append(request, wire.Property{Name: propDue, Value: j.due})
 	}
 	return conn.sendSchedulerRequest(ctx, nil, request...)

@@ -28,9 +28,12 @@ const (
 	propDue  = "QuorateDue"  // reported by Quorate: the time of the next delivery
 	propLeft = "QuorateLeft" // reported by Quorate: the number of deliveries after the next one
 
-	propMove    = "QuorateMove"    // asks Quorate after 0.3 to keep a removed job in its bin, and to report the next two
+	propMove    = "QuorateMove"    // asks Quorate after 0.3 to keep a removed job in its bin, and to report the next three
 	propType    = "QuorateJMSType" // the original JMSType
 	propBinTime = "QuorateBinTime" // binTime in milliseconds
+	propSeries  = "QuorateSeries"  // the number of running series of a cron job
+
+	propCronAfter = "QuorateCronAfter" // see askCron
 
 	propExpiration = "QuorateExpiration" // reported by Quorate, and in the staging queue: the original expiration
 	propSent       = "QuorateSent"       // in the staging queue: the original timestamp
@@ -44,6 +47,8 @@ type job struct {
 	delay, period, repeat int64  // delay and period are in milliseconds; a repeat of -1 means forever
 	due, remaining        int64  // the next delivery and the number of later ones, if the broker reports them
 	cron                  string
+	series                int64 // see propSeries
+	seriesKnown           bool
 	expiration            int64
 	typeKnown             bool            // listed has the original JMSType
 	binTime               int64           // how many milliseconds the old broker keeps a copy
@@ -90,6 +95,9 @@ func readJob(m *wire.Message) (*job, error) {
 			m.JMSType, j.typeKnown = p.Value.(string)
 		case propBinTime:
 			j.binTime, err = parseNumber(p.Value)
+		case propSeries:
+			j.series, err = parseNumber(p.Value)
+			j.seriesKnown = true
 		case propDue:
 			j.due, err = parseNumber(p.Value)
 		case propLeft:
@@ -114,9 +122,12 @@ func (j *job) checksum() uint32 {
 var repetitionID = regexp.MustCompile(`^ID:.*-\d+-\d+-\d+:\d+$`)
 
 // repeatsCronRun reports whether ActiveMQ has created the job for the repetitions of one run of a cron job. ActiveMQ
-// lists it with the properties of the cron job, and without its remaining deliveries. Quorate reports only the next due
+// lists it with the properties of the cron job, and without its remaining deliveries. Quorate 0.3 reports only the next due
 // time, so it may be repeating a run unless that time is further away than the next repetition could be.
 func (j *job) repeatsCronRun(now time.Time) bool {
+	if j.seriesKnown {
+		return j.series > 0
+	}
 	near := j.due != 0 && j.due <= now.Add(dueMargin).UnixMilli()+max(j.delay, j.period)
 	return j.cron != "" && (j.repeat != 0 && (near || repetitionID.MatchString(j.id)) || j.delaysCronRun(now))
 }

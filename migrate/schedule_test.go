@@ -73,8 +73,8 @@ func TestOverdueRepeatingJobStays(t *testing.T) {
 		"endless":            {job{period: day, remaining: -1}, 2 * time.Hour, 0, 0, 1},
 		"cron":               {job{cron: "0 6 * * *", remaining: -1}, 2 * time.Second, 0, 1, 0},
 		"rapid":              {job{period: 1, remaining: 1000}, 2 * time.Hour, 0, 0, 1},
-		"cron, not due":      {job{cron: "0 6 * * *", remaining: -1}, -time.Hour, 1, 0, 0},
-		"cron with repeat":   {job{id: "ID:vm-39869-1798701728566-4:1:1:1:1", cron: "0 6 * * *", repeat: 5}, -time.Hour, 1, 0, 0},
+		"cron, not due":      {job{cron: "0 1 * * *", remaining: -1}, -time.Hour, 1, 0, 0},
+		"cron with repeat":   {job{id: "ID:vm-39869-1798701728566-4:1:1:1:1", cron: "0 1 * * *", repeat: 5}, -time.Hour, 1, 0, 0},
 		"its repetitions":    {job{id: "ID:vm-39869-1798701728566-4:1", cron: "0 6 * * *", repeat: 5}, -time.Hour, 0, 0, 1},
 		"once, hours late":   {job{}, 2 * time.Hour, 1, 0, 0},
 		"rapid, short":       {job{period: 100, remaining: 19}, 610 * time.Millisecond, 0, 1, 0},
@@ -84,7 +84,7 @@ func TestOverdueRepeatingJobStays(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c.due, c.listed = time.Now().Add(-c.late).UnixMilli(), &wire.Message{OriginalDestination: queue("q")}
-			m := &mover{opt: &Options{}, plan: &Plan{}}
+			m := &mover{opt: &Options{zone: time.UTC}, plan: &Plan{}}
 			jobs, err := m.chooseJobs(t.Context(), func(f func(*job)) error { f(&c.job); return nil })
 			if err != nil || len(jobs) != c.moves || m.dueSoon != c.awaited || len(m.plan.Left) != c.stays {
 				t.Errorf("%s: %d jobs move, %d are awaited, left %v; %v", name, len(jobs), m.dueSoon, m.plan.Left, err)

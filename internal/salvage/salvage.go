@@ -222,7 +222,7 @@ func (r *reader) listJobs(ctx context.Context, s *content.Store) error {
 			// The ID alone is not unique, because the cluster has given it to another job.
 			id := fmt.Sprintf("%v-%x", j.ID, content.NewKey("job", string(j.Header)))
 			job := content.Job{ID: id, Cron: plan.Cron, Next: j.Due, Delay: plan.Delay, Period: plan.Period,
-				Repeat: int32(repeat), Message: r.ref(place{job: j.ID}), OnTime: true}
+				Repeat: int32(repeat), Message: r.ref(place{job: j.ID}), OnTime: true, Due: j.Due}
 			readSeries(&job, plan)
 			s.Jobs = append(s.Jobs, job)
 		}

@@ -110,6 +110,9 @@ type Job struct {
 	// OnTime means that Next is a time of the cron entry. ActiveMQ adds the delay, or else the period, to the first one.
 	OnTime bool
 	Series []Job // the unfinished repetitions of earlier cron runs; ActiveMQ stores them as separate jobs instead
+	// Due is the due time of a job of Quorate, or 0. If an operator has postponed the job, its series wait until then,
+	// and earlier cron times are skipped.
+	Due int64
 }
 
 // A Branch is a prepared XA transaction branch.

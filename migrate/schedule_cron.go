@@ -1,0 +1,95 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"regexp"
+	"strconv"
+	"time"
+
+	"github.com/quorate/quorate/broker/schedule"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// Besides its message, a job of Quorate has only the following state. Deliveries and quorate job move change that
+// state, and the bin preserves it. TestMovedJobOwesTheSameDeliveries compares the deliveries.
+//
+//	state                          migration                      salvage
+//	no cron: due time, count       become the delay and repeat    the same
+//	cron: time of the next run     must be the new broker's too   adds the run unless the new broker makes it
+//	cron: running series           must be none                   adds each series
+//
+// A next run that is overdue, rescheduled or in another time zone is not the new broker's next run.
+
+// A cronQuery asks for the first time of a cron entry after a time in milliseconds.
+type cronQuery struct {
+	entry string
+	after int64
+}
+
+var cronAnswer = regexp.MustCompile(`the next cron time is (\d+)`)
+
+// nextCron returns the first time of a cron entry after a given time, in the new broker's time zone. Only Quorate after
+// 0.3 reports it. For another broker, the zone of the old broker or else of this command counts, with a warning.
+func (m *mover) nextCron(ctx context.Context, entry string, after int64) (at int64, err error) {
+	q := cronQuery{entry, after - after%time.Minute.Milliseconds()}
+	if at = m.cronTimes[q]; at != 0 {
+		return at, nil
+	}
+	if at, err = m.askCron(ctx, m.to, q); at == 0 && err == nil {
+		m.warnOnce("the new broker does not report its time zone: cron schedules keep their times only if both brokers have the same zone")
+		at, err = m.askCron(ctx, m.from, q)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if at == 0 {
+		cron, err := schedule.ParseCron(entry)
+		if err != nil {
+			return 0, err
+		}
+		next, _ := cron.Next(time.UnixMilli(after).In(cmp.Or(m.opt.zone, time.Local)))
+		at = next.UnixMilli()
+	}
+	if m.cronTimes == nil {
+		m.cronTimes = map[cronQuery]int64{}
+	}
+	m.cronTimes[q] = at
+	return at, nil
+}
+
+// askCron returns a broker's answer to q, or 0. The answer is part of the refusal of an invalid delay, so no release
+// schedules the request.
+func (m *mover) askCron(ctx context.Context, conn *connection, q cronQuery) (at int64, err error) {
+	if conn == nil || !conn.isQuorate() {
+		return 0, nil
+	}
+	to := ledgerQueue // an import has checked the scheduler, and needs no permission for temporary queues
+	if m.from != nil {
+		if to, err = conn.createTemp(ctx, wire.TypeTempQueue); err != nil {
+			return 0, err
+		}
+		defer func() {
+			err = errors.Join(err, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: to, OperationType: wire.RemoveDestination}))
+		}()
+	}
+	refusal, err := conn.sendInvalidDelay(ctx, &wire.Message{Destination: to, Persistent: to == ledgerQueue},
+		wire.Property{Name: propCron, Value: q.entry}, wire.Property{Name: propCronAfter, Value: q.after})
+	if answer := cronAnswer.FindStringSubmatch(refusal); answer != nil {
+		return strconv.ParseInt(answer[1], 10, 64)
+	}
+	return 0, err
+}
+
+var changedCronRun = Left{"scheduled messages", "the new broker would change the next run of a cron schedule: " +
+	"let the old broker deliver a run that quorate job move has rescheduled, or give both brokers and this command the same time zone (TZ), and run this again"}
+
+// changesNextRun reports whether the new broker may start a cron job of Quorate at another time than its due time.
+func (m *mover) changesNextRun(ctx context.Context, j *job, now time.Time) (bool, error) {
+	if j.cron == "" || j.due == 0 {
+		return false, nil
+	}
+	at, err := m.nextCron(ctx, j.cron, now.UnixMilli())
+	return at != j.due, err
+}
