@@ -117,7 +117,11 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 	if im.ledger, err = readLedger(ctx, im.to); err != nil {
 		return err
 	}
-	if err := im.openMigration(ctx); err != nil {
+	bringsMigration := slices.ContainsFunc(im.options.Stores, im.bringsMigration)
+	if err = im.openMigration(ctx); err == nil && !bringsMigration { // otherwise an earlier run may have imported only a part of it
+		err = im.adoptStagedJobs(ctx, false)
+	}
+	if err != nil {
 		return fmt.Errorf("check for an interrupted migration: %w", err)
 	}
 	jobsLast := func(a, b *content.Store) int { return min(len(a.Jobs), 1) - min(len(b.Jobs), 1) } // see missingRecipients
@@ -126,7 +130,15 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	if bringsMigration {
+		if err := im.adoptImportedMigration(ctx); err != nil {
+			return fmt.Errorf("schedule the messages of the queue %s: %w", Waiting, err)
+		}
+	}
 	for _, r := range im.records.byName {
+		if r.place == stagedPlace { // a purge would duplicate its job
+			continue
+		}
 		im.opt.warn("a migration of %s from %s is unfinished, which blocks a rollback. If that broker's files are now imported, purge the queue %s with --force", r.place, r.from, Records)
 	}
 	return checkOrigin(ctx, im.to)

@@ -60,7 +60,7 @@ func (im *importer) adoptRecord(ctx context.Context, b *content.Branch, place st
 // of migrations, because a running migration must be the only consumer of its records.
 func (im *importer) openMigration(ctx context.Context) error {
 	im.records = &records{}
-	if im.state = im.to.tryAdvisories(ctx); im.state != nil && !im.state.hasQueue(Records) {
+	if im.state = im.to.tryAdvisories(ctx); im.state != nil && !im.state.hasQueue(Records) && !im.state.hasQueue(Waiting) {
 		return nil // a browser would create the queue Records, which affects a rollback; see taggedQueue
 	}
 	both := &wire.Destination{Kind: wire.TypeQueue, Name: Records + "," + Waiting}
@@ -73,10 +73,29 @@ func (im *importer) openMigration(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	if im.records, err = openRecords(ctx, conn); err != nil {
-		return err
+	im.records, err = openRecords(ctx, conn)
+	return err
+}
+
+// bringsMigration reports whether the import of s adds the records or staged jobs of a migration to that store's broker.
+func (im *importer) bringsMigration(s *content.Store) bool {
+	return (im.options.Merge || s.Format == "Quorate") && slices.ContainsFunc(s.Backlogs, func(b *content.Backlog) bool {
+		return (b.Queue == Records || b.Queue == Waiting) && len(b.Messages) > 0
+	})
+}
+
+// adoptImportedMigration schedules the imported staged jobs, once all their records and recipients have arrived.
+func (im *importer) adoptImportedMigration(ctx context.Context) error {
+	if slices.ContainsFunc(im.results, func(r *Imported) bool { return !r.Complete() }) {
+		im.opt.warn("any scheduled messages in the queue %s wait until the import is complete", Waiting)
+		return nil
 	}
-	return im.adoptStagedJobs(ctx)
+	if im.records.consumer == nil {
+		if err := im.openMigration(ctx); err != nil {
+			return err
+		}
+	}
+	return im.adoptStagedJobs(ctx, true)
 }
 
 // tryAdvisories is readAdvisories for a Quorate broker.
@@ -123,8 +142,12 @@ func (im *importer) adoptSubscription(ctx context.Context, b *content.Backlog) e
 
 // adoptStagedJobs empties the staging queue of an interrupted migration. It schedules each job that
 // the migration may have removed from the old broker, and adds that job to the ledger. The old
-// broker's files have the other jobs.
-func (im *importer) adoptStagedJobs(ctx context.Context) error {
+// broker's files have the other jobs. Imported jobs get the redelivered flag, because either broker of their migration
+// may have scheduled them too.
+func (im *importer) adoptStagedJobs(ctx context.Context, imported bool) error {
+	if im.records.consumer == nil { // openMigration has found nothing
+		return nil
+	}
 	r, err := im.to.subscribe(ctx, &wire.ConsumerInfo{Destination: stagingQueue, DispatchAsync: true, BrokerPath: im.to.distantPath()})
 	if err != nil {
 		return err
@@ -134,8 +157,12 @@ func (im *importer) adoptStagedJobs(ctx context.Context) error {
 		if err != nil || len(jobs) == 0 {
 			return errors.Join(err, r.close(ctx))
 		}
+		if err := im.checkScheduler(ctx); err != nil {
+			return err
+		}
 		var keys []content.Key
 		for i, j := range jobs {
+			j.inDoubt = imported
 			if im.records.byName[j.id] != nil {
 				jobs[i] = nil
 			} else if to := j.listed.OriginalDestination; to != nil {

@@ -413,3 +413,33 @@ func TestImportedCronRepetitionsDiffer(t *testing.T) {
 		t.Errorf("the deliveries have one identity, or are missing: %v", err)
 	}
 }
+
+// The new broker fails for good while jobs move, and its store is salvaged into the old broker.
+func TestSalvageOfAMigrationTarget(t *testing.T) {
+	t.Parallel()
+	for _, step := range []string{"held", "removed"} {
+		for _, interrupted := range []bool{false, true} {
+			from, to, o := startBrokers(t)
+			from.sendScheduled(3)
+			runUntilKilled(t, o, step, 1)
+			to.client(clientID).disconnect() // waits until the killed run has released its messages
+			store, messages := &content.Store{Format: "Quorate"}, listStore{}
+			for _, name := range []string{Records, Waiting} {
+				b := &content.Backlog{Target: content.Target{Queue: name}}
+				for _, d := range to.consumeAll(nil, &wire.ConsumerInfo{Destination: queue(name)}) {
+					b.Messages, messages = append(b.Messages, content.Ref{Position: int64(len(messages))}), append(messages, d.Message)
+				}
+				store.Backlogs, store.Reader = append(store.Backlogs, b), messages
+			}
+			salvage := ImportOptions{To: from.Broker, Stores: []*content.Store{store}}
+			if interrupted {
+				_, _ = Import(testContext(t), salvage.Interrupted(func(string) error { return errKilled }))
+			}
+			for range 2 {
+				if _, err := Import(testContext(t), salvage); err != nil || len(from.jobs()) != 3 || len(from.drain(Waiting)) > 0 {
+					t.Errorf("after %q, interrupted %t: %d jobs, want 3 and none staged; %v", step, interrupted, len(from.jobs()), err)
+				}
+			}
+		}
+	}
+}

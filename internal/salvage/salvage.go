@@ -62,7 +62,7 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (_
 		r.Close()
 		return nil, fmt.Errorf("read %s: %w", dir, err)
 	}
-	if len(s.Jobs) > 0 {
+	if r.hasJobs {
 		s.Warn("empty queues and subscriptions are included, because a scheduled message may be routed to them: delete again any that were deleted in the cluster")
 	}
 	if r.lost > 0 {
@@ -117,6 +117,8 @@ type reader struct {
 	after  wal.Index
 	places []place
 	lost   int // messages whose entry or body is unreadable
+
+	hasJobs bool // includes the jobs that a migration has staged
 }
 
 // A place locates a scheduled message, or the message that follows a position in a queue.
@@ -135,12 +137,13 @@ func (r *reader) list(ctx context.Context, s *content.Store) error {
 	if err := r.listJobs(ctx, s); err != nil {
 		return err
 	}
+	r.hasJobs = len(s.Jobs) > 0 || slices.ContainsFunc(r.state.Queues(), func(q store.QueueInfo) bool { return q.Name == migrate.Waiting && q.Depth > 0 })
 	for _, q := range r.state.Queues() {
 		refs, err := r.listQueue(ctx, &q)
 		switch sub := q.Subscription; {
 		case err != nil:
 			return err
-		case len(refs) == 0 && (len(s.Jobs) == 0 || !mayAwaitJob(&q)):
+		case len(refs) == 0 && (!r.hasJobs || !mayAwaitJob(&q)):
 		case sub == nil:
 			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: content.Target{Queue: q.Name}, Messages: refs})
 		case sub.Client == "" || strings.ContainsRune(sub.Client, 0):
