@@ -719,6 +719,7 @@ func (m *mover) scheduleEach(ctx context.Context, r *consumer, b *batch, jobs []
 
 func (m *mover) scheduleOne(ctx context.Context, staged *wire.MessageDispatch, j *job, scheduled map[string]bool) error {
 	now := time.Now()
+	j.toActiveMQ = !m.to.isQuorate()
 	w, err := m.scheduledMessage(staged, j, now)
 	if err == nil {
 		restamp(w, now)

@@ -60,6 +60,7 @@ type job struct {
 	// The old broker has stopped delivering a staged job at some time between held and removed.
 	held, removed time.Time
 	inDoubt       bool // the next delivery may be a duplicate
+	toActiveMQ    bool // see timing
 }
 
 // readJob decodes a job. After an error, the result still identifies the job.
@@ -261,6 +262,12 @@ func (j *job) timing(now time.Time) (delay, left int64) {
 		return j.delay, j.repeat
 	}
 	at, left := j.resume(now)
+	if j.toActiveMQ && at > now.UnixMilli() {
+		// ActiveMQ 5.15.3 counts a delay from the next half second, and serves only two distinct due times per second.
+		// The added step keeps the job from being early at a broker that rounds down to the second instead.
+		const step = 500
+		return ((at+step-1)/step - now.UnixMilli()/step + 1) * step, left
+	}
 	return max(at-now.UnixMilli(), 1), left
 }
 

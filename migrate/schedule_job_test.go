@@ -154,3 +154,13 @@ func TestMovedCronJobIsNotPostponed(t *testing.T) {
 		}
 	}
 }
+
+// ActiveMQ 5.15.3 adds the delay to the next half second.
+func TestJobsShareADueTimeAtActiveMQ(t *testing.T) {
+	for i := range int64(500) {
+		now := time.UnixMilli(7 * i)
+		if delay, _ := (&job{due: 20_001 + i, toActiveMQ: true}).timing(now); (now.UnixMilli()+500)/500*500+delay != 21_500 {
+			t.Fatalf("job %d has the delay %d", i, delay)
+		}
+	}
+}
