@@ -210,6 +210,10 @@ func TestRevocationDuringPromotion(t *testing.T) {
 	all := startEdgesIn(t, disk.world(), nil, "all", "all", "all")
 	next, ann := all[1], all[2].dial("stomp")
 	ann.subscribe("/queue/a")
+	eventually(t, "the files are watched", func() bool { return next.reload.access.Load() != nil })
+	files := next.reload.access.Load()
+	files.mu.Lock() // a reload would bring the user back
+	defer files.mu.Unlock()
 	term := all[0].store.TermIndex()
 	next.reload.promotion.Lock()
 	proceed := sync.OnceFunc(next.reload.promotion.Unlock)
