@@ -3,6 +3,7 @@ package openwire
 import (
 	"fmt"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
@@ -77,10 +78,12 @@ func TestAdvisoriesHaveBodies(t *testing.T) {
 
 		w4 := login(t, address, "w4")
 		next4 := w4.watch("MessageDelivered.Queue.q")
-		sent := c.message("q", "hello")
-		c.mustSucceed(sent)
-		m, ok := next4().(*wire.Message)
-		check(m, ok && m.MessageID.String() == sent.MessageID.String() && *m.Destination == *queue && m.Kind == wire.TypeTextMessage && string(m.Content) == string(sent.Content))
+		for _, text := range []string{strings.Repeat("😀", 1<<20), "hello"} {
+			sent := c.message("q", text)
+			c.mustSucceed(sent)
+			m, ok := next4().(*wire.Message)
+			check(m, ok && m.MessageID.String() == sent.MessageID.String() && *m.Destination == *queue && m.Kind == wire.TypeTextMessage && string(m.Content) == string(sent.Content))
+		}
 
 		c.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
 		c.conn.Close()

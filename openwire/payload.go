@@ -5,7 +5,9 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
@@ -79,6 +81,20 @@ var form = payload.Form{
 		c.Body, c.Encoding = wire.AppendText(make([]byte, 0, javaTextSize(m.Body)), m.Body), message.OpenWire
 		return &c
 	},
+}
+
+// convert is form.For. For an advisory, it also reserves memory for the body that advisoryMessage embeds, which
+// each connection converts and encodes by itself.
+func convert(c payload.Reserver, m *message.Message) (*message.Message, *budget.Hold, error) {
+	const copies = 5
+	if _, advisory := m.Attached.(*broker.Event); !advisory || len(m.Body) < duplex.BigBody {
+		return form.For(c, m)
+	}
+	memory, err := c.Reserve(func(h *budget.Hold) error { return h.Resize(copies * len(m.Body)) })
+	if err == nil && form.Cost(m) > 0 {
+		m = form.Apply(m)
+	}
+	return m, memory, err
 }
 
 // javaTextSize returns the number of bytes that wire.AppendText appends.

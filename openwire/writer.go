@@ -73,12 +73,12 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 	stored := d.Message
 	var memory *budget.Hold
 	defer func() {
-		w.outgoing.rest = nil
+		w.outgoing.rest, w.outgoing.message.DataStructure = nil, nil
 		memory.Release()
 	}()
 	if !d.End {
 		var converted *message.Message
-		if converted, memory, err = form.For(c, stored); err != nil {
+		if converted, memory, err = convert(c, stored); err != nil {
 			return err
 		}
 		d.Message = converted
@@ -112,6 +112,11 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 	w.outgoing.releaseProperties()
 	if err == nil {
 		err = c.EndFrame(w.outgoing.rest, tail, memory)
+	}
+	if err == nil && memory != nil && command.Message.DataStructure != nil { // the embedded body must not outlast its memory
+		embedded := c.Buf
+		c.Buf = nil
+		err = c.EndFrame(embedded, nil, memory)
 	}
 	w.sent = append(w.sent, d)
 	return err
