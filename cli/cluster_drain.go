@@ -54,7 +54,8 @@ subscriptions. A drained node can still become master.`,
 		if *undo {
 			err = undoDrain(ctx, responders[0], member)
 		} else {
-			err = drainNode(ctx, responders[0], member)
+			i := max(slices.IndexFunc(answers, func(st console.Status) bool { return st.Node == member }), 0) // only the member reports its transfer
+			err = drainNode(ctx, responders[i], member, answers[i].LastTransfer)
 		}
 		switch {
 		case err != nil:
@@ -67,11 +68,19 @@ subscriptions. A drained node can still become master.`,
 	return c
 }
 
-func drainNode(ctx context.Context, node *console.Client, member string) error {
+// drainNode drains a member. earlier is the last transfer that node has reported before.
+func drainNode(ctx context.Context, node *console.Client, member string, earlier *console.Handover) error {
 	if err := node.Ask(ctx, http.MethodPost, "/api/v1/cluster/drain", api.Drain{Node: member}, nil); err != nil {
 		return err
 	}
-	return awaitEdge(ctx, node, member, console.EdgeDrained)
+	if err := awaitEdge(ctx, node, member, console.EdgeDrained); err != nil {
+		return err
+	}
+	st, err := node.Status(ctx)
+	if h := st.LastTransfer; err == nil && st.Node == member && h != nil && h.Discarded > 0 && (earlier == nil || !h.At.Equal(earlier.At)) {
+		return fmt.Errorf("%s is drained, but its transfer of leadership has discarded %d messages: %s", member, h.Discarded, h.Reason)
+	}
+	return err
 }
 
 func undoDrain(ctx context.Context, node *console.Client, member string) error {

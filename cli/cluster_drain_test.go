@@ -1,9 +1,15 @@
 package cli
 
 import (
+	"context"
+	"encoding/json"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/console"
 )
@@ -27,6 +33,23 @@ func TestClusterStatusShowsClients(t *testing.T) {
 	for _, row := range []string{`NODE .* CLIENTS +STATE`, `a .* 7 +up`, `b .* 12 +up`, `c .* 12, draining +up`, `d .* drained +up`, `e .* - +up`} {
 		if out := show(); !regexp.MustCompile(`(?m)^` + row).MatchString(out) {
 			t.Errorf("no row matches %q:\n%s", row, out)
+		}
+	}
+}
+
+func TestDrainReportsTheLossOfItsTransfer(t *testing.T) {
+	loss := &console.Handover{At: time.Unix(2, 0), Discarded: 20}
+	st := console.Status{Node: "a", Members: []console.Member{{Seat: "a", Up: true, Edge: console.EdgeDrained}}, LastTransfer: loss}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(st) }))
+	defer server.Close()
+	node := console.NewClient("")
+	node.HTTP().Transport = &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+		return net.Dial("tcp", server.Listener.Addr().String())
+	}}
+	for _, earlier := range []*console.Handover{nil, {At: time.Unix(1, 0)}, loss} {
+		err := drainNode(t.Context(), node, "a", earlier)
+		if (err == nil) != (earlier == loss) || err != nil && !strings.Contains(err.Error(), "discarded 20") {
+			t.Errorf("after the transfer %+v: %v", earlier, err)
 		}
 	}
 }
