@@ -115,10 +115,11 @@ func (r *master) readdressed(m *message.Message, from, to message.Destination) *
 // park removes the expiry of a routed message that an operator sends to a dead letter queue, where it would destroy
 // the message. All copies share one header, so park refuses a message that other recipients need with its expiry.
 func (r *master) park(op string, s *outgoing) error {
-	if s.msg.Expiration == 0 || !slices.ContainsFunc(s.boxes, (*mailbox).isDLQ) && !r.isDLQ(s.msg.Destination) {
+	named := !s.msg.Destination.Composite() && r.isDLQ(s.msg.Destination)
+	if s.msg.Expiration == 0 || !named && !slices.ContainsFunc(s.boxes, (*mailbox).isDLQ) {
 		return nil
 	}
-	if !r.isDLQ(s.msg.Destination) && slices.ContainsFunc(s.boxes, func(b *mailbox) bool { return !b.isDLQ() }) {
+	if !named && slices.ContainsFunc(s.boxes, func(b *mailbox) bool { return !b.isDLQ() }) {
 		return errorf(KindInvalidDestination, op, "%s leads to a dead letter queue and to other recipients, but the message must expire only for the others: "+
 			"copy it to them, and then name only the dead letter queue", s.msg.Destination)
 	}

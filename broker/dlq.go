@@ -416,7 +416,7 @@ func (b *mailbox) isDLQ() bool {
 }
 
 func (r *master) isDLQ(d message.Destination) bool {
-	return d.Kind == message.Queue && !d.Composite() && r.rules().Policies.isDLQ(d.Name)
+	return d.Kind == message.Queue && r.rules().Policies.isDLQ(d.Name)
 }
 
 // isDLQ reports whether any policy sends dead letters to the named queue.
