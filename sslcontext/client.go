@@ -61,14 +61,14 @@ func (c *Client) Apply(cfg *tls.Config) error {
 	return nil
 }
 
-// Watched returns conn as a connection that ends when the server's certificate is revoked. The caller runs the
+// Watched returns conn as a connection that ends when the server's certificate is revoked or no longer trusted. The caller runs the
 // handshake on the result, with cfg. That configuration must come from [Client.Apply] and serve no other connection.
 // After an error, conn is closed.
 func (c *Client) Watched(conn net.Conn, cfg *tls.Config) (net.Conn, error) {
-	if c.Revoked == "" || cfg == nil {
+	if c.Revoked == "" && c.TrustStore.Path == "" || cfg == nil {
 		return conn, nil
 	}
-	lists, err := Open(Settings{Revoked: c.Revoked})
+	lists, err := Open(Settings{TrustStore: c.TrustStore, Revoked: c.Revoked})
 	if err != nil {
 		conn.Close()
 		return nil, err
@@ -76,7 +76,10 @@ func (c *Client) Watched(conn net.Conn, cfg *tls.Config) (net.Conn, error) {
 	verify, anyHost := cfg.VerifyConnection, c.AnyHost
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
 		chains, err := serverChains(s, cfg.RootCAs, anyHost)
-		return cmp.Or(err, verify(s), lists.track(cfg, &peer{conn: conn, chain: slices.Concat(chains...)}))
+		if verify != nil {
+			err = cmp.Or(err, verify(s))
+		}
+		return cmp.Or(err, lists.track(cfg, &peer{conn: conn, chain: slices.Concat(chains...), needsTrust: c.TrustStore.Path != "" && len(chains) > 0}))
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	w := &watchedConn{Conn: conn, cfg: cfg, stop: stop}
@@ -84,7 +87,7 @@ func (c *Client) Watched(conn net.Conn, cfg *tls.Config) (net.Conn, error) {
 	return w, nil
 }
 
-// A watchedConn owns the goroutine that polls its revocation lists.
+// A watchedConn owns the goroutine that polls its files.
 type watchedConn struct {
 	net.Conn
 	cfg     *tls.Config // kept reachable for track

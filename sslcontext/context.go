@@ -130,7 +130,7 @@ func (c *Context) config(t *Terms, conn net.Conn) *tls.Config {
 		if err != nil {
 			return err
 		}
-		return c.track(cfg, &peer{conn: conn, chain: chain, client: true})
+		return c.track(cfg, &peer{conn: conn, chain: chain, needsTrust: true})
 	}
 	return cfg
 }

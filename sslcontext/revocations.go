@@ -261,14 +261,14 @@ type revocable interface {
 type peer struct {
 	conn  net.Conn
 	chain []*x509.Certificate
-	// client is true on a connector. Only clients are disconnected when the trust store changes, because
-	// one wrong file would otherwise stop a running cluster.
-	client bool
+	// needsTrust ends the connection of a client or bridge when the trust store drops it. The cluster's own
+	// connections stay, because one wrong file would otherwise stop it.
+	needsTrust bool
 }
 
 // withdrawn returns why the peer must be disconnected, or nil.
 func (m *material) withdrawn(p *peer) error {
-	if p.client && !slices.ContainsFunc(p.chain, m.vouchesFor) {
+	if p.needsTrust && !slices.ContainsFunc(p.chain, m.vouchesFor) {
 		return fmt.Errorf("the trustStore no longer contains the certificate of %s or its CA", p.chain[0].Subject)
 	}
 	return m.revoked.anyListed(p.chain)
@@ -286,7 +286,7 @@ func (m *material) vouchesFor(c *x509.Certificate) bool {
 // Only a revocable reports its end. Any other connection is forgotten when the garbage collector frees cfg, so
 // cfg must belong to that TLS connection alone, and p.conn must not refer to the TLS connection.
 func (c *Context) track(cfg *tls.Config, p *peer) error {
-	if p.conn != nil && (p.client || c.settings.Revoked != "") {
+	if p.conn != nil && (p.needsTrust || c.settings.Revoked != "") {
 		c.peers.Store(p, nil)
 		if r, ok := p.conn.(revocable); ok {
 			context.AfterFunc(r.Context(), func() { c.peers.Delete(p) })

@@ -190,10 +190,13 @@ func TestRevocationClosesAWatchedConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		root, end := ca.New(t, "root"), time.Now().Add(time.Hour)
 		good, revoked := root.Issue(t, "good"), root.Issue(t, "revoked")
-		for i, broker := range []*ca.Pair{good, revoked, good, revoked} {
+		for i, broker := range []*ca.Pair{good, revoked, good, revoked, good, revoked} {
 			dir, cfg := t.TempDir(), &tls.Config{ServerName: "localhost"}
 			server := nodeContext(t, dir, root, broker)
-			c := Client{TrustStore: server.settings.TrustStore, Revoked: server.settings.Revoked, AnyHost: i > 1}
+			c := Client{TrustStore: server.settings.TrustStore, Revoked: server.settings.Revoked, AnyHost: i/2 == 1}
+			if i > 3 { // only the trust store decides
+				c.Revoked = ""
+			}
 			a, b := net.Pipe()
 			go func() { _, _ = io.Copy(io.Discard, tls.Server(b, server.Config(Terms{}))) }()
 			applied := c.Apply(cfg)
@@ -206,7 +209,9 @@ func TestRevocationClosesAWatchedConnection(t *testing.T) {
 				t.Fatal(err)
 			}
 			runtime.GC() // must not forget an open connection
-			ca.File(t, dir, "crl.pem", root.Revoke(t, end, revoked))
+			if ca.File(t, dir, "crl.pem", root.Revoke(t, end, revoked)); c.Revoked == "" {
+				ca.File(t, dir, "trust.pem", ca.Certificates(good.Cert))
+			}
 			time.Sleep(10 * time.Second)
 			if _, err := conn.Write([]byte(".")); (err != nil) != (broker == revoked) {
 				t.Errorf("write to %s, any host %v: %v", broker.Cert.Subject, c.AnyHost, err)
