@@ -35,6 +35,7 @@ type Edge struct {
 	session    uint64 // changes when the edge closes all its clients
 	log        edgeLog
 	lastMaster uint64          // MasterID of the last master that received this session's state
+	inTransfer bool            // see InTransfer
 	informedBy uint64          // MasterID of the last master whose FrameAdmitted has arrived, and thus the notices of its resume
 	stream     net.Conn        // the current relay stream, or nil
 	out        *framing.Writer // nil while requests are held
@@ -106,7 +107,7 @@ func (e *Edge) Attach(ctx context.Context, stream net.Conn, attached func()) err
 		if err == nil && typ == relaywire.FrameAdmitted {
 			in.Silence = liveness.Timeout(relaySilence)
 			e.mu.Lock()
-			e.informedBy = hello.MasterID
+			e.informedBy, e.inTransfer = hello.MasterID, false
 			e.mu.Unlock()
 			attached()
 		} else if err == nil {

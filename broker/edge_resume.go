@@ -20,10 +20,17 @@ import (
 func (e *Edge) handedOver(canceled []uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.out = nil
+	e.out, e.inTransfer = nil, true
 	for _, q := range e.requests {
 		q.sent = q.repeated || q.once && slices.Contains(canceled, q.Number)
 	}
+}
+
+// InTransfer reports whether the last master has handed over, and no other master has admitted the edge yet.
+func (e *Edge) InTransfer() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.inTransfer
 }
 
 // resume sends the state of the edge to a new master, followed by the open transactions and the

@@ -91,6 +91,10 @@ func (e *edge) reconcile(ctx context.Context) (due time.Time) {
 	return due
 }
 
+// transferHold extends holdClients while the successor of a planned transfer starts. It may have many messages
+// to import, including those that a disconnect would discard.
+const transferHold = time.Minute
+
 // checkMaster reports whether the current master has admitted the edge. It closes the ports if the
 // node has failed, or has been without a master for holdClients. If they stay open without a
 // master, due is the end of that time.
@@ -116,11 +120,17 @@ func (e *edge) checkMaster() (served bool, due time.Time) {
 		n.log.Warn("Closing the client ports and connections: " + why)
 	case time.Since(e.lostAt) < hold:
 		return false, e.lostAt.Add(hold)
+	case time.Since(e.lostAt) < transferHold && e.awaitsSuccessor(&st):
+		return false, e.lostAt.Add(transferHold)
 	default:
 		n.log.Warn("Closing the client ports and connections: "+why, "holdClients", hold)
 	}
 	e.closePorts(why)
 	return false, time.Time{}
+}
+
+func (e *edge) awaitsSuccessor(st *replica.Status) bool {
+	return st.Leader != 0 && e.relay.InTransfer()
 }
 
 // lacksLogins reports whether the master serves only nodes that authenticate their clients, unlike this one.

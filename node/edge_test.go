@@ -236,3 +236,26 @@ func TestRevocationDuringPromotion(t *testing.T) {
 	}
 	ann.awaitLoss()
 }
+
+func TestEdgeAwaitsTheSuccessorOfATransfer(t *testing.T) {
+	t.Parallel()
+	all := startEdges(t, map[string]string{"hold-clients": "1h"}, "all", "all", "all")
+	next, slave := all[1], all[2]
+	slave.dial("stomp").subscribe("/topic/a")
+	next.reload.promotion.Lock()
+	proceed := sync.OnceFunc(next.reload.promotion.Unlock)
+	defer proceed()
+	if err := all[0].Transfer(t.Context(), next.name); err != nil {
+		t.Fatal(err)
+	}
+	e := slave.edge.Load()
+	eventually(t, "the slave awaits the successor", func() bool {
+		st := slave.replica.Status()
+		return e.awaitsSuccessor(&st)
+	})
+	if e.awaitsSuccessor(new(replica.Status)) {
+		t.Error("the slave waits although no node leads")
+	}
+	proceed()
+	eventually(t, "the transfer has ended", func() bool { return !e.relay.InTransfer() })
+}

@@ -180,8 +180,6 @@ func (n *Node) serveRelay(member string, stream net.Conn) {
 // their edges. It returns the number of messages at the slaves that are still behind or silent.
 func awaitCatchUp(ctx context.Context, status func() replica.Status, backlogs map[string]int64) int64 {
 	const stall, poll = 2 * time.Second, 5 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(exportTimeout))
-	defer cancel()
 	end := status().Applied
 	for last, moved := end, time.Now(); ; {
 		var late int64

@@ -15,8 +15,7 @@ func TestTransferWaitsForSlavesWithBacklogs(t *testing.T) {
 		perEntry, waits time.Duration
 		backlog, late   int64
 	}{
-		"slow":       {time.Second, 8 * time.Second, 3, 0},
-		"too slow":   {1500 * time.Millisecond, exportTimeout, 3, 3},
+		"slow":       {1500 * time.Millisecond, 12 * time.Second, 3, 0},
 		"stalled":    {time.Hour, 2 * time.Second, 3, 3},
 		"no backlog": {time.Hour, 0, 0, 0},
 	} {
