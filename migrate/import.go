@@ -19,7 +19,7 @@ type ImportOptions struct {
 	To     Broker
 	Stores []*content.Store
 	// Merge allows the import of a replica or a backup that is older than a previously imported
-	// copy. It also releases the scheduled messages that wait for a changed subscription.
+	// copy. It also releases the scheduled messages that wait for a changed subscription, or in the queue [Waiting].
 	Merge bool
 	// Progress, if set, is called after each batch with the number of messages in the batch. place
 	// names the queue, subscription or XA branch, as in [Imported]. The number is 0 when the import
@@ -117,11 +117,7 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 	if im.ledger, err = readLedger(ctx, im.to); err != nil {
 		return err
 	}
-	bringsMigration := slices.ContainsFunc(im.options.Stores, im.bringsMigration)
-	if err = im.openMigration(ctx); err == nil && !bringsMigration { // otherwise an earlier run may have imported only a part of it
-		err = im.adoptStagedJobs(ctx, false)
-	}
-	if err != nil {
+	if err := im.openMigration(ctx); err != nil {
 		return fmt.Errorf("check for an interrupted migration: %w", err)
 	}
 	jobsLast := func(a, b *content.Store) int { return min(len(a.Jobs), 1) - min(len(b.Jobs), 1) } // see missingRecipients
@@ -130,15 +126,10 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if bringsMigration {
-		if err := im.adoptImportedMigration(ctx); err != nil {
-			return fmt.Errorf("schedule the messages of the queue %s: %w", Waiting, err)
-		}
+	if err := im.adoptStagedJobs(ctx); err != nil {
+		return errors.Join(fmt.Errorf("the queue %s has scheduled messages of an interrupted migration: %w", Waiting, err), checkOrigin(ctx, im.to))
 	}
 	for _, r := range im.records.byName {
-		if r.place == stagedPlace { // a purge would duplicate its job
-			continue
-		}
 		im.opt.warn("a migration of %s from %s is unfinished, which blocks a rollback. If that broker's files are now imported, purge the queue %s with --force", r.place, r.from, Records)
 	}
 	return checkOrigin(ctx, im.to)

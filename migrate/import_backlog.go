@@ -260,6 +260,8 @@ func (im *importer) targetKey(b *content.Backlog) content.Key {
 	kind := "target"
 	if jobs := im.store.Jobs; im.store.Format == "Quorate" && len(jobs) > 0 {
 		kind += " of " + jobs[len(jobs)-1].ID
+	} else if im.store.Format == "Quorate" && hasStagedJobs(im.store) {
+		kind += " of staged jobs"
 	}
 	return content.NewKey(kind, b.Queue, b.Client, b.Name, b.Topic, b.Selector)
 }
@@ -277,7 +279,7 @@ func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, e
 	if im.checkDefinition(s) == nil {
 		return false, nil
 	}
-	hasJobs := func(s *content.Store) bool { return len(s.Jobs) > 0 }
+	hasJobs := func(s *content.Store) bool { return len(s.Jobs) > 0 || hasStagedJobs(s) || im.records.consumer != nil }
 	if im.warnOfDefinition(s); !im.options.Merge && slices.ContainsFunc(im.options.Stores, hasJobs) {
 		im.missing.unplanned = true
 		im.warnOnce("the scheduled messages wait for that subscription: if the broker's definition is the current one, pass --merge")

@@ -77,25 +77,9 @@ func (im *importer) openMigration(ctx context.Context) error {
 	return err
 }
 
-// bringsMigration reports whether the import of s adds the records or staged jobs of a migration to that store's broker.
-func (im *importer) bringsMigration(s *content.Store) bool {
-	return (im.options.Merge || s.Format == "Quorate") && slices.ContainsFunc(s.Backlogs, func(b *content.Backlog) bool {
-		return (b.Queue == Records || b.Queue == Waiting) && len(b.Messages) > 0
-	})
-}
-
-// adoptImportedMigration schedules the imported staged jobs, once all their records and recipients have arrived.
-func (im *importer) adoptImportedMigration(ctx context.Context) error {
-	if slices.ContainsFunc(im.results, func(r *Imported) bool { return !r.Complete() }) {
-		im.opt.warn("any scheduled messages in the queue %s wait until the import is complete", Waiting)
-		return nil
-	}
-	if im.records.consumer == nil {
-		if err := im.openMigration(ctx); err != nil {
-			return err
-		}
-	}
-	return im.adoptStagedJobs(ctx, true)
+// hasStagedJobs reports whether s belongs to the new broker of a migration that was moving jobs.
+func hasStagedJobs(s *content.Store) bool {
+	return slices.ContainsFunc(s.Backlogs, func(b *content.Backlog) bool { return b.Queue == Waiting && len(b.Messages) > 0 })
 }
 
 // tryAdvisories is readAdvisories for a Quorate broker.
@@ -140,11 +124,15 @@ func (im *importer) adoptSubscription(ctx context.Context, b *content.Backlog) e
 	return im.records.delete(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched })...)
 }
 
-// adoptStagedJobs empties the staging queue of an interrupted migration. It schedules each job that
-// the migration may have removed from the old broker, and adds that job to the ledger. The old
-// broker's files have the other jobs. Imported jobs get the redelivered flag, because either broker of their migration
-// may have scheduled them too.
-func (im *importer) adoptStagedJobs(ctx context.Context, imported bool) error {
+// adoptStagedJobs empties the staging queue after the import of all stores. It discards the jobs that the broker
+// already has, and schedules the others.
+func (im *importer) adoptStagedJobs(ctx context.Context) error {
+	ofTarget := slices.ContainsFunc(im.options.Stores, func(s *content.Store) bool { return s.Format == "Quorate" || hasStagedJobs(s) })
+	if ofTarget && im.records.consumer == nil {
+		if err := im.openMigration(ctx); err != nil {
+			return err
+		}
+	}
 	if im.records.consumer == nil { // openMigration has found nothing
 		return nil
 	}
@@ -152,29 +140,80 @@ func (im *importer) adoptStagedJobs(ctx context.Context, imported bool) error {
 	if err != nil {
 		return err
 	}
-	for {
+	im.ledger.beginPlace()
+	for seen := (stagedCopies{}); ; {
 		b, jobs, err := im.nextStaged(ctx, r)
+		if err == nil && len(jobs) > 0 {
+			err = im.checkAdoption(ctx, jobs, ofTarget)
+		}
 		if err != nil || len(jobs) == 0 {
 			return errors.Join(err, r.close(ctx))
 		}
-		if err := im.checkScheduler(ctx); err != nil {
-			return err
+		if seen.dropRepeated(jobs); ofTarget {
+			err = im.dropOwnJobs(ctx, jobs)
+		} else {
+			err = im.dropImportedJobs(ctx, jobs)
 		}
-		var keys []content.Key
-		for i, j := range jobs {
-			j.inDoubt = imported
-			if im.records.byName[j.id] != nil {
-				jobs[i] = nil
-			} else if to := j.listed.OriginalDestination; to != nil {
-				keys = append(keys, im.ledger.jobKey(j.id, to, j.listed))
-			}
+		if err != nil {
+			return err
 		}
 		im.markInDoubt(jobs)
-		if err := im.ledger.write(ctx, &writer{conn: im.to}, stagedPlace, nil, keys); err != nil {
-			return err
-		}
 		if err := im.scheduleBatch(ctx, r, b, jobs); err != nil {
 			return err
 		}
 	}
+}
+
+// checkAdoption returns an error if staged jobs must stay in their queue. ofTarget means that the stores are not those
+// of the migration's old broker, so they do not show which jobs that broker still has.
+func (im *importer) checkAdoption(ctx context.Context, jobs []*job, ofTarget bool) error {
+	incomplete := im.missing.unplanned || slices.ContainsFunc(im.results, func(r *Imported) bool { return !r.Complete() })
+	switch {
+	case incomplete && !im.options.Merge || slices.ContainsFunc(jobs, im.missing.awaitedBy):
+		return errors.New("they wait until the other problems of this import are corrected")
+	case ofTarget && !im.options.Merge:
+		return fmt.Errorf("finish it with quorate migrate from %s to this broker. If the old broker is lost or is this broker, pass --merge to schedule them with the redelivered flag", jobs[0].from)
+	}
+	return im.checkScheduler(ctx)
+}
+
+// dropImportedJobs sets the jobs that were imported from the old broker's files to nil. It adds the jobs that the migration
+// may have removed there to the ledger, because other files of that broker can still have them.
+func (im *importer) dropImportedJobs(ctx context.Context, jobs []*job) error {
+	var keys []content.Key
+	for i, j := range jobs {
+		if j == nil || j.listed.OriginalDestination == nil {
+			continue
+		}
+		switch key, _ := im.ledger.distinct(im.ledger.jobKey(j.id, j.listed.OriginalDestination, j.listed)); {
+		case im.ledger.has(key) && !im.ledger.staged[key]:
+			jobs[i] = nil
+		case im.records.byName[j.id] != nil:
+			im.flagUnproven(j)
+		default:
+			keys = append(keys, key)
+		}
+	}
+	return im.ledger.write(ctx, &writer{conn: im.to}, stagedPlace, nil, keys)
+}
+
+// dropOwnJobs sets the jobs that the broker lists to nil, because it is their old broker. It flags the others, or all
+// if the user may not list jobs. They get no ledger keys, which would block the rest of their migration.
+func (im *importer) dropOwnJobs(ctx context.Context, jobs []*job) error {
+	own := map[string]uint32{}
+	err := im.to.eachJob(ctx, func(j *job) { own[j.id] = j.checksum() })
+	if _, refused := errors.AsType[*peer.Refused](err); err != nil && !refused {
+		return err
+	}
+	for i, j := range jobs {
+		if j == nil {
+			continue
+		}
+		if sum, listed := own[j.id]; listed && sum == j.checksum() {
+			jobs[i] = nil
+		} else {
+			im.flagUnproven(j)
+		}
+	}
+	return nil
 }

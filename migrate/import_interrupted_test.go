@@ -422,16 +422,7 @@ func TestSalvageOfAMigrationTarget(t *testing.T) {
 			from, to, o := startBrokers(t)
 			from.sendScheduled(3)
 			runUntilKilled(t, o, step, 1)
-			to.client(clientID).disconnect() // waits until the killed run has released its messages
-			store, messages := &content.Store{Format: "Quorate"}, listStore{}
-			for _, name := range []string{Records, Waiting} {
-				b := &content.Backlog{Target: content.Target{Queue: name}}
-				for _, d := range to.consumeAll(nil, &wire.ConsumerInfo{Destination: queue(name)}) {
-					b.Messages, messages = append(b.Messages, content.Ref{Position: int64(len(messages))}), append(messages, d.Message)
-				}
-				store.Backlogs, store.Reader = append(store.Backlogs, b), messages
-			}
-			salvage := ImportOptions{To: from.Broker, Stores: []*content.Store{store}}
+			salvage := ImportOptions{To: from.Broker, Stores: to.takeMigration(), Merge: true}
 			if interrupted {
 				_, _ = Import(testContext(t), salvage.Interrupted(func(string) error { return errKilled }))
 			}
@@ -441,5 +432,80 @@ func TestSalvageOfAMigrationTarget(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// takeMigration consumes the records and staged jobs, and returns them as a salvaged store.
+func (s *testBroker) takeMigration() []*content.Store {
+	s.client(clientID).disconnect() // waits until the killed run has released its messages
+	store, messages := &content.Store{Format: "Quorate"}, listStore{}
+	for _, name := range []string{Records, Waiting} {
+		b := &content.Backlog{Target: content.Target{Queue: name}}
+		for _, d := range s.consumeAll(nil, &wire.ConsumerInfo{Destination: queue(name)}) {
+			b.Messages, messages = append(b.Messages, content.Ref{Position: int64(len(messages))}), append(messages, d.Message)
+		}
+		store.Backlogs, store.Reader = append(store.Backlogs, b), messages
+	}
+	return []*content.Store{store}
+}
+
+func (s *testBroker) flaggedJobs() int {
+	return len(slices.DeleteFunc(s.jobs(), func(j *job) bool { return j.listed.RedeliveryCounter == 0 }))
+}
+
+// A salvaged store has the record of a job that has left the old broker, and lacks the record of one that has not.
+func TestOutdatedRecordsLoseNoJob(t *testing.T) {
+	t.Parallel()
+	for _, next := range []string{"migrate", "import", "merge"} {
+		from, lost, o := startBrokers(t)
+		from.sendScheduled(3)
+		runUntilKilled(t, o, "held", 1)
+		if err := (&mover{from: from.client("")}).removeJob(testContext(t), from.jobs()[2]); err != nil {
+			t.Fatal(err)
+		}
+		to := start(t, broker.Config{Name: "new"})
+		salvage := ImportOptions{To: to.Broker, Stores: lost.takeMigration()}
+		records := salvage.Stores[0].Backlogs[0]
+		records.Messages = records.Messages[1:]
+		for range 10 { // exceeds the redelivery limit
+			if _, err := Import(testContext(t), salvage); err == nil || !strings.Contains(err.Error(), "quorate migrate") {
+				t.Fatalf("the salvage does not name the next command: %v", err)
+			}
+		}
+		flagged := 1
+		switch o.To = to.Broker; next {
+		case "migrate":
+			move(t, o)
+		case "import":
+			files := &content.Store{Reader: listStore{text(queue("q"), "job")}}
+			for _, j := range from.jobs() {
+				files.Jobs = append(files.Jobs, content.Job{ID: j.id, Next: j.due})
+			}
+			if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{files}}); err != nil {
+				t.Fatal(err)
+			}
+		case "merge":
+			salvage.Merge, flagged = true, 3
+		}
+		if _, err := Import(testContext(t), salvage); err != nil || len(to.jobs()) != 3 || to.flaggedJobs() != flagged {
+			t.Errorf("%s: %d jobs and %d flags, want 3 and %d; %v", next, len(to.jobs()), to.flaggedJobs(), flagged, err)
+		}
+		to.expectNoRecords()
+	}
+}
+
+func TestStagedJobsWaitForAChangedSubscription(t *testing.T) {
+	t.Parallel()
+	from, to, o := startBrokers(t)
+	from.send(text(topic("t"), "job", wire.Property{Name: propDelay, Value: int64(hourMillis)}))
+	runUntilKilled(t, o, "removed", 1)
+	from.pending("c", "s", "t")
+	to.pending("c", "s", "other")
+	files := &content.Store{Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}}}}
+	if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{files}}); err == nil {
+		t.Error("the import reports success")
+	}
+	if left := move(t, o).Left; len(left) == 0 || len(to.jobs()) > 0 || len(to.drain(Waiting)) != 1 {
+		t.Errorf("the job has left the staging queue; left: %v", left)
 	}
 }

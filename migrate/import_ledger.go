@@ -37,9 +37,10 @@ type ledger struct {
 	// subscription or XA branch) in which this run saw the key.
 	keys       map[content.Key]uint32
 	place      uint32
-	inBranches map[content.Key]int // how often the earlier XA branches of the current store have acknowledged each key
-	hasOrigin  bool                // the origin record has been read
-	hadJobs    bool                // an earlier run has imported scheduled messages
+	inBranches map[content.Key]int  // how often the earlier XA branches of the current store have acknowledged each key
+	staged     map[content.Key]bool // the keys that an earlier run has written before it scheduled their staged jobs
+	hasOrigin  bool                 // the origin record has been read
+	hadJobs    bool                 // an earlier run has imported scheduled messages
 	replicas   []importedReplica
 	journals   []importedJournals
 }
@@ -56,7 +57,7 @@ type importedReplica struct {
 // the last transaction of a killed import.
 func readLedger(ctx context.Context, conn *connection) (*ledger, error) {
 	last := &record{name: newBatchName(), place: runPlace, queue: ledgerQueue}
-	g := &ledger{keys: map[content.Key]uint32{}}
+	g := &ledger{keys: map[content.Key]uint32{}, staged: map[content.Key]bool{}}
 	err := (&writer{conn: conn}).write(ctx, nil, last)
 	if err == nil {
 		err = g.browse(ctx, conn, last.name)
@@ -139,6 +140,9 @@ func (g *ledger) load(r *record) error {
 			return fmt.Errorf("the record %s has the invalid key %.40q", r.name, text)
 		}
 		g.keys[content.Key(b)] = 1
+		if r.place == stagedPlace {
+			g.staged[content.Key(b)] = true
+		}
 		g.hadJobs = g.hadJobs || r.place == jobsPlace || r.place == stagedPlace
 	}
 	return nil

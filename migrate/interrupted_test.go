@@ -361,7 +361,7 @@ func TestMarkerOfInterruptedRunIsDeleted(t *testing.T) {
 	to.expectNoRecords()
 }
 
-// A staged job leaves the old scheduler during an interruption, as it does when it is delivered.
+// A staged job leaves the old scheduler during an interruption, or a restore has brought its record back.
 func TestJobEndsDuringInterruption(t *testing.T) {
 	t.Parallel()
 	from, to, o := startBrokers(t)
@@ -373,8 +373,8 @@ func TestJobEndsDuringInterruption(t *testing.T) {
 		t.Fatal(err)
 	}
 	move(t, o)
-	if p, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || p.Scheduled != 2 {
-		t.Errorf("got %+v, %v, want 2 scheduled messages", p, err)
+	if p, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || p.Scheduled != 3 || to.flaggedJobs() != 1 {
+		t.Errorf("got %+v, %v, want 3 scheduled messages, one of them flagged", p, err)
 	}
 }
 

@@ -160,9 +160,13 @@ func (rs *records) pull(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	r, err := readRecord(d.Message)
-	if err == nil {
-		rs.byName[r.name] = r
+	if err != nil {
+		return true, err
 	}
+	if earlier := rs.byName[r.name]; earlier != nil && r.place == stagedPlace { // a salvage has added a second copy
+		err = rs.delete(ctx, earlier)
+	}
+	rs.byName[r.name] = r
 	return true, err
 }
 

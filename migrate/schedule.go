@@ -24,8 +24,11 @@ import (
 //
 // After an interruption, the next run continues with the messages in the staging queue. A message
 // that is about to be delivered is left to the old broker, and then moves with its destination.
-// The records distinguish a job that the old broker has since delivered from a removed job. A job
-// that may have become due before its removal is delivered with the redelivered flag.
+// A job that may have become due before its removal is delivered with the redelivered flag.
+//
+// The record of an earlier run proves nothing, because a recovery, restore or salvage of the new broker can bring a
+// deleted record back. A staged job of such a run is discarded only if the old broker or its files show the job.
+// Otherwise it is scheduled, and a record only adds the redelivered flag.
 //
 // Quorate after 0.3 confirms before step 2 that it still has the job, and removes it only if its due time, and
 // thus its state, is the staged one. The removal itself cannot report a cancellation: a job that is gone counts as
@@ -215,6 +218,8 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			leave(j, m.missing.left())
 		case hasWildcardTopic(j.listed.OriginalDestination) && !m.to.isQuorate():
 			leave(j, wildcardJobs)
+		case j.cron != "" && j.due != 0 && !portableCron.MatchString(j.cron) && !m.to.isQuorate():
+			leave(j, unportableCron(j))
 		case j.repeatsCronRun(time.Now()):
 			leave(j, cronRepetitions)
 		case j.hasUnknownCount(time.Now()):
@@ -484,17 +489,21 @@ func (m *mover) nextStaged(ctx context.Context, r *consumer) (b *batch, jobs []*
 }
 
 // takeJob removes a staged job from the old scheduler. It returns false for a job that the old
-// broker has delivered or cancelled, is about to deliver, or cannot keep in its bin. resumed means that
+// broker keeps, or has delivered or cancelled since its latest list. resumed means that
 // the job was staged before the latest list was read.
 func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, err error) {
 	if j.from != m.from.String() {
 		return false, fmt.Errorf("a migration of scheduled messages from %s was interrupted: finish that migration first", j.from)
 	}
 	sums, own := m.listedJobs[j.id], j.checksum()
+	salvaged := m.imported != nil && m.imported.hadJobs // a newer store may have had the job in its schedule
+	if resumed && !slices.Contains(sums, own) && (salvaged || m.records.byName[j.id] != nil) {
+		m.flagUnproven(j)
+	}
 	if resumed && slices.ContainsFunc(sums, func(sum uint32) bool { return sum != own }) {
 		// A restarted ActiveMQ reuses job ids, so a removal could hit a job that is not staged. The listed jobs
 		// are staged again, together.
-		return !slices.Contains(sums, own) && m.records.byName[j.id] == nil, nil
+		return !slices.Contains(sums, own), nil
 	}
 	listed := len(sums) > 0
 	defer func() { m.takenJobs[j.id] = taken }()
@@ -505,8 +514,8 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 		return j.isDue(time.Now()) || j.hasUnknownCount(time.Now()) || j.repeatsCronRun(time.Now()) ||
 			m.missing.mayReceive(j.listed.OriginalDestination) || m.needsType(j) || m.binRefusal != ""
 	}
-	if untouched := m.records.byName[j.id]; untouched != nil {
-		if !listed || stays() || resumed && j.due != 0 { // Quorate's job is staged again, in its current state
+	if untouched := m.records.byName[j.id]; untouched != nil && listed {
+		if stays() || resumed && j.due != 0 { // Quorate's job is staged again, in its current state
 			return false, nil
 		}
 		if outdated, err := m.isOutdated(ctx, j); outdated || err != nil {
@@ -531,6 +540,38 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 		return false, nil
 	}
 	return true, err
+}
+
+// flagUnproven flags a staged job that may be either the only copy or a duplicate.
+func (m *mover) flagUnproven(j *job) {
+	j.inDoubt = true
+	m.warnOnce("some scheduled messages of an interrupted migration get the redelivered flag, because they may have been delivered, cancelled or scheduled since: check the list of jobs for repeating ones")
+}
+
+// stagedCopies holds the identities of the staged messages that one consumer has received.
+type stagedCopies map[string]bool
+
+// dropRepeated sets each further copy of a staged message to nil. A salvage adds such copies to a restored broker.
+func (seen stagedCopies) dropRepeated(jobs []*job) {
+	for i, j := range jobs {
+		key := fmt.Sprintf("%v %s %d", j.listed.MessageID.Untagged(), j.id, j.checksum())
+		if seen[key] {
+			jobs[i] = nil
+		}
+		seen[key] = true
+	}
+}
+
+// checkResumed returns a refusal if the jobs that an earlier run has staged must stay in the staging queue.
+func (m *mover) checkResumed(ctx context.Context, jobs []*job) error {
+	waits := func(j *job) bool { return !slices.Contains(m.listedJobs[j.id], j.checksum()) && m.missing.awaitedBy(j) }
+	if slices.ContainsFunc(jobs, waits) { // takeJob leaves a listed job to the old broker
+		return &peer.Refused{Message: "they wait in the queue " + Waiting + ", because " + m.missing.left().Why}
+	}
+	if err := m.checkImportedJobs(jobs); err != nil {
+		return err
+	}
+	return m.to.checkScheduler(ctx, nil)
 }
 
 // isOutdated reports whether Quorate has delivered, rescheduled or cancelled a staged job. Release 0.3 ignores the request.
@@ -568,8 +609,11 @@ func isBinRefusal(err error) bool {
 	return ok && (strings.Contains(refused.Message, "the bin cannot keep") || strings.Contains(refused.Message, "too long for the bin"))
 }
 
-// warnOfTaken warns that a job has lost its JMSType, or reports whether the old broker has a copy.
+// warnOfTaken warns that a job may behave differently, and reports whether the old broker has a copy.
 func (m *mover) warnOfTaken(j *job) {
+	if j.cron != "" && !m.to.isQuorate() {
+		m.warnOnce("ActiveMQ can shift or skip a cron run when daylight saving time begins or ends")
+	}
 	switch {
 	case !j.typeKnown:
 		m.warnOnce("scheduled messages lose their JMSType, which the old broker does not report: a selector or filteredDestination that needs it will miss them")
@@ -602,18 +646,22 @@ func (m *mover) markInDoubt(taken []*job) {
 // moveStagedJobs removes the jobs in the staging queue from the old scheduler, and schedules them
 // at the new broker.
 func (m *mover) moveStagedJobs(ctx context.Context, r *consumer, resumed bool) error {
-	for {
+	for seen := (stagedCopies{}); ; {
 		b, jobs, err := m.nextStaged(ctx, r)
 		if err != nil || len(jobs) == 0 {
 			return err
 		}
 		if resumed { // stageJobs has checked the other batches
-			if err := m.to.checkScheduler(ctx, nil); err != nil {
+			if err := m.checkResumed(ctx, jobs); err != nil {
 				return err
 			}
+			seen.dropRepeated(jobs)
 		}
 		moved := 0
 		for i, j := range jobs {
+			if j == nil {
+				continue
+			}
 			switch taken, err := m.takeJob(ctx, j, resumed); {
 			case err != nil:
 				return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"regexp"
 	"strconv"
 	"time"
@@ -80,6 +81,23 @@ func (m *mover) askCron(ctx context.Context, conn *connection, q cronQuery) (at 
 		return strconv.ParseInt(answer[1], 10, 64)
 	}
 	return 0, err
+}
+
+// portableCron matches the entries for which ActiveMQ's CronParser finds the same times as Quorate, apart from clock
+// changes. That parser can skip a run if an entry restricts both day fields, or has several minutes in restricted hours,
+// for example.
+var portableCron = func() *regexp.Regexp {
+	const minute, hour, weekday = `[0-5]?\d`, `([01]?\d|2[0-3])`, `[0-6]`
+	const monthly = minute + ` ` + hour + ` ([1-9]|1\d|2[0-8]) \* \*`
+	field := func(value string) string {
+		return fmt.Sprintf(`([*?]|\*/\d\d?|%[1]s(-%[1]s)?(,%[1]s(-%[1]s)?)*)`, value)
+	}
+	return regexp.MustCompile(`^(` + field(minute) + ` [*?]|` + minute + ` ` + field(hour) + `) [*?] [*?] ` + field(weekday) + `$|^` + monthly + `$`)
+}()
+
+func unportableCron(j *job) Left {
+	return Left{"scheduled message " + j.id, fmt.Sprintf("ActiveMQ may skip runs of its cron entry %q: "+
+		"send it to ActiveMQ again from its application, remove it at the old broker with quorate job remove, and run this again", j.cron)}
 }
 
 var changedCronRun = Left{"scheduled messages", "the new broker would change the next run of a cron schedule: " +

@@ -186,3 +186,14 @@ func TestBrokersReportTheNextCronRun(t *testing.T) {
 		}
 	}
 }
+
+func TestPortableCron(t *testing.T) {
+	for entry, want := range map[string]bool{
+		"* * * * *": true, "*/5 * * * *": true, "30 8-11,14 ? * 1-5": true, "0 6 28 * *": true,
+		"0 6 15 * 6": false, "10,50 3,9 * * *": false, "0 6 * * 7": false, "0 0 31 * *": false, "0 24 * * *": false, yearlyCron: false,
+	} {
+		if portableCron.MatchString(entry) != want {
+			t.Errorf("%q: want %t", entry, want)
+		}
+	}
+}

@@ -35,6 +35,11 @@ func (r *missingRecipients) mayReceive(to *wire.Destination) bool {
 	})
 }
 
+// awaitedBy reports whether a staged job must wait for a missing recipient.
+func (r *missingRecipients) awaitedBy(j *job) bool {
+	return j.listed.OriginalDestination != nil && r.mayReceive(j.listed.OriginalDestination)
+}
+
 // feedsMissing reports whether ActiveMQ routes the message of a job to a missing recipient, or the probe has failed.
 // Quorate does not report its routes, but takes them from the same configuration.
 func (m *mover) feedsMissing(ctx context.Context, j *job) bool {

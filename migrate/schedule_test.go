@@ -236,14 +236,14 @@ func TestJobIDReusedAfterInterruption(t *testing.T) {
 		if from.jobs()[0].id != restarted.jobs()[0].id || !runUntilKilled(t, o, step, 1) {
 			t.Fatal("the ids differ, or the run was not interrupted")
 		}
-		current.Store(restarted) // after "held", an application has cancelled the first job
+		current.Store(restarted)
 		move(t, o)
 		var got []string
 		for _, j := range to.jobs() {
 			got = append(got, string(j.listed.Content[4:]))
 		}
 		slices.Sort(got)
-		if want := map[string]string{"held": "second", "removed": "first second"}[step]; strings.Join(got, " ") != want {
+		if want := "first second"; strings.Join(got, " ") != want {
 			t.Errorf("after %q the jobs are %q, want %q", step, got, want)
 		}
 	}
@@ -269,7 +269,7 @@ func TestJobScheduledTwiceIsFlagged(t *testing.T) {
 }
 
 // A staged job without a record counts as removed from the old broker, so a job that stays there must keep its record.
-func TestStagedJobThatStaysIsNotRevived(t *testing.T) {
+func TestStagedJobThatStaysKeepsItsRecord(t *testing.T) {
 	from, to, o := startBrokers(t)
 	from.sendScheduled(1)
 	runUntilKilled(t, o, "held", 1)
@@ -278,8 +278,8 @@ func TestStagedJobThatStaysIsNotRevived(t *testing.T) {
 		t.Fatal("the run was not interrupted")
 	}
 	from.send(text(schedulerTopic, "", wire.Property{Name: propAction, Value: "REMOVEALL"}))
-	if move(t, o); len(to.jobs()) != 0 {
-		t.Error("the cancelled job is scheduled at the new broker")
+	if move(t, o); to.flaggedJobs() != 1 {
+		t.Error("the cancelled job lacks the redelivered flag")
 	}
 }
 
