@@ -3,7 +3,9 @@ package broker
 import (
 	"context"
 	"iter"
+	"math"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/relaywire"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -150,7 +152,7 @@ func (c *edgeLine) Retained(d message.Destination) iter.Seq2[Retained, error] {
 	}
 	return func(yield func(Retained, error) bool) {
 		for names := topics.Names; len(names) > 0; {
-			page, err := callRetainedPage.ask(c, retainedTopics{names[:min(len(names), retainedPageNames)], topics.Last})
+			page, err := c.retainedPage(names[:min(len(names), retainedPageNames)], topics.Last)
 			if err == nil && (page.Read <= 0 || page.Read > len(names)) {
 				err = relaywire.ErrBadFrame
 			}
@@ -167,6 +169,26 @@ func (c *edgeLine) Retained(d message.Destination) iter.Seq2[Retained, error] {
 			names = names[page.Read:]
 		}
 	}
+}
+
+// retainedPage gets the next retained messages. Both nodes copy an answer several times, so the connections of an
+// edge take turns for large bodies. A turn never waits for a client.
+func (c *edgeLine) retainedPage(names []string, last store.Pos) (retainedPage, error) {
+	page, err := callRetainedPage.ask(c, retainedRequest{names, last, budget.Free})
+	if err == nil && page.Read == 0 {
+		turn := c.Budget().Hold(budget.Relay, c.ctx.Done())
+		defer turn.Release()
+		if turn.Resize(math.MaxInt) != nil {
+			return page, errConnectionClosed
+		}
+		page, err = callRetainedPage.ask(c, retainedRequest{names[:1], last, anyBody})
+	}
+	for _, p := range page.Messages {
+		if p.A != nil {
+			p.A.Body = c.Budget().Intern(p.A.Body)
+		}
+	}
+	return page, err
 }
 
 func (c *edgeLine) ReserveSubscriptions(count func() int) (release func(), err error) {

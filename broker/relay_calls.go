@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/quorate/quorate/internal/relaywire"
@@ -430,10 +431,17 @@ func (rc *relayConn) endReservation() {
 	}
 }
 
-// retainedTopics is the result of the call RetainedTopics, and the argument of RetainedPage.
+// retainedTopics is the result of the call RetainedTopics.
 type retainedTopics struct {
 	Names []string
 	Last  store.Pos // the highest position in the index when the topics were listed
+}
+
+// retainedRequest is the argument of the call RetainedPage.
+type retainedRequest struct {
+	Names   []string
+	Last    store.Pos // see retainedTopics
+	MaxBody int       `cbor:",omitempty"` // the page ends before a larger body, and may then cover no name; release 0.3 ignores it
 }
 
 // retainedPage is the result of the call RetainedPage.
@@ -445,9 +453,12 @@ type retainedPage struct {
 // retainedPageBytes is the size from which a retainedPage takes no further message.
 const retainedPageBytes = 256 << 10
 
-func (c *localConn) retainedPage(t retainedTopics) (p retainedPage, err error) {
+func (c *localConn) retainedPage(t retainedRequest) (p retainedPage, err error) {
 	for bytes := 0; p.Read < len(t.Names) && bytes < retainedPageBytes; p.Read++ {
-		m, err := c.readRetained(t.Names[p.Read], t.Last)
+		m, err := c.readRetained(t.Names[p.Read], t.Last, t.MaxBody)
+		if errors.Is(err, errLargeBody) {
+			break
+		}
 		if err != nil {
 			return p, err
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"math"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/sleep"
@@ -549,7 +551,7 @@ func (c *localConn) Retained(d message.Destination) iter.Seq2[Retained, error] {
 	}
 	return func(yield func(Retained, error) bool) {
 		for _, name := range topics.Names {
-			m, err := c.readRetained(name, topics.Last)
+			m, err := c.readRetained(name, topics.Last, anyBody)
 			if err == nil && m.Message == nil {
 				continue
 			}
@@ -562,12 +564,12 @@ func (c *localConn) Retained(d message.Destination) iter.Seq2[Retained, error] {
 
 // readRetained returns the retained message of a topic. The message is nil if there is none, or if
 // the user may not read the topic. A message after the position last is recent.
-func (c *localConn) readRetained(name string, last store.Pos) (Retained, error) {
+func (c *localConn) readRetained(name string, last store.Pos, maxBody int) (Retained, error) {
 	topic := message.Destination{Kind: message.Topic, Name: name}
 	if c.mayRead(topic, false) != nil {
 		return Retained{}, nil
 	}
-	m, at, err := c.r.retained.read(name)
+	m, at, err := c.r.retained.read(c.ctx, name, maxBody)
 	if m != nil {
 		m = withoutRecordedTopics(m)
 		m.Destination = topic
@@ -596,9 +598,14 @@ func (ret *retainedStore) topicsOf(pattern string) (names []string, last store.P
 	return slices.Compact(names), ret.last
 }
 
+// anyBody is the maxBody that sets no limit.
+const anyBody = 0
+
+var errLargeBody = errors.New("the retained body exceeds the requested size")
+
 // read returns the retained message of a topic and its position. The message is nil if there is
-// none. It still has its records of topics.
-func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error) {
+// none. It still has its records of topics. A body above maxBody bytes results in errLargeBody. ctx is that of a connection.
+func (ret *retainedStore) read(ctx context.Context, topic string, maxBody int) (*message.Message, store.Pos, error) {
 	for {
 		ret.mu.Lock()
 		e := ret.topics[topic]
@@ -621,10 +628,15 @@ func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error
 			}
 			continue // a newer message has replaced it
 		}
+		if maxBody != anyBody && list[0].BodySize > maxBody {
+			return nil, e.pos, errLargeBody
+		}
 		m, err := message.DecodeHeader(list[0].Header)
 		if err == nil {
-			m.Body, err = st.Body(ret.box.id, &list[0])
-			m.Body = ret.box.shard.r.cfg.Limits.Budget.Intern(m.Body)
+			m.Body, err = ret.body(ctx, &list[0])
+		}
+		if errors.Is(err, budget.ErrCanceled) {
+			return nil, e.pos, errConnectionClosed
 		}
 		if errors.Is(err, store.ErrLost) {
 			return nil, store.Pos{}, nil
@@ -637,4 +649,24 @@ func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error
 		}
 		return m, e.pos, nil
 	}
+}
+
+// body reads a retained body. Concurrent readers of a large one share one read and its memory.
+func (ret *retainedStore) body(ctx context.Context, st *store.Stored) ([]byte, error) {
+	const copies = 2 // the store's record and the body
+	cfg := ret.r.cfg
+	if st.BodySize <= budget.Free {
+		return cfg.Store.Body(ret.box.id, st)
+	}
+	memory := cfg.Limits.Budget.Hold(budget.Load, ctx.Done())
+	defer memory.Release()
+	shared, err := memory.Share(fmt.Sprint(cfg.MasterID, st.Pos.Lane, st.Pos.Seq), nil, func() (any, error) {
+		if err := memory.Resize(copies * st.BodySize); err != nil {
+			return nil, err
+		}
+		body, err := cfg.Store.Body(ret.box.id, st)
+		return cfg.Limits.Budget.Intern(body), err
+	})
+	body, _ := shared.([]byte)
+	return body, err
 }

@@ -127,7 +127,7 @@ func (p *retainedReplay) replayStored(topic string) error {
 	if !p.wants(topic) {
 		return nil
 	}
-	m, at, err := r.retained.read(topic)
+	m, at, err := r.retained.read(p.sub.conn.ctx, topic, anyBody)
 	if err != nil || m == nil || p.last.Less(at) {
 		return err
 	}

@@ -46,6 +46,8 @@ const (
 	Operate // an operator copies, moves, removes or restores messages
 	Convert
 	Forward // a bridge passes a message to another broker
+	Relay   // an edge gets a retained message from the master, which may be on the same node
+	Load    // the master reads a retained message, and waits only for the store
 )
 
 var (
@@ -62,7 +64,7 @@ type Budget struct {
 
 	mu        sync.Mutex
 	free      int // bytes left in the pool
-	overdraft [Forward + 1]*claim
+	overdraft [Load + 1]*claim
 	waiting   []*claim // oldest first
 	shared    []*claim
 }

@@ -25,7 +25,7 @@ func take(t *testing.T, b *Budget, s Stage, n int) *Hold {
 func withBudget(t *testing.T, test func(*testing.T, *Budget)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(limits.BaseMemory)
-		if test(t, b); b.free != basePool || b.overdraft != [Forward + 1]*claim{} || len(b.waiting)+len(b.shared) > 0 {
+		if test(t, b); b.free != basePool || b.overdraft != [Load + 1]*claim{} || len(b.waiting)+len(b.shared) > 0 {
 			t.Errorf("%d bytes, the overdrafts %v and the shared claims %v are still in use", basePool-b.free, b.overdraft, b.shared)
 		}
 	})
