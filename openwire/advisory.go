@@ -43,10 +43,20 @@ func advisoryStructure(m *message.Message) wire.Data {
 		return &wire.ProducerInfo{ProducerID: producerID(cmp.Or(stringProperty(m, "producerId"), connection.Value)), Destination: advisoryDestination(m)}
 	case "ProducerRemoved":
 		return newRemoveInfo(producerID(stringProperty(m, "producerId")))
-	case "MessageExpired", "MessageDead", "MessageDiscarded", "MessageDelivered", "MessageDispatched", "MessageConsumed":
+	}
+	if embedsMessage(m) {
 		return advisoryMessage(m)
 	}
 	return nil
+}
+
+// embedsMessage reports whether m is an advisory whose structure is another message.
+func embedsMessage(m *message.Message) bool {
+	switch stringProperty(m, "event") {
+	case "MessageExpired", "MessageDead", "MessageDiscarded", "MessageDelivered", "MessageDispatched", "MessageConsumed":
+		return m.Type == "Advisory"
+	}
+	return false
 }
 
 func newRemoveInfo(id wire.Data) *wire.RemoveInfo {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
@@ -243,4 +245,36 @@ func TestHugePropertiesAreRefusedBeforeDecoding(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	p.send("q", "next")
+}
+
+// A budgetReserver reserves memory without a connection.
+type budgetReserver struct{ *budget.Budget }
+
+func (r budgetReserver) Reserve(convert func(*budget.Hold) error) (*budget.Hold, error) {
+	noWait := make(chan struct{})
+	close(noWait)
+	h := r.Hold(budget.Convert, noWait)
+	return h, convert(h)
+}
+
+func TestConvertReservesMemoryOnlyForAnEmbeddedBody(t *testing.T) {
+	for _, c := range []struct {
+		typ, event string
+		embeds     bool
+	}{
+		{"Advisory", "MessageDelivered", true},
+		{"Advisory", "ProducerBlocked", false},
+		{"", "", false}, // a NoConsumer advisory is the application's message
+		{"order", "MessageDelivered", false},
+	} {
+		m := (&message.Message{Type: c.typ, Format: message.Bytes, Body: make([]byte, duplex.BigBody), Attached: &broker.Event{}}).With("event", c.event)
+		memory := budgetReserver{budget.New(0)}
+		if _, _, err := convert(memory, m); err != nil {
+			t.Fatal(err)
+		}
+		_, err := memory.Reserve(func(h *budget.Hold) error { return h.Resize(1) })
+		if reserved := err != nil; reserved != c.embeds {
+			t.Errorf("%+v: reserved is %v", c, reserved)
+		}
+	}
 }
