@@ -51,7 +51,7 @@ func (e *Edge) resume(hello relaywire.Hello, stream net.Conn, out *framing.Write
 		byConn[q.ec] = append(byConn[q.ec], q)
 	}
 	conns := slices.DeleteFunc(slices.Collect(maps.Values(e.conns)), func(ec *edgeConn) bool { return !ec.established || ec.salvage != nil })
-	out.Add(relaywire.FrameJoin, nil, relaywire.Encode(relaywire.Join{Session: e.session, Conns: len(conns)}))
+	out.Add(relaywire.FrameJoin, nil, relaywire.Encode(relaywire.Join{Session: e.session, Conns: len(conns), SharesBodies: true}))
 	for _, ec := range conns {
 		ec.exposed = ec.exposed || !e.exposes
 		out.Add(relaywire.FrameResume, nil, relaywire.Encode(ec.save(byConn[ec])))

@@ -43,6 +43,8 @@ type relay struct {
 	cancel  context.CancelFunc
 	saved   []savedConn // the state that the edge resumes; nil once it is restored
 
+	sharesBodies bool // see relaywire.Join.SharesBodies
+
 	resumed  atomic.Bool   // the edge has waited at the gate
 	frozen   atomic.Bool   // no further request is executed; see freezeEdges
 	silent   atomic.Bool   // the edge has not answered the freeze, so it may have failed
@@ -167,6 +169,7 @@ func (rl *relay) serve() (admitted bool, err error) {
 	if rl.session = join.Session; rl.session < firstSession || rl.session > store.MaxTagOwner {
 		return false, relaywire.ErrBadFrame
 	}
+	rl.sharesBodies = join.SharesBodies
 	for range join.Conns {
 		saved, err := relaywire.Read[savedConn](in, relaywire.FrameResume)
 		if err != nil {

@@ -313,7 +313,7 @@ func (rc *relayConn) Deliver(d *Delivery) {
 	if !d.End {
 		body = d.Message.Body
 	}
-	rc.rl.out.Add(relaywire.FrameDelivery, func(b []byte) []byte { return appendDelivery(b, rc.number, s.number, d, o) }, body)
+	rc.rl.out.Add(relaywire.FrameDelivery, func(b []byte) []byte { return appendDelivery(b, rc.number, s.number, d, o, rc.rl.sharesBodies) }, body)
 	d.Message, d.size = nil, 0
 }
 

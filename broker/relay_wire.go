@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"errors"
 
 	"github.com/quorate/quorate/internal/relaywire"
@@ -50,9 +51,11 @@ type wireEvent struct {
 	Destination message.Destination
 	Consumer    *Spec              `cbor:",omitempty"`
 	Message     *relaywire.Message `cbor:",omitempty"`
+	SameBody    bool               `cbor:",omitempty"` // Message omits its body, which is that of the advisory
 }
 
-func encodeEvent(e *Event) []byte {
+// encodeEvent encodes the event of an advisory with the given body.
+func encodeEvent(e *Event, body []byte, sharesBodies bool) []byte {
 	w := wireEvent{Destination: e.Destination}
 	if e.Consumer != nil {
 		spec := e.Consumer.Spec()
@@ -60,29 +63,35 @@ func encodeEvent(e *Event) []byte {
 	}
 	if e.Message != nil {
 		w.Message = relaywire.NewMessage(e.Message)
+		if sharesBodies && len(body) > 0 && bytes.Equal(e.Message.Body, body) {
+			w.Message.Body, w.SameBody = nil, true
+		}
 	}
 	return relaywire.Encode(w)
 }
 
-func decodeEvent(b []byte) (*Event, error) {
+func decodeEvent(b, body []byte) (*Event, error) {
 	w, err := relaywire.Decode[wireEvent](b)
 	e := &Event{Destination: w.Destination}
 	if w.Consumer != nil {
 		e.Consumer = newLocalSub(&Subscription{spec: *w.Consumer})
 	}
 	if w.Message != nil && err == nil {
+		if w.SameBody || len(body) > 0 && bytes.Equal(w.Message.Body, body) { // a master of 0.3 sends a copy
+			w.Message.Body = body
+		}
 		e.Message, err = w.Message.Decode()
 	}
 	return e, err
 }
 
 // appendDelivery appends the fields of a delivery frame. The body of the message follows them.
-func appendDelivery(b []byte, conn, sub uint64, d *Delivery, o relaywire.Origin) []byte {
+func appendDelivery(b []byte, conn, sub uint64, d *Delivery, o relaywire.Origin, sharesBodies bool) []byte {
 	o.Flags |= flagIf(d.asSent, relaywire.DeliveryAsSent)
 	w := relaywire.Delivery{Origin: o, Conn: conn, Sub: sub, ID: d.ID, Count: d.Count, Size: d.size, Destination: d.Destination, Message: d.Message}
 	if !d.End {
 		if event, _ := d.Message.Attached.(*Event); event != nil {
-			w.Event = encodeEvent(event)
+			w.Event = encodeEvent(event, d.Message.Body, sharesBodies)
 		}
 	}
 	return w.AppendFields(b)
@@ -101,7 +110,7 @@ func decodeDelivery(payload []byte, keep func([]byte) []byte) (conn, sub uint64,
 	d.asSent = w.Has(relaywire.DeliveryAsSent)
 	if d.End, d.pinned = w.Has(relaywire.DeliveryEnd), w.Has(relaywire.DeliveryPinned); !d.End {
 		if d.priority = d.Message.Priority; w.Has(relaywire.DeliveryEvent) {
-			d.Message.Attached, err = decodeEvent(w.Event)
+			d.Message.Attached, err = decodeEvent(w.Event, d.Message.Body)
 		}
 	}
 	return w.Conn, w.Sub, d, err

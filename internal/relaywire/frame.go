@@ -57,8 +57,9 @@ type Hello struct {
 
 // A Join introduces an edge's session.
 type Join struct {
-	Session uint64
-	Conns   int
+	Session      uint64
+	Conns        int
+	SharesBodies bool `cbor:",omitempty"` // the edge accepts an event that refers to the body of its advisory
 }
 
 // A Notice reports an event of a relayed connection that is not the answer to a request.
