@@ -192,6 +192,9 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 			err = fmt.Errorf("%s %d messages were discarded: %s", outcome, report.Discarded, report.Reason)
 		}
 	} else if handedOver {
+		if report.Discarded > 0 {
+			n.recordTransfer(report) // a drain learns of the loss from the status
+		}
 		n.log.Warn("The transfer of leadership has failed after the clients were disconnected", "error", err, "discarded", report.Discarded)
 		err = fmt.Errorf("%w; the clients were disconnected and can reconnect, and %d messages were discarded", err, report.Discarded)
 	}
