@@ -95,13 +95,15 @@ func (m *material) loadKeys(data []byte, p keystore.Passwords) error {
 	return nil
 }
 
+var errNoneTrusted = errors.New("the file contains no trusted certificate")
+
 func (m *material) loadTrusted(data []byte, f File) error {
 	trusted, left, err := keystore.Trusted(data, f.Password)
 	if err != nil {
 		return err
 	}
 	if trusted == nil {
-		return errors.Join(append([]error{errors.New("the file contains no trusted certificate")}, left...)...)
+		return errors.Join(append([]error{errNoneTrusted}, left...)...)
 	}
 	for _, err := range left {
 		m.skipped = append(m.skipped, Remark{TrustStore, f.Path, err.Error() + "; the certificate is ignored"})

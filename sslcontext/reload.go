@@ -3,6 +3,7 @@ package sslcontext
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -63,6 +64,9 @@ func (w *watcher) warn(now time.Time) {
 
 func (w *watcher) read() bool {
 	m, err := load(&w.c.settings)
+	if w.c.outgoing && errors.Is(err, errNoneTrusted) {
+		m, err = new(material), nil
+	}
 	if err != nil {
 		if text := err.Error(); text != w.lastError {
 			w.lastError = text

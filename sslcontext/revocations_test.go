@@ -21,6 +21,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"software.sslmate.com/src/go-pkcs12"
+
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
@@ -190,7 +192,7 @@ func TestRevocationClosesAWatchedConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		root, end := ca.New(t, "root"), time.Now().Add(time.Hour)
 		good, revoked := root.Issue(t, "good"), root.Issue(t, "revoked")
-		for i, broker := range []*ca.Pair{good, revoked, good, revoked, good, revoked} {
+		for i, broker := range []*ca.Pair{good, revoked, good, revoked, good, revoked, revoked} {
 			dir, cfg := t.TempDir(), &tls.Config{ServerName: "localhost"}
 			server := nodeContext(t, dir, root, broker)
 			c := Client{TrustStore: server.settings.TrustStore, Revoked: server.settings.Revoked, AnyHost: i/2 == 1}
@@ -211,6 +213,13 @@ func TestRevocationClosesAWatchedConnection(t *testing.T) {
 			runtime.GC() // must not forget an open connection
 			if ca.File(t, dir, "crl.pem", root.Revoke(t, end, revoked)); c.Revoked == "" {
 				ca.File(t, dir, "trust.pem", ca.Certificates(good.Cert))
+			}
+			if i == 6 { // a valid store without entries
+				empty, err := pkcs12.Passwordless.EncodeTrustStore(nil, "")
+				if err != nil {
+					t.Fatal(err)
+				}
+				ca.File(t, dir, "trust.pem", empty)
 			}
 			time.Sleep(10 * time.Second)
 			if _, err := conn.Write([]byte(".")); (err != nil) != (broker == revoked) {
