@@ -36,7 +36,7 @@ func TestOneExit(t *testing.T) {
 		"bin.go binExpiry DeleteQueue":               "a bin entry exceeds binTime or binLimit",
 		"bin.go binExpiry DeleteIdle":                "deletes an empty bin entry",
 		"topic_retained.go remove Remove":            "removes a replaced retained message or session state",
-		"sub_backfill.go run DeleteQueue":            "deletes the empty marker of a backfill",
+		"sub_backfill.go flush DeleteQueue":          "deletes the empty marker of a backfill",
 		"sub_backfill.go unmark DeleteQueue":         "deletes the empty marker of a backfill",
 		"sub_backfill.go dropUnfinished DeleteQueue": "deletes the copies for a subscription that was never confirmed",
 		"session.go logForget Remove":                "removes session state",

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/message"
@@ -431,4 +432,24 @@ func inspect[T any](ctx context.Context, b *Broker, op, name string, fn func(*qu
 	case <-r.ctx.Done():
 		return zero, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker is stopping"}
 	}
+}
+
+// sharedBody reads a stored body for a replay. Concurrent readers of a large one share one read and its memory.
+func (b *mailbox) sharedBody(ctx context.Context, st *store.Stored) ([]byte, error) {
+	const copies = 2 // the store's record and the body
+	cfg := b.shard.r.cfg
+	if st.BodySize <= budget.Free {
+		return cfg.Store.Body(b.id, st)
+	}
+	memory := cfg.Limits.Budget.Hold(budget.Load, ctx.Done())
+	defer memory.Release()
+	shared, err := memory.Share(fmt.Sprint(cfg.MasterID, b.id, st.Pos.Lane, st.Pos.Seq), nil, func() (any, error) {
+		if err := memory.Resize(copies * st.BodySize); err != nil {
+			return nil, err
+		}
+		body, err := cfg.Store.Body(b.id, st)
+		return cfg.Limits.Budget.Intern(body), err
+	})
+	body, _ := shared.([]byte)
+	return body, err
 }

@@ -5,6 +5,7 @@ import (
 	"container/heap"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -55,8 +57,9 @@ type backfill struct {
 	keys    map[[16]byte]struct{} // digests of the keys of the messages that the subscription has
 	retried map[[16]byte]bool     // digests of the first keys of the retried messages among them
 
-	batch  store.Batch
+	batch  []store.Enqueue    // flush encodes them, because that copies their bodies
 	copies []*message.Message // the messages in batch
+	last   bool               // the batch deletes the marker
 	bytes  int
 }
 
@@ -192,7 +195,7 @@ func (f *backfill) run() error {
 	if now := f.sub.conn.principal.Load(); now != f.principal || now != nil && now.closing {
 		return errorf(KindResourceLimit, "subscribe", "the logins or permissions changed while the broker copied messages to the retroactive subscription %s: subscribe again", clip(box.durable.Name))
 	}
-	f.batch.DeleteQueue(f.marker)
+	f.last = true
 	if err := f.flush(); err != nil {
 		return err
 	}
@@ -471,7 +474,9 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[[16]byte]*mail
 	}
 	m, header := f.flaggedIfDoubtful(from, m, st.Header)
 	if st.BodySize > 0 {
-		if m.Body, err = r.cfg.Store.Body(from.id, st); err != nil {
+		if m.Body, err = from.sharedBody(r.ctx, st); errors.Is(err, budget.ErrCanceled) {
+			return notServing()
+		} else if err != nil {
 			return ignoreMissing(err) // a missing message was acknowledged in the meantime
 		}
 	}
@@ -577,7 +582,7 @@ func (f *backfill) add(m *message.Message, header []byte) {
 		}
 	}
 	if f.err == nil {
-		f.batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id, Lane: store.Lane(box.lane(m))}}, Header: header, Body: m.Body})
+		f.batch = append(f.batch, store.Enqueue{Targets: []store.Target{{Queue: box.id, Lane: store.Lane(box.lane(m))}}, Header: header, Body: m.Body})
 		f.copies, f.bytes = append(f.copies, m), f.bytes+size
 	}
 }
@@ -652,8 +657,23 @@ func (f *backfill) flush() error {
 		}
 		r.usage.take(size)
 	}
-	batch, copies := f.batch, f.copies
-	f.batch, f.copies, f.bytes = store.Batch{}, nil, 0
+	if f.bytes >= backfillBytes {
+		const logCopies = 4 // the batch, the log entry, its record and the store's copy
+		memory := r.cfg.Limits.Budget.Hold(budget.Load, r.ctx.Done())
+		defer memory.Release()
+		if memory.Resize(logCopies*f.bytes) != nil {
+			return notServing()
+		}
+	}
+	var batch store.Batch
+	for _, e := range f.batch {
+		batch.Enqueue(e)
+	}
+	if f.last {
+		batch.DeleteQueue(f.marker)
+	}
+	copies := f.copies
+	f.batch, f.copies, f.bytes = nil, nil, 0
 	return r.proposeThen(r.ctx, "subscribe", &batch, func(res store.Result, err error) {
 		for i := 0; err == nil && i < len(copies); i++ {
 			if seqs := res.Ops[i].Seqs; len(seqs) > 0 && seqs[0] != 0 {

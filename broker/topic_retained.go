@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"math"
 	"slices"
@@ -633,7 +632,7 @@ func (ret *retainedStore) read(ctx context.Context, topic string, maxBody int) (
 		}
 		m, err := message.DecodeHeader(list[0].Header)
 		if err == nil {
-			m.Body, err = ret.body(ctx, &list[0])
+			m.Body, err = ret.box.sharedBody(ctx, &list[0])
 		}
 		if errors.Is(err, budget.ErrCanceled) {
 			return nil, e.pos, errConnectionClosed
@@ -649,24 +648,4 @@ func (ret *retainedStore) read(ctx context.Context, topic string, maxBody int) (
 		}
 		return m, e.pos, nil
 	}
-}
-
-// body reads a retained body. Concurrent readers of a large one share one read and its memory.
-func (ret *retainedStore) body(ctx context.Context, st *store.Stored) ([]byte, error) {
-	const copies = 2 // the store's record and the body
-	cfg := ret.r.cfg
-	if st.BodySize <= budget.Free {
-		return cfg.Store.Body(ret.box.id, st)
-	}
-	memory := cfg.Limits.Budget.Hold(budget.Load, ctx.Done())
-	defer memory.Release()
-	shared, err := memory.Share(fmt.Sprint(cfg.MasterID, st.Pos.Lane, st.Pos.Seq), nil, func() (any, error) {
-		if err := memory.Resize(copies * st.BodySize); err != nil {
-			return nil, err
-		}
-		body, err := cfg.Store.Body(ret.box.id, st)
-		return cfg.Limits.Budget.Intern(body), err
-	})
-	body, _ := shared.([]byte)
-	return body, err
 }

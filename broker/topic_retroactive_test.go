@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"math"
 	"runtime"
 	"slices"
 	"sync"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/limits"
 )
 
 func withRecovery(c *clock, change func(*Policy)) func(*Config) {
@@ -168,4 +171,26 @@ func TestPrefixInADurableListRecoversNoOtherTopic(t *testing.T) {
 	spec.Retroactive = true
 	a.subscribe(spec)
 	a.nothing(r)
+}
+
+func TestBackfillCopiesLargeBodiesWithinTheBudget(t *testing.T) {
+	simulate(t, "buffer", func(t *testing.T) {
+		memory := budget.New(128 << 20)
+		r := newRig(t, func(c *Config) {
+			c.Limits.Budget, c.Policies.Default = memory, &Entry{Policy: policyWith(func(p *Policy) { p.Recovery = RecoverLast })}
+		})
+		a, m := r.connect("a"), persistent(topicNamed("t"), "m")
+		m.Body = make([]byte, backfillBytes)
+		a.send(m, nil)
+		for _, n := range []int{int(memory.Of(limits.LargeMemory)), math.MaxInt} { // the pool and the overdraft
+			other := memory.Hold(budget.Load, nil)
+			r.must(other.Resize(n))
+			time.AfterFunc(time.Second, other.Release)
+		}
+		began := time.Now()
+		a.subscribe(Spec{Destination: m.Destination, DurableName: "s", Retroactive: true})
+		if a.expect(string(m.Body)); time.Since(began) < time.Second {
+			t.Error("the backfill has not waited for memory")
+		}
+	})
 }

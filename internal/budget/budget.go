@@ -47,7 +47,7 @@ const (
 	Convert
 	Forward // a bridge passes a message to another broker
 	Relay   // an edge gets a retained message from the master, which may be on the same node
-	Load    // the master reads a retained message, and waits only for the store
+	Load    // the master reads or copies a message for a replay, and waits only for the store
 )
 
 var (
