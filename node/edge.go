@@ -92,8 +92,9 @@ func (e *edge) reconcile(ctx context.Context) (due time.Time) {
 }
 
 // transferHold extends holdClients while the successor of a planned transfer starts. It may have many messages
-// to import, including those that a disconnect would discard.
-const transferHold = time.Minute
+// to import, including those that a disconnect would discard. A client of a lagging node must still
+// have time to reconnect within broker.Limits.Reconnect, which is 30 seconds.
+const transferHold = 15 * time.Second
 
 // checkMaster reports whether the current master has admitted the edge. It closes the ports if the
 // node has failed, or has been without a master for holdClients. If they stay open without a

@@ -23,6 +23,8 @@ const (
 	// edgeSilence is the time without a frame after which a new master does not wait for a peer's
 	// edge.
 	edgeSilence = 500 * time.Millisecond
+	// catchUpTimeout limits awaitCatchUp, during which no client is served.
+	catchUpTimeout = 20 * time.Second
 	// brokerStartTimeout is how long a relay stream waits for the broker of a new master.
 	brokerStartTimeout = 10 * time.Second
 )
@@ -180,6 +182,8 @@ func (n *Node) serveRelay(member string, stream net.Conn) {
 // their edges. It returns the number of messages at the slaves that are still behind or silent.
 func awaitCatchUp(ctx context.Context, status func() replica.Status, backlogs map[string]int64) int64 {
 	const stall, poll = 2 * time.Second, 5 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(catchUpTimeout))
+	defer cancel()
 	end := status().Applied
 	for last, moved := end, time.Now(); ; {
 		var late int64

@@ -15,14 +15,15 @@ func TestTransferWaitsForSlavesWithBacklogs(t *testing.T) {
 		perEntry, waits time.Duration
 		backlog, late   int64
 	}{
-		"slow":       {1500 * time.Millisecond, 12 * time.Second, 3, 0},
+		"slow":       {time.Second, 16 * time.Second, 3, 0},
+		"too slow":   {1500 * time.Millisecond, catchUpTimeout, 3, 3},
 		"stalled":    {time.Hour, 2 * time.Second, 3, 3},
 		"no backlog": {time.Hour, 0, 0, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			late := awaitCatchUp(t.Context(), func() replica.Status {
-				return replica.Status{Applied: 8, Peers: []replica.PeerStatus{{Seat: "a", Up: true, Match: wal.Index(time.Since(began) / liveness.Timeout(c.perEntry))}}}
+				return replica.Status{Applied: 16, Peers: []replica.PeerStatus{{Seat: "a", Up: true, Match: wal.Index(time.Since(began) / liveness.Timeout(c.perEntry))}}}
 			}, map[string]int64{"a": c.backlog})
 			if took := time.Since(began); late != c.late || took != liveness.Timeout(c.waits) {
 				t.Errorf("%s: %d messages are late after %v", name, late, took)
