@@ -71,6 +71,7 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (_
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: "a file is damaged or missing, and the list may be wrong: keep this store"})
 	}
 	distrustLedger(s)
+	distrustBatches(s)
 	return s, nil
 }
 
@@ -80,6 +81,28 @@ func distrustLedger(s *content.Store) {
 	if i := slices.IndexFunc(s.Backlogs, func(b *content.Backlog) bool { return b.Queue == migrate.Ledger }); i >= 0 && len(s.Damage) > 0 {
 		s.Backlogs = slices.Delete(s.Backlogs, i, i+1)
 		s.Warn("the queue %s is left out, because messages may be missing: repeating an earlier import brings them back, and duplicates the others", migrate.Ledger)
+	}
+}
+
+// distrustBatches removes the batch records of a migration from an incomplete list. With such a record, the resumed
+// migration would delete the missing messages at its source. The records of staged jobs stay, because they prove no arrival.
+func distrustBatches(s *content.Store) {
+	i := slices.IndexFunc(s.Backlogs, func(b *content.Backlog) bool { return b.Queue == migrate.Records })
+	if i < 0 || len(s.Damage) == 0 {
+		return
+	}
+	b := s.Backlogs[i]
+	before := len(b.Messages)
+	b.Messages = slices.DeleteFunc(b.Messages, func(ref content.Ref) bool {
+		m, err := s.Read(ref)
+		if err != nil {
+			return true
+		}
+		properties, _ := wire.DecodeMap(m.Properties) // an unreadable record is removed too
+		return !slices.Contains(properties, wire.Property{Name: "place", Value: "staged"})
+	})
+	if len(b.Messages) < before {
+		s.Warn("the batch records in %s are left out, because messages may be missing: resuming the migration moves its last batch again, which can create duplicates", migrate.Records)
 	}
 }
 

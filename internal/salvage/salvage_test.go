@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/migrate"
+	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -207,6 +208,27 @@ func TestLedgerOfADamagedStoreIsLeftOut(t *testing.T) {
 			Backlogs: []*content.Backlog{{Target: content.Target{Queue: "q"}}, {Target: content.Target{Queue: migrate.Ledger}}}}
 		if distrustLedger(&s); len(s.Backlogs) != 2-damaged || s.Backlogs[0].Queue != "q" || len(s.Warnings) != damaged {
 			t.Errorf("%d damaged files: backlogs %v, warnings %q", damaged, s.Backlogs, s.Warnings)
+		}
+	}
+}
+
+// recordPlaces is a store with one migration record for each place.
+type recordPlaces []string
+
+func (recordPlaces) Close() {}
+
+func (p recordPlaces) Read(r content.Ref) (*wire.Message, error) {
+	properties, err := wire.AppendMap(nil, []wire.Property{{Name: "place", Value: p[r.Position]}})
+	return &wire.Message{Properties: properties}, err
+}
+
+func TestBatchRecordsOfADamagedStoreAreLeftOut(t *testing.T) {
+	for damaged, want := range []int{3, 1} {
+		b := &content.Backlog{Target: content.Target{Queue: migrate.Records}, Messages: []content.Ref{{}, {Position: 1}, {Position: 2}}}
+		s := content.Store{Damage: make([]content.Damage, damaged), Backlogs: []*content.Backlog{b},
+			Reader: recordPlaces{"staged", "queue://q", "topic://t for s of c"}}
+		if distrustBatches(&s); len(b.Messages) != want || b.Messages[0].Position != 0 || len(s.Warnings) != damaged {
+			t.Errorf("%d damaged files: records %v, warnings %q", damaged, b.Messages, s.Warnings)
 		}
 	}
 }
