@@ -28,14 +28,15 @@ type batchSender struct {
 	// the others.
 	independent bool
 	crons       map[*wire.Message]content.Job // the cron jobs of the batch
+	contents    map[*wire.Message]content.Key // the contentKey of each job of the batch
 }
 
 // add appends a message to the batch, unless the message was imported before. It sends the batch
 // when the batch is full.
 func (s *batchSender) add(ctx context.Context, key content.Key, m *wire.Message) error {
 	key, repeated := s.im.ledger.distinct(key)
-	switch {
-	case s.im.ledger.has(key):
+	switch contents, isJob := s.contents[m]; {
+	case s.im.ledger.has(key), isJob && s.im.ledger.staged[contents]:
 		s.result.Before++
 	case s.im.superseded:
 		s.result.Outdated++
@@ -50,6 +51,7 @@ func (s *batchSender) add(ctx context.Context, key content.Key, m *wire.Message)
 		return nil
 	}
 	delete(s.crons, m)
+	delete(s.contents, m)
 	s.im.progress(s.result.Place, 1)
 	return ctx.Err()
 }
@@ -69,6 +71,7 @@ func (s *batchSender) flush(ctx context.Context) (err error) {
 	}
 	s.batch, s.keys = batch{}, s.keys[:0]
 	clear(s.crons)
+	clear(s.contents)
 	return s.im.afterStep("imported")
 }
 
@@ -105,7 +108,11 @@ func (s *batchSender) send(ctx context.Context, all []*wire.MessageDispatch, key
 func (s *batchSender) write(ctx context.Context, all []*wire.MessageDispatch, keys []content.Key) (err error) {
 	now, withRuns := time.Now(), make([]*wire.MessageDispatch, 0, len(all))
 	owed := make([][]content.Job, len(all))
+	keys = slices.Clip(keys)
 	for i, d := range all {
+		if key, isJob := s.contents[d.Message]; isJob {
+			keys = append(keys, key)
+		}
 		if owed[i], err = s.im.owedRuns(ctx, s.crons[d.Message], now); err != nil {
 			return err
 		}
@@ -291,9 +298,15 @@ func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, e
 // their destinations like new messages.
 func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	s := &batchSender{im: im, result: r, independent: true, open: func() (*writer, error) { return &writer{conn: im.to}, im.checkScheduler(ctx) }}
-	s.crons = map[*wire.Message]content.Job{}
+	s.crons, s.contents = map[*wire.Message]content.Job{}, map[*wire.Message]content.Key{}
 	im.warnOfJobOwner()
 	im.missing.planned = im.missing.unplanned && !im.options.Merge // a routing rule can lead from a queue to that recipient
+	uses := map[string]int{}
+	if im.records.consumer != nil { // a migration was interrupted
+		for _, stored := range im.store.Jobs {
+			uses[stored.ID]++
+		}
+	}
 	var now time.Time
 	for _, stored := range im.store.Jobs {
 		if len(s.keys) == 0 {
@@ -316,6 +329,11 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 		}
 		if stored.Cron != "" {
 			s.crons[rescheduled] = stored
+		}
+		s.contents[rescheduled], _ = im.ledger.distinct(im.storedContentKey(stored.ID, *m))
+		// Other files may have had the job under another jobKey. A migration may have moved it, and removed another job with its id.
+		if im.ledger.has(s.contents[rescheduled]) || uses[stored.ID] > 1 {
+			rescheduled.RedeliveryCounter = max(rescheduled.RedeliveryCounter, 1)
 		}
 		if err := s.add(ctx, im.ledger.jobKey(stored.ID, rescheduled.Destination, m), rescheduled); err != nil {
 			return err

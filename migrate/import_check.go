@@ -3,7 +3,9 @@ package migrate
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/openwire/peer"
@@ -43,7 +45,8 @@ func (m *mover) checkImported(t content.Target, all []*wire.MessageDispatch) err
 // checkImportedJobs returns errImported if the ledger has one of the jobs.
 func (m *mover) checkImportedJobs(all []*job) error {
 	for _, j := range all {
-		if to := j.listed.OriginalDestination; m.imported != nil && to != nil && m.imported.has(m.imported.jobKey(j.id, to, j.listed)) {
+		g, to := m.imported, j.listed.OriginalDestination
+		if g != nil && to != nil && (g.has(g.jobKey(j.id, to, j.listed)) || g.staged[j.contentKey()]) {
 			return errImported
 		}
 	}
@@ -63,6 +66,24 @@ func (g *ledger) jobKey(id string, to *wire.Destination, m *wire.Message) conten
 		return content.NewKey("job", id, destinationURI(to), "0", string(m.Content))
 	}
 	return content.NewKey("job", id, destinationURI(to), strconv.FormatInt(m.Timestamp, 10))
+}
+
+// contentKey identifies a job in a broker's list, in the staging queue and in a store. Unlike jobKey, it distinguishes
+// jobs that share an id and a timestamp, so it proves that a staged job is a copy.
+func (j *job) contentKey() content.Key {
+	m := j.listed
+	head := fmt.Sprint(m.OriginalDestination, m.Timestamp, j.delay, j.period, j.repeat)
+	return content.NewKey(append(j.sortedProperties(), "job content", j.id, head, j.cron, m.CorrelationID, m.GroupID, string(m.Content))...)
+}
+
+// storedContentKey returns the contentKey of a job of the current store.
+func (im *importer) storedContentKey(id string, m wire.Message) content.Key {
+	if number, _, ok := strings.Cut(id, "-"); ok && im.store.Format == "Quorate" { // a salvage appends a hash
+		id = "ID:job-" + number // as the broker lists it
+	}
+	j, _ := readJob(&m) // reschedule reports the error
+	j.id, m.OriginalDestination = id, m.Destination
+	return j.contentKey()
 }
 
 // flagJobDelivery sets the redelivered flag of a message from the old broker's scheduler, if an earlier run has imported

@@ -149,10 +149,11 @@ func (im *importer) adoptStagedJobs(ctx context.Context) error {
 		if err != nil || len(jobs) == 0 {
 			return errors.Join(err, r.close(ctx))
 		}
-		if seen.dropRepeated(jobs); ofTarget {
+		seen.dropRepeated(jobs)
+		if keys := im.dropImportedJobs(jobs); ofTarget {
 			err = im.dropOwnJobs(ctx, jobs)
 		} else {
-			err = im.dropImportedJobs(ctx, jobs)
+			err = im.ledger.write(ctx, &writer{conn: im.to}, stagedPlace, nil, keys)
 		}
 		if err != nil {
 			return err
@@ -168,40 +169,42 @@ func (im *importer) adoptStagedJobs(ctx context.Context) error {
 // of the migration's old broker, so they do not show which jobs that broker still has.
 func (im *importer) checkAdoption(ctx context.Context, jobs []*job, ofTarget bool) error {
 	incomplete := im.missing.unplanned || slices.ContainsFunc(im.results, func(r *Imported) bool { return !r.Complete() })
+	hasScheduler := func(s *content.Store) bool { return s.Format == "scheduler" || len(s.Jobs) > 0 }
 	switch {
 	case incomplete && !im.options.Merge || slices.ContainsFunc(jobs, im.missing.awaitedBy):
 		return errors.New("they wait until the other problems of this import are corrected")
 	case ofTarget && !im.options.Merge:
 		return fmt.Errorf("finish it with quorate migrate from %s to this broker. If the old broker is lost or is this broker, pass --merge to schedule them with the redelivered flag", jobs[0].from)
+	case !im.options.Merge && !slices.ContainsFunc(im.options.Stores, hasScheduler):
+		return fmt.Errorf("import the scheduler store of %s too. If that store is lost, pass --merge to schedule them", jobs[0].from)
 	}
 	return im.checkScheduler(ctx)
 }
 
-// dropImportedJobs sets the jobs that were imported from the old broker's files to nil. It adds the jobs that the migration
-// may have removed there to the ledger, because other files of that broker can still have them.
-func (im *importer) dropImportedJobs(ctx context.Context, jobs []*job) error {
-	var keys []content.Key
+// dropImportedJobs sets the jobs that were imported from the old broker's files to nil. It returns the ledger keys of the
+// jobs that the migration may have removed there, because other files of that broker can still have them.
+func (im *importer) dropImportedJobs(jobs []*job) (keys []content.Key) {
 	for i, j := range jobs {
 		if j == nil || j.listed.OriginalDestination == nil {
 			continue
 		}
-		switch key, _ := im.ledger.distinct(im.ledger.jobKey(j.id, j.listed.OriginalDestination, j.listed)); {
+		switch key, _ := im.ledger.distinct(j.contentKey()); {
 		case im.ledger.has(key) && !im.ledger.staged[key]:
 			jobs[i] = nil
-		case im.records.byName[j.id] != nil:
+		case im.records.byName[j.id] != nil || im.ledger.has(im.ledger.jobKey(j.id, j.listed.OriginalDestination, j.listed)):
 			im.flagUnproven(j)
 		default:
 			keys = append(keys, key)
 		}
 	}
-	return im.ledger.write(ctx, &writer{conn: im.to}, stagedPlace, nil, keys)
+	return keys
 }
 
 // dropOwnJobs sets the jobs that the broker lists to nil, because it is their old broker. It flags the others, or all
 // if the user may not list jobs. They get no ledger keys, which would block the rest of their migration.
 func (im *importer) dropOwnJobs(ctx context.Context, jobs []*job) error {
-	own := map[string]uint32{}
-	err := im.to.eachJob(ctx, func(j *job) { own[j.id] = j.checksum() })
+	own := map[content.Key]bool{}
+	err := im.to.eachJob(ctx, func(j *job) { own[j.contentKey()] = true })
 	if _, refused := errors.AsType[*peer.Refused](err); err != nil && !refused {
 		return err
 	}
@@ -209,7 +212,7 @@ func (im *importer) dropOwnJobs(ctx context.Context, jobs []*job) error {
 		if j == nil {
 			continue
 		}
-		if sum, listed := own[j.id]; listed && sum == j.checksum() {
+		if own[j.contentKey()] {
 			jobs[i] = nil
 		} else {
 			im.flagUnproven(j)

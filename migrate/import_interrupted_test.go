@@ -110,6 +110,78 @@ func (s *testBroker) jobs() (all []*job) {
 	return all
 }
 
+// schedulerStore returns the files of a broker that lists the jobs.
+func schedulerStore(jobs ...*job) *content.Store {
+	store, messages := &content.Store{Format: "scheduler"}, listStore{}
+	for i, j := range jobs {
+		m := *j.listed
+		m.Destination, m.OriginalDestination = m.OriginalDestination, nil
+		messages = append(messages, &m)
+		store.Jobs = append(store.Jobs, content.Job{ID: j.id, Next: j.due, Message: content.Ref{Position: int64(i)}})
+	}
+	store.Reader = messages
+	return store
+}
+
+// The files have another job with the id and the timestamp of a staged job. They are imported before or after it is scheduled.
+func TestStagedJobIsMatchedByContent(t *testing.T) {
+	t.Parallel()
+	delay := wire.Property{Name: propDelay, Value: int64(hourMillis)}
+	for name, other := range map[string]*wire.Message{
+		"nothing":  text(queue("q"), "0", delay),
+		"body":     text(queue("q"), "other", delay),
+		"property": text(queue("q"), "0", delay, wire.Property{Name: "k", Value: "v"}),
+		"delay":    text(queue("q"), "0", wire.Property{Name: propDelay, Value: int64(2 * hourMillis)}),
+	} {
+		for _, later := range []bool{false, true} {
+			from, to, o := startBrokers(t)
+			from.sendScheduled(1)
+			j, want := from.jobs()[0], 2
+			if j.listed.Content, j.listed.Properties = other.Content, other.Properties; name == "nothing" {
+				want = 1
+			}
+			if runUntilKilled(t, o, "removed", 1); later {
+				if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{schedulerStore()}}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if to.importTwice(schedulerStore(j)); len(to.jobs()) != want {
+				t.Errorf("%s differs, later %t: %d jobs, want %d", name, later, len(to.jobs()), want)
+			}
+		}
+	}
+}
+
+func TestSharedJobIDIsFlaggedAfterAnInterruption(t *testing.T) {
+	t.Parallel()
+	from, to, o := startBrokers(t)
+	from.sendScheduled(1)
+	j := from.jobs()[0]
+	runUntilKilled(t, o, "held", 1)
+	if to.importTwice(schedulerStore(j, j)); len(to.jobs()) != 2 || to.flaggedJobs() != 2 {
+		t.Errorf("%d jobs and %d flags, want 2 and 2", len(to.jobs()), to.flaggedJobs())
+	}
+}
+
+func TestStagedJobsWaitForTheJobsOfTheirSource(t *testing.T) {
+	t.Parallel()
+	for _, salvaged := range []bool{false, true} {
+		from, to, o := startBrokers(t)
+		from.sendScheduled(3)
+		runUntilKilled(t, o, "held", 1)
+		if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{{Format: "KahaDB"}}}); err == nil {
+			t.Error("an import without the scheduler store reports success")
+		}
+		files := schedulerStore(from.jobs()[:2]...)
+		for i := 0; salvaged && i < len(files.Jobs); i++ {
+			files.Format, files.Jobs[i].ID = "Quorate", strings.TrimPrefix(files.Jobs[i].ID, "ID:job-")+"-0a"
+		}
+		if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{files}, Merge: salvaged}); err != nil || len(to.jobs()) != 3 {
+			t.Errorf("salvaged %t: %d jobs, want 3; %v", salvaged, len(to.jobs()), err)
+		}
+	}
+}
+
 func TestImportAfterInterruptedJobs(t *testing.T) {
 	t.Parallel()
 	for _, step := range []string{"held", "removed"} {
@@ -121,10 +193,7 @@ func TestImportAfterInterruptedJobs(t *testing.T) {
 		}
 		left := len(from.jobs())
 		t.Logf("after %q the old broker has %d jobs", step, left)
-		store := &content.Store{Reader: listStore{text(queue("q"), "job")}}
-		for _, j := range all[:min(left+1, len(all))] { // the files can lack the last removal
-			store.Jobs = append(store.Jobs, content.Job{ID: j.id, Next: j.due})
-		}
+		store := schedulerStore(all[:min(left+1, len(all))]...) // the files can lack the last removal
 		if to.importTwice(store); len(to.jobs()) != 3 {
 			t.Errorf("after %q the broker has %d jobs, want 3", step, len(to.jobs()))
 		}
@@ -477,10 +546,7 @@ func TestOutdatedRecordsLoseNoJob(t *testing.T) {
 		case "migrate":
 			move(t, o)
 		case "import":
-			files := &content.Store{Reader: listStore{text(queue("q"), "job")}}
-			for _, j := range from.jobs() {
-				files.Jobs = append(files.Jobs, content.Job{ID: j.id, Next: j.due})
-			}
+			files := schedulerStore(from.jobs()...)
 			if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{files}}); err != nil {
 				t.Fatal(err)
 			}
@@ -501,7 +567,7 @@ func TestStagedJobsWaitForAChangedSubscription(t *testing.T) {
 	runUntilKilled(t, o, "removed", 1)
 	from.pending("c", "s", "t")
 	to.pending("c", "s", "other")
-	files := &content.Store{Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}}}}
+	files := &content.Store{Format: "scheduler", Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}}}}
 	if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{files}}); err == nil {
 		t.Error("the import reports success")
 	}

@@ -497,7 +497,7 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 	}
 	sums, own := m.listedJobs[j.id], j.checksum()
 	salvaged := m.imported != nil && m.imported.hadJobs // a newer store may have had the job in its schedule
-	if resumed && !slices.Contains(sums, own) && (salvaged || m.records.byName[j.id] != nil) {
+	if resumed && !slices.Contains(sums, own) && (salvaged || len(sums) > 0 || m.records.byName[j.id] != nil) {
 		m.flagUnproven(j)
 	}
 	if resumed && slices.ContainsFunc(sums, func(sum uint32) bool { return sum != own }) {

@@ -33,6 +33,8 @@ const (
 	propBinTime = "QuorateBinTime" // binTime in milliseconds
 	propSeries  = "QuorateSeries"  // the number of running series of a cron job
 
+	propOwner = "quorate-scheduled-by" // in a Quorate store, but not in the list of jobs
+
 	propCronAfter = "QuorateCronAfter" // see askCron
 
 	propExpiration = "QuorateExpiration" // reported by Quorate, and in the staging queue: the original expiration
@@ -115,8 +117,19 @@ func readJob(m *wire.Message) (*job, error) {
 
 // checksum distinguishes jobs that have the same id.
 func (j *job) checksum() uint32 {
-	head := fmt.Appendf(nil, "%v %d", j.listed.OriginalDestination, j.listed.Timestamp)
+	head := fmt.Appendf(nil, "%v %d %q", j.listed.OriginalDestination, j.listed.Timestamp, j.sortedProperties())
 	return crc32.Update(crc32.ChecksumIEEE(head), crc32.IEEETable, j.listed.Content)
+}
+
+// sortedProperties returns the application's properties in a comparable form. ActiveMQ does not keep their order.
+func (j *job) sortedProperties() (all []string) {
+	for _, p := range j.properties {
+		if p.Name != propOwner {
+			all = append(all, fmt.Sprintf("%q %T %#[2]v", p.Name, p.Value))
+		}
+	}
+	slices.Sort(all)
+	return all
 }
 
 // repetitionID matches the job id that ActiveMQ generates for the repetitions of a cron job.

@@ -521,6 +521,18 @@ func TestRemovalIsConditionalAndRepeatable(t *testing.T) {
 	}
 }
 
+// The old broker keeps a job that differs from the staged one only in a property.
+func TestResumedJobIsMatchedByItsProperties(t *testing.T) {
+	conn := start(t, broker.Config{}).client("")
+	listed := job{id: "a", from: conn.String(), listed: text(queue("q"), "job")}
+	staged := listed
+	staged.properties = []wire.Property{{Name: "k", Value: "v"}}
+	m := &mover{opt: new(Options), from: conn, records: new(records), takenJobs: map[string]bool{"a": false}, listedJobs: map[string][]uint32{"a": {listed.checksum()}}}
+	if taken, err := m.takeJob(testContext(t), &staged, true); err != nil || !taken || !staged.inDoubt {
+		t.Errorf("taken is %t, flagged is %t; %v", taken, staged.inDoubt, err)
+	}
+}
+
 func TestOnlyAnUnreadableJobStays(t *testing.T) {
 	from, to, o := startBrokers(t)
 	for _, p := range []wire.Property{{Name: propSent, Value: "x"}, {Name: propPeriod}, {Name: propRepeat}, {Name: propCron}, {Name: propPeriod, Value: float32(1 << 30)}} {
