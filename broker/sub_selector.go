@@ -196,8 +196,8 @@ type SelectorCache struct {
 
 const (
 	maxQueueSelectors = 1000 // selectors of one queue
-	// selectorGrace is how long a selector applies after a change of master, or after the broker has
-	// disconnected one of its consumers.
+	// selectorGrace is how long a selector applies after a change of master, after the broker has
+	// disconnected one of its consumers, or after a bridge has closed its subscription.
 	selectorGrace = time.Minute
 )
 
@@ -362,7 +362,8 @@ func (c *selectorCache) consumerAdded(l *source) {
 	}
 	cfg, sel := &c.r.cfg.SelectorCache, l.sub.selector
 	text := sel.String()
-	cache := cfg.Enabled && !(cfg.IgnoreWildcards && hasLikeWildcard(text))
+	own := withoutHopFilters(text)
+	cache := cfg.Enabled && !(cfg.IgnoreWildcards && hasLikeWildcard(own))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l.box.removed.Load() || l.closed.Load() {
@@ -374,9 +375,12 @@ func (c *selectorCache) consumerAdded(l *source) {
 	}
 	// With SingleSelector, the new selector replaces the cached ones, unless it belongs to a
 	// wildcard consumer of many queues.
-	if cache && cfg.SingleSelector && sel != nil && l.isNamed() {
+	if cache && cfg.SingleSelector && own != "" && l.isNamed() {
 		for other, k := range q.byText {
-			k.cached = k.cached && other == ""
+			if k.cached {
+				other = withoutHopFilters(other)
+				k.cached = other == "" || other == own
+			}
 		}
 	}
 	maxBytes := int(c.r.share(limits.SelectorMemory))
@@ -399,6 +403,23 @@ func (c *selectorCache) consumerAdded(l *source) {
 	c.updateLocked(q)
 }
 
+var addedHopFilter = regexp.MustCompile(`\) AND \((` + message.BrokerPath + ` IS NULL|TRUE\)|FALSE\))`)
+
+// withoutHopFilters returns the application's part of a selector, which each bridge on a route extends to
+// "(selector) AND (filter)". The result decides only what is cached and replaced. A cached selector keeps its
+// filters, because the queue would otherwise receive copies that the bridge cannot forward.
+func withoutHopFilters(text string) string {
+	if filters := addedHopFilter.FindAllStringIndex(text, -1); filters != nil {
+		if prefixes, own, ok := strings.Cut(text[:filters[0][0]], strings.Repeat("(", len(filters))); ok {
+			text = prefixes + own
+		}
+	}
+	if text == "TRUE" || text == "FALSE" || strings.HasPrefix(text, message.BrokerPath+" IS NULL") {
+		return ""
+	}
+	return text
+}
+
 // isNamed reports whether the subscription names the source's queue, and does not merely match it.
 func (l *source) isNamed() bool {
 	all, _ := l.sub.spec.Destination.Split() // Subscribe has reported the error
@@ -417,11 +438,11 @@ func (c *selectorCache) consumerRemoved(l *source) {
 	delete(q.bySource, l)
 	k.consumers--
 	switch {
-	case l.sub.conn.interrupted():
+	case l.sub.conn.interrupted(), l.sub.spec.Via != "": // a bridge also closes subscriptions whose consumers remain
 		k.graceEnd = time.Now().Add(selectorGrace)
 	case c.r.cfg.SelectorCache.SingleSelector && l.sub.selector == nil:
 		for _, other := range q.byText { // as in ActiveMQ, drop the match-all selector if a real selector is cached
-			k.cached = k.cached && (other == k || !other.cached)
+			k.cached = k.cached && (!other.cached || withoutHopFilters(other.selector.String()) == "")
 		}
 	}
 	c.updateLocked(q)

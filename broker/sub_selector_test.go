@@ -348,3 +348,64 @@ func TestScheduledMessageIsKeptUntilASelectorIsKnown(t *testing.T) {
 		})
 	}
 }
+
+const (
+	oneHop  = message.BrokerPath + " IS NULL"
+	twoHops = oneHop + " OR " + message.BrokerPath + " NOT LIKE '%,%'"
+)
+
+// visitAsBridge is visit for a network subscription.
+func (r *rig) visitAsBridge(text string) {
+	c := r.connect("")
+	c.subscribe(Spec{Destination: queueNamed(cachedQueue), Selector: text, Via: "[b]"})
+	c.c.Close()
+}
+
+func TestSelectorOfBridgeHasGrace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := cacheRig(t, SelectorCache{})
+		r.visitAsBridge("(region = 'eu') AND (" + oneHop + ")")
+		r.wantRegions(cachedQueue, "eu")
+		r.failover()
+		r.wantRegions(cachedQueue, "eu")
+		advance(selectorGrace)
+		r.wantRegions(cachedQueue)
+	})
+}
+
+func TestSelectorCacheJudgesWithoutHopFilters(t *testing.T) {
+	const eu, convert = "region = 'eu'", "convert_string_expressions:"
+	and := func(a, b string) string { return "(" + a + ") AND (" + b + ")" }
+	for name, tc := range map[string]struct {
+		local, bridge           string
+		keepsLocal, keepsBridge bool
+	}{
+		"conduit":            {eu, oneHop, true, true},
+		"conduit, two hops":  {eu, twoHops, true, true},
+		"no hops":            {eu, "FALSE", true, true},
+		"two filters":        {eu, and(twoHops, twoHops), true, true},
+		"same selector":      {convert + eu, convert + and(and(eu, twoHops), oneHop), true, true},
+		"changed selector":   {eu, and("region = 'us'", twoHops), false, true},
+		"wildcard selector":  {eu, and("region LIKE 'a%'", twoHops), true, false},
+		"filter in a string": {eu, "region = ') AND (TRUE)'", false, true},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := cacheRig(t, SelectorCache{Enabled: true, SingleSelector: true, IgnoreWildcards: true})
+			r.visit(cachedQueue, tc.local)
+			r.visitAsBridge(tc.bridge)
+			if tc.keepsLocal {
+				r.visit(cachedQueue, tc.local) // does not evict the bridge's selector
+			}
+			advance(2 * selectorGrace)
+			got, err := r.b.CachedSelectors(context.Background(), cachedQueue)
+			if err != nil || slices.Contains(got, tc.bridge) != tc.keepsBridge {
+				t.Errorf("after the local consumer: %q, %v", got, err)
+			}
+			r.visitAsBridge(tc.bridge)
+			got, err = r.b.CachedSelectors(context.Background(), cachedQueue)
+			if err != nil || slices.Contains(got, tc.local) != tc.keepsLocal {
+				t.Errorf("after the bridge: %q, %v", got, err)
+			}
+		})
+	}
+}

@@ -98,7 +98,7 @@ const brokerPath = "JMSActiveMQBrokerPath"
 
 // bridgeSelector returns the selector for the messages that a bridge may forward. It excludes
 // messages that have reached the hop limit, and messages that have already visited the broker at
-// the other end of the bridge.
+// the other end of the bridge. The broker's withoutHopFilters must recognize each form.
 func bridgeSelector(f *wire.NetworkBridgeFilter) string {
 	switch {
 	case f.MessageTTL == 0:
