@@ -160,7 +160,7 @@ func (r *master) fragileConns() (all map[*relayConn]*localConn) {
 	return all
 }
 
-// fragileOwner returns the open, relayed connection with which a mailbox ends for good. rc is nil if there is none.
+// fragileOwner returns the open, relayed connection whose disconnect deletes a mailbox. rc is nil if there is none.
 func (b *mailbox) fragileOwner() (c *localConn, rc *relayConn) {
 	if b.id == 0 && !b.isTopicSubscriber() {
 		c = tempOwner(b)

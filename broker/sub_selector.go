@@ -406,7 +406,7 @@ func (c *selectorCache) consumerAdded(l *source) {
 var addedHopFilter = regexp.MustCompile(`\) AND \((` + message.BrokerPath + ` IS NULL|TRUE\)|FALSE\))`)
 
 // withoutHopFilters returns the application's part of a selector, which each bridge on a route extends to
-// "(selector) AND (filter)". The result decides only what is cached and replaced. A cached selector keeps its
+// "(selector) AND (filter)". The result decides only which selectors are cached and replaced. A cached selector keeps its
 // filters, because the queue would otherwise receive copies that the bridge cannot forward.
 func withoutHopFilters(text string) string {
 	if filters := addedHopFilter.FindAllStringIndex(text, -1); filters != nil {

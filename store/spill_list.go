@@ -90,7 +90,7 @@ func readSpilled(ix *index, lo, hi []byte, n, maxBytes int) (out []Spilled, err 
 	return out, nil
 }
 
-// splitSpilled splits the value of a message into the size of its remaining parts, and what follows that size.
+// splitSpilled splits the value of a message into the size of its remaining parts, and the bytes after that size.
 func splitSpilled(v []byte) (rest int, first []byte) {
 	size, n := binary.Uvarint(v)
 	if n <= 0 || size > math.MaxInt32 {
@@ -99,7 +99,7 @@ func splitSpilled(v []byte) (rest int, first []byte) {
 	return int(size), v[n:]
 }
 
-// decodeSpilled returns a message whose body has room for rest more bytes.
+// decodeSpilled returns a message whose body has capacity for rest more bytes.
 func decodeSpilled(k, v []byte, rest int) (m Spilled, err error) {
 	if m.Place, err = spillPlaceOf(k); err != nil {
 		return m, err
