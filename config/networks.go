@@ -272,14 +272,20 @@ func (n *Network) add(c *composite, nested bool, outer string) error {
 	return b.checkApplied(strings.Join(parts, "&") + "&" + c.query + "&" + outer)
 }
 
-var tlsListOption = regexp.MustCompile(`(?i)enabled(Protocols|CipherSuites)=`)
+var (
+	tlsListOption = regexp.MustCompile(`(?i)enabled(Protocols|CipherSuites)=`)
+	trustOption   = regexp.MustCompile(`(?i)(trustStore(Location|Path)?|crlPath)=.`)
+)
 
 // checkApplied returns an error unless each list of TLS versions or cipher suites in options is the list that
-// b uses. The prefix, position and encoding of the option do not matter.
+// b uses. Options that choose the trusted certificates are never applied. The prefix, position and encoding of the option do not matter.
 func (b *NetworkBroker) checkApplied(options string) error {
 	for option := range strings.SplitSeq(options, "&") {
 		if plain, err := url.QueryUnescape(option); err == nil {
 			option = plain
+		}
+		if found := trustOption.FindStringSubmatch(option); found != nil && b.TLS {
+			return fmt.Errorf("%q: %s would have no effect: bridges take their trusted certificates from <sslContext>", clip(b.URL), found[1])
 		}
 		for _, at := range tlsListOption.FindAllStringSubmatchIndex(option, -1) {
 			name, applied := "enabledCipherSuites", b.Enabled.Ciphers

@@ -149,6 +149,8 @@ func TestNestedOptionCannotTurnOffARequestedHostNameCheck(t *testing.T) {
 func TestIneffectiveRestrictionOfABridgeIsRefused(t *testing.T) {
 	for uri, refused := range map[string]bool{
 		"static:(ssl://a:1?trace=false;socket.enabledProtocols=TLSv1.3)":                    true,
+		"static:(ssl://a:1?socket.trustStore=a.ts)":                                         true,
+		"static:(failover:(ssl://a:1)?nested.crlPath=a.crl)":                                true,
 		"static:(ssl://a:1?transport.enabledProtocols=TLSv1.3)":                             true,
 		"static:(ssl://a:1)?socket.enabledCipherSuites=TLS_AES_128_GCM_SHA256":              true,
 		"static:(failover:(ssl://a:1)?nested.nested.enabledProtocols=TLSv1.3)":              true,
