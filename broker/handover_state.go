@@ -441,7 +441,8 @@ func (r *master) restoreWithNotes(op string, restore func() error) error {
 	return err
 }
 
-// readHandover reads the record, and checks that the master that wrote it was the previous one.
+// readHandover reads the record, and checks that no master has served since it was written. Only a release
+// without handovers serves without deleting it.
 func (r *master) readHandover(q *store.QueueInfo) (*handover.Record, error) {
 	st := r.cfg.Store
 	encoded := make([]byte, 0, q.Bytes)
@@ -471,7 +472,8 @@ func (r *master) readHandover(q *store.QueueInfo) (*handover.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	if terms, ok := st.(termHistory); !ok || uint64(terms.PreviousReignIndex()) != record.TermIndex {
+	terms, ok := st.(termHistory)
+	if next := ok && uint64(terms.PreviousReignIndex()) == record.TermIndex; !next && !r.activated(feature.Handover) {
 		return nil, errors.New("another node was master in the meantime")
 	}
 	return record, nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -296,6 +297,22 @@ func TestHandoverOfAnEarlierMasterIsNotImported(t *testing.T) {
 	a.nothing(r)
 	if n := len(r.st.Queues()); n != 1 {
 		t.Errorf("the store has %d queues, want only q", n)
+	}
+}
+
+func TestHandoverOutlastsATermWithoutService(t *testing.T) {
+	r := newRig(t, nil)
+	r.connect("").sendVolatile(queueNamed("q"), "kept")
+	r.export()
+	var term store.Batch
+	term.Level(feature.Handover.Version)
+	term.BeginTerm(1, 2, 1000)
+	if err := r.b.current().proposeBatch(&term).wait(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	r.failover()
+	if n := r.b.VolatileMessages(); n != 1 {
+		t.Errorf("the next serving master has %d messages, want 1", n)
 	}
 }
 
