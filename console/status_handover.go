@@ -23,15 +23,20 @@ type Handover struct {
 	Cut int64 `json:"cut,omitempty"`
 	// Unacknowledged names the Java consumers that were disconnected with unacknowledged messages.
 	Unacknowledged string `json:"unacknowledged,omitempty"`
+	// Lagging names a member that the quorum needs, and that had not caught up when the node stopped.
+	Lagging string `json:"lagging,omitempty"`
 }
 
-// Warnings describes the effects of the transfer on clients that did not finish in time.
+// Warnings describes the effects of the transfer on clients and nodes that did not finish in time.
 func (h *Handover) Warnings() (all []string) {
 	if h.Cut > 0 {
 		all = append(all, fmt.Sprintf("clients that were still sending when they were disconnected: %d; their last asynchronous sends may be lost", h.Cut))
 	}
 	if h.Unacknowledged != "" {
 		all = append(all, "these consumers had unacknowledged messages, which can become dead letters although they were processed: "+h.Unacknowledged)
+	}
+	if h.Lagging != "" {
+		all = append(all, h.Lagging+" did not catch up within broker.stopTimeout, so the master can lose its quorum and the messages that were passed on")
 	}
 	return all
 }
