@@ -73,7 +73,6 @@ func (c *Client) Watched(conn net.Conn, cfg *tls.Config) (net.Conn, error) {
 		conn.Close()
 		return nil, err
 	}
-	lists.outgoing = true
 	verify, anyHost := cfg.VerifyConnection, c.AnyHost
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
 		chains, err := serverChains(s, cfg.RootCAs, anyHost)

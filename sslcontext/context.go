@@ -62,7 +62,6 @@ type Context struct {
 	settings Settings
 	host     string          // host name that other nodes verify in the certificate; empty if there are no other nodes
 	files    filewatch.Files // state of the files at the first load
-	outgoing bool            // the context only watches one connection, which an emptied trust store ends
 	material atomic.Pointer[material]
 	peers    sync.Map // the keys are *peer; see track
 }

@@ -37,7 +37,7 @@ func (c *Context) Client() *tls.Config {
 func (c *Context) serverChain(s tls.ConnectionState) ([]*x509.Certificate, error) {
 	m := c.material.Load()
 	roots := m.pool
-	if m.trusted == nil {
+	if c.settings.TrustStore.Path == "" {
 		roots = nil
 	}
 	return m.trustedChain(s.PeerCertificates, roots, time.Now(), x509.ExtKeyUsageServerAuth)

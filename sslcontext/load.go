@@ -29,9 +29,9 @@ type material struct {
 	skipped      []Remark       // warnings about unreadable certificates that were skipped
 }
 
-// load reads all files. It fails if any of them is unusable.
-func load(s *Settings) (*material, error) {
-	m := &material{pool: x509.NewCertPool()}
+// load reads all files. It fails if any of them is unusable. With errNoneTrusted, the material is valid and trusts nobody.
+func load(s *Settings) (m *material, noneTrusted error) {
+	m = &material{pool: x509.NewCertPool()}
 	for _, f := range []struct {
 		setting, path string
 		take          func(data []byte) error
@@ -49,11 +49,13 @@ func load(s *Settings) (*material, error) {
 		if err == nil {
 			err = f.take(data)
 		}
-		if err != nil {
+		if errors.Is(err, errNoneTrusted) {
+			noneTrusted = &FileError{f.setting, f.path, err}
+		} else if err != nil {
 			return nil, &FileError{f.setting, f.path, err}
 		}
 	}
-	return m, nil
+	return m, noneTrusted
 }
 
 func readFile(path string) ([]byte, error) {

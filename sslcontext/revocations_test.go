@@ -344,3 +344,17 @@ func TestRemovalFromTheTrustStoreDisconnectsClients(t *testing.T) {
 		}
 	})
 }
+
+func TestEmptiedTrustStoreAdmitsNobody(t *testing.T) {
+	root, dir := ca.New(t, "root"), t.TempDir()
+	c := nodeContext(t, dir, root, root.Issue(t, "node"))
+	empty, err := pkcs12.Passwordless.EncodeTrustStore(nil, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca.File(t, dir, "trust.pem", empty)
+	c.watcher(slog.New(slog.DiscardHandler)).read()
+	if m := c.material.Load(); m.vouchesFor(root.Cert) || len(m.certificates) != 1 {
+		t.Errorf("%d trusted and %d own certificates, want 0 and 1", len(m.trusted), len(m.certificates))
+	}
+}
