@@ -373,6 +373,18 @@ func TestSelectorOfBridgeHasGrace(t *testing.T) {
 	})
 }
 
+func TestSelectorOfBridgeOutlastsReconnectDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const outage, maxReconnectDelay = time.Minute, 30 * time.Second
+		r := cacheRig(t, SelectorCache{})
+		r.visitAsBridge("(region = 'eu') AND (" + oneHop + ")")
+		advance(outage + maxReconnectDelay)
+		r.wantRegions(cachedQueue, "eu")
+		advance(time.Minute)
+		r.wantRegions(cachedQueue)
+	})
+}
+
 func TestSelectorCacheJudgesWithoutHopFilters(t *testing.T) {
 	const eu, convert = "region = 'eu'", "convert_string_expressions:"
 	and := func(a, b string) string { return "(" + a + ") AND (" + b + ")" }
@@ -396,7 +408,7 @@ func TestSelectorCacheJudgesWithoutHopFilters(t *testing.T) {
 			if tc.keepsLocal {
 				r.visit(cachedQueue, tc.local) // does not evict the bridge's selector
 			}
-			advance(2 * selectorGrace)
+			advance(2 * bridgeSelectorGrace)
 			got, err := r.b.CachedSelectors(context.Background(), cachedQueue)
 			if err != nil || slices.Contains(got, tc.bridge) != tc.keepsBridge {
 				t.Errorf("after the local consumer: %q, %v", got, err)
