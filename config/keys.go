@@ -63,7 +63,7 @@ var nodeKeys = []Key{
 		Doc: "File that holds the process id while the node runs. With an `activemq.xml`, the id is also written to `ACTIVEMQ_PIDFILE`, or by default to `activemq.pid` in the data directory."},
 	{Name: "broker.stopTimeout", Flag: "stop-timeout", Env: "QUORATE_STOP_TIMEOUT",
 		Type: "duration", Default: "30s", Since: version01, set: duration(func(t *target) *time.Duration { return &t.cfg.StopTimeout }, 0, time.Hour),
-		Doc: "Time limit for a graceful stop. A graceful stop transfers leadership to a slave and disconnects the clients. After this time, the process exits anyway."},
+		Doc: "Time limit for a graceful stop. A graceful stop transfers leadership, disconnects the clients, and waits for a lagging node that the quorum needs. After this time, the process exits anyway."},
 
 	{Name: "store.directory", Flag: "store", Env: "QUORATE_STORE",
 		XML:  []string{pathReplicated + "@directory", pathLevelDB + "@directory", pathKahaDB + "@directory", pathMultiKahaDB + "@directory"},
