@@ -212,6 +212,13 @@ func (r *consumer) newAck(all []*wire.MessageDispatch, in wire.TransactionID) *w
 		FirstMessageID: all[0].Message.MessageID, LastMessageID: all[len(all)-1].Message.MessageID, MessageCount: int32(len(all))}
 }
 
+// newSingleAck returns the acknowledgement of any one delivery.
+func (r *consumer) newSingleAck(d *wire.MessageDispatch, in wire.TransactionID) *wire.MessageAck {
+	ack := r.newAck([]*wire.MessageDispatch{d}, in)
+	ack.AckType = wire.AckIndividual
+	return ack
+}
+
 // commitAck acknowledges messages in a local transaction. The acknowledgement requests no response,
 // because ActiveMQ would then flush its disk for each message. If the broker rejects the
 // acknowledgement, the commit fails.

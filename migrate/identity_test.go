@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire"
@@ -319,14 +320,14 @@ func TestJobIDIsNoMessageID(t *testing.T) {
 	staged := &wire.MessageDispatch{Message: m.to.assignID(text(stagingQueue, "job"))}
 	staged.Message.OriginalDestination = queue("q")
 	j := &job{id: "ID:host-1-2-3:1:1:1:5", delay: 3_600_000, listed: staged.Message}
-	w, err := m.scheduledMessage(staged, j, time.Now())
+	w, err := m.scheduledMessage(j, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if w.MessageID.String() == j.id {
 		t.Error("the job id has become the message id")
 	}
-	if err := m.scheduleOne(testContext(t), staged, j, map[string]bool{w.MessageID.String(): true}); err != nil || len(to.jobs()) != 1 {
+	if err := m.scheduleOne(testContext(t), j, map[content.Key]bool{content.NewKey(w.MessageID.String(), string(w.Content)): true}); err != nil || len(to.jobs()) != 1 {
 		t.Errorf("the broker has %d of 1 jobs; %v", len(to.jobs()), err)
 	}
 }

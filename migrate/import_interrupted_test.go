@@ -535,7 +535,7 @@ func TestOutdatedRecordsLoseNoJob(t *testing.T) {
 		to := start(t, broker.Config{Name: "new"})
 		salvage := ImportOptions{To: to.Broker, Stores: lost.takeMigration()}
 		records := salvage.Stores[0].Backlogs[0]
-		records.Messages = records.Messages[1:]
+		records.Messages = records.Messages[:2] // the latest job is staged first
 		for range 10 { // exceeds the redelivery limit
 			if _, err := Import(testContext(t), salvage); err == nil || !strings.Contains(err.Error(), "quorate migrate") {
 				t.Fatalf("the salvage does not name the next command: %v", err)

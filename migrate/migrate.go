@@ -64,8 +64,8 @@ type mover struct {
 	records    *records
 	imported   *ledger                     // the import ledger of the new broker; nil if that broker has none
 	busy       map[[2]string]bool          // durable subscriptions that are in use at the new broker
-	listedJobs map[string][]uint32         // the old broker's latest list of jobs: their checksums by job id
-	takenJobs  map[string]bool             // the results of takeJob since that list, by job id
+	listedJobs map[string]*listing         // by job id
+	sharedIDs  map[string]bool             // ids that ActiveMQ has listed for several jobs, such as the redeliveries of a virtual topic's message
 	defined    map[[2]string]*Subscription // durable subscriptions of the new broker
 	emptied    map[[2]string]bool          // durable subscriptions that need no record of an interrupted run any more
 	changedQoS map[[2]string]bool          // see checkQoS

@@ -163,7 +163,7 @@ func (rs *records) pull(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return true, err
 	}
-	if earlier := rs.byName[r.name]; earlier != nil && r.place == stagedPlace { // a salvage has added a second copy
+	if earlier := rs.byName[r.name]; earlier != nil && (r.place == stagedPlace || r.place == scheduledPlace) { // a salvage has added a second copy
 		err = rs.delete(ctx, earlier)
 	}
 	rs.byName[r.name] = r

@@ -9,36 +9,35 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A scheduled message cannot be removed from a scheduler in a transaction. Scheduled messages
-// therefore pass through a staging queue at the new broker, where they keep their old job ids:
+// A job cannot leave a scheduler in a transaction, so it passes through the queue [Waiting] at the new broker.
 //
-//  1. The messages are copied into the queue [Waiting]. The same transaction adds a record for each
-//     job, which states that the old broker is still responsible for the job.
-//  2. For one job at a time, the record is deleted, and the job is removed from the old scheduler.
-//  3. One transaction removes the messages from the queue and schedules them at the new broker.
+// The invariant: every delivery that a job owes is in the old scheduler, in a staged copy, or in the new scheduler.
 //
-// After an interruption, the next run continues with the messages in the staging queue. A message
-// that is about to be delivered is left to the old broker, and then moves with its destination.
-// A job that may have become due before its removal is delivered with the redelivered flag.
+//  1. stageJobs copies the job, and adds a record which states that its removal has not been requested.
+//  2. takeJob reads the copy back, deletes the record, and removes the job. A removal names only an id, so the old
+//     broker must list exactly one job with that id, and that job must have the content of the copy.
+//  3. scheduleBatch schedules the job, then any run that became due meanwhile, and only then deletes the copy.
 //
-// The record of an earlier run proves nothing, because a recovery, restore or salvage of the new broker can bring a
-// deleted record back. A staged job of such a run is discarded only if the old broker or its files show the job.
-// Otherwise it is scheduled, and a record only adds the redelivered flag.
+// A copy is discarded instead only if the old broker has listed that same job, and this run has not removed it. The
+// record alone proves nothing, because a restore can bring it back. Any doubt results in the redelivered flag.
 //
 // Quorate after 0.3 confirms before step 2 that it still has the job, and removes it only if its due time, and
-// thus its state, is the staged one. The removal itself cannot report a cancellation: a job that is gone counts as
-// removed, because an earlier attempt may have succeeded.
+// thus its state, is the staged one. A job that is gone counts as removed, because an earlier attempt may have succeeded.
 //
 // The new broker routes a job only when it is due, so no check can prove that the job will reach the
 // same recipients. In step 2, Quorate therefore keeps the job in its bin. Only an operator restores it.
 
-// stagedPlace is the record.place of the records of step 1. Their name is the job id.
-const stagedPlace = "staged"
+// The values of record.place for staged jobs.
+const (
+	stagedPlace    = "staged"    // see step 1; the name is the job id
+	scheduledPlace = "scheduled" // the new broker has the endless job, but maybe not its missed run; the name is the stagedName
+)
 
 // Waiting is the name of the staging queue at the new broker, which holds scheduled messages while
 // they are moved.
@@ -97,26 +96,33 @@ var rapidRepetitions = Left{"scheduled messages", "some repeat too often to move
 
 var wildcardJobs = Left{"scheduled messages", "some are for a topic with a wildcard, and would miss their subscribers at ActiveMQ: let the old broker deliver them, or delete them there, and run this again"}
 
-// chooseJobs selects the next batch from the jobs that list yields. At ActiveMQ, several
-// jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
-// by that id removes an arbitrary one of those jobs, so they move together or not at all.
+var sharedJobIDs = Left{"scheduled messages", "some share a job id, so ActiveMQ could remove the wrong one: let it deliver them and run this again, or stop it and run quorate import"}
+
+// A listing is what the old broker's latest list has under one job id.
+type listing struct {
+	contents []content.Key // the contentKey of each job that no staged copy has matched yet
+	movable  bool          // there is one job, and nothing keeps it at the old broker
+}
+
+// chooseJobs selects the next batch from the jobs that list yields, and sets listedJobs.
 func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jobs []*job, err error) {
-	m.dueSoon, m.listedJobs, m.takenJobs = 0, map[string][]uint32{}, map[string]bool{}
-	shared, excluded, stays := false, map[string]bool{}, map[string]bool{}
+	m.dueSoon, m.listedJobs = 0, map[string]*listing{}
+	if m.sharedIDs == nil {
+		m.sharedIDs = map[string]bool{}
+	}
+	knownShared := len(m.sharedIDs)
 	bytes := 0
 	moves := func(j *job) bool { // a temporary destination stays with its connection
 		to := j.listed.OriginalDestination
 		return m.opt.includes(to) && (to == nil || to.Kind == wire.TypeQueue || to.Kind == wire.TypeTopic || strings.Contains(to.Name, ","))
 	}
-	leave := func(j *job, why Left) {
-		if j.due != 0 {
-			m.takenJobs[j.id] = false // an interrupted run may have staged an earlier state
-		}
-		if stays[j.id] = true; !slices.Contains(m.plan.Left, why) {
+	leave := func(why Left) {
+		if !slices.Contains(m.plan.Left, why) {
 			m.plan.Left = append(m.plan.Left, why)
 		}
 	}
 	choose := func(j *job) {
+		m.listedJobs[j.id].movable = true
 		jobs, bytes = append(jobs, j), bytes+approxSize(j.listed)
 		for len(jobs) > maxPrefetch/2 || len(jobs) > 1 && bytes > cmp.Or(m.batchLimit, batchBytes) {
 			jobs, bytes = jobs[1:], bytes-approxSize(jobs[0].listed)
@@ -124,70 +130,48 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 	}
 	var cronErr error
 	err = list(func(j *job) {
-		shared, m.listedJobs[j.id] = shared || m.listedJobs[j.id] != nil, append(m.listedJobs[j.id], j.checksum())
+		l := cmp.Or(m.listedJobs[j.id], new(listing))
+		if m.listedJobs[j.id], l.contents = l, append(l.contents, j.contentKey()); len(l.contents) > 1 {
+			m.sharedIDs[j.id] = true
+		}
 		switch {
 		case !moves(j):
-			excluded[j.id] = true
 		case j.unreadable != nil:
-			leave(j, Left{"scheduled message " + j.id, fmt.Sprintf("it is unreadable: let the old broker deliver it, or delete it there, and run this again (%v)", j.unreadable)})
+			leave(Left{"scheduled message " + j.id, fmt.Sprintf("it is unreadable: let the old broker deliver it, or delete it there, and run this again (%v)", j.unreadable)})
 		case m.binRefusal != "":
-			leave(j, Left{"scheduled messages", "the old broker cannot keep copies in its bin: fix the cause, or set binTime to 0 there to move them without copies, and run this again (" + m.binRefusal + ")"})
+			leave(Left{"scheduled messages", "the old broker cannot keep copies in its bin: fix the cause, or set binTime to 0 there to move them without copies, and run this again (" + m.binRefusal + ")"})
 		case m.needsType(j):
-			leave(j, m.untypedJobs())
+			leave(m.untypedJobs())
 		case m.missing.mayReceive(j.listed.OriginalDestination) || m.missing.unplanned && m.feedsMissing(ctx, j):
-			leave(j, m.missing.left())
+			leave(m.missing.left())
 		case hasWildcardTopic(j.listed.OriginalDestination) && !m.to.isQuorate():
-			leave(j, wildcardJobs)
+			leave(wildcardJobs)
 		case j.cron != "" && j.due != 0 && !portableCron.MatchString(j.cron) && !m.to.isQuorate():
-			leave(j, unportableCron(j))
+			leave(unportableCron(j))
 		case j.repeatsCronRun(time.Now()):
-			leave(j, cronRepetitions)
+			leave(cronRepetitions)
 		case j.hasUnknownCount(time.Now()):
-			leave(j, unknownRepetitions)
+			leave(unknownRepetitions)
 		case j.behind(time.Now()) > maxOverdue:
-			leave(j, overdueJobs)
+			leave(overdueJobs)
 		case j.repeatsRapidly(time.Now()):
-			leave(j, rapidRepetitions)
+			leave(rapidRepetitions)
 		case j.isDue(time.Now()):
-			stays[j.id] = true
 			m.dueSoon++
+		case m.sharedIDs[j.id]:
+			leave(sharedJobIDs)
 		case cronErr == nil:
 			var changes bool
 			if changes, cronErr = m.changesNextRun(ctx, j, time.Now()); !changes {
 				choose(j)
 			} else if cronErr == nil {
-				leave(j, changedCronRun)
+				leave(changedCronRun)
 			}
 		}
 	})
-	if err = cmp.Or(err, cronErr); err != nil || !shared {
-		return jobs, err
+	if err = cmp.Or(err, cronErr); err == nil && len(m.sharedIDs) > knownShared { // the first job with such an id may have been chosen
+		return m.chooseJobs(ctx, list)
 	}
-	m.warnOnce("some scheduled messages share a job id at ActiveMQ: if one of them becomes due during the move, they can be lost or duplicated")
-	jobs, bytes = nil, 0
-	held := Left{"scheduled messages", "some have the same job id as a message for a destination that is not part of the move: include all consumer queues of their virtual topic"}
-	err = list(func(j *job) {
-		switch {
-		case !moves(j) || stays[j.id]:
-		case !excluded[j.id]:
-			choose(j)
-		case !slices.Contains(m.plan.Left, held):
-			m.plan.Left = append(m.plan.Left, held)
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	chosen := map[string]bool{}
-	for _, j := range jobs {
-		chosen[j.id] = true
-	}
-	jobs = nil
-	err = list(func(j *job) {
-		if chosen[j.id] {
-			jobs = append(jobs, j)
-		}
-	})
 	return jobs, err
 }
 
@@ -295,14 +279,15 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	if err := m.to.step(ctx, tx, wire.Begin); err != nil {
 		return err
 	}
-	if err := m.recordStaged(ctx, tx, jobs); err != nil {
-		return err
-	}
 	for _, j := range slices.Backward(jobs) {
+		if err := m.recordJob(ctx, tx, &record{name: j.id, from: m.from.String(), place: stagedPlace}); err != nil {
+			return err
+		}
 		c := *j.listed
 		properties, verbatim, err := wire.DecodeProperties(c.Properties)
 		if err == nil {
-			c.Properties, err = wire.AppendProperties(nil, append(properties, wire.Property{Name: propExpiration, Value: j.expiration}, wire.Property{Name: propSent, Value: c.Timestamp}, wire.Property{Name: propFrom, Value: m.from.String()}), verbatim)
+			c.Properties, err = wire.AppendProperties(nil, append(properties, wire.Property{Name: propExpiration, Value: j.expiration}, wire.Property{Name: propSent, Value: c.Timestamp},
+				wire.Property{Name: propStaged, Value: time.Now().UnixMilli()}, wire.Property{Name: propFrom, Value: m.from.String()}), verbatim)
 		}
 		if err != nil {
 			return err
@@ -322,33 +307,23 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	return m.afterStep("held")
 }
 
-// recordStaged adds one record for each job id to a transaction.
-func (m *mover) recordStaged(ctx context.Context, tx *wire.LocalTransactionID, jobs []*job) error {
-	seen := map[string]bool{}
-	for _, j := range jobs {
-		if seen[j.id] {
-			continue
-		}
-		seen[j.id] = true
-		w, err := (&record{name: j.id, from: m.from.String(), place: stagedPlace}).message()
-		if err == nil {
-			err = m.to.sendIn(ctx, tx, m.to.assignID(w))
-		}
-		if err != nil {
-			return err
-		}
+// recordJob adds a record to a transaction.
+func (m *mover) recordJob(ctx context.Context, tx *wire.LocalTransactionID, r *record) error {
+	w, err := r.message()
+	if err != nil {
+		return err
 	}
-	return nil
+	return m.to.sendIn(ctx, tx, m.to.assignID(w))
 }
 
 // nextStaged returns the next batch of the staging queue, and reads its records. If the queue is
-// empty, it deletes the records of the jobs that were left to the old broker.
+// empty, it deletes the remaining records of jobs.
 func (m *mover) nextStaged(ctx context.Context, r *consumer) (b *batch, jobs []*job, err error) {
 	if b, err = r.nextBatch(ctx); err != nil {
 		return nil, nil, err
 	}
 	if len(b.messages) == 0 {
-		return b, nil, m.records.delete(ctx, m.records.filter(func(place string) bool { return place == stagedPlace })...)
+		return b, nil, m.records.delete(ctx, m.records.filter(func(place string) bool { return place == stagedPlace || place == scheduledPlace })...)
 	}
 	m.lastBatch, jobs = len(b.messages), make([]*job, len(b.messages))
 	for i, d := range b.messages {
@@ -358,41 +333,51 @@ func (m *mover) nextStaged(ctx context.Context, r *consumer) (b *batch, jobs []*
 		if jobs[i].from == "" { // with a selector, a page of such messages would make ActiveMQ report an empty queue
 			return nil, nil, &peer.Refused{Message: fmt.Sprintf("an application has sent message %s to the queue %s of the new broker: remove only that message, and run this again", d.Message.MessageID, Waiting)}
 		}
-		if staged := d.Message.BrokerInTime; staged > 0 {
+		if staged := d.Message.BrokerInTime; staged > 0 && jobs[i].held.IsZero() { // release 0.3 has no propStaged
 			jobs[i].held = time.UnixMilli(staged)
 		}
 	}
 	return b, jobs, m.records.refresh(ctx)
 }
 
-// takeJob removes a staged job from the old scheduler. It returns false for a job that the old
-// broker keeps, or has delivered or cancelled since its latest list. resumed means that
-// the job was staged before the latest list was read.
+// claim reports whether the listing has the job of a staged copy. Each listed job accounts for only one copy.
+func (l *listing) claim(j *job) bool {
+	i := l.index(j)
+	if i >= 0 {
+		l.contents = slices.Delete(l.contents, i, i+1)
+	}
+	return i >= 0
+}
+
+// index returns the position of j in l.contents, or -1. l may be nil.
+func (l *listing) index(j *job) int {
+	if l == nil {
+		return -1
+	}
+	return slices.Index(l.contents, j.contentKey())
+}
+
+// takeJob reports whether a staged copy must be scheduled, and then removes its job from the old scheduler. resumed
+// means that the copy is older than the latest list.
 func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, err error) {
 	if j.from != m.from.String() {
 		return false, fmt.Errorf("a migration of scheduled messages from %s was interrupted: finish that migration first", j.from)
 	}
-	sums, own := m.listedJobs[j.id], j.checksum()
-	salvaged := m.imported != nil && m.imported.hadJobs // a newer store may have had the job in its schedule
-	if resumed && !slices.Contains(sums, own) && (salvaged || len(sums) > 0 || m.records.byName[j.id] != nil) {
-		m.flagUnproven(j)
-	}
-	if resumed && slices.ContainsFunc(sums, func(sum uint32) bool { return sum != own }) {
-		// A restarted ActiveMQ reuses job ids, so a removal could hit a job that is not staged. The listed jobs
-		// are staged again, together.
-		return !slices.Contains(sums, own), nil
-	}
-	listed := len(sums) > 0
-	defer func() { m.takenJobs[j.id] = taken }()
-	stays := func() bool {
-		if taken, decided := m.takenJobs[j.id]; decided { // a removal hits any job with this id
-			return !taken
+	l, untouched := m.listedJobs[j.id], m.records.byName[j.id]
+	if l == nil || resumed && !l.claim(j) { // a newer copy was made from the listing
+		salvaged := m.imported != nil && m.imported.hadJobs // a newer store may have had the job in its schedule
+		hidden := j.due == 0 && j.expiration > 0            // ActiveMQ does not list a job that is older than its time to live
+		if l != nil || untouched != nil || salvaged || hidden {
+			m.flagUnproven(j)
 		}
-		return j.isDue(time.Now()) || j.hasUnknownCount(time.Now()) || j.repeatsCronRun(time.Now()) ||
-			m.missing.mayReceive(j.listed.OriginalDestination) || m.needsType(j) || m.binRefusal != ""
+		return true, nil
 	}
-	if untouched := m.records.byName[j.id]; untouched != nil && listed {
-		if stays() || resumed && j.due != 0 { // Quorate's job is staged again, in its current state
+	stays := func() bool {
+		now := time.Now()
+		return !l.movable || m.binRefusal != "" || j.isDue(now) || j.hasUnknownCount(now) || j.repeatsCronRun(now)
+	}
+	if untouched != nil { // otherwise the removal is repeated, because the request of an interrupted run may take effect late
+		if resumed || stays() { // the job is staged again, in its current state
 			return false, nil
 		}
 		if outdated, err := m.isOutdated(ctx, j); outdated || err != nil {
@@ -402,13 +387,12 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 			return false, err
 		}
 	}
-	if listed && stays() { // the deletion of the record takes time
+	if stays() { // the deletion of the record takes time
 		return false, nil
 	}
-	began := time.Now()
-	if err = m.removeJob(ctx, j); listed {
-		j.held, j.removed = began, time.Now()
-	}
+	j.held = time.Now()
+	err = m.removeJob(ctx, j)
+	j.removed = time.Now()
 	if isBinRefusal(err) { // an error would strand the jobs of this batch that have left the old broker
 		m.binRefusal = err.Error()
 		return false, nil
@@ -431,7 +415,7 @@ type stagedCopies map[string]bool
 // dropRepeated sets each further copy of a staged message to nil. A salvage adds such copies to a restored broker.
 func (seen stagedCopies) dropRepeated(jobs []*job) {
 	for i, j := range jobs {
-		key := fmt.Sprintf("%v %s %d", j.listed.MessageID.Untagged(), j.id, j.checksum())
+		key := j.stagedName()
 		if seen[key] {
 			jobs[i] = nil
 		}
@@ -441,7 +425,7 @@ func (seen stagedCopies) dropRepeated(jobs []*job) {
 
 // checkResumed returns a refusal if the jobs that an earlier run has staged must stay in the staging queue.
 func (m *mover) checkResumed(ctx context.Context, jobs []*job) error {
-	waits := func(j *job) bool { return !slices.Contains(m.listedJobs[j.id], j.checksum()) && m.missing.awaitedBy(j) }
+	waits := func(j *job) bool { return m.listedJobs[j.id].index(j) < 0 && m.missing.awaitedBy(j) }
 	if slices.ContainsFunc(jobs, waits) { // takeJob leaves a listed job to the old broker
 		return &peer.Refused{Message: "they wait in the queue " + Waiting + ", because " + m.missing.left().Why}
 	}
@@ -577,109 +561,6 @@ func (m *mover) removeJob(ctx context.Context, j *job) (err error) {
 		}
 	}
 	return fmt.Errorf("remove scheduled message %s from the old broker: %w", j.id, err)
-}
-
-// scheduleBatch schedules the jobs at the new broker, the earliest first, and removes them from the
-// staging queue.
-func (m *mover) scheduleBatch(ctx context.Context, r *consumer, b *batch, jobs []*job) error {
-	ctx, done := withBatchGrace(ctx)
-	defer done()
-	defer func() { // no broker has a job until it is scheduled, which can take long
-		for _, j := range jobs {
-			if j != nil && j.skips(time.Now()) {
-				m.opt.warn("the endless schedule %s skips any delivery that became due during its move", j.id)
-			}
-		}
-	}()
-	if !m.to.isQuorate() || m.opt.asActiveMQ {
-		return m.scheduleEach(ctx, r, b, jobs)
-	}
-	tx := m.to.newTransaction()
-	if err := m.to.step(ctx, tx, wire.Begin); err != nil {
-		return err
-	}
-	now := time.Now() // the same time for all jobs preserves their order
-	for i, j := range slices.Backward(jobs) {
-		if j == nil {
-			continue
-		}
-		w, err := m.scheduledMessage(b.messages[i], j, now)
-		if err != nil {
-			return err
-		}
-		w.TransactionID = tx
-		if err := m.to.Send(w, nil); err != nil {
-			return err
-		}
-	}
-	if err := m.to.Send(r.newAck(b.messages, tx), nil); err != nil {
-		return err
-	}
-	return m.to.step(ctx, tx, wire.CommitOnePhase)
-}
-
-// scheduleEach replaces scheduleBatch if the new broker is ActiveMQ. It sends each job without a
-// transaction, because ActiveMQ schedules a transacted message only after the commit, and loses the
-// message if the broker is killed in between. A job that an interrupted run has already scheduled
-// is recognized by its job id, if that is the message id.
-func (m *mover) scheduleEach(ctx context.Context, r *consumer, b *batch, jobs []*job) error {
-	scheduled := map[string]bool{}
-	if err := m.to.eachJob(ctx, func(j *job) { scheduled[j.id] = true }); err != nil {
-		return err
-	}
-	for i, j := range slices.Backward(jobs) {
-		if j != nil {
-			// An interrupted run may have scheduled any job that it has removed, and ActiveMQ may list it under another id.
-			j.inDoubt = j.inDoubt || j.removed.IsZero()
-			if err := m.scheduleOne(ctx, b.messages[i], j, scheduled); err != nil {
-				return err
-			}
-		}
-		if err := m.to.Ask(ctx, r.newAck(b.messages[i:i+1], nil)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (m *mover) scheduleOne(ctx context.Context, staged *wire.MessageDispatch, j *job, scheduled map[string]bool) error {
-	now := time.Now()
-	j.toActiveMQ = !m.to.isQuorate()
-	w, err := m.scheduledMessage(staged, j, now)
-	if err == nil {
-		restamp(w, now)
-	}
-	if err == nil && (!m.to.jobIDIsMessageID() || !scheduled[w.MessageID.String()]) {
-		err = m.to.Ask(ctx, w)
-	}
-	if err != nil {
-		return err
-	}
-	return m.afterStep("scheduled")
-}
-
-// restamp sets the timestamp of a scheduled message to now, because ActiveMQ has no other record of
-// when the delay began. The time to live, which begins at the delivery, stays the same.
-func restamp(m *wire.Message, now time.Time) {
-	at := now.UnixMilli()
-	if m.Expiration > 0 {
-		m.Expiration += at - m.Timestamp
-	}
-	m.Timestamp = at
-}
-
-// scheduledMessage returns the message that schedules a staged job at the new broker.
-func (m *mover) scheduledMessage(staged *wire.MessageDispatch, j *job, now time.Time) (*wire.Message, error) {
-	w, err := j.message(now)
-	if err != nil {
-		return nil, err
-	}
-	original := ""
-	if m.from != nil && m.from.jobIDIsMessageID() { // an import has no connection to the old broker
-		original = j.id
-	}
-	w.ProducerID, w.MessageID = m.to.producer, scheduledID(original, staged.Message.MessageID)
-	return w, nil
 }
 
 // warnOfJobOwner warns that the command's user will own the jobs at the new broker.

@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"fmt"
-	"hash/crc32"
 	"regexp"
 	"slices"
 	"strconv"
@@ -39,6 +38,7 @@ const (
 
 	propExpiration = "QuorateExpiration" // reported by Quorate, and in the staging queue: the original expiration
 	propSent       = "QuorateSent"       // in the staging queue: the original timestamp
+	propStaged     = "QuorateStaged"     // in the staging queue: the time of the copy, which a salvage must not change
 	propFrom       = "QuorateFrom"       // in the staging queue: the old broker
 )
 
@@ -94,6 +94,10 @@ func readJob(m *wire.Message) (*job, error) {
 			j.expiration, err = parseNumber(p.Value)
 		case propSent:
 			m.Timestamp, err = parseNumber(p.Value)
+		case propStaged:
+			var at int64
+			at, err = parseNumber(p.Value)
+			j.held = time.UnixMilli(at)
 		case propType:
 			m.JMSType, j.typeKnown = p.Value.(string)
 		case propBinTime:
@@ -115,10 +119,9 @@ func readJob(m *wire.Message) (*job, error) {
 	return j, invalid
 }
 
-// checksum distinguishes jobs that have the same id.
-func (j *job) checksum() uint32 {
-	head := fmt.Appendf(nil, "%v %d %q", j.listed.OriginalDestination, j.listed.Timestamp, j.sortedProperties())
-	return crc32.Update(crc32.ChecksumIEEE(head), crc32.IEEETable, j.listed.Content)
+// stagedName identifies a message of the staging queue, also after a salvage.
+func (j *job) stagedName() string {
+	return fmt.Sprintf("%v %x", j.listed.MessageID.Untagged(), j.contentKey())
 }
 
 // sortedProperties returns the application's properties in a comparable form. ActiveMQ does not keep their order.
@@ -211,18 +214,8 @@ func (j *job) resume(now time.Time) (at, left int64) {
 	return j.next(j.held)
 }
 
-// skips reports whether an endless job may have missed a delivery while no broker had it.
-func (j *job) skips(now time.Time) bool {
-	if j.cron != "" {
-		interrupted := j.removed.IsZero()
-		return interrupted || cmp.Or(j.due, j.held.Truncate(time.Minute).Add(time.Minute).UnixMilli()) <= now.UnixMilli()
-	}
-	if j.repeat >= 0 || j.held.IsZero() {
-		return false
-	}
-	at, _ := j.next(j.held)
-	return at <= now.UnixMilli()
-}
+// isEndless reports whether the job follows the clock, so that a new scheduler omits the runs before its arrival.
+func (j *job) isEndless() bool { return j.cron != "" || j.repeat < 0 }
 
 // estimateDue estimates the time of a job's first delivery, which ActiveMQ does not report. The
 // job's delay counts from the message's timestamp. If there is no timestamp, the delay counts from

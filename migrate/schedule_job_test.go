@@ -68,21 +68,28 @@ func FuzzJob(f *testing.F) {
 	})
 }
 
-func TestSkippedDeliveriesAreReported(t *testing.T) {
-	staged, day := time.Now().Add(-time.Hour), (24 * time.Hour).Milliseconds()
+func TestMissedRun(t *testing.T) {
+	held := time.Date(2030, 1, 1, 5, 30, 30, 0, time.UTC)
+	arrived := held.Add(time.Hour)
 	for name, c := range map[string]struct {
 		job
-		want bool
+		deliveries int64
 	}{
-		"endless and due":    {job{period: 60_000, repeat: -1}, true},
-		"endless, not due":   {job{period: day, repeat: -1}, false},
-		"interrupted cron":   {job{cron: "* * * * *"}, true},
-		"uninterrupted cron": {job{cron: "* * * * *", removed: staged}, true},
-		"cron, not due":      {job{cron: "0 6 * * *", removed: staged, due: staged.UnixMilli() + day}, false},
+		"endless":            {job{period: minuteMillis, repeat: -1}, 1},
+		"endless, not due":   {job{period: 2 * hourMillis, repeat: -1}, 0},
+		"cron":               {job{cron: "0 6 * * *"}, 1},
+		"cron series":        {job{cron: "0 6 * * *", period: 1000, repeat: 4}, 5},
+		"cron, not due":      {job{cron: "0 7 * * *"}, 0},
+		"cron, reported due": {job{cron: "0 7 * * *", due: arrived.UnixMilli(), remaining: -1}, 1},
 	} {
-		c.held, c.listed = staged, &wire.Message{Timestamp: staged.UnixMilli()}
-		if got := c.skips(time.Now()); got != c.want {
-			t.Errorf("%s: skips is %v", name, got)
+		c.held, c.listed = held, &wire.Message{Timestamp: held.UnixMilli()}
+		run, err := (&mover{opt: &Options{zone: time.UTC}}).missedRun(t.Context(), &c.job, arrived)
+		left := int64(-1)
+		if run != nil {
+			_, left = run.timing(arrived)
+		}
+		if err != nil || left+1 != c.deliveries {
+			t.Errorf("%s: got %+v, %v", name, run, err)
 		}
 	}
 }

@@ -18,12 +18,13 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-func TestJobsWithOneIDMoveTogether(t *testing.T) {
+func TestJobsWithOneIDStay(t *testing.T) {
 	var all []*job
 	add := func(id, to string) {
 		all = append(all, &job{id: id, due: time.Now().Add(time.Hour).UnixMilli(), listed: &wire.Message{OriginalDestination: queue(to)}})
@@ -37,7 +38,7 @@ func TestJobsWithOneIDMoveTogether(t *testing.T) {
 		takes      func(string) bool
 		same, left int
 	}{
-		{nil, 2, 0},
+		{nil, 0, 1},
 		{func(d string) bool { return d == "queue://b" }, 0, 1},
 	} {
 		m := &mover{opt: &Options{Takes: c.takes}, plan: &Plan{}}
@@ -396,56 +397,44 @@ func TestRunningCronSeriesStays(t *testing.T) {
 	}
 }
 
-// A removal hits any job with the id, so a job that stays could be the one that was removed in place of another.
-func TestStagedJobsWithOneIDShareTheirFate(t *testing.T) {
-	for _, waits := range [][]time.Duration{{time.Hour, 0}, {0, time.Hour}} {
-		_, _, o := startBrokers(t)
-		ctx, m := testContext(t), &mover{opt: &o, plan: &Plan{}}
-		if err := m.open(ctx); err != nil {
-			t.Fatal(err)
-		}
-		defer m.close()
-		var jobs []*job
-		for _, wait := range waits {
-			jobs = append(jobs, &job{id: "same", from: m.from.String(), due: time.Now().Add(wait).UnixMilli(), listed: &wire.Message{OriginalDestination: queue("q")}})
-		}
-		_, err := m.chooseJobs(ctx, func(f func(*job)) error { f(jobs[0]); f(jobs[1]); return nil })
-		first, err1 := m.takeJob(ctx, jobs[0], false)
-		second, err2 := m.takeJob(ctx, jobs[1], false)
-		if err := errors.Join(err, err1, err2); err != nil || first != second {
-			t.Errorf("due in %v: taken %t and %t; %v", waits, first, second, err)
+// Release 0.3 stages jobs that share an id. ActiveMQ still lists one of four, and another job with that id.
+func TestListedJobAccountsForOneStagedCopy(t *testing.T) {
+	conn, sent := start(t, broker.Config{}).client(""), wire.Message{OriginalDestination: queue("q"), Timestamp: time.Now().UnixMilli()}
+	in := func(hours int64) *job {
+		return &job{id: "same", from: conn.String(), delay: hours * hourMillis, listed: &sent}
+	}
+	other := in(3)
+	other.properties = []wire.Property{{Name: "k", Value: "v"}}
+	m := &mover{opt: new(Options), plan: new(Plan), from: conn, records: new(records)}
+	if _, err := m.chooseJobs(t.Context(), func(f func(*job)) error { f(in(1)); f(other); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	for i, j := range []*job{in(2), in(1), in(1), in(3)} {
+		if taken, err := m.takeJob(testContext(t), j, true); err != nil || taken != (i != 1) || j.inDoubt != taken {
+			t.Errorf("copy %d: taken is %t, flagged is %t; %v", i, taken, j.inDoubt, err)
 		}
 	}
 }
 
-// A cron time can pass after the removal of a job, while the new broker schedules the batch.
-func TestSlowScheduleWarnsOfASkippedRun(t *testing.T) {
-	from, to, o := startBrokers(t)
-	from.send(text(queue("q"), "job", wire.Property{Name: propCron, Value: "0 0 29 2 *"}))
-	runUntilKilled(t, o, "held", 1)
-	var said string
-	o.asActiveMQ, o.Say = true, func(text string) { said += text }
-	ctx, m := testContext(t), &mover{opt: &o}
-	if err := m.open(ctx); err != nil {
-		t.Fatal(err)
-	}
-	defer m.close()
-	r, err := m.to.subscribe(ctx, &wire.ConsumerInfo{Destination: stagingQueue})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, jobs, err := m.nextStaged(ctx, r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	jobs[0].removed = time.Now()
-	m.markInDoubt(jobs)
-	o.interrupt = func(string) error { // the cron time passes
-		jobs[0].due = time.Now().UnixMilli()
-		return nil
-	}
-	if err := m.scheduleBatch(ctx, r, b, jobs); err != nil || len(to.jobs()) != 1 || !strings.Contains(said, "skips") {
-		t.Errorf("the warnings are %q; %v", said, err)
+// The cron time has passed since an interrupted run removed the job. The next run can be interrupted too.
+func TestRunThatWasDueDuringTheMoveArrives(t *testing.T) {
+	for _, c := range []struct{ asActiveMQ, killed bool }{{}, {asActiveMQ: true}, {killed: true}} {
+		now := time.Now()
+		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", Now: func() time.Time { return now }})
+		staged := text(stagingQueue, "job", wire.Property{Name: propJob, Value: "j"}, wire.Property{Name: propCron, Value: yearlyCron},
+			wire.Property{Name: propDue, Value: now.UnixMilli() - hourMillis}, wire.Property{Name: propFrom, Value: from.client("").String()},
+			wire.Property{Name: "duplicate-id", Value: "d"})
+		staged.OriginalDestination = queue("q")
+		to.send(staged)
+		o := Options{From: from.Broker, To: to.Broker, asActiveMQ: c.asActiveMQ}
+		if c.killed && !runUntilKilled(t, o, "scheduled", 1) {
+			t.Fatal("the run was not interrupted")
+		}
+		left := move(t, o).Left
+		if got := to.jobs(); len(left) > 0 || len(got) != 2 || got[0].cron != "" || got[0].listed.RedeliveryCounter == 0 || got[1].cron == "" {
+			t.Errorf("%+v: got %d jobs, want the flagged run and the cron job; left: %v", c, len(got), left)
+		}
+		to.expectNoRecords()
 	}
 }
 
@@ -513,23 +502,11 @@ func TestRemovalIsConditionalAndRepeatable(t *testing.T) {
 			if j.from = conn.String(); !want {
 				j.due--
 			}
-			m := &mover{from: conn, records: new(records), takenJobs: map[string]bool{}, listedJobs: map[string][]uint32{j.id: {j.checksum()}}}
+			m := &mover{from: conn, records: new(records), listedJobs: map[string]*listing{j.id: {[]content.Key{j.contentKey()}, true}}}
 			if taken, err := m.takeJob(testContext(t), &j, true); err != nil || taken != want || (len(from.jobs()) == 0) != want {
 				t.Errorf("binTime %v, attempt %d: taken is %t, and %d jobs stay; %v", keep, i, taken, len(from.jobs()), err)
 			}
 		}
-	}
-}
-
-// The old broker keeps a job that differs from the staged one only in a property.
-func TestResumedJobIsMatchedByItsProperties(t *testing.T) {
-	conn := start(t, broker.Config{}).client("")
-	listed := job{id: "a", from: conn.String(), listed: text(queue("q"), "job")}
-	staged := listed
-	staged.properties = []wire.Property{{Name: "k", Value: "v"}}
-	m := &mover{opt: new(Options), from: conn, records: new(records), takenJobs: map[string]bool{"a": false}, listedJobs: map[string][]uint32{"a": {listed.checksum()}}}
-	if taken, err := m.takeJob(testContext(t), &staged, true); err != nil || !taken || !staged.inDoubt {
-		t.Errorf("taken is %t, flagged is %t; %v", taken, staged.inDoubt, err)
 	}
 }
 
