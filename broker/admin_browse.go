@@ -415,6 +415,9 @@ func (r *master) checkBulkOp(ctx context.Context, op string, s *Selection, z *bu
 	if err := review.checkInternal(op, z.box); err != nil && !z.copies {
 		return err
 	}
+	if err := r.checkDamageStays(op, review); err != nil && !z.copies {
+		return err
+	}
 	if err := s.checkPlaces(op, z.box); err != nil {
 		return err
 	}

@@ -289,6 +289,9 @@ func (r *master) discardAll(ctx context.Context, op string, x exit, propose func
 	if x.reason.fate() != fateBin {
 		return propose(&x)
 	}
+	if err := r.checkDamageStays(op, review); err != nil {
+		return err
+	}
 	var prepared, held int64 // messages that the bin cannot keep
 	if box.durable != nil {
 		prepared = box.intake.prepared.Load().orZero().messages

@@ -175,6 +175,9 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 	if err := c.mayConsume(all, 0); err != nil {
 		return nil, err
 	}
+	if err := c.r.checkIntact(&spec); err != nil {
+		return nil, err
+	}
 	taken, err := c.chargeConsumer(&spec, all, virtual, sel.Size()+replay.Size())
 	if err != nil {
 		return nil, err

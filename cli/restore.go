@@ -20,7 +20,6 @@ import (
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/recovery"
-	"github.com/quorate/quorate/migrate"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -176,7 +175,6 @@ func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Cop
 	}
 	if from.Unreadable > 0 {
 		fmt.Fprintf(out, "the damage has made %s unreadable; unless they were consumed, the count below includes them, and the node logs them as lost\n", plural(from.Unreadable, "message"))
-		fmt.Fprintf(out, "before you repeat quorate migrate or import, purge the queues %s and %s with --force: they count the unreadable messages as arrived; the purge can cause duplicates\n", migrate.Records, migrate.Ledger)
 	}
 	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n"+missingSubscriptions,
 		dir, cmp.Or(from.Broker, from.Node), at, describeContents(dir, at))

@@ -132,7 +132,10 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 	for _, r := range im.records.byName {
 		im.opt.warn("a migration of %s from %s is unfinished, which blocks a rollback. If that broker's files are now imported, purge the queue %s with --force", r.place, r.from, Records)
 	}
-	return checkOrigin(ctx, im.to)
+	if slices.ContainsFunc(im.results, func(r *Imported) bool { return r.Before+r.Outdated > 0 }) {
+		err = im.to.checkIntact(ctx, ledgerQueue)
+	}
+	return errors.Join(err, checkOrigin(ctx, im.to))
 }
 
 // importStore imports the current store. If the broker refuses one queue, subscription or XA

@@ -131,7 +131,19 @@ func openRecords(ctx context.Context, conn *connection) (*records, error) {
 		return nil, fmt.Errorf("read the queue %s of %s: %w", Records, conn, err)
 	}
 	rs := &records{r, map[string]*record{}}
-	return rs, rs.refresh(ctx)
+	if err = rs.refresh(ctx); err == nil && len(rs.filter(func(place string) bool { return place != stagedPlace })) > 0 {
+		err = conn.checkIntact(ctx, recordQueue)
+	}
+	return rs, err
+}
+
+// checkIntact returns a refusal if the broker has damaged messages. The records in a queue then prove no arrival, because
+// they can outlive their messages. Only Quorate after 0.3 gives the selector that meaning.
+func (conn *connection) checkIntact(ctx context.Context, queue *wire.Destination) (err error) {
+	if conn.isQuorate() {
+		_, err = conn.countSelected(ctx, queue, "QuorateIntact = TRUE")
+	}
+	return err
 }
 
 // refresh reads all records, including those from the last transaction of a killed run, which may

@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -24,6 +25,7 @@ import (
 type Node struct {
 	Broker *broker.Broker
 	Store  *store.Store
+	Holes  atomic.Int32 // the number of damaged messages that the store reports to the broker
 
 	t          testing.TB
 	cfg        broker.Config
@@ -127,6 +129,8 @@ type termStore struct {
 func (s termStore) Propose(b *store.Batch, done func(store.Result, error)) {
 	s.ProposeTo(s.log, b, done)
 }
+
+func (s termStore) CountHoles() (int, error) { return int(s.log.Holes.Load()), nil }
 
 type termLog struct {
 	*Node
