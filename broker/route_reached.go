@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
 )
 
 // The rules can change while a message is pending in a durable subscription. The header therefore records the
@@ -130,6 +131,60 @@ func (b *mailbox) replayed(m *message.Message) *message.Message {
 	return withReached(m)
 }
 
+// lateTopics holds the topics of the copies that earlier backfills have made. Such a copy has a later log entry than
+// its original, and a backfill skips it as a duplicate. The dry run therefore collects these topics in advance.
+type lateTopics struct {
+	first map[[16]byte]firstCopy // by keyDigest; only during the dry run
+	names map[[16]byte][]string  // by contentDigest
+	bytes int                    // memory of names
+}
+
+type firstCopy struct {
+	entry  wal.Index
+	topics [8]byte // digest of the recorded topics that the new subscription has
+}
+
+// maxLateBytes limits lateTopics.bytes.
+const maxLateBytes = 64 << 20
+
+// collectLate adds the topics of a stored message to f.late, if a copy in an earlier log entry may lack them.
+func (f *backfill) collectLate(from *mailbox, st *store.Stored, m *message.Message) error {
+	const overhead = 64 // a map entry and a string header
+	l := f.late
+	if l == nil || m.Key() == "" || m.Blank&reached.Known == 0 {
+		return nil
+	}
+	key, names := keyDigest(m), f.box.topicsOf(m)
+	first, repeated := l.first[key]
+	if repeated && first.entry == st.Index {
+		return nil
+	}
+	if repeated && !from.wildcard && len(from.topicsOf(m)) == 0 {
+		names = append(names, from.dest.Name)
+	}
+	digest := backfillDigest([]byte(strings.Join(names, ",")))
+	if !repeated && len(l.first) < backfillDigests {
+		put(&l.first, key, firstCopy{st.Index, [8]byte(digest[:])})
+	}
+	if !repeated || first.topics == [8]byte(digest[:]) {
+		return nil
+	}
+	if found, err := f.loadBody(from, st, m); !found {
+		return err
+	}
+	content := contentDigest(m)
+	for _, name := range names {
+		if !slices.Contains(l.names[content], name) {
+			put(&l.names, content, append(l.names[content], strings.Clone(name)))
+			l.bytes += len(name) + overhead
+		}
+	}
+	if l.bytes > maxLateBytes {
+		return errorf(KindResourceLimit, "subscribe", "the topic names of the earlier messages exceed %d bytes: subscribe to fewer topics, or not retroactively", maxLateBytes)
+	}
+	return nil
+}
+
 // recorded returns the message m of the first cursor and its header, with a record of the topics that the new
 // subscription needs. Other subscriptions that hold the message supply the topics that a wide fan-out has omitted.
 func (f *backfill) recorded(m *message.Message, header []byte) (*message.Message, []byte, error) {
@@ -146,6 +201,13 @@ func (f *backfill) recorded(m *message.Message, header []byte) (*message.Message
 			if holds, err := f.holds(c, st); err != nil {
 				return nil, nil, err
 			} else if holds {
+				names = append(names, name)
+			}
+		}
+	}
+	if f.late != nil && f.late.names != nil {
+		for _, name := range f.late.names[contentDigest(m)] {
+			if !slices.Contains(names, name) {
 				names = append(names, name)
 			}
 		}

@@ -271,3 +271,26 @@ func TestBackfillCollectsTheTopicsOfAWideFanOut(t *testing.T) {
 		}
 	})
 }
+
+func TestBackfillCollectsTheTopicsOfEarlierBackfills(t *testing.T) {
+	wide := "t.a,t.b"
+	for i := range 200 {
+		wide += fmt.Sprintf(",x.%0200d", i)
+	}
+	for _, earlier := range []string{"t.a", "*.a"} {
+		simulate(t, earlier, func(t *testing.T) {
+			r := newRig(t, func(c *Config) { c.Virtual = forwardingTopic("in", wide) })
+			r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "t.b"}))
+			a := r.connect("a")
+			sub := a.subscribe(Spec{Destination: topicNamed("t.a"), DurableName: "s"})
+			a.send(persistent(topicNamed("in"), "1"), nil)
+			r.connect("b").subscribe(Spec{Destination: topicNamed(earlier), DurableName: "s", Backfill: true})
+			id := a.expect("1")[0].ID
+			r.must(wait(t, func(done func(error)) { sub.Settle(id, id, Outcome{}, nil, done) }))
+			a.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: bridgePrefix + "s", Backfill: true})
+			a.expectAt(t, topicNamed("t.a,t.b"))
+			a.send(persistent(topicNamed("t.c"), "2"), nil)
+			a.expect("2")
+		})
+	}
+}

@@ -56,6 +56,7 @@ type backfill struct {
 	copied  map[[16]byte]struct{}
 	keys    map[[16]byte]struct{} // digests of the keys of the messages that the subscription has
 	retried map[[16]byte]bool     // digests of the first keys of the retried messages among them
+	late    *lateTopics           // nil unless a wildcard subscription has several sources
 
 	batch  []store.Enqueue    // flush encodes them, because that copies their bodies
 	copies []*message.Message // the messages in batch
@@ -262,7 +263,11 @@ func noBackfillSpace(box *mailbox) error {
 // replayAhead stores the retained and buffered messages that no backlog has. As in ActiveMQ, they precede
 // the backlogs, which are usually newer.
 func (f *backfill) replayAhead() error {
-	plan := &backfill{r: f.r, sub: f.sub, box: f.box, from: f.from, dryRun: true}
+	if f.box.wildcard && len(f.from) > 1 {
+		f.late = new(lateTopics)
+		defer func() { f.late.first = nil }()
+	}
+	plan := &backfill{r: f.r, sub: f.sub, box: f.box, from: f.from, late: f.late, dryRun: true}
 	p := f.retainedReplay(func(m *message.Message, _ int64) {
 		if _, later := plan.keys[keyDigest(m)]; !later {
 			f.replay(m, 0)
@@ -470,15 +475,11 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[[16]byte]*mail
 	}
 	if f.dryRun {
 		f.rememberCopy(m)
-		return nil
+		return f.collectLate(from, st, m)
 	}
 	m, header := f.flaggedIfDoubtful(from, m, st.Header)
-	if st.BodySize > 0 {
-		if m.Body, err = from.sharedBody(r.ctx, st); errors.Is(err, budget.ErrCanceled) {
-			return notServing()
-		} else if err != nil {
-			return ignoreMissing(err) // a missing message was acknowledged in the meantime
-		}
+	if found, err := f.loadBody(from, st, m); !found {
+		return err
 	}
 	seen[key] = from
 	if f.copied != nil && m.Key() != "" { // different messages without an id may be equal
@@ -496,6 +497,16 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[[16]byte]*mail
 	}
 	f.add(m, header)
 	return f.flushIfFull()
+}
+
+// loadBody sets the body of m. A message that was acknowledged in the meantime is not found.
+func (f *backfill) loadBody(from *mailbox, st *store.Stored, m *message.Message) (found bool, err error) {
+	if st.BodySize > 0 {
+		if m.Body, err = from.sharedBody(f.r.ctx, st); errors.Is(err, budget.ErrCanceled) {
+			return false, notServing()
+		}
+	}
+	return err == nil, ignoreMissing(err)
 }
 
 // at returns the cursors whose next message is in the log entry of the first one. They form the top of the heap.
