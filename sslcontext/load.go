@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"regexp"
 	"slices"
 	"time"
 
@@ -99,7 +100,13 @@ func (m *material) loadKeys(data []byte, p keystore.Passwords) error {
 
 var errNoneTrusted = errors.New("the file contains no trusted certificate")
 
+// emptiedPEM matches what remains of a PEM file without its certificates: comments, and the attributes that openssl prints.
+var emptiedPEM = regexp.MustCompile(`^\x{FEFF}?(\s|(#|subject=|issuer=|Bag Attributes|friendlyName:|localKeyID:)[^\r\n]*)*$`)
+
 func (m *material) loadTrusted(data []byte, f File) error {
+	if emptiedPEM.Match(data) {
+		return errNoneTrusted
+	}
 	trusted, left, err := keystore.Trusted(data, f.Password)
 	if err != nil {
 		return err

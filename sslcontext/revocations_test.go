@@ -346,15 +346,17 @@ func TestRemovalFromTheTrustStoreDisconnectsClients(t *testing.T) {
 }
 
 func TestEmptiedTrustStoreAdmitsNobody(t *testing.T) {
-	root, dir := ca.New(t, "root"), t.TempDir()
-	c := nodeContext(t, dir, root, root.Issue(t, "node"))
-	empty, err := pkcs12.Passwordless.EncodeTrustStore(nil, "")
+	p12, err := pkcs12.Passwordless.EncodeTrustStore(nil, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	ca.File(t, dir, "trust.pem", empty)
-	c.watcher(slog.New(slog.DiscardHandler)).read()
-	if m := c.material.Load(); m.vouchesFor(root.Cert) || len(m.certificates) != 1 {
-		t.Errorf("%d trusted and %d own certificates, want 0 and 1", len(m.trusted), len(m.certificates))
+	for _, empty := range []string{string(p12), "", "# none\r\n\r\n", "subject=CN = a\nissuer=CN = a\n"} {
+		root, dir := ca.New(t, "root"), t.TempDir()
+		c := nodeContext(t, dir, root, root.Issue(t, "node"))
+		ca.File(t, dir, "trust.pem", []byte(empty))
+		c.watcher(slog.New(slog.DiscardHandler)).read()
+		if m := c.material.Load(); m.vouchesFor(root.Cert) || len(m.certificates) != 1 {
+			t.Errorf("%q: %d trusted and %d own certificates, want 0 and 1", empty, len(m.trusted), len(m.certificates))
+		}
 	}
 }
