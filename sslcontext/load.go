@@ -1,6 +1,7 @@
 package sslcontext
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -27,12 +28,12 @@ type material struct {
 	trusted      []*x509.Certificate
 	pool         *x509.CertPool // built from trusted
 	revoked      revocations    // nil disables revocation checks
-	skipped      []Remark       // warnings about unreadable certificates that were skipped
+	skipped      []Remark       // warnings about an empty trust store, or its unreadable certificates
 }
 
-// load reads all files. It fails if any of them is unusable. With errNoneTrusted, the material is valid and trusts nobody.
-func load(s *Settings) (m *material, noneTrusted error) {
-	m = &material{pool: x509.NewCertPool()}
+// load reads all files. It fails if any of them is unusable.
+func load(s *Settings) (*material, error) {
+	m := &material{pool: x509.NewCertPool()}
 	for _, f := range []struct {
 		setting, path string
 		take          func(data []byte) error
@@ -50,13 +51,11 @@ func load(s *Settings) (m *material, noneTrusted error) {
 		if err == nil {
 			err = f.take(data)
 		}
-		if errors.Is(err, errNoneTrusted) {
-			noneTrusted = &FileError{f.setting, f.path, err}
-		} else if err != nil {
+		if err != nil {
 			return nil, &FileError{f.setting, f.path, err}
 		}
 	}
-	return m, noneTrusted
+	return m, nil
 }
 
 func readFile(path string) ([]byte, error) {
@@ -98,21 +97,22 @@ func (m *material) loadKeys(data []byte, p keystore.Passwords) error {
 	return nil
 }
 
-var errNoneTrusted = errors.New("the file contains no trusted certificate")
-
 // emptiedPEM matches what remains of a PEM file without its certificates: comments, and the attributes that openssl prints.
 var emptiedPEM = regexp.MustCompile(`^\x{FEFF}?(\s|(#|subject=|issuer=|Bag Attributes|friendlyName:|localKeyID:)[^\r\n]*)*$`)
 
+// loadTrusted reads a trust store. An empty one is valid, so that an operator can remove the last certificate.
 func (m *material) loadTrusted(data []byte, f File) error {
-	if emptiedPEM.Match(data) {
-		return errNoneTrusted
-	}
 	trusted, left, err := keystore.Trusted(data, f.Password)
-	if err != nil {
+	if err != nil && !emptiedPEM.Match(data) {
 		return err
 	}
 	if trusted == nil {
-		return errors.Join(append([]error{errNoneTrusted}, left...)...)
+		const none = "the file contains no trusted certificate"
+		truncatedOrOther := bytes.Count(data, []byte("-----BEGIN ")) > bytes.Count(data, []byte("-----END TRUSTED CERTIFICATE-----"))
+		if left != nil || truncatedOrOther {
+			return errors.Join(append([]error{errors.New(none)}, left...)...)
+		}
+		m.skipped = append(m.skipped, Remark{TrustStore, f.Path, none + ", so every certificate is rejected"})
 	}
 	for _, err := range left {
 		m.skipped = append(m.skipped, Remark{TrustStore, f.Path, err.Error() + "; the certificate is ignored"})

@@ -3,7 +3,6 @@ package sslcontext
 import (
 	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -64,9 +63,7 @@ func (w *watcher) warn(now time.Time) {
 
 func (w *watcher) read() bool {
 	m, err := load(&w.c.settings)
-	if errors.Is(err, errNoneTrusted) {
-		w.log.Warn("No certificate is trusted anymore", "reason", err)
-	} else if err != nil {
+	if err != nil {
 		if text := err.Error(); text != w.lastError {
 			w.lastError = text
 			w.log.Error("Cannot reload the changed certificates; the previous ones remain in use", "error", err)

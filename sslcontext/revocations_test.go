@@ -358,5 +358,13 @@ func TestEmptiedTrustStoreAdmitsNobody(t *testing.T) {
 		if m := c.material.Load(); m.vouchesFor(root.Cert) || len(m.certificates) != 1 {
 			t.Errorf("%q: %d trusted and %d own certificates, want 0 and 1", empty, len(m.trusted), len(m.certificates))
 		}
+		var cfg tls.Config
+		if err := (&Client{TrustStore: c.settings.TrustStore}).Apply(&cfg); err != nil || !cfg.RootCAs.Equal(x509.NewCertPool()) {
+			t.Errorf("%q: an outgoing connection must trust nobody: %v", empty, err)
+		}
+		ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert)[:100])
+		if _, err := Open(c.settings); err == nil {
+			t.Error("a truncated file counts as empty")
+		}
 	}
 }
