@@ -130,3 +130,10 @@ func TestMissingNodeHasHint(t *testing.T) {
 		}
 	}
 }
+
+func TestLaggingMemberIsUnhealthy(t *testing.T) {
+	got := unhealthyMembers(console.Status{Members: []console.Member{{Seat: "a", Up: true, Late: 100}, {Seat: "b", Up: true, Late: time.Hour.Milliseconds()}}})
+	if len(got) != 1 || got[0] != "b is catching up" {
+		t.Errorf("got %q, want only b", got)
+	}
+}

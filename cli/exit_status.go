@@ -3,8 +3,10 @@ package cli
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/liveness"
 )
 
 // Exit statuses that several commands share.
@@ -46,6 +48,7 @@ func incompleteReasons(st console.Status) (reasons []string) {
 
 // unhealthyMembers describes each configured node that could not take over as master.
 func unhealthyMembers(st console.Status) (reasons []string) {
+	const maxLag = 2 * time.Second
 	if st.Integrity.Differs() {
 		reasons = append(reasons, "the replicas differ")
 	}
@@ -62,7 +65,7 @@ func unhealthyMembers(st console.Status) (reasons []string) {
 			reasons = append(reasons, m.Seat+" is missing")
 		case m.Damaged:
 			reasons = append(reasons, m.Seat+" has damaged data")
-		case m.Learning:
+		case m.Learning, m.Late > liveness.Timeout(maxLag).Milliseconds():
 			reasons = append(reasons, m.Seat+" is catching up")
 		case m.Unfit != "":
 			reasons = append(reasons, m.Seat+" cannot be master: "+m.Unfit)

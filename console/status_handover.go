@@ -36,7 +36,7 @@ func (h *Handover) Warnings() (all []string) {
 		all = append(all, "these consumers had unacknowledged messages, which can become dead letters although they were processed: "+h.Unacknowledged)
 	}
 	if h.Lagging != "" {
-		all = append(all, h.Lagging+" did not catch up within broker.stopTimeout, so the master can lose its quorum and the messages that were passed on")
+		all = append(all, h.Lagging+" did not catch up within broker.stopTimeout, so the master can lose its quorum, its non-persistent messages and its non-durable backlogs")
 	}
 	return all
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica"
-	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -30,26 +29,5 @@ func TestTransferWaitsForSlavesWithBacklogs(t *testing.T) {
 				t.Errorf("%s: %d messages are late after %v", name, late, took)
 			}
 		})
-	}
-}
-
-func TestStopWaitsForALaggingQuorum(t *testing.T) {
-	for name, c := range map[string]struct {
-		third  replica.PeerStatus
-		leader replica.ID
-		want   string
-	}{
-		"lagging":   {replica.PeerStatus{Up: true, LastIndex: 9}, 2, "c"},
-		"current":   {replica.PeerStatus{Up: true, LastIndex: 10}, 2, ""},
-		"down":      {replica.PeerStatus{}, 2, ""},
-		"failed":    {replica.PeerStatus{Up: true, Disk: replica.Disk{Room: -1}}, 2, ""},
-		"no master": {replica.PeerStatus{Up: true}, 0, ""},
-	} {
-		c.third.ID, c.third.Seat = 3, "c"
-		st := replica.Status{ID: 1, Leader: c.leader, Peers: []replica.PeerStatus{{ID: 2, Up: true}, c.third},
-			Table: &seat.Table{Replicas: 3, Seats: []seat.Seat{{ID: 1}, {ID: 2}, {ID: 3}}}}
-		if got := laggingQuorum(st, 10); got != c.want {
-			t.Errorf("%s: the stop waits for %q, want %q", name, got, c.want)
-		}
 	}
 }

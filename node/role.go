@@ -3,16 +3,12 @@ package node
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/liveness"
-	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/logline"
 	"github.com/quorate/quorate/replica"
-	"github.com/quorate/quorate/replica/seat"
-	"github.com/quorate/quorate/wal"
 )
 
 const (
@@ -37,7 +33,7 @@ func (n *Node) runRoleLoop(ctx context.Context) {
 	f := roleLoop{n: n}
 	defer f.outage.end()
 	stop := n.stop
-	spare, cancel := untilClosed(ctx, n.stopAsked, n.cfg.StopTimeout*5/6) // the rest is for closing the store
+	spare, cancel := untilClosed(ctx, n.stopAsked, n.quorumWait())
 	defer cancel()
 	for ctx.Err() == nil {
 		changed := n.replica.Changed()
@@ -199,51 +195,6 @@ func (f *roleLoop) shutdown(ctx context.Context) {
 	if electing {
 		n.outlastElection(ctx)
 	}
-}
-
-// keepQuorum keeps a stopping slave in the cluster while the quorum would depend on a lagging node. The master would
-// otherwise step down, and lose its volatile state.
-func (n *Node) keepQuorum(ctx context.Context) {
-	end := n.replica.Status().Commit
-	for {
-		lagging := laggingQuorum(n.replica.Status(), end)
-		if lagging == "" {
-			return
-		}
-		if sleep.For(ctx, 10*time.Millisecond) != nil {
-			n.log.Warn("Stopping although the quorum needs a lagging node", "node", lagging)
-			if last := n.lastTransfer.Load(); last != nil {
-				report := *last
-				report.Lagging = lagging
-				n.lastTransfer.Store(&report)
-			}
-			return
-		}
-	}
-}
-
-// laggingQuorum names a member that lacks the log up to end, and that a quorum without this slave needs. It returns ""
-// if there is none, or if waiting cannot give the other members a quorum.
-func laggingQuorum(st replica.Status, end wal.Index) (name string) {
-	if st.Table == nil || st.Failed != nil || st.Leader == 0 || st.Leader == st.ID {
-		return ""
-	}
-	var working, current int
-	for _, p := range st.Peers {
-		member := slices.ContainsFunc(st.Table.Seats, func(s seat.Seat) bool { return replica.ID(s.ID) == p.ID })
-		if !member || !p.Up || p.Diverged || p.Disk.Room < 0 {
-			continue
-		}
-		if working++; p.LastIndex >= end || p.ID == st.Leader {
-			current++
-		} else {
-			name = p.Seat
-		}
-	}
-	if quorum := st.Table.Replicas/2 + 1; current >= quorum || working < quorum {
-		return ""
-	}
-	return name
 }
 
 // setStopping makes the status show that the node is stopping.

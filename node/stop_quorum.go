@@ -1,0 +1,79 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/replica/seat"
+	"github.com/quorate/quorate/wal"
+)
+
+// quorumWait limits keepQuorum, counted from the stop request. The rest of the stop's time is for closing the store.
+func (n *Node) quorumWait() time.Duration { return n.cfg.StopTimeout * 5 / 6 }
+
+// keepQuorum keeps a stopping slave in the cluster while the quorum would depend on a lagging node. The master would
+// otherwise step down, and lose its volatile state.
+func (n *Node) keepQuorum(ctx context.Context) {
+	lagging := awaitQuorum(ctx, n.replica.Status)
+	if lagging == "" {
+		return
+	}
+	n.log.Warn("Stopping although the quorum needs a lagging node", "node", lagging)
+	report := console.Handover{At: n.env.Now()}
+	if last := n.lastTransfer.Load(); last != nil && report.At.Sub(last.At) <= n.quorumWait() { // the transfer of this stop
+		report = *last
+	}
+	report.Lagging = lagging
+	n.lastTransfer.Store(&report)
+}
+
+// awaitQuorum waits until a quorum of the other members keeps up with the log. If ctx ends first, it names a lagging one.
+func awaitQuorum(ctx context.Context, status func() replica.Status) (lagging string) {
+	const prompt, poll = 500 * time.Millisecond, 10 * time.Millisecond // members report every 200 ms
+	for end, began := status().Commit, time.Now(); ; {
+		slow := time.Since(began) > liveness.Timeout(prompt)
+		if !slow {
+			lagging = ""
+		}
+		switch lagging = laggingQuorum(status(), end, lagging); {
+		case lagging != "":
+			if sleep.For(ctx, poll) != nil {
+				return lagging
+			}
+		case !slow:
+			return ""
+		default: // the log may have grown meanwhile
+			end, began = status().Commit, time.Now()
+		}
+	}
+}
+
+// laggingQuorum names a member that lacks the log up to end, and that a quorum without this slave needs. It returns ""
+// if there is none, or if waiting cannot give the other members a quorum. The awaited member counts even while it is
+// disconnected, because an overloaded link breaks now and then.
+func laggingQuorum(st replica.Status, end wal.Index, awaited string) (name string) {
+	if st.Table == nil || st.Failed != nil || st.Leader == 0 || st.Leader == st.ID {
+		return ""
+	}
+	var working, current int
+	for _, p := range st.Peers {
+		member := slices.ContainsFunc(st.Table.Seats, func(s seat.Seat) bool { return replica.ID(s.ID) == p.ID })
+		if !member || !p.Up && p.Seat != awaited || p.Diverged || p.Disk.Room < 0 {
+			continue
+		}
+		if working++; p.LastIndex >= end || p.ID == st.Leader {
+			current++
+		} else {
+			name = p.Seat
+		}
+	}
+	if quorum := st.Table.Replicas/2 + 1; current >= quorum || working < quorum {
+		return ""
+	}
+	return name
+}
