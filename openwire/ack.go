@@ -42,7 +42,7 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 			c.xaReplay.noteLocalAck(id, c.consumer(a.ConsumerID))
 		}
 	}
-	if k := c.consumer(a.ConsumerID); k == nil || a.LastMessageID == nil || !k.settle(r, a, c.outcome(k, a, result, tx), tx) {
+	if k := c.consumer(a.ConsumerID); k == nil || a.LastMessageID == nil || k.mayBelongToBranch(a) || !k.settle(r, a, c.outcome(k, a, result, tx), tx) {
 		// The messages were delivered on an earlier connection and will be redelivered. A
 		// transaction that acknowledges them must not commit.
 		if tx != nil {

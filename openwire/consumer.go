@@ -33,6 +33,7 @@ type consumer struct {
 	prefetch policyPrefetch
 	batches  batchProbe
 	flush    flushState
+	flushed  atomic.Bool // askForBatch has sent a request
 }
 
 // publicID returns the ID that advisories show for a consumer. It replaces one that names another
@@ -47,6 +48,7 @@ func (c *connection) publicID(id wire.ConsumerID) string {
 // subscribe creates a subscription. After a failover the client starts with a prefetch of 0, and
 // raises it when it is ready.
 func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err error) {
+	_, restored := c.xaReplay.consumers.LoadAndDelete(info)
 	if info.ConsumerID == nil || info.Destination == nil {
 		return invalid("ConsumerInfo has no consumer id or no destination")
 	}
@@ -79,7 +81,11 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	spec.Remotes = joinConsumerPath(info.NetworkConsumerPath)
 	k.prefetch.eligible, k.prefetch.policy = c.bridge == "" && !info.NetworkSubscription, l.conn.PolicyPrefetch(&spec)
 	k.batches.optimized = info.OptimizedAcknowledge
+	k.prefetch.restored = restored
 	spec.Prefetch = k.choosePrefetch(&spec, spec.Prefetch)
+	if !restored || k.browser { // the acknowledgements of a browser consume nothing
+		k.announcePrefetch()
+	}
 	spec.Pull = spec.Prefetch == 0 && !spec.Browser
 	c.blocking(l, func() { k.sub, err = l.conn.Subscribe(spec) })
 	if err != nil {

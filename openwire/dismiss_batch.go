@@ -79,6 +79,7 @@ func (k *consumer) askForBatch(began, last time.Time) bool {
 	}
 	if due {
 		f.asked = now
+		k.flushed.Store(true)
 		k.sendPrefetch()
 	}
 	return true
@@ -88,7 +89,7 @@ func (k *consumer) askForBatch(began, last time.Time) bool {
 // holds k.calls.
 func (k *consumer) mayHoldBatch() bool {
 	if k.sub == nil || k.browser || k.pooled() || k.batches.requested == 0 || k.c.bridge != "" || k.c.out.outgoing.quorateClient ||
-		k.progress.Load() == progressTransacted || strings.HasPrefix(k.from.Name, "ActiveMQ.Advisory.") {
+		k.c.xaReplay.usesXA.Load() || k.progress.Load() == progressTransacted || strings.HasPrefix(k.from.Name, "ActiveMQ.Advisory.") {
 		return false
 	}
 	f := &k.flush
@@ -100,6 +101,11 @@ func (k *consumer) mayHoldBatch() bool {
 	default:
 		return n > 1 || n == 1 && f.batched
 	}
+}
+
+// mayBelongToBranch reports whether a may cover the messages of an XA branch that began while the request was on its way.
+func (k *consumer) mayBelongToBranch(a *wire.MessageAck) bool {
+	return k.flushed.Load() && a.AckType == wire.AckStandard && a.TransactionID == nil && k.c.xaReplay.usesXA.Load()
 }
 
 // mayBeUnfinished reports whether the application may still be processing the last message of an

@@ -25,6 +25,7 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 		"DUPS_OK":             {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{3}, false, 0},
 		"busy DUPS_OK":        {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{2, 1}, false, 0},
 		"AUTO_ACKNOWLEDGE":    {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{1}, false, 3},
+		"late XA":             {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{3}, false, 3},
 		"sendAcksAsync=false": {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{1}, true, 2},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
@@ -53,6 +54,9 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 				if prefetch := p.expect(wire.TypeConsumerControl).(*wire.ConsumerControl).Prefetch; prefetch != 100 {
 					t.Errorf("the request changes the prefetch to %d", prefetch)
 				}
+				if name == "late XA" {
+					p.mustSucceed(beginBranch())
+				}
 				if a := ack(wire.AckStandard, got[:n]...); c.confirm {
 					p.mustSucceed(a)
 				} else {
@@ -68,4 +72,9 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 			}
 		})
 	}
+}
+
+func beginBranch() *wire.TransactionInfo {
+	return &wire.TransactionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, Step: wire.Begin,
+		TransactionID: &wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}}
 }

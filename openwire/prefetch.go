@@ -40,8 +40,8 @@ type policyPrefetch struct {
 	active   bool // the policy applies; the client times out receive itself and must not get an empty dispatch
 	eligible bool // false for a bridge, whose prefetchSize is always explicit
 	policy   int
-	notified bool
-	pulls    bool        // the client was sent a prefetch of 0
+	restored bool        // the consumer may stem from an earlier connection, and may have missed announcePrefetch
+	pulls    bool        // the client's prefetch should be 0
 	pullOnly bool        // the subscription's prefetch is temporarily 0, although limit is higher
 	limit    int         // the limit in effect
 	idle     *time.Timer // ends pullOnly
@@ -62,8 +62,8 @@ func isDefaultPrefetch(spec *broker.Spec, n, policy int) bool {
 	return n == defaultQueuePrefetch
 }
 
-// choosePrefetch returns the subscription's prefetch for a client that requests n. If the policy
-// replaces n, it sends the client a ConsumerControl. The caller holds k.calls.
+// choosePrefetch returns the subscription's prefetch for a client that requests n. The caller
+// holds k.calls.
 func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 	p := &k.prefetch
 	replaced := p.eligible && n != p.policy && isDefaultPrefetch(spec, n, p.policy)
@@ -76,12 +76,8 @@ func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 	// never pulls, and after a failover it would subscribe again with that prefetch.
 	canPull := k.c.out.outgoing.java && k.id.SessionID != -1
 	p.limit, p.pulls = p.policy, canPull && p.policy < n
-	if !canPull || k.browser {
+	if !canPull || p.restored && k.pull == nil || k.browser {
 		p.limit = max(p.limit, 1)
-	}
-	if !p.notified && !k.c.out.outgoing.quorateClient {
-		p.notified = true
-		k.sendPrefetch()
 	}
 	if p.pulls && p.limit > 0 && !k.browser && !k.from.Kind.IsTopic() {
 		p.pullOnly = true
@@ -89,6 +85,16 @@ func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 		return 0
 	}
 	return p.limit
+}
+
+// announcePrefetch sends the client the prefetch that replaces its default. It must precede the
+// consumer's first delivery on any connection, because a ConsumerControl makes the client acknowledge
+// messages that the application has not finished (see DESIGN.md). The client keeps the value across
+// reconnects. The caller holds k.calls.
+func (k *consumer) announcePrefetch() {
+	if k.prefetch.active && !k.c.out.outgoing.quorateClient {
+		k.sendPrefetch()
+	}
 }
 
 // sendPrefetch sends the client the prefetch that it must use. The caller holds k.calls.
@@ -112,6 +118,9 @@ func (k *consumer) pullAtLimit(wait time.Duration) error {
 			k.sub.SetPrefetch(held + p.limit)
 		}
 		return nil
+	case p.restored && p.pulls && p.policy == 0:
+		p.limit = 0
+		fallthrough
 	case p.limit == 1 && !k.from.Kind.IsTopic():
 		p.pullOnly = true
 		if p.idle != nil {

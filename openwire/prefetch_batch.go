@@ -20,12 +20,9 @@ const (
 // consumer:
 //
 //	optimizeAcknowledge    one more message, which triggers the acknowledgement because its timeout has passed
-//	DUPS_OK, durable       enough messages to complete the batch
-//	DUPS_OK, non-durable   a ConsumerControl, which makes the client send its pending acknowledgement
+//	DUPS_OK                enough messages to complete the batch
 //
-// A ConsumerControl is not used for stored messages, because it also makes an AUTO_ACKNOWLEDGE
-// listener acknowledge the message that it is still processing. DUPS_OK queue consumers need no
-// probe, because they do not batch.
+// DUPS_OK queue consumers need no probe, because they do not batch.
 //
 // consumer.calls guards all fields except armed.
 type batchProbe struct {
@@ -36,7 +33,6 @@ type batchProbe struct {
 	requested int  // the client's prefetch
 	checks    int  // checks since the last acknowledgement
 	extra     bool // the consumer was granted credit beyond its limit
-	flushed   bool // a ConsumerControl was sent
 }
 
 // watchBatches enables or disables the periodic checks for a stalled listener (see batchProbe)
@@ -71,22 +67,14 @@ func (k *consumer) probe() {
 		return
 	}
 	b.checks++
-	spec, more := k.sub.Spec(), 0
+	more := 0
 	switch {
 	case b.optimized:
 		if b.checks == 2 {
 			more = 1
 		}
-	case b.checks < probeAfter:
-	case spec.Durable || spec.DurableName != "":
-		if b.checks == probeAfter {
-			more = b.requested/2 - p.limit
-		}
-	case b.checks == probeAfter && p.limit == 1: // send a second message, because the acknowledgement of a single message cannot show batching
-		more = 1
-	default:
-		b.flushed = true
-		k.sendPrefetch()
+	case b.checks == probeAfter:
+		more = (b.requested+1)/2 - p.limit
 	}
 	if more > 0 {
 		b.extra = true
@@ -107,7 +95,7 @@ func (k *consumer) noteBatch(a *wire.MessageAck) {
 	}
 	b.checks, b.extra = 0, false
 	b.active = b.optimized // keep watching an optimizeAcknowledge client, because it also acknowledges single messages when they are far apart
-	if n := int(a.MessageCount); n > p.limit || n > 1 && b.flushed {
+	if int(a.MessageCount) > p.limit {
 		b.active, p.limit, p.pullOnly = false, b.requested, false
 		k.sub.SetPrefetch(p.limit)
 	}

@@ -3,9 +3,12 @@ package openwire
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/duplex"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -93,9 +96,7 @@ func TestPolicyPrefetchAppliesAfterFailover(t *testing.T) {
 		_, address := servePrefetch(t, 2)
 		p := loginWith(t, address, "c", dotNetOptions)
 		p.send("q", "a", "b", "c")
-		if got := p.requestControl(&wire.ConsumerControl{ConsumerID: p.consume("q", 1, 0), Prefetch: 1000}); got != 2 {
-			t.Errorf("the client was sent prefetch %d, want 2", got)
-		}
+		p.mustSucceed(&wire.ConsumerControl{ConsumerID: p.consume("q", 1, 0), Prefetch: 1000})
 		p.receive("a", "b")
 		p.consume("q", 2, 1)
 		if d := p.receive("c")[0]; d.ConsumerID.Value != 2 {
@@ -128,4 +129,74 @@ func TestJavaConsumerPullsBeyondPolicyPrefetch(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A restored consumer may hold unfinished messages, which a ConsumerControl would acknowledge.
+func TestOnlyNewConsumerIsSentItsPrefetch(t *testing.T) {
+	for _, limit := range []int{0, 1, 2} {
+		solo.Run(t, fmt.Sprint(limit), func(t *testing.T) {
+			b, address := servePrefetch(t, limit)
+			texts, pushed := []string{"a", "b", "c", "d"}, max(limit, 1)
+			login(t, address, "sender").send("q", texts...)
+			p := login(t, address, "c", failover(true))
+			id := p.consume("q", 1, 1000) // fails at a ConsumerControl
+			p.receive(texts[:pushed]...)
+			p.consume("other", 2, 1000) // a delivery does not end the replay
+			p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 2}})
+			p.mustSucceed(&wire.MessagePull{ConsumerID: id})
+			p.receive(texts[pushed])
+			if got := b.Consumers()[0].Prefetch; got > limit {
+				t.Errorf("the prefetch is %d after a pull, want at most %d", got, limit)
+			}
+			p.requestControl(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 3},
+				Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "other"}, PrefetchSize: 1000})
+		})
+	}
+}
+
+func TestPlannedDisconnectProvokesNoXAAcknowledgement(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		cluster := new(Cluster)
+		_, address := serve(t, broker.Config{}, Options{Cluster: cluster})
+		p := login(t, address, "c", func(info *wire.ConnectionInfo) { info.Manageable = true })
+		topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: topic, PrefetchSize: 10})
+		p.mustSucceed(p.messageTo(topic, "1"))
+		p.mustSucceed(p.messageTo(topic, "2"))
+		p.receive("1", "2")
+		p.mustSucceed(beginBranch())
+		synctest.Wait()
+		cluster.mu.Lock()
+		for server := range cluster.clients {
+			var why duplex.Departure
+			go server.dismiss(t.Context(), why)
+		}
+		cluster.mu.Unlock()
+		if got, err := p.read(); err == nil {
+			t.Errorf("got %v, want the end of the stream", got.Type())
+		}
+	})
+}
+
+// The client answers the closing ConsumerControl with an acknowledgement of its running listener's message.
+func TestAbortedConsumerConsumesNothing(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		policy := broker.DefaultPolicy()
+		policy.Slow = broker.Slow{Abort: true, MaxCount: 1}
+		n, address := serve(t, broker.Config{Policies: broker.Policies{Entries: []broker.Entry{{Kind: message.Queue, Pattern: "q", Policy: policy}}}}, Options{})
+		p := login(t, address, "c", failover(false))
+		p.send("q", "1", "2")
+		p.consume("q", 1, 10)
+		old := p.receive("1", "2")
+		n.Failover()
+		p = login(t, address, "c", failover(true))
+		p.consume("q", 1, 1)
+		held := p.next()
+		p.expect(wire.TypeConsumerControl)
+		p.mustSucceed(ack(wire.AckStandard, old[0]))
+		p.mustSucceed(ack(wire.AckStandard, held))
+		p.consume("q", 2, 10)
+		p.mustSucceed(duplicateAck(p.receive("1+")[0]))
+		p.crashAndExpect(address, "1+", "2+")
+	})
 }

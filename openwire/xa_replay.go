@@ -39,7 +39,8 @@ const maxHeldEnds = 512
 // client leaves one branch unfinished and begins another, the responses to End are held until the
 // replay is over. A replay does not wait for responses, but a new branch waits for that one.
 //
-// xaReplay also records replayed local transactions, which lack their acknowledgements too.
+// xaReplay also records replayed local transactions, which lack their acknowledgements too, and
+// restored consumers, which may hold messages of an earlier connection.
 type xaReplay struct {
 	// Only the reading goroutine uses these fields.
 	left           time.Duration        // the rest of replayWindow; zero once the replay is over
@@ -51,6 +52,8 @@ type xaReplay struct {
 	gaps   atomic.Int64 // the commands whose ID did not follow that of the previous one
 	usesXA atomic.Bool  // the client has named an XA branch on this connection
 	active atomic.Bool  // the replay was not over at the last command
+
+	consumers sync.Map // the keys are the unhandled *wire.ConsumerInfo that may restore a consumer
 
 	mu            sync.Mutex
 	replayed      map[wire.XATransactionID]replayedBranch // until each replayed Begin is handled
@@ -76,6 +79,7 @@ type replayedBranch struct {
 func (s *xaReplay) reset() {
 	s.left, s.stallEnd, s.inTransactions, s.unfinished = 0, time.Time{}, false, wire.XATransactionID{}
 	s.usesXA.Store(false)
+	s.consumers.Clear()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replayed, s.anyReplayed, s.local, s.failedPrepare = nil, false, nil, wire.XATransactionID{}
@@ -110,6 +114,9 @@ func (s *xaReplay) note(d wire.Data) {
 	if s.left > 0 && s.endsReplay(d) {
 		s.left, s.stallEnd = 0, time.Time{}
 		s.release()
+	}
+	if info, ok := d.(*wire.ConsumerInfo); ok && !s.inTransactions && (s.left > 0 || time.Now().Before(s.stallEnd)) {
+		s.consumers.Store(info, nil)
 	}
 	if s.active.Store(s.left > 0); s.left == 0 {
 		s.noteStalled(d)
