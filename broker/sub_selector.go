@@ -196,12 +196,9 @@ type SelectorCache struct {
 
 const (
 	maxQueueSelectors = 1000 // selectors of one queue
-	// selectorGrace is how long a selector applies after a change of master, or after the broker has
-	// disconnected one of its consumers.
-	selectorGrace = time.Minute
-	// bridgeSelectorGrace applies after a bridge's subscription has closed. It is longer, because by default a bridge
-	// reconnects up to 30 seconds after the end of an outage.
-	bridgeSelectorGrace = 2 * selectorGrace
+	// selectorGrace is how long a selector applies after a change of master, after the broker has disconnected one of its
+	// consumers, or after a bridge's subscription has closed. It covers an outage of one minute and a bridge's reconnect delay.
+	selectorGrace = 2 * time.Minute
 )
 
 // A selector is stored as a record of the queueState. The key is "s<text>", and the value is
@@ -441,9 +438,7 @@ func (c *selectorCache) consumerRemoved(l *source) {
 	delete(q.bySource, l)
 	k.consumers--
 	switch {
-	case l.sub.spec.Via != "": // a bridge also closes subscriptions whose consumers remain
-		k.graceEnd = time.Now().Add(bridgeSelectorGrace)
-	case l.sub.conn.interrupted():
+	case l.sub.spec.Via != "", l.sub.conn.interrupted(): // the consumers behind a bridge may remain
 		k.graceEnd = time.Now().Add(selectorGrace)
 	case c.r.cfg.SelectorCache.SingleSelector && l.sub.selector == nil:
 		for _, other := range q.byText { // as in ActiveMQ, drop the match-all selector if a real selector is cached

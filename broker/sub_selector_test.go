@@ -378,6 +378,7 @@ func TestSelectorOfBridgeOutlastsReconnectDelay(t *testing.T) {
 		const outage, maxReconnectDelay = time.Minute, 30 * time.Second
 		r := cacheRig(t, SelectorCache{})
 		r.visitAsBridge("(region = 'eu') AND (" + oneHop + ")")
+		r.failover()
 		advance(outage + maxReconnectDelay)
 		r.wantRegions(cachedQueue, "eu")
 		advance(time.Minute)
@@ -408,7 +409,7 @@ func TestSelectorCacheJudgesWithoutHopFilters(t *testing.T) {
 			if tc.keepsLocal {
 				r.visit(cachedQueue, tc.local) // does not evict the bridge's selector
 			}
-			advance(2 * bridgeSelectorGrace)
+			advance(2 * selectorGrace)
 			got, err := r.b.CachedSelectors(context.Background(), cachedQueue)
 			if err != nil || slices.Contains(got, tc.bridge) != tc.keepsBridge {
 				t.Errorf("after the local consumer: %q, %v", got, err)
