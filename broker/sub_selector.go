@@ -45,34 +45,15 @@ func selectsEntry(sel *selector.Selector, e *queue.Entry) bool {
 		return true
 	}
 	m := e.Value.(*message.Message)
-	var path any
-	pathKnown := false
 	return sel.Match(func(name string) any {
 		switch name {
 		case "JMSRedelivered":
 			return e.Redelivered
 		case "JMSXDeliveryCount":
 			return int32(e.Count) + 1
-		case message.BrokerPath:
-			if !pathKnown {
-				path, pathKnown = selectedPath(sel, m), true
-			}
-			return path
 		}
 		return identifier(m, name)
 	})
-}
-
-var pathNullTest = regexp.MustCompile(message.BrokerPath + `[\s)]+(?i:IS)\s`)
-
-// selectedPath returns the broker path of m. In ActiveMQ, that of a local message is the text "null", so NOT LIKE
-// selects the message. The path stays NULL for a selector that tests for NULL, as the stored selectors of bridges do.
-func selectedPath(sel *selector.Selector, m *message.Message) any {
-	path := identifier(m, message.BrokerPath)
-	if path == nil && !pathNullTest.MatchString(sel.String()) {
-		return "null"
-	}
-	return path
 }
 
 // readsDestination reports whether sel may distinguish the copies of one message. sel may be nil.
@@ -417,7 +398,7 @@ func withoutHopFilters(text string) string {
 	if text == "TRUE" || text == "FALSE" || strings.HasPrefix(text, message.BrokerPath+" IS NULL") {
 		return ""
 	}
-	return text
+	return strings.TrimSpace(text) // a line break precedes the filters if the selector ends with a comment
 }
 
 // isNamed reports whether the subscription names the source's queue, and does not merely match it.

@@ -61,6 +61,7 @@ func TestDurableSelectsBySender(t *testing.T) {
 		{"JMSXUserID = 'ann'", true, false},
 		{"JMSXProducerTXID = 'TX:c:1'", false, true},
 		{"JMSActiveMQBrokerPath NOT LIKE '%hub%'", false, true},
+		{"(JMSActiveMQBrokerPath NOT LIKE '%hub%') AND (" + oneHop + ")", false, true},
 		{"JMSActiveMQBrokerPath IS NULL", false, true},
 		{"JMSActiveMQBrokerPath is not null", false, false},
 	} {
@@ -398,6 +399,7 @@ func TestSelectorCacheJudgesWithoutHopFilters(t *testing.T) {
 		"no hops":            {eu, "FALSE", true, true},
 		"two filters":        {eu, and(twoHops, twoHops), true, true},
 		"same selector":      {convert + eu, convert + and(and(eu, twoHops), oneHop), true, true},
+		"final comment":      {eu + " -- x", and(eu+" -- x\n", oneHop), true, true},
 		"changed selector":   {eu, and("region = 'us'", twoHops), false, true},
 		"wildcard selector":  {eu, and("region LIKE 'a%'", twoHops), true, false},
 		"filter in a string": {eu, "region = ') AND (TRUE)'", false, true},

@@ -135,10 +135,15 @@ const maxHops = 100
 
 var conversionPrefixes = regexp.MustCompile(`^(\s*(no_)?convert_string_expressions:)*`)
 
-// andSelectors returns the conjunction of two selectors. a may be empty.
+// andSelectors returns the conjunction of two selectors. a may be blank. If a is invalid, so is the result.
 func andSelectors(a, b string) string {
-	if a == "" {
+	if own, err := selector.Parse(a); err != nil {
+		return a
+	} else if own == nil {
 		return b
+	}
+	if _, err := selector.Parse(a + ")"); err == nil { // a ends with a comment, which would hide b
+		a += "\n"
 	}
 	// The prefixes that control string conversion are valid only at the start of a selector.
 	prefixes := conversionPrefixes.FindString(a)

@@ -89,3 +89,21 @@ func TestConsumerSelector(t *testing.T) {
 		t.Errorf("a route that forwards nothing selects %q", got)
 	}
 }
+
+func TestHopFilterKeepsTheMeaningOfASelector(t *testing.T) {
+	filter := bridgeSelector(&wire.NetworkBridgeFilter{NetworkBrokerID: &wire.BrokerID{Value: "b"}, MessageTTL: 3})
+	for own, want := range map[string]bool{
+		" ": true, "-- x": true, "/* x */": true, "convert_string_expressions:": true, "TRUE -- x": true, "FALSE -- x": false,
+		brokerPath + " NOT LIKE '%z%'": true, brokerPath + " LIKE '%z%'": false,
+	} {
+		s, err := selector.Parse(andSelectors(andSelectors(own, filter), filter))
+		for _, path := range []any{nil, "[a]", "[b]"} {
+			if got := s.Match(func(string) any { return path }); err != nil || got != (want && path != "[b]") {
+				t.Errorf("%q with the path %v: %v, %v", own, path, got, err)
+			}
+		}
+	}
+	if s, err := selector.Parse(andSelectors("TRUE) OR (TRUE", filter)); err == nil {
+		t.Errorf("an invalid selector became %s", s)
+	}
+}

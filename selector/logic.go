@@ -69,6 +69,9 @@ func (n *node) truth(e *evaluation) truth {
 		}
 		return max(below, order(opGreater, v, n.args[2].value(e), n.convert))
 	case opIsNull:
+		if arg := n.args[0]; arg.op == opProperty { // see brokerPath
+			return truthOf(valueOf(e.get(arg.name())).kind == unset)
+		}
 		return truthOf(n.args[0].value(e).kind == unset)
 	case opIn:
 		return n.in(n.args[0].value(e))

@@ -37,6 +37,10 @@ const (
 	opInList
 )
 
+// brokerPath names the header with the brokers that a message has passed. In ActiveMQ, that of a local message is the
+// text "null", so NOT LIKE selects the message. Only IS NULL sees it as unset, which the hop filters of bridges need.
+const brokerPath = "JMSActiveMQBrokerPath"
+
 // A node is one operation of a compiled selector. All nodes have the same concrete type, so
 // evaluation uses only static calls. That lets the compiler's escape analysis keep the get function
 // passed to Match off the heap.
@@ -73,7 +77,11 @@ func (n *node) value(e *evaluation) value {
 	case opLiteral:
 		return n.literal
 	case opProperty:
-		return valueOf(e.get(n.name()))
+		v := valueOf(e.get(n.name()))
+		if v.kind == unset && n.name() == brokerPath {
+			return str("null")
+		}
+		return v
 	case opNegate:
 		return negate(n.args[0].value(e), n.convert)
 	case opAdd, opSubtract, opMultiply, opDivide, opRemainder:

@@ -91,6 +91,7 @@ func cutPrefixes(text string) (start int, convert bool) {
 //   - JMSTimestamp, JMSExpiration, JMSActiveMQBrokerInTime and JMSActiveMQBrokerOutTime are int64
 //     milliseconds.
 //   - JMSRedelivered and JMSXGroupFirstForConsumer are bool.
+//   - JMSActiveMQBrokerPath is a string. If it is nil, all operators except IS NULL see the text "null".
 //
 // Names are passed to get exactly as they appear in the selector. If the evaluation exceeds its
 // work budget, the message does not match.
