@@ -237,7 +237,10 @@ func TestRefused(t *testing.T) {
 	here := near.client()
 	near.send(here, "/queue/q", "too long")
 	near.awaitTrouble("the limit for one message")
-	near.awaitConsumers("queue://q", 0)
+	near.await("only the placeholder", func() bool {
+		all := near.Broker.ConsumersOf(queue("q"))
+		return len(all) == 1 && all[0].Spec.Pull
+	})
 	if near.receive(near.consume(here, client.Spec{Destination: "/queue/q"}), "too long").Redelivered() {
 		t.Error("the message has the redelivered flag")
 	}

@@ -29,6 +29,8 @@ type demand struct {
 	durables   map[subscriber]member // durable subscribers, which are also served while offline
 	subscription
 	durableState
+
+	placeholder placeholder
 }
 
 // A member is one consumer that a demand serves.
@@ -161,13 +163,16 @@ func (t *table) static(index int, d message.Destination) {
 // add adds a consumer or durable subscriber of the target broker. info comes from an advisory or
 // from that broker's list of durable subscriptions.
 func (t *table) add(info *wire.ConsumerInfo) {
-	if info.NetworkSubscription && info.Destination != nil && !isTopic(*info.Destination) {
+	if info.NetworkSubscription && info.Destination != nil && !isTopic(*info.Destination) && !isPlaceholder(info) {
 		for _, d := range t.overlapping(*info.Destination) {
 			d.followed = true
 		}
 	}
 	if info.Browser || info.ConsumerID == nil || info.Destination == nil || isDurable(info) && (isWitness(info) || !t.record(info)) || !t.reachable(info.BrokerPath) {
 		return
+	}
+	if isPlaceholder(info) && isTopic(*info.Destination) {
+		return // it is no subscriber
 	}
 	if t.passive {
 		if !isDurable(info) && info.Destination.Kind == wire.TypeTopic {
@@ -182,7 +187,7 @@ func (t *table) add(info *wire.ConsumerInfo) {
 		for _, d := range t.covering(dest) { // the target announces a consumer again if its filter changes
 			if old := d.members[*info.ConsumerID].info; old != nil && old.QueueFilter() != info.QueueFilter() && !isTopic(dest) {
 				d.removeConsumer(*info.ConsumerID)
-				t.invalidate(d)
+				defer t.invalidate(d) // its successors must reach the source first
 			}
 		}
 		if t.serves(info, destination(&dest)) {
@@ -324,7 +329,7 @@ func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination
 		return false
 	case isTopic(dest):
 		return true
-	case !t.terms.Conduit:
+	case !t.terms.Conduit, d.relaysPlaceholder(), isPlaceholder(info):
 		return false
 	case dest != *d.info.Destination: // a single subscription keeps the order, but hides the name from the brokers upstream
 		if !d.static || hasWildcardChar(dest.Name) || t.propagates(info) || t.ordinary == nil || !t.ordinary(dest.Name) {

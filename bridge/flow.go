@@ -199,6 +199,9 @@ func (f *flow) handleTarget(c wire.Data) {
 	case *wire.ConsumerInfo:
 		if dest := d.Message.Destination; dest != nil && strings.HasPrefix(dest.Name, virtualConsumers) {
 			data.SubscriptionName, data.BlankSubscription = "", false // the name belongs to a subscription to another topic
+			if data.Destination != nil && isTopic(*data.Destination) {
+				data.Priority = 0 // ActiveMQ copies that of a placeholder, whose virtual topics need a subscription
+			}
 		}
 		if data.ConsumerID != nil && data.Destination != nil && hasWildcardChar(data.Destination.Name) { // a claim includes the filter
 			f.releaseClaims(func(old *wire.ConsumerInfo) bool {

@@ -109,22 +109,37 @@ func (f *flow) step(d *demand) {
 	switch {
 	case d.phase != closed:
 		f.stepOpen(d, wanted)
+	case wanted && d.relaysPlaceholder():
+		f.openPlaceholder(d)
 	case wanted:
 		d.awaits = cmp.Or(d.awaits, f.mu.last)
 		if o := f.mu.demands.predecessor(d); o == nil {
 			d.awaits = 0
 			f.subscribe(d)
+			f.closePlaceholder(d)
 		} else if !slices.Contains(o.waiters, d) {
 			o.waiters = append(o.waiters, d)
+			f.openPlaceholder(d)
 		}
 	case !d.wanted():
 		f.mu.demands.drop(d)
+		f.closePlaceholder(d)
 	case d.tooWide():
-		f.mu.demands.narrow(d)
+		f.narrow(d)
 	}
 	if !d.ending() {
 		f.mu.demands.changed, d.waiters = append(f.mu.demands.changed, d.waiters...), nil
 	}
+}
+
+// narrow replaces a demand, whose placeholder remains until its successors have consumers at the source. mu is held.
+func (f *flow) narrow(d *demand) {
+	first := len(f.mu.demands.changed)
+	f.mu.demands.narrow(d)
+	for _, next := range slices.Clone(f.mu.demands.changed[first:]) {
+		f.step(next)
+	}
+	f.closePlaceholder(d)
 }
 
 func (d *demand) ending() bool { return d.phase > open || d.phase != closed && !d.wanted() }
@@ -172,6 +187,7 @@ func (f *flow) stepOpen(d *demand, wanted bool) {
 		if wanted && !d.mustClose && !f.outdated(d) {
 			d.phase = open
 		} else if d.inFlight == 0 {
+			f.openPlaceholder(d)
 			f.unsubscribe(d)
 		}
 	}
@@ -198,14 +214,24 @@ func (d *demand) hasConsumer() bool {
 	return false
 }
 
-// subscribe opens the subscription of a demand. Unless it is durable, the subscription filters out
-// messages that have already passed the target.
+// subscribe opens the subscription of a demand.
 func (f *flow) subscribe(d *demand) {
-	t := f.terms
 	f.mu.last++
 	d.phase, d.number, d.consumed, d.mustClose = opening, f.mu.last, d.hasConsumer(), false
 	f.mu.byNumber[d.number], d.opened = d, f.dedup.confirmed.Load()
-	info := d.info
+	if d.refused {
+		f.createMirror(d.info.Destination)
+	}
+	if id := f.ownSession(d); id != nil {
+		_ = f.from.Send(&wire.SessionInfo{SessionID: id}, nil) // an error shows in the response to the next command
+	}
+	_ = f.from.Send(f.consumerInfo(d), func(err error) { f.onSubscribed(d, err) })
+}
+
+// consumerInfo returns the subscribe request of a demand. Unless it is durable, the subscription filters out
+// messages that have already passed the target.
+func (f *flow) consumerInfo(d *demand) *wire.ConsumerInfo {
+	t, info := f.terms, d.info
 	info.ConsumerID, info.PrefetchSize, info.DispatchAsync, info.NetworkSubscription = f.consumer(d), int32(t.Prefetch), true, true
 	info.NetworkConsumerPath = d.consumers()
 	info.BrokerPath = append(slices.Clone(info.BrokerPath), f.toID)
@@ -227,13 +253,7 @@ func (f *flow) subscribe(d *demand) {
 	if d.exclusive { // a subscription that outranks its consumer can form a loop
 		info.Priority = min(info.Priority, d.info.Priority)
 	}
-	if d.refused {
-		f.createMirror(info.Destination)
-	}
-	if id := f.ownSession(d); id != nil {
-		_ = f.from.Send(&wire.SessionInfo{SessionID: id}, nil) // an error shows in the response to the next command
-	}
-	_ = f.from.Send(&info, func(err error) { f.onSubscribed(d, err) })
+	return &info
 }
 
 // consumer returns the consumer ID of a demand's subscription. ActiveMQ 6.2 and later lets only the

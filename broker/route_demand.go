@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"hash/crc32"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,7 +29,7 @@ func (c *localConn) TopicDemand() (durables []store.Subscription, consumers []Sp
 	}
 	for _, other := range c.r.connections() {
 		for _, s := range other.subscriptions() {
-			if spec := s.spec; spec.Destination.Kind == message.Topic && !spec.durable() && !isAdvisory(spec.Destination) && c.mayWatch(spec.Destination) {
+			if spec := s.spec; spec.Destination.Kind == message.Topic && !spec.durable() && !spec.isPlaceholder() && !isAdvisory(spec.Destination) && c.mayWatch(spec.Destination) {
 				spec.ID, spec.Value = s.ID(), nil
 				consumers = append(consumers, spec)
 			}
@@ -203,12 +204,18 @@ func (r *master) virtualEvents(rules *ruleSet, e *Event, reader *principal) (eve
 			(reader == nil || reader.guard.Check(reader.user, access.Read, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name}) == nil)
 	}
 	for _, d := range rules.virtualSources(e.Destination, takes) {
+		if d.Kind == message.Queue && e.Consumer != nil && e.Consumer.spec.isPlaceholder() {
+			continue // the remote queue keeps its messages
+		}
 		v := source
 		v.id = "VIRTUAL-" + strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(d.String()))), 10) + "-" + source.id // a reload keeps the ids of unchanged virtual destinations
 		events = append(events, Event{Kind: kind, Destination: d, Count: e.Count, virtual: &v})
 	}
 	return events
 }
+
+// isPlaceholder reports whether a bridge keeps this consumer only to show demand, and takes no messages.
+func (s *Spec) isPlaceholder() bool { return s.Via != "" && s.Pull && s.Priority == math.MinInt8 }
 
 // virtualSources returns the virtual destinations that forward to the given destination, which may
 // be a list or have wildcards. As in ActiveMQ, the results have their configured names, so a
