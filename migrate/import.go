@@ -120,6 +120,9 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 	if err := im.openMigration(ctx); err != nil {
 		return fmt.Errorf("check for an interrupted migration: %w", err)
 	}
+	if err := im.warnOfPreparedBatches(ctx); err != nil {
+		return err
+	}
 	jobsLast := func(a, b *content.Store) int { return min(len(a.Jobs), 1) - min(len(b.Jobs), 1) } // see missingRecipients
 	for _, im.store = range slices.SortedStableFunc(slices.Values(im.options.Stores), jobsLast) {
 		if err := im.importStore(ctx); err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/openwire/peer"
@@ -74,6 +75,20 @@ func (im *importer) openMigration(ctx context.Context) error {
 		return err
 	}
 	im.records, err = openRecords(ctx, conn)
+	return err
+}
+
+// warnOfPreparedBatches reports the batches that a migration from the broker has locked. The stores do not prove
+// whether such a batch has arrived, so only the operator or that migration ends it.
+func (im *importer) warnOfPreparedBatches(ctx context.Context) error {
+	own, _, err := im.to.listPrepared(ctx)
+	if _, refused := errors.AsType[*peer.Refused](err); refused { // an import needs no permission for this list
+		return nil
+	}
+	for _, x := range own {
+		im.opt.warn("the prepared transaction %d:%x:%x locks a batch of an unfinished migration to the broker %q: run that migration again. "+
+			"If that broker is lost, release the batch with quorate transaction rollback; its messages can then arrive twice", x.FormatID, x.GlobalTransactionID, x.BranchQualifier, x.BranchQualifier)
+	}
 	return err
 }
 
@@ -189,7 +204,7 @@ func (im *importer) dropImportedJobs(jobs []*job) (keys []content.Key) {
 			continue
 		}
 		switch key, _ := im.ledger.distinct(j.contentKey()); {
-		case im.ledger.has(key) && !im.ledger.staged[key]:
+		case im.ledger.has(key) && !im.ledger.staged[key] && im.records.byName[j.stagedName()] == nil: // see scheduledPlace
 			jobs[i] = nil
 		case im.records.byName[j.id] != nil || im.ledger.has(im.ledger.jobKey(j.id, j.listed.OriginalDestination, j.listed)):
 			im.flagUnproven(j)
@@ -200,7 +215,8 @@ func (im *importer) dropImportedJobs(jobs []*job) (keys []content.Key) {
 	return keys
 }
 
-// dropOwnJobs sets the jobs that the broker lists to nil, because it is their old broker. It flags the others, or all
+// dropOwnJobs sets the jobs that the broker lists to nil, if it has the name of their old broker. An endless job keeps
+// its copy for missedRun, because the list does not show that the job has never left. The others are flagged, or all
 // if the user may not list jobs. They get no ledger keys, which would block the rest of their migration.
 func (im *importer) dropOwnJobs(ctx context.Context, jobs []*job) error {
 	own := map[content.Key]bool{}
@@ -209,13 +225,14 @@ func (im *importer) dropOwnJobs(ctx context.Context, jobs []*job) error {
 		return err
 	}
 	for i, j := range jobs {
-		if j == nil {
-			continue
-		}
-		if own[j.contentKey()] {
-			jobs[i] = nil
-		} else {
+		switch {
+		case j == nil:
+		case !own[j.contentKey()] || !strings.HasPrefix(j.from, im.to.name()+" at "):
 			im.flagUnproven(j)
+		case j.isEndless():
+			j.present = true
+		default:
+			jobs[i] = nil
 		}
 	}
 	return nil

@@ -536,7 +536,7 @@ func TestOutdatedRecordsLoseNoJob(t *testing.T) {
 		salvage := ImportOptions{To: to.Broker, Stores: lost.takeMigration()}
 		records := salvage.Stores[0].Backlogs[0]
 		records.Messages = records.Messages[:2] // the latest job is staged first
-		for range 10 { // exceeds the redelivery limit
+		for range 10 {                          // exceeds the redelivery limit
 			if _, err := Import(testContext(t), salvage); err == nil || !strings.Contains(err.Error(), "quorate migrate") {
 				t.Fatalf("the salvage does not name the next command: %v", err)
 			}
@@ -573,5 +573,46 @@ func TestStagedJobsWaitForAChangedSubscription(t *testing.T) {
 	}
 	if left := move(t, o).Left; len(left) == 0 || len(to.jobs()) > 0 || len(to.drain(Waiting)) != 1 {
 		t.Errorf("the job has left the staging queue; left: %v", left)
+	}
+}
+
+// The committed job has the same id at both brokers, which also have the same name.
+func TestSalvageKeepsTheMissedRunOfACommittedJob(t *testing.T) {
+	now := time.Now()
+	from, to := start(t, broker.Config{Name: "b"}), start(t, broker.Config{Name: "b", Now: func() time.Time { return now }})
+	staged := text(stagingQueue, "job", wire.Property{Name: propJob, Value: "ID:job-1"}, wire.Property{Name: propCron, Value: yearlyCron},
+		wire.Property{Name: propDue, Value: now.UnixMilli() - hourMillis}, wire.Property{Name: propFrom, Value: from.client("").String()})
+	staged.OriginalDestination = queue("q")
+	to.send(staged)
+	if !runUntilKilled(t, Options{From: from.Broker, To: to.Broker}, "scheduled", 1) || to.jobs()[0].id != "ID:job-1" {
+		t.Fatal("the ids differ, or the run was not interrupted")
+	}
+	_, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{{Format: "Quorate"}}, Merge: true})
+	if err != nil || len(to.jobs()) != 2 || to.flaggedJobs() != 1 {
+		t.Errorf("got %d jobs, want the flagged run and the cron job; %v", len(to.jobs()), err)
+	}
+	to.expectNoRecords()
+}
+
+func TestSalvageIntoTheOldBrokerKeepsOneCronJob(t *testing.T) {
+	from, to := startInZone(t, "old", 0), startInZone(t, "new", 0)
+	from.send(text(queue("q"), "job", wire.Property{Name: propCron, Value: yearlyCron}))
+	if !runUntilKilled(t, Options{From: from.Broker, To: to.Broker}, "held", 1) {
+		t.Fatal("the run was not interrupted")
+	}
+	if _, err := Import(testContext(t), ImportOptions{To: from.Broker, Stores: to.takeMigration(), Merge: true}); err != nil || len(from.jobs()) != 1 {
+		t.Errorf("got %d jobs; %v", len(from.jobs()), err)
+	}
+	from.expectNoRecords()
+}
+
+func TestSalvageReportsAPreparedBatch(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.fill(queue("q"), 1)
+	runUntilKilled(t, o, "prepared", 1)
+	warnings := ""
+	_, err := Import(testContext(t), ImportOptions{To: from.Broker, Stores: to.takeMigration(), Say: func(s string) { warnings += s }})
+	if err != nil || !strings.Contains(warnings, "transaction 1366650738:") {
+		t.Errorf("got %q, %v", warnings, err)
 	}
 }

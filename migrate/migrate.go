@@ -65,7 +65,9 @@ type mover struct {
 	imported   *ledger                     // the import ledger of the new broker; nil if that broker has none
 	busy       map[[2]string]bool          // durable subscriptions that are in use at the new broker
 	listedJobs map[string]*listing         // by job id
-	sharedIDs  map[string]bool             // ids that ActiveMQ has listed for several jobs, such as the redeliveries of a virtual topic's message
+	sharedIDs  map[string]bool             // ids that ActiveMQ has listed for several jobs
+	removedIDs map[string]bool             // ids of the jobs that this run has removed at ActiveMQ
+	dueTimes   dueTimes                    // of ActiveMQ's endless jobs; nil if the old broker is Quorate
 	defined    map[[2]string]*Subscription // durable subscriptions of the new broker
 	emptied    map[[2]string]bool          // durable subscriptions that need no record of an interrupted run any more
 	changedQoS map[[2]string]bool          // see checkQoS

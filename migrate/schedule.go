@@ -21,11 +21,13 @@ import (
 //
 //  1. stageJobs copies the job, and adds a record which states that its removal has not been requested.
 //  2. takeJob reads the copy back, deletes the record, and removes the job. A removal names only an id, so the old
-//     broker must list exactly one job with that id, and that job must have the content of the copy.
+//     broker must list exactly one job with that id, and that job must have the content of the copy. At ActiveMQ,
+//     the id must also be unique by its origin; see hasUniqueID.
 //  3. scheduleBatch schedules the job, then any run that became due meanwhile, and only then deletes the copy.
 //
 // A copy is discarded instead only if the old broker has listed that same job, and this run has not removed it. The
 // record alone proves nothing, because a restore can bring it back. Any doubt results in the redelivered flag.
+// Only a due time from the old broker shows that it has delivered a run. The clock does not.
 //
 // Quorate after 0.3 confirms before step 2 that it still has the job, and removes it only if its due time, and
 // thus its state, is the staged one. A job that is gone counts as removed, because an earlier attempt may have succeeded.
@@ -54,6 +56,9 @@ var (
 
 // moveSchedule moves the scheduled messages.
 func (m *mover) moveSchedule(ctx context.Context) error {
+	if err := m.findDueTimes(ctx); err != nil {
+		return err
+	}
 	if _, err := m.nextJobs(ctx); err != nil { // moveStagedJobs needs listedJobs
 		return err
 	}
@@ -82,13 +87,20 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 // ActiveMQ may throw a NullPointerException, lose the jobs that are due at the same time, and fail
 // to start afterwards.
 func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
-	jobs, err = m.chooseJobs(ctx, func(f func(*job)) error { return m.from.eachJob(ctx, f) })
+	jobs, err = m.chooseJobs(ctx, func(f func(*job)) error {
+		return m.from.eachJob(ctx, func(j *job) {
+			if j.due == 0 && !m.from.isQuorate() {
+				m.dueTimes.complete(j, m.from.Offered().ProviderVersion)
+			}
+			f(j)
+		})
+	})
 	return jobs, errors.Join(err, m.prober.pause(ctx))
 }
 
 var overdueJobs = Left{"scheduled messages", "some repeating messages are overdue at the old broker, for example because their queue is full: let that broker deliver them, and run this again"}
 
-var cronRepetitions = Left{"scheduled messages", "the old broker may still be delaying or repeating the last run of a cron schedule: let it finish, or delete that job there, and run this again"}
+var cronRepetitions = Left{"scheduled messages", "the old broker may still be repeating the last run of a cron schedule: let it finish, or delete that job there, and run this again"}
 
 var unknownRepetitions = Left{"scheduled messages", "ActiveMQ does not report how many repetitions of some messages remain: let it finish them and run this again, or stop it and run quorate import"}
 
@@ -96,7 +108,7 @@ var rapidRepetitions = Left{"scheduled messages", "some repeat too often to move
 
 var wildcardJobs = Left{"scheduled messages", "some are for a topic with a wildcard, and would miss their subscribers at ActiveMQ: let the old broker deliver them, or delete them there, and run this again"}
 
-var sharedJobIDs = Left{"scheduled messages", "some share a job id, so ActiveMQ could remove the wrong one: let it deliver them and run this again, or stop it and run quorate import"}
+var sharedJobIDs = Left{"scheduled messages", "some may share a job id, such as redeliveries and AMQP messages, so ActiveMQ could remove the wrong one: let it deliver them and run this again, or stop it and run quorate import"}
 
 // A listing is what the old broker's latest list has under one job id.
 type listing struct {
@@ -108,7 +120,7 @@ type listing struct {
 func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jobs []*job, err error) {
 	m.dueSoon, m.listedJobs = 0, map[string]*listing{}
 	if m.sharedIDs == nil {
-		m.sharedIDs = map[string]bool{}
+		m.sharedIDs, m.removedIDs = map[string]bool{}, map[string]bool{}
 	}
 	knownShared := len(m.sharedIDs)
 	bytes := 0
@@ -136,6 +148,8 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 		}
 		switch {
 		case !moves(j):
+		case m.removedIDs[j.id]:
+			leave(Left{"scheduled message " + j.id, "ActiveMQ still lists this id after the move, so it may have removed another message with that id: compare the jobs of both brokers, and delete a duplicate"})
 		case j.unreadable != nil:
 			leave(Left{"scheduled message " + j.id, fmt.Sprintf("it is unreadable: let the old broker deliver it, or delete it there, and run this again (%v)", j.unreadable)})
 		case m.binRefusal != "":
@@ -146,7 +160,7 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			leave(m.missing.left())
 		case hasWildcardTopic(j.listed.OriginalDestination) && !m.to.isQuorate():
 			leave(wildcardJobs)
-		case j.cron != "" && j.due != 0 && !portableCron.MatchString(j.cron) && !m.to.isQuorate():
+		case j.cron != "" && j.due != 0 && !j.searched && !portableCron.MatchString(j.cron) && !m.to.isQuorate():
 			leave(unportableCron(j))
 		case j.repeatsCronRun(time.Now()):
 			leave(cronRepetitions)
@@ -156,9 +170,9 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			leave(overdueJobs)
 		case j.repeatsRapidly(time.Now()):
 			leave(rapidRepetitions)
-		case j.isDue(time.Now()):
+		case m.dueTimes != nil && j.lacksDueTime() || j.isDue(time.Now()): // the next pass finds the time of a new job
 			m.dueSoon++
-		case m.sharedIDs[j.id]:
+		case j.ambiguous || m.sharedIDs[j.id]:
 			leave(sharedJobIDs)
 		case cronErr == nil:
 			var changes bool
@@ -177,7 +191,7 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 
 // eachJob calls f for each message that a broker has scheduled. Quorate lists a repeating job again if it fires
 // during the listing. Its job ids are unique, unlike those of ActiveMQ, so only the first listing counts.
-func (conn *connection) eachJob(ctx context.Context, f func(*job)) error {
+func (conn *connection) eachJob(ctx context.Context, f func(*job), interval ...wire.Property) error {
 	seen := map[string]bool{}
 	reply, err := conn.createTemp(ctx, wire.TypeTempQueue)
 	if err != nil {
@@ -185,7 +199,7 @@ func (conn *connection) eachJob(ctx context.Context, f func(*job)) error {
 	}
 	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: reply, DispatchAsync: true})
 	if err == nil {
-		err = conn.sendSchedulerRequest(ctx, reply, wire.Property{Name: propAction, Value: "BROWSE"}, wire.Property{Name: propDue, Value: true})
+		err = conn.sendSchedulerRequest(ctx, reply, append(interval, wire.Property{Name: propAction, Value: "BROWSE"}, wire.Property{Name: propDue, Value: true})...)
 	}
 	for err == nil {
 		var b *batch
@@ -286,6 +300,7 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 		c := *j.listed
 		properties, verbatim, err := wire.DecodeProperties(c.Properties)
 		if err == nil {
+			properties = append(properties, j.searchResult()...)
 			c.Properties, err = wire.AppendProperties(nil, append(properties, wire.Property{Name: propExpiration, Value: j.expiration}, wire.Property{Name: propSent, Value: c.Timestamp},
 				wire.Property{Name: propStaged, Value: time.Now().UnixMilli()}, wire.Property{Name: propFrom, Value: m.from.String()}), verbatim)
 		}
@@ -366,7 +381,7 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 	l, untouched := m.listedJobs[j.id], m.records.byName[j.id]
 	if l == nil || resumed && !l.claim(j) { // a newer copy was made from the listing
 		salvaged := m.imported != nil && m.imported.hadJobs // a newer store may have had the job in its schedule
-		hidden := j.due == 0 && j.expiration > 0            // ActiveMQ does not list a job that is older than its time to live
+		hidden := !m.from.isQuorate() && j.expiration > 0   // ActiveMQ does not list a job that is older than its time to live
 		if l != nil || untouched != nil || salvaged || hidden {
 			m.flagUnproven(j)
 		}
@@ -399,6 +414,9 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 	}
 	if isChangeRefusal(err) {
 		return false, nil
+	}
+	if err == nil && !m.from.isQuorate() {
+		m.removedIDs[j.id] = true
 	}
 	return true, err
 }

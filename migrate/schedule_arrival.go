@@ -58,7 +58,7 @@ func (m *mover) commitJobs(ctx context.Context, r *consumer, b *batch, jobs []*j
 		default:
 			err = m.recordJob(ctx, tx, &record{name: j.stagedName(), from: j.from, place: scheduledPlace})
 		}
-		if err == nil && j != nil {
+		if err == nil && j != nil && !j.present {
 			var w *wire.Message
 			if w, err = m.scheduledMessage(j, now); err == nil {
 				err = m.to.sendIn(ctx, tx, w)
@@ -117,21 +117,16 @@ func (m *mover) scheduleOne(ctx context.Context, j *job, scheduled map[content.K
 // cronSkew is how far the new broker's clock may be ahead of the command's.
 const cronSkew = 2 * time.Second
 
-// missedRun returns the first run of an endless job between its removal and its arrival, or nil. Several missed runs
-// count as one, as after the downtime of a broker.
-func (m *mover) missedRun(ctx context.Context, j *job, arrived time.Time) (_ *job, err error) {
+// missedRun returns the run that an endless job owed before its arrival, or nil. Several missed runs count as one, as
+// after the downtime of a broker. Earlier releases can omit the due time, and such a job may always owe one.
+func (j *job) missedRun(arrived time.Time) *job {
+	if j.cron != "" {
+		arrived = arrived.Add(cronSkew)
+	}
+	if j.due > arrived.UnixMilli() {
+		return nil
+	}
 	run := *j
-	if j.cron == "" {
-		run.due, _ = j.next(j.held)
-	} else if arrived = arrived.Add(cronSkew); j.due == 0 {
-		if arrived.Truncate(time.Minute).Before(j.held) { // a cron time is a whole minute
-			return nil, nil
-		}
-		run.due, err = m.nextCron(ctx, j.cron, j.held.UnixMilli())
-	}
-	if err != nil || run.due > arrived.UnixMilli() {
-		return nil, err
-	}
 	if j.cron != "" && j.repeat != 0 {
 		run.due += cmp.Or(max(j.delay, 0), j.period)
 	} else {
@@ -139,14 +134,14 @@ func (m *mover) missedRun(ctx context.Context, j *job, arrived time.Time) (_ *jo
 	}
 	// The run must not be overdue, because an endless series would then skip its first delivery.
 	run.cron, run.due, run.remaining, run.inDoubt = "", max(run.due, arrived.UnixMilli()+1), run.repeat, true
-	return &run, nil
+	return &run
 }
 
 // scheduleMissedRun schedules the result of missedRun as a job of its own.
 func (m *mover) scheduleMissedRun(ctx context.Context, j *job, arrived time.Time) error {
-	run, err := m.missedRun(ctx, j, arrived)
+	run := j.missedRun(arrived)
 	if run == nil {
-		return err
+		return nil
 	}
 	w, err := run.message(arrived)
 	if err != nil {

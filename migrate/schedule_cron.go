@@ -101,13 +101,14 @@ func unportableCron(j *job) Left {
 }
 
 var changedCronRun = Left{"scheduled messages", "the new broker would change the next run of a cron schedule: " +
-	"let the old broker deliver a run that quorate job move has rescheduled, or give both brokers and this command the same time zone (TZ), and run this again"}
+	"let the old broker deliver a delayed or rescheduled run, or give both brokers and this command the same time zone (TZ), and run this again"}
 
-// changesNextRun reports whether the new broker may start a cron job of Quorate at another time than its due time.
+// changesNextRun reports whether the new broker may start a cron job at another time than its due time. ActiveMQ
+// can postpone or skip a run, so the new broker may be earlier than ActiveMQ.
 func (m *mover) changesNextRun(ctx context.Context, j *job, now time.Time) (bool, error) {
-	if j.cron == "" || j.due == 0 {
+	if j.cron == "" {
 		return false, nil
 	}
 	at, err := m.nextCron(ctx, j.cron, now.UnixMilli())
-	return at != j.due, err
+	return at > j.due || at < j.due && !j.searched, err
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -23,6 +22,8 @@ const (
 	propCron   = "AMQ_SCHEDULED_CRON"
 	propJob    = "scheduledJobId"
 	propAction = "AMQ_SCHEDULER_ACTION"
+	propStart  = "ACTION_START_TIME"
+	propEnd    = "ACTION_END_TIME"
 
 	propDue  = "QuorateDue"  // reported by Quorate: the time of the next delivery
 	propLeft = "QuorateLeft" // reported by Quorate: the number of deliveries after the next one
@@ -58,11 +59,14 @@ type job struct {
 	verbatim              string          // see wire.DecodeProperties
 	listed                *wire.Message
 	unreadable            error // from readJob; such a job stays at its broker
+	ambiguous             bool  // ActiveMQ may have another job with this id
+	searched              bool  // due comes from dueTimes
 
 	// The old broker has stopped delivering a staged job at some time between held and removed.
 	held, removed time.Time
 	inDoubt       bool // the next delivery may be a duplicate
 	toActiveMQ    bool // see timing
+	present       bool // the new broker lists the endless job, but may lack its missed run
 }
 
 // readJob decodes a job. After an error, the result still identifies the job.
@@ -145,25 +149,13 @@ func (j *job) repeatsCronRun(now time.Time) bool {
 	if j.seriesKnown {
 		return j.series > 0
 	}
-	near := j.due != 0 && j.due <= now.Add(dueMargin).UnixMilli()+max(j.delay, j.period)
-	return j.cron != "" && (j.repeat != 0 && (near || repetitionID.MatchString(j.id)) || j.delaysCronRun(now))
+	near := j.due != 0 && !j.searched && j.due <= now.Add(dueMargin).UnixMilli()+max(j.delay, j.period)
+	return j.cron != "" && j.repeat != 0 && (near || repetitionID.MatchString(j.id))
 }
 
-// delaysCronRun reports whether ActiveMQ may still owe the first run of a cron job, although its time has passed.
-// ActiveMQ adds the delay, or else the period, to that time. It does not report its time zone, so every zone counts.
-func (j *job) delaysCronRun(now time.Time) bool {
-	offset := cmp.Or(j.delay, j.period)
-	cron, err := schedule.ParseCron(j.cron)
-	if j.due != 0 || offset <= 0 || err != nil {
-		return false
-	}
-	for zone := -12 * time.Hour; zone <= 14*time.Hour; zone += 15 * time.Minute {
-		first, _ := cron.Next(time.UnixMilli(j.listed.Timestamp).In(time.FixedZone("", int(zone.Seconds()))))
-		if late := now.Sub(first).Milliseconds(); late >= 0 && late < offset+dueMargin.Milliseconds() {
-			return true
-		}
-	}
-	return false
+// isRedelivery reports whether redeliveryPlugin has scheduled a message that a consumer has seen.
+func (j *job) isRedelivery() bool {
+	return slices.ContainsFunc(j.properties, func(p wire.Property) bool { return p.Name == "redeliveryDelay" })
 }
 
 // hasUnknownCount reports whether ActiveMQ may have begun a limited number of repetitions. It does not report how many
@@ -231,13 +223,12 @@ func (j *job) estimateDue(now time.Time) int64 {
 // maxOverdue is how long the command waits for the old broker to deliver an overdue job.
 const maxOverdue = time.Minute
 
-// behind returns how long Quorate has owed a delivery of a repeating job, for example because its
-// queue is full. The new broker would skip that delivery of an endless job. A job with a short period is always
-// slightly late by the time its listing arrives, which does not count.
+// behind returns how long the old broker may have owed a delivery of a repeating job, for example because its
+// queue is full. A job with a short period may always be late by the time of its move, which does not count.
+// missedRun keeps that delivery of an endless job.
 func (j *job) behind(now time.Time) time.Duration {
-	const listingDelay = 1000 // milliseconds
-	late := now.UnixMilli() - j.due
-	if j.due == 0 || j.remaining == 0 || late < 0 || j.period > 0 && max(late, j.period) < listingDelay {
+	late, rapid := now.UnixMilli()-j.due, j.cron == "" && j.period < 2*dueMargin.Milliseconds()
+	if j.due == 0 || j.remaining == 0 || late < 0 || rapid && late < maxOverdue.Milliseconds() {
 		return 0
 	}
 	return now.Sub(time.UnixMilli(j.due))
@@ -250,8 +241,8 @@ func (j *job) isDue(now time.Time) bool {
 	if j.behind(now) > 0 {
 		return true
 	}
-	if j.cron != "" { // ActiveMQ reports no due time, so any whole minute may be one
-		return time.UnixMilli(cmp.Or(j.due, now.Round(time.Minute).UnixMilli())).Sub(now).Abs() < dueMargin
+	if j.cron != "" {
+		return time.UnixMilli(j.due).Sub(now).Abs() < dueMargin
 	}
 	at, left := j.next(now)
 	margin := dueMargin.Milliseconds()
@@ -289,8 +280,8 @@ func (j *job) message(now time.Time) (*wire.Message, error) {
 	m.TargetConsumerID, m.BrokerPath, m.Cluster, m.RedeliveryCounter = nil, nil, nil, 0
 	m.Arrival, m.BrokerInTime, m.BrokerOutTime = 0, 0, 0
 	m.TransactionID, m.OriginalTransactionID = nil, nil // ActiveMQ's scheduler reports the transaction in which the message was originally sent
-	if slices.ContainsFunc(j.properties, func(p wire.Property) bool { return p.Name == "redeliveryDelay" }) {
-		m.RedeliveryCounter = j.listed.RedeliveryCounter // redeliveryPlugin has scheduled a message that a consumer has seen
+	if j.isRedelivery() {
+		m.RedeliveryCounter = j.listed.RedeliveryCounter
 	}
 	if j.inDoubt {
 		m.RedeliveryCounter = max(m.RedeliveryCounter, 1)

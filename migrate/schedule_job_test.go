@@ -75,21 +75,22 @@ func TestMissedRun(t *testing.T) {
 		job
 		deliveries int64
 	}{
-		"endless":            {job{period: minuteMillis, repeat: -1}, 1},
-		"endless, not due":   {job{period: 2 * hourMillis, repeat: -1}, 0},
-		"cron":               {job{cron: "0 6 * * *"}, 1},
+		"endless":            {job{period: minuteMillis, repeat: -1, due: held.UnixMilli() + 1}, 1},
+		"endless, overdue":   {job{period: 2 * hourMillis, repeat: -1, remaining: -1, due: held.UnixMilli() - 1}, 1},
+		"endless, not due":   {job{period: 2 * hourMillis, repeat: -1, due: arrived.UnixMilli() + 1}, 0},
+		"cron, unknown":      {job{cron: "0 7 * * *"}, 1},
 		"cron series":        {job{cron: "0 6 * * *", period: 1000, repeat: 4}, 5},
-		"cron, not due":      {job{cron: "0 7 * * *"}, 0},
+		"cron, not due":      {job{cron: "0 7 * * *", due: arrived.UnixMilli() + minuteMillis}, 0},
 		"cron, reported due": {job{cron: "0 7 * * *", due: arrived.UnixMilli(), remaining: -1}, 1},
 	} {
 		c.held, c.listed = held, &wire.Message{Timestamp: held.UnixMilli()}
-		run, err := (&mover{opt: &Options{zone: time.UTC}}).missedRun(t.Context(), &c.job, arrived)
+		run := c.missedRun(arrived)
 		left := int64(-1)
 		if run != nil {
 			_, left = run.timing(arrived)
 		}
-		if err != nil || left+1 != c.deliveries {
-			t.Errorf("%s: got %+v, %v", name, run, err)
+		if left+1 != c.deliveries {
+			t.Errorf("%s: got %+v", name, run)
 		}
 	}
 }
@@ -98,15 +99,12 @@ func TestMissedRun(t *testing.T) {
 func TestCronJobStaysNearItsTime(t *testing.T) {
 	six := time.Date(2030, 1, 1, 6, 0, 0, 0, time.UTC)
 	for _, c := range []struct {
-		due  int64 // 0 at ActiveMQ
+		due  int64
 		now  time.Duration
 		want bool
 	}{
 		{six.UnixMilli(), -2 * time.Second, true},
 		{six.UnixMilli(), -time.Minute, false},
-		{0, -2 * time.Second, true},
-		{0, time.Second, true},
-		{0, 30 * time.Second, false},
 	} {
 		if j := (&job{cron: "0 6 * * *", due: c.due}); j.isDue(six.Add(c.now)) != c.want {
 			t.Errorf("%+v: wrong result", c)
@@ -122,29 +120,6 @@ func TestEstimatedRepetitions(t *testing.T) {
 		jobs, err := m.chooseJobs(t.Context(), func(f func(*job)) error { f(j); return nil })
 		if err != nil || (len(jobs) == 1) != moves || (len(m.plan.Left) == 0) != moves {
 			t.Errorf("after %v, %d jobs move; left %v; %v", age, len(jobs), m.plan.Left, err)
-		}
-	}
-}
-
-// ActiveMQ adds the delay or the period to the time of the first run. The new broker would wait for the next time.
-func TestDelayedFirstCronRunStays(t *testing.T) {
-	six := time.Date(2030, 1, 1, 6, 0, 0, 0, time.FixedZone("India", 19_800))
-	for name, c := range map[string]struct {
-		job
-		sent, now time.Duration
-		want      bool
-	}{
-		"delay":            {job{delay: 60_000}, -time.Hour, 30 * time.Second, true},
-		"period":           {job{period: 60_000, repeat: 5}, -time.Hour, 30 * time.Second, true},
-		"before its time":  {job{delay: 60_000}, -time.Hour, -time.Minute, false},
-		"after the delay":  {job{delay: 60_000}, -time.Hour, 2 * time.Minute, false},
-		"a later run":      {job{delay: 60_000}, -72 * time.Hour, 30 * time.Second, false},
-		"no delay":         {job{}, -time.Hour, 30 * time.Second, false},
-		"a job of Quorate": {job{delay: 60_000, due: six.Add(24 * time.Hour).UnixMilli()}, -time.Hour, 30 * time.Second, false},
-	} {
-		c.cron, c.listed = "0 6 * * *", &wire.Message{Timestamp: six.Add(c.sent).UnixMilli()}
-		if got := c.repeatsCronRun(six.Add(c.now)); got != c.want {
-			t.Errorf("%s: the job stays: %t", name, got)
 		}
 	}
 }
