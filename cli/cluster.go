@@ -183,7 +183,7 @@ func withMaster(ctx context.Context, answers []console.Status, responders []*con
 	st.Role, st.Bridges, st.Members = console.Master, master.Bridges, slices.Clone(st.Members) // the role shows the lag
 	for i, m := range st.Members {
 		if j := slices.IndexFunc(master.Members, func(o console.Member) bool { return o.Seat == m.Seat }); j >= 0 {
-			st.Members[i].Position, st.Members[i].Lag = master.Members[j].Position, master.Members[j].Lag
+			st.Members[i].Position, st.Members[i].Lag, st.Members[i].Late = master.Members[j].Position, master.Members[j].Lag, master.Members[j].Late
 			st.Members[i].Learning = m.Learning || master.Members[j].Learning
 		}
 	}
