@@ -527,6 +527,7 @@ func (l *loader) clientStores() sslcontext.Client {
 			}
 		}
 	}
+	s.TrustStore = l.orJavaTrust(s.TrustStore)
 	return sslcontext.Client{KeyPassword: s.KeyPassword, Revoked: l.resource(s.Revoked),
 		KeyStore:   sslcontext.File{Path: l.resource(s.KeyStore.Path), Password: s.KeyStore.Password},
 		TrustStore: sslcontext.File{Path: l.resource(s.TrustStore.Path), Password: s.TrustStore.Password}}

@@ -91,3 +91,24 @@ func TestZooKeeperOverTLS(t *testing.T) {
 		}
 	}
 }
+
+func TestOutgoingTLSPrefersTheJavaTrustStoreToSystemCAs(t *testing.T) {
+	const keyOnly, zk = `<sslContext keyStore="file:broker.pem"/>`, `zkAddress="localhost:2281" hostname="localhost" zkSecure="true"`
+	trust := func(src *Sources) {
+		src.Options = append(src.Options, "-Djavax.net.ssl.trustStore="+filepath.Join(filepath.Dir(src.File), "trust.pem"))
+	}
+	cfg, report := withStores(t, `<sslContext>`+keyOnly+`</sslContext><networkConnectors><networkConnector uri="static:(ssl://a:1)"/></networkConnectors>`, trust)
+	if cfg == nil || filepath.Base(cfg.Networks[0].Stores.TrustStore.Path) != "trust.pem" {
+		t.Errorf("the bridge lacks the trust store: %s", report)
+	}
+	cfg, report = loadCluster(t, zk, "", func(src *Sources) {
+		trust(src)
+		src.Options = append(src.Options, "-Dzookeeper.ssl.keyStore.location="+filepath.Join(filepath.Dir(src.File), "broker.pem"))
+	})
+	if cfg == nil || filepath.Base(cfg.Store.ZK.SSL.Settings().TrustStore.Path) != "trust.pem" {
+		t.Errorf("ZooKeeper lacks the trust store: %s", report)
+	}
+	if cfg, report = loadCluster(t, zk, keyOnly, trust); cfg != nil || !strings.Contains(report, "would be verified with the system CAs") {
+		t.Errorf("the shared context is not refused: %s", report)
+	}
+}

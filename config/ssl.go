@@ -44,11 +44,24 @@ func (l *loader) systemStores() {
 		f := Finding{What: masked("-D" + sslcontext.JavaPrefix + o.name + "=" + clip(value)), key: "ssl." + o.name}
 		if s.line != 0 {
 			f.Verdict, f.Reason = Ignored, "the <sslContext> takes precedence, as in ActiveMQ"
+			if s.TrustStore.Path == "" && strings.HasPrefix(o.name, "trust") {
+				f.Reason += ", except for outgoing connections"
+			}
 		} else {
 			*o.field = value
 		}
 		l.report.add(f)
 	}
+}
+
+// orJavaTrust returns the trust store of an outgoing connection: own if it is set, or else that of the JVM options.
+// The system CAs apply only without both.
+func (l *loader) orJavaTrust(own sslcontext.File) sslcontext.File {
+	if own.Path == "" {
+		own.Path, _ = l.property(sslcontext.JavaPrefix + "trustStore")
+		own.Password, _ = l.property(sslcontext.JavaPrefix + "trustStorePassword")
+	}
+	return own
 }
 
 // property returns a Java system property from the -D flags, or else from the JVM options.
@@ -99,6 +112,10 @@ func (l *loader) resolveTLS() {
 		return
 	}
 	l.systemStores()
+	if (zk || follows) && s.TrustStore.Path != l.orJavaTrust(s.TrustStore).Path { // they share their context with the ports
+		l.report.add(Finding{Line: s.line, What: "<sslContext>", Verdict: Refused, Reason: "ZooKeeper or the primary site would be verified with the system CAs " +
+			"instead of -D" + sslcontext.JavaPrefix + "trustStore: set trustStore here, or remove that property"})
+	}
 	if s.KeyStore.Path == "" {
 		if l.withoutCertificate(); !zk && !follows {
 			return

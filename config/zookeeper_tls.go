@@ -47,7 +47,7 @@ func (l *loader) zkSecure() bool {
 	if use.prefix = zkPrefix; own == (sslcontext.Settings{}) {
 		return true
 	}
-	use.crl = &own.Revoked
+	use.crl, own.TrustStore = &own.Revoked, l.orJavaTrust(own.TrustStore)
 	context, err := l.openStores(own)
 	if err != nil {
 		l.report.add(Finding{What: "-D" + zkPrefix + "ssl." + err.Setting + ".location", Verdict: Refused, Reason: err.Error()})

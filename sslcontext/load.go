@@ -97,13 +97,14 @@ func (m *material) loadKeys(data []byte, p keystore.Passwords) error {
 	return nil
 }
 
-// emptiedPEM matches what remains of a PEM file without its certificates: comments, and the attributes that openssl prints.
-var emptiedPEM = regexp.MustCompile(`^\x{FEFF}?(\s|(#|subject=|issuer=|Bag Attributes|friendlyName:|localKeyID:)[^\r\n]*)*$`)
+// pemRemark matches a comment in a PEM file, or an attribute that openssl prints.
+var pemRemark = regexp.MustCompile(`(?m)^\x{FEFF}?([ \t]*#|subject=|issuer=|Bag Attributes|[ \t]+[\w.]+: ).*`)
 
 // loadTrusted reads a trust store. An empty one is valid, so that an operator can remove the last certificate.
 func (m *material) loadTrusted(data []byte, f File) error {
 	trusted, left, err := keystore.Trusted(data, f.Password)
-	if err != nil && !emptiedPEM.Match(data) {
+	data = bytes.TrimSpace(pemRemark.ReplaceAll(data, nil))
+	if err != nil && len(data) > 0 {
 		return err
 	}
 	if trusted == nil {
