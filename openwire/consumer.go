@@ -34,6 +34,8 @@ type consumer struct {
 	batches  batchProbe
 	flush    flushState
 	flushed  atomic.Bool // askForBatch has sent a request
+
+	doubtsOldCopies atomic.Bool // a ConsumerControl may have provoked the acknowledgement of an earlier connection's messages
 }
 
 // publicID returns the ID that advisories show for a consumer. It replaces one that names another
@@ -48,7 +50,8 @@ func (c *connection) publicID(id wire.ConsumerID) string {
 // subscribe creates a subscription. After a failover the client starts with a prefetch of 0, and
 // raises it when it is ready.
 func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err error) {
-	_, restored := c.xaReplay.consumers.LoadAndDelete(info)
+	prompt, mayBeRestored := c.xaReplay.consumers.LoadAndDelete(info)
+	restored := mayBeRestored && prompt.(bool)
 	if info.ConsumerID == nil || info.Destination == nil {
 		return invalid("ConsumerInfo has no consumer id or no destination")
 	}
@@ -84,6 +87,7 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	k.prefetch.restored = restored
 	spec.Prefetch = k.choosePrefetch(&spec, spec.Prefetch)
 	if !restored || k.browser { // the acknowledgements of a browser consume nothing
+		k.doubtsOldCopies.Store(mayBeRestored && k.prefetch.active)
 		k.announcePrefetch()
 	}
 	spec.Pull = spec.Prefetch == 0 && !spec.Browser
@@ -130,7 +134,7 @@ func (c *connection) Deliver(d *broker.Delivery) {
 		k.browseDone.Store(true)
 	} else {
 		k.acks.delivered(d.Message.Priority)
-		k.scheduleProbe()
+		k.continueProbe(d.Message)
 	}
 	c.Push(item{delivery: d, consumer: k})
 }

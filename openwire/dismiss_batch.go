@@ -80,6 +80,7 @@ func (k *consumer) askForBatch(began, last time.Time) bool {
 	if due {
 		f.asked = now
 		k.flushed.Store(true)
+		k.doubtsOldCopies.Store(true)
 		k.sendPrefetch()
 	}
 	return true

@@ -4,12 +4,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
 const (
 	probePeriod = 500 * time.Millisecond // interval between checks of a consumer that is at its prefetch limit
 	probeAfter  = 4                      // checks without an acknowledgement before a topic consumer is probed
+	probeBytes  = 16 << 20               // what a non-durable subscriber gets beyond its limit, because its batch has thousands of messages
 )
 
 // A batchProbe detects message listeners that acknowledge only full batches. The client computes
@@ -19,14 +21,17 @@ const (
 // prefetch if the acknowledgement covers a batch. The broker sends one of these, depending on the
 // consumer:
 //
-//	optimizeAcknowledge    one more message, which triggers the acknowledgement because its timeout has passed
+//	optimizeAcknowledge    up to three more messages, which trigger the acknowledgement because its timeout has passed
 //	DUPS_OK                enough messages to complete the batch
 //
+// If the batch exceeds probeBytes, a ConsumerControl asks for its acknowledgement; see DESIGN.md.
 // DUPS_OK queue consumers need no probe, because they do not batch.
 //
-// consumer.calls guards all fields except armed.
+// consumer.calls guards all fields except the atomic ones.
 type batchProbe struct {
-	armed atomic.Bool // the next delivery starts the checks
+	armed   atomic.Bool  // the next delivery starts the checks
+	filling atomic.Bool  // the next delivery continues fillBatch
+	filled  atomic.Int64 // bytes of those deliveries
 
 	active    bool // the consumer may acknowledge in batches
 	optimized bool // the consumer uses optimizeAcknowledge
@@ -58,7 +63,7 @@ func (k *consumer) probe() {
 	k.calls.Lock()
 	defer k.calls.Unlock()
 	b, p := &k.batches, &k.prefetch
-	if !b.active || k.sub == nil || k.closed.Load() || k.pull != nil {
+	if !k.isProbed() {
 		return
 	}
 	b.armed.Store(true)
@@ -67,20 +72,54 @@ func (k *consumer) probe() {
 		return
 	}
 	b.checks++
-	more := 0
 	switch {
-	case b.optimized:
-		if b.checks == 2 {
-			more = 1
-		}
-	case b.checks == probeAfter:
-		more = (b.requested+1)/2 - p.limit
-	}
-	if more > 0 {
-		b.extra = true
-		_ = k.sub.Flow(more, -1, func() {}) // an error means that the consumer has closed
+	case !b.optimized && b.checks >= probeAfter:
+		k.fillBatch()
+	case b.optimized && b.checks%2 == 0 && k.sub.Outstanding() < p.limit+3: // the first one after a reconnect may trigger nothing
+		k.grantOne()
 	}
 	k.scheduleProbe()
+}
+
+// fillBatch requests the next message of an incomplete batch. The caller holds k.calls.
+func (k *consumer) fillBatch() {
+	b, spec := &k.batches, k.sub.Spec()
+	switch {
+	case k.sub.Outstanding() >= b.requested: // a batch is half of that, but a failed message starts it again
+	case spec.Durable || spec.DurableName != "" || b.filled.Load() < probeBytes:
+		b.filling.Store(true)
+		k.grantOne()
+	case !k.c.xaReplay.usesXA.Load():
+		k.sendPrefetch()
+	}
+}
+
+// grantOne allows one delivery beyond the limit. The caller holds k.calls.
+func (k *consumer) grantOne() {
+	k.batches.extra = true
+	_ = k.sub.Flow(1, -1, func() {}) // an error means that the consumer has closed
+}
+
+// continueProbe starts the checks or continues fillBatch after a delivery. It does not block.
+func (k *consumer) continueProbe(m *message.Message) {
+	k.scheduleProbe()
+	b := &k.batches
+	if !b.filling.Load() || !b.filling.Swap(false) {
+		return
+	}
+	b.filled.Add(int64(m.Size()))
+	time.AfterFunc(0, func() {
+		k.calls.Lock()
+		defer k.calls.Unlock()
+		if k.isProbed() {
+			k.fillBatch()
+		}
+	})
+}
+
+// isProbed reports whether the consumer may be a stalled listener. The caller holds k.calls.
+func (k *consumer) isProbed() bool {
+	return k.batches.active && k.sub != nil && !k.closed.Load() && k.pull == nil
 }
 
 // noteBatch restores the client's own prefetch if an acknowledgement shows that the consumer

@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -37,4 +38,19 @@ func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 			p.receive(texts[c.batch:]...)
 		})
 	}
+}
+
+func TestProbeOfATopicSubscriberIsLimitedInBytes(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := servePrefetch(t, 2)
+		p, sender := loginAs(t, address, "c", "ActiveMQ"), login(t, address, "sender")
+		topic, text := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}, strings.Repeat("x", probeBytes/4)
+		p.requestControl(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: topic, PrefetchSize: 32767})
+		texts := []string{"1", "2", "3", text, text, text, text}
+		for _, text := range append(texts, "waits") {
+			sender.mustSucceed(sender.messageTo(topic, text))
+		}
+		p.receive(texts...)
+		p.expect(wire.TypeConsumerControl)
+	})
 }

@@ -213,7 +213,7 @@ func (k *consumer) pooled() bool { return k.id.SessionID == -1 }
 // If the client has already rejected the new copy, that copy is consumed. Otherwise the
 // acknowledgement is recorded.
 func (c *connection) ackOldCopy(k *consumer, a *wire.MessageAck, id *wire.MessageID) {
-	if !c.reconnected || id.ProducerID == nil || k.browser || k.closed.Load() || k.flushed.Load() { // a ConsumerControl provokes the acknowledgement of unfinished messages
+	if !c.reconnected || id.ProducerID == nil || k.browser || k.closed.Load() || k.doubtsOldCopies.Load() { // a ConsumerControl provokes the acknowledgement of unfinished messages
 		return
 	}
 	key, h := k.copyOf(a, id), &c.seenMessages

@@ -12,6 +12,9 @@ import (
 // receiving and handling them does not count, because a replay can have any size.
 const replayWindow = 5 * time.Second
 
+// restoreWindow is the part of replayWindow after which a consumer is probably new.
+const restoreWindow = 500 * time.Millisecond
+
 // stallLimit is the time after the login in which a replay may continue although it has used up replayWindow. It equals
 // the silence that ends a connection by default.
 const stallLimit = time.Minute
@@ -53,7 +56,7 @@ type xaReplay struct {
 	usesXA atomic.Bool  // the client has named an XA branch on this connection
 	active atomic.Bool  // the replay was not over at the last command
 
-	consumers sync.Map // the keys are the unhandled *wire.ConsumerInfo that may restore a consumer
+	consumers sync.Map // the keys are the unhandled *wire.ConsumerInfo that may restore a consumer; true within restoreWindow
 
 	mu            sync.Mutex
 	replayed      map[wire.XATransactionID]replayedBranch // until each replayed Begin is handled
@@ -116,7 +119,7 @@ func (s *xaReplay) note(d wire.Data) {
 		s.release()
 	}
 	if info, ok := d.(*wire.ConsumerInfo); ok && !s.inTransactions && (s.left > 0 || time.Now().Before(s.stallEnd)) {
-		s.consumers.Store(info, nil)
+		s.consumers.Store(info, replayWindow-s.left < restoreWindow)
 	}
 	if s.active.Store(s.left > 0); s.left == 0 {
 		s.noteStalled(d)
