@@ -459,7 +459,7 @@ func (s *Subscription) recheckAccess() error {
 	patterns := slices.Clone(s.pattern)
 	c.r.registry.mu.RUnlock()
 	for _, d := range all {
-		if slices.Contains(patterns, d) || s.spec.Browser && s.virtual.watches(d) {
+		if slices.Contains(patterns, d) || s.spec.Browser && s.conn.virtualTopics().watches(d) {
 			err = c.may(access.Read, d)
 		} else {
 			err = c.checkAccess((*access.Guard).CheckAll, access.Read, d)

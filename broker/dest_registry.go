@@ -43,6 +43,7 @@ type registry struct {
 	backfilling      []*mailbox              // the mailboxes of subs with a running backfill
 	quotas           []quota
 	watchers         watchers
+	pinned           map[*Subscription]struct{} // see pinNames
 	queueNames       nameIndex
 	topicNames       nameIndex
 	eviction         topicEviction
@@ -71,6 +72,7 @@ func (d *registry) load(r *master) {
 	d.queues, d.topics = map[string]*mailbox{}, map[string]*topic{}
 	d.temps, d.subs, d.clients = map[message.Destination]any{}, map[subscriber]*mailbox{}, map[string][]*mailbox{}
 	d.durables, d.patterns, d.watchers = map[string]*durableList{}, map[string]*durableList{}, watchers{}
+	d.pinned = map[*Subscription]struct{}{}
 	d.resources.init(r.cfg.Limits.Quotas)
 	d.quotas = r.rules().Policies.quotas()
 	d.creating, d.routes = map[string]chan struct{}{}, map[message.Destination]*route{}

@@ -142,16 +142,24 @@ func (r *master) queueAlias(v *VirtualTopic, queue string) (string, bool) {
 	return alias, r.unconverted(topic) && hasWildcard(alias) == hasWildcard(queue) && v.feeds(alias)
 }
 
+// queueAliases returns the aliases that a queue has under the given virtual topics.
+func (r *master) queueAliases(virtual virtualTopics, queue string) (all []string) {
+	for i := range virtual {
+		if alias, ok := r.queueAlias(&virtual[i], queue); ok {
+			all = append(all, alias)
+		}
+	}
+	return all
+}
+
 // mayReadAliases checks the read permission for the aliases of a queue.
 func (c *localConn) mayReadAliases(p *principal, check accessCheck, queue string) error {
 	if !c.r.unconverted(queue) {
 		return nil
 	}
-	for _, v := range c.r.rules().virtualTopics() {
-		if alias, ok := c.r.queueAlias(&v, queue); ok {
-			if err := check(p.guard, p.user, access.Read, access.Destination{Kind: access.Queue, Name: alias}); err != nil {
-				return err
-			}
+	for _, alias := range c.r.queueAliases(c.r.rules().virtualTopics(), queue) {
+		if err := check(p.guard, p.user, access.Read, access.Destination{Kind: access.Queue, Name: alias}); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package broker_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -262,4 +263,19 @@ func TestClosingConsumerOfADeletedTemporaryQueue(t *testing.T) {
 		check(t, await(t, sent))
 		c.alive()
 	})
+}
+
+func TestReloadNamesTheWildcardConsumerOfAnEdge(t *testing.T) {
+	k := newCluster(t, broker.Config{})
+	rules := broker.Rules{Virtual: broker.Virtual{Topics: []broker.VirtualTopic{{Name: "O.>", Prefix: "C.*."}}}}
+	c := k.connect(k.a, "billing")
+	s := c.consume("C.a.O.>")
+	if err := k.Broker.Reload(rules); err == nil || !strings.Contains(err.Error(), `client "billing" on queue "C.a.O.>"`) {
+		t.Fatalf("the reload returned %v", err)
+	}
+	check(t, finish(t, s.Close))
+	check(t, k.Broker.Reload(rules))
+	c.consume("C.a.O.>")
+	c.send(nil, stored(topic("O.x"), "m"))
+	c.expect("m")
 }

@@ -44,13 +44,13 @@ func (b *Broker) CheckReload(rules Rules) error {
 	}
 	r.registry.mu.RLock()
 	defer r.registry.mu.RUnlock()
-	return r.checkPriorities(next)
+	return r.checkRules(next)
 }
 
 // Reload replaces the policies and the virtual destinations until Stop, and creates the
 // destinations that rules adds or whose creation has failed. It closes no connection and deletes no
 // destination. If it returns an error, nothing has changed. DESIGN.md describes when each setting
-// takes effect.
+// takes effect. An error of KindInUse names the consumers that prevent a change of the virtual topics.
 func (b *Broker) Reload(rules Rules) error {
 	r := b.current()
 	if r == nil {
@@ -101,6 +101,11 @@ func (r *master) nextRules(rules Rules) (*ruleSet, error) {
 	return newRuleSet(r, rules, r.rules().serial+1)
 }
 
+// checkRules returns an error if existing mailboxes or consumers cannot follow next. The registry's lock is held.
+func (r *master) checkRules(next *ruleSet) error {
+	return cmp.Or(r.checkPriorities(next), r.checkConsumers(next.virtualTopics()))
+}
+
 // checkPriorities returns a *PriorityError if next switches the priorities of a registered mailbox.
 // The registry's lock is held.
 func (r *master) checkPriorities(next *ruleSet) error {
@@ -147,7 +152,7 @@ func (r *master) install(next *ruleSet) error {
 	reg := &r.registry
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	if err := r.checkPriorities(next); err != nil {
+	if err := r.checkRules(next); err != nil {
 		return err
 	}
 	old := r.ruleSet.Swap(next)

@@ -418,7 +418,7 @@ func TestReloadDuringSubscribeCreatesNoForbiddenQueue(t *testing.T) {
 		resume := st.stall() // the creation of t.first
 		go func() { opened <- a.trySubscribe(Spec{Destination: queueNamed("t.first,t.a.V.>")}) }()
 		synctest.Wait()
-		r.reload(Rules{Virtual: Virtual{Topics: []VirtualTopic{{Name: "V.>", Prefix: "t.*."}}}})
+		wantKind(t, r.b.Reload(Rules{Virtual: Virtual{Topics: []VirtualTopic{{Name: "V.>", Prefix: "t.*."}}}}), KindInUse)
 		resume()
 		r.must(await(t, opened))
 		if r.b.current().registry.queues["t.a.V.>"] != nil {
@@ -610,25 +610,6 @@ func TestReloadCreatesForwardTargetsBeforeItRefuses(t *testing.T) {
 		r.must(await(t, sent))
 		r.wantBodies(target.Name, "2")
 	})
-}
-
-// A name with wildcards is a queue or a pattern, depending on the virtual topics. A later check of
-// the permissions must treat it as the subscription did.
-func TestReloadKeepsTheKindOfAWildcardConsumer(t *testing.T) {
-	var guard atomic.Pointer[access.Guard]
-	r := newRig(t, func(c *Config) {
-		withPermissions(c)
-		guard.Store(c.Access())
-		c.Access = guard.Load
-		c.Virtual.Topics = []VirtualTopic{{Name: "V.>", Prefix: "t.*."}}
-	})
-	a := r.login("ra")
-	a.subscribe(Spec{Destination: queueNamed("t.a.V.>")})
-	r.reload(Rules{})
-	r.login("root").sends(queueNamed("t.a.V.other"), 1, 1)
-	guard.Store(&access.Guard{Login: guard.Load().Login, Permissions: guard.Load().Permissions})
-	r.b.AccessChanged()
-	a.nothing(r)
 }
 
 func TestReloadKeepsTheBacklogOfAWildcardQueue(t *testing.T) {

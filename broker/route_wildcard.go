@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -129,6 +130,11 @@ func (d *registry) overlappingDurables(topic string) (all []*mailbox) {
 
 // sees reports whether a subscription to p consumes from the destination d.
 func (s *Subscription) sees(p, d message.Destination) bool {
+	return s.matchesUnder(s.conn.virtualTopics(), p, d) && s.conn.mayReadMatch(d) == nil
+}
+
+// matchesUnder is like sees, for the given virtual topics and without the permission check.
+func (s *Subscription) matchesUnder(virtual virtualTopics, p, d message.Destination) bool {
 	switch {
 	case p.Kind != d.Kind || !reaches(p.Name, d.Name) || IsMigrationQueue(d):
 		return false
@@ -138,10 +144,10 @@ func (s *Subscription) sees(p, d message.Destination) bool {
 		return false // the wildcards in the name of an advisory topic only describe its subject
 	case d.Kind == message.Queue && afterTail(d.Name) != "" && !Match(p.Name, d.Name):
 		return false // the dead letters in A.>.DLQ must not return to the consumers of A.B
-	case p != d && hasWildcard(d.Name) && s.virtual.feed(d):
+	case p != d && hasWildcard(d.Name) && virtual.feed(d):
 		return false // the copies in the wildcard queue of a virtual topic belong to the consumers of that name
 	}
-	return s.conn.mayReadMatch(d) == nil
+	return true
 }
 
 // mayReadMatch checks the permission for a destination that a subscription matches. A queue with
@@ -154,21 +160,26 @@ func (c *localConn) mayReadMatch(d message.Destination) error {
 }
 
 // wildcardQueues returns the existing queues with wildcards in their names that a consumer of the
-// single queue d also consumes from. Migrations and the consumers of virtual topics need the
-// messages of exactly one queue.
+// single queue d also consumes from.
 func (s *Subscription) wildcardQueues(d message.Destination) (all []*mailbox) {
-	if d.Kind != message.Queue || hasWildcard(d.Name) || s.virtual.feed(d) || s.conn.isTool() {
-		return nil
-	}
 	reg := &s.conn.r.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
+	if !s.borrows(s.conn.virtualTopics(), d) {
+		return nil
+	}
 	for name := range reg.queueNames.overlapping(d.Name) {
 		if box := reg.queues[name]; name != d.Name && s.sees(d, box.dest) {
 			all = append(all, box)
 		}
 	}
 	return all
+}
+
+// borrows reports whether wildcardQueues applies to d. Browsers, migrations and the consumers of virtual
+// topics need the messages of exactly one queue.
+func (s *Subscription) borrows(virtual virtualTopics, d message.Destination) bool {
+	return d.Kind == message.Queue && !hasWildcard(d.Name) && !virtual.feed(d) && !s.conn.isTool() && !s.spec.Browser
 }
 
 // isApplication reports whether the consumer belongs neither to a bridge nor to the broker's own tools.
@@ -201,9 +212,97 @@ func (all virtualTopics) feed(d message.Destination) bool {
 // createWildcardQueue creates the consumer queue for a pattern such as Consumer.*.VirtualTopic.A. A
 // user who may not have that queue still consumes from the other matching queues.
 func (s *Subscription) createWildcardQueue(d message.Destination) error {
-	if !s.virtual.feed(d) || !s.isApplication() || s.conn.mayAll(access.Read, d) != nil || s.conn.mayCreate(d) != nil {
+	if !s.conn.virtualTopics().feed(d) || !s.isApplication() || s.conn.mayAll(access.Read, d) != nil || s.conn.mayCreate(d) != nil {
 		return nil
 	}
 	_, err := s.queue(d)
 	return err
+}
+
+// pinNames makes reloads preserve the meaning of the queue names in all until the subscription ends; see
+// checkConsumers. It reports false if a reload has already replaced rules.
+func (s *Subscription) pinNames(all []message.Destination, rules *ruleSet) bool {
+	if s.conn.migrates() || !slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind == message.Queue }) {
+		return true
+	}
+	reg := &s.conn.r.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if s.pinned = s.conn.r.rules() == rules; s.pinned {
+		reg.pinned[s] = struct{}{}
+	}
+	return s.pinned
+}
+
+func (s *Subscription) unpinNames() {
+	if reg := &s.conn.r.registry; s.pinned {
+		reg.mu.Lock()
+		defer reg.mu.Unlock()
+		delete(reg.pinned, s)
+	}
+}
+
+// checkConsumers returns an error of KindInUse if a connected consumer would differ from one that
+// subscribes under next. The registry's lock is held.
+func (r *master) checkConsumers(next virtualTopics) error {
+	const most = 10
+	old := r.rules().virtualTopics()
+	if slices.EqualFunc(old, next, func(a, b VirtualTopic) bool {
+		return a.Name == b.Name && a.Prefix == b.Prefix && a.Postfix == b.Postfix
+	}) {
+		return nil
+	}
+	var names []string
+	for s := range r.registry.pinned {
+		all, _ := s.spec.Destination.Split() // Subscribe has checked the list
+		for _, d := range all {
+			if d.Kind == message.Queue && s.changesMeaning(d, old, next) {
+				names = append(names, fmt.Sprintf("client %.200q on queue %.200q", s.conn.name(), d.Name))
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	if names = slices.Compact(names); len(names) > most {
+		names = append(names[:most], fmt.Sprintf("and %d more", len(names)-most))
+	}
+	return errorf(KindInUse, "", "the virtual topics would change what connected consumers read; to reload, first close these consumers: %s", strings.Join(names, ", "))
+}
+
+// changesMeaning reports whether a subscription to the queue name d would create or read other queues under
+// next, or need further permissions. It ignores the user's current permissions, which the same reload can
+// change. The registry's lock is held.
+func (s *Subscription) changesMeaning(d message.Destination, old, next virtualTopics) bool {
+	r, watches := s.conn.r, old.watches(d)
+	createsQueue := watches && !old.feed(d) && next.feed(d) && s.isApplication() && !s.spec.Browser
+	gainsAlias := func(queue string) bool {
+		return s.conn.authEnabled() && slices.ContainsFunc(r.queueAliases(next, queue), func(alias string) bool {
+			return !slices.Contains(r.queueAliases(old, queue), alias)
+		})
+	}
+	if watches != next.watches(d) || createsQueue || gainsAlias(d.Name) {
+		return true
+	}
+	differs := func(queue string) bool {
+		if queue == d.Name || !hasWildcard(queue) && !r.unconverted(queue) {
+			return false
+		}
+		reads := func(virtual virtualTopics) bool {
+			return (watches || s.borrows(virtual, d)) && s.matchesUnder(virtual, d, message.Destination{Kind: message.Queue, Name: queue})
+		}
+		return reads(old) != reads(next) || reads(next) && gainsAlias(queue)
+	}
+	for queue := range r.registry.queueNames.overlapping(d.Name) {
+		if differs(queue) {
+			return true
+		}
+	}
+	for queue := range r.registry.collecting {
+		if differs(queue) {
+			return true
+		}
+	}
+	return false
 }

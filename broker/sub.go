@@ -70,7 +70,6 @@ type Subscription struct {
 	number               uint64     // unique within the connection
 	serial               uint64     // orders the subscriptions of all connections by age
 	spec                 Spec
-	virtual              virtualTopics // those in effect at Subscribe, so that a reload cannot change what its names mean
 	charge               charge
 	selector             *selector.Selector
 	replay               *selector.Selector // compiled Spec.Replay; if nil, selector always applies
@@ -92,6 +91,7 @@ type Subscription struct {
 	// subscription watches the name like a pattern, because a client does not subscribe again in a resumed session.
 	awaitsTopic bool
 
+	pinned      bool        // see pinNames
 	inherited   bool        // it continues a detached subscription; see ExpectReconnect
 	carriedOver bool        // and that backlog is complete
 	replayed    atomic.Bool // a persistent message was replayed to it
@@ -141,7 +141,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 	if err := c.usable(op); err != nil {
 		return nil, err
 	}
-	opened := c.opened.Load()
+	requested, rules, opened := spec, c.r.rules(), c.opened.Load()
 	spec.Destination = withSingleTail(c.r.dotted(c.withStoredPrefixes(&spec)))
 	spec.Destination = c.storedSpelling(&spec)
 	sel, err := parseSelector(op, spec.Selector)
@@ -182,7 +182,11 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := newLocalSub(&Subscription{conn: c, number: c.lastSub.Add(1), spec: spec, virtual: virtual, charge: taken, selector: sel, replay: replay, awaitsTopic: awaitsTopic})
+	s := newLocalSub(&Subscription{conn: c, number: c.lastSub.Add(1), spec: spec, charge: taken, selector: sel, replay: replay, awaitsTopic: awaitsTopic})
+	if !s.pinNames(all, rules) { // the checks have used outdated rules
+		c.r.registry.resources.release(&s.charge)
+		return c.Subscribe(requested)
+	}
 	if c.room != nil {
 		s.room = c.room.Part(maxSuspended, s.reopened)
 		s.stopIfDeparting()
@@ -279,7 +283,7 @@ func (s *Subscription) openBrowser(all []message.Destination) error {
 		if d.Kind.IsTopic() {
 			return errorf(KindInvalidDestination, op, "%s: only a queue can be browsed", d)
 		}
-		if s.virtual.watches(d) {
+		if s.conn.virtualTopics().watches(d) {
 			found := s.matching(d)
 			slices.SortFunc(found, func(a, b *mailbox) int { return strings.Compare(a.name, b.name) })
 			for _, box := range found {
@@ -334,7 +338,7 @@ func (s *Subscription) open(all []message.Destination) error {
 	several := len(all) > 1
 	for _, d := range all {
 		s.borrowed = append(s.borrowed, s.wildcardQueues(d)...)
-		several = several || s.virtual.watches(d) || len(s.borrowed) > 0
+		several = several || s.conn.virtualTopics().watches(d) || len(s.borrowed) > 0
 	}
 	if several {
 		s.pool = queue.NewPool(s.spec.Prefetch, s.room, creditGranted)
@@ -388,7 +392,7 @@ func (all virtualTopics) watches(d message.Destination) bool {
 // takeFrom attaches the subscription to one of its destinations.
 func (s *Subscription) takeFrom(d message.Destination) error {
 	switch {
-	case s.virtual.watches(d):
+	case s.conn.virtualTopics().watches(d):
 		s.watch(d)
 		return s.createWildcardQueue(d)
 	case s.awaitsTopic:
@@ -611,6 +615,7 @@ func (s *Subscription) endAfter(seen uint64, why queue.Reason) {
 	s.conn.r.registry.resources.release(&s.charge)
 	s.turns.end()
 	defer s.announceRemoval(counts)
+	defer s.unpinNames()
 	if s.browser != nil {
 		s.browser.post(s.browser.stop)
 		return

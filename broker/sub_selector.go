@@ -404,7 +404,7 @@ func withoutHopFilters(text string) string {
 // isNamed reports whether the subscription names the source's queue, and does not merely match it.
 func (l *source) isNamed() bool {
 	all, _ := l.sub.spec.Destination.Split() // Subscribe has reported the error
-	return slices.Contains(all, l.box.dest) && !l.sub.virtual.watches(l.box.dest)
+	return slices.Contains(all, l.box.dest) && !l.sub.conn.virtualTopics().watches(l.box.dest)
 }
 
 // consumerRemoved updates the cache after a consumer has closed.
@@ -515,7 +515,7 @@ func (c *selectorCache) move(from store.QueueID, to *mailbox) bool {
 // returns only after the consumer's selector is in the log.
 func (s *Subscription) openRecorded(all []message.Destination) error {
 	r := s.conn.r
-	if slices.ContainsFunc(s.virtual, func(v VirtualTopic) bool { return v.SelectorAware }) {
+	if slices.ContainsFunc(s.conn.virtualTopics(), func(v VirtualTopic) bool { return v.SelectorAware }) {
 		<-r.retained.selectors.loaded
 	}
 	if err := s.open(all); err != nil {

@@ -100,7 +100,7 @@ func (l *source) queueDeleted() {
 	r.registry.mu.RLock()
 	watches := s.watching(l.box.dest)
 	r.registry.mu.RUnlock()
-	if watches || slices.Contains(s.borrowed, l.box) {
+	if watches || !l.isNamed() { // after a reload, a pattern may no longer see the deleted queue
 		return
 	}
 	r.wg.Go(func() {

@@ -215,7 +215,7 @@ func (s *Subscription) takeWithRetained(d message.Destination, earlier []message
 	reg := &r.registry
 	r.countCreators()
 	var t *topic
-	if !s.virtual.watches(d) {
+	if !s.conn.virtualTopics().watches(d) {
 		if t, err = r.topicFor("subscribe", d, s.creator()); err != nil {
 			return err
 		}

@@ -85,7 +85,11 @@ func (c *candidate) passTo(n *Node, method func(*broker.Broker, broker.Rules) er
 		err = method(b, broker.Rules{Policies: c.messaging.Policies, Virtual: c.messaging.Virtual, Destinations: c.messaging.Destinations})
 	}
 	if e, ok := errors.AsType[*broker.PriorityError](err); ok {
-		c.refusePriorities(e)
+		c.refuse("prioritizedMessages", e)
+		return nil
+	}
+	if err != nil && broker.KindOf(err) == broker.KindInUse {
+		c.refuse("virtual topics", err)
 		return nil
 	}
 	if errors.Is(err, console.ErrNotMaster) || err != nil && broker.KindOf(err) == broker.KindNotMaster {
@@ -94,8 +98,8 @@ func (c *candidate) passTo(n *Node, method func(*broker.Broker, broker.Rules) er
 	return err
 }
 
-func (c *candidate) refusePriorities(e *broker.PriorityError) {
-	const setting = "prioritizedMessages"
+// refuse marks the changes of a setting as needing a restart.
+func (c *candidate) refuse(setting string, e error) {
 	c.diff.Restart = true
 	listed := false
 	for i := range c.diff.Changes {
@@ -103,7 +107,7 @@ func (c *candidate) refusePriorities(e *broker.PriorityError) {
 			x.Effect, x.Reason, listed = string(config.Restart), e.Error(), true
 		}
 	}
-	if !listed { // another entry now applies to the destination
+	if !listed { // an added or removed element has changed the setting
 		c.diff.Changes = append(c.diff.Changes, console.ConfigChange{Action: string(config.Changed), Setting: setting, Effect: string(config.Restart), Reason: e.Error()})
 	}
 }
