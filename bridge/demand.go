@@ -187,7 +187,7 @@ func (t *table) add(info *wire.ConsumerInfo) {
 		for _, d := range t.covering(dest) { // the target announces a consumer again if its filter changes
 			if old := d.members[*info.ConsumerID].info; old != nil && old.QueueFilter() != info.QueueFilter() && !isTopic(dest) {
 				d.removeConsumer(*info.ConsumerID)
-				defer t.invalidate(d) // its successors must reach the source first
+				t.invalidate(d)
 			}
 		}
 		if t.serves(info, destination(&dest)) {

@@ -41,9 +41,6 @@ func (f *flow) stepDurable(d *demand) {
 		f.subscribe(d)
 		d.mustClose = !read
 	}
-	if d.phase <= open && !d.paused {
-		f.closePlaceholder(d)
-	}
 }
 
 // reads reports whether the durable subscription of a reviewed demand should be open.

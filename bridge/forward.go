@@ -46,6 +46,8 @@ func (f *flow) handleDispatch(c wire.Data) {
 			f.pause(d, errors.New("the broker closed the subscription as a slow consumer"))
 			f.mu.demands.touch(d)
 			f.applyChanges()
+		} else if c.Close && c.ConsumerID != nil {
+			f.renewPlaceholder(*c.ConsumerID)
 		}
 	}
 }

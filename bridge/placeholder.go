@@ -12,7 +12,7 @@ type placeholder struct {
 	id *wire.ConsumerID // nil while the placeholder is closed
 }
 
-// placeholderPriority keeps a placeholder behind the other consumers if a policy makes them all exclusive.
+// placeholderPriority keeps a placeholder behind the other consumers if a policy of ActiveMQ or 0.3 makes them all exclusive.
 const placeholderPriority = math.MinInt8
 
 // isPlaceholder reports whether a consumer is the placeholder of another bridge.
@@ -24,20 +24,56 @@ func isPlaceholder(info *wire.ConsumerInfo) bool {
 // no consumer would take its messages.
 func (d *demand) relaysPlaceholder() bool { return isPlaceholder(&d.info) }
 
-// openPlaceholder opens the placeholder of a wanted demand. It names no remote consumer, so it is no route for
+// needsPlaceholder reports whether a demand is wanted and has no opening or open subscription. A dormant demand
+// must not appear as a consumer, and the source would refuse the placeholder of a refused one.
+func (f *flow) needsPlaceholder(d *demand) bool {
+	if !d.wanted() || d.phase == opening || d.phase == open || d.dormant || d.refused {
+		return false
+	}
+	kind := d.info.Destination.Kind
+	return kind == wire.TypeQueue || kind == wire.TypeTopic && f.terms.MessageTTL != 1 // only other brokers need a topic's placeholder
+}
+
+// replaceConsumers gives a placeholder to exactly those changed demands that need one, and closes their closable
+// subscriptions. It closes consumers last, because one demand can succeed another. mu is held.
+func (f *flow) replaceConsumers(changed []*demand) {
+	for _, d := range changed {
+		if d.placeholder.id == nil && f.needsPlaceholder(d) {
+			f.openPlaceholder(d)
+		}
+	}
+	for _, d := range changed {
+		if d.phase == closable {
+			f.unsubscribe(d)
+		}
+		if d.placeholder.id != nil && !f.needsPlaceholder(d) {
+			f.closePlaceholder(d)
+		}
+	}
+}
+
+// renewPlaceholder replaces the placeholder with the given ID, if there is one. ActiveMQ and 0.3 can close it as a
+// slow consumer. mu is held.
+func (f *flow) renewPlaceholder(id wire.ConsumerID) {
+	for d := range f.mu.demands.each() {
+		if d.placeholder.id != nil && *d.placeholder.id == id {
+			f.closePlaceholder(d)
+			f.mu.demands.touch(d)
+			f.applyChanges()
+			return
+		}
+	}
+}
+
+// openPlaceholder opens the placeholder of a demand. It names no remote consumer, so it is no route for
 // a replay. mu is held.
 func (f *flow) openPlaceholder(d *demand) {
-	kind := d.info.Destination.Kind
-	relayedTopic := kind == wire.TypeTopic && f.terms.MessageTTL != 1 // only other brokers need a topic's placeholder
-	if d.placeholder.id != nil || !d.wanted() || kind != wire.TypeQueue && !relayedTopic {
-		return
-	}
 	f.mu.last++
 	d.placeholder.id = f.from.Consumer(f.mu.last)
 	info := f.consumerInfo(d)
 	info.ConsumerID, info.PrefetchSize, info.Priority = d.placeholder.id, 0, placeholderPriority
 	info.Exclusive, info.NetworkConsumerPath = false, nil
-	if relayedTopic { // it must collect no copies
+	if isTopic(*info.Destination) { // it must collect no copies
 		info.Selector, info.SubscriptionName, info.ClientID, info.Retroactive = "FALSE", "", "", false
 	}
 	_ = f.from.Send(info, func(err error) { // Bridge.watch notices a closed connection
@@ -47,10 +83,8 @@ func (f *flow) openPlaceholder(d *demand) {
 	})
 }
 
-// closePlaceholder closes the placeholder of a demand, if it is open. mu is held.
+// closePlaceholder closes the open placeholder of a demand. mu is held.
 func (f *flow) closePlaceholder(d *demand) {
-	if id := d.placeholder.id; id != nil {
-		d.placeholder.id = nil
-		_ = f.from.Send(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered}, func(error) {}) // the source may have refused it
-	}
+	_ = f.from.Send(&wire.RemoveInfo{ObjectID: d.placeholder.id, LastDeliveredSequenceID: wire.NothingDelivered}, func(error) {}) // the source may have refused it
+	d.placeholder.id = nil
 }

@@ -30,6 +30,16 @@ func TestQueueDemandHasNoGap(t *testing.T) {
 			f.mu.demands.add(consumer(2, "+q.a"))
 			f.mu.demands.remove(wire.ConsumerID{Value: 1})
 		},
+		"wanted again while closing": func(f *flow, _ *demand) {
+			relayed := consumer(3, "")
+			relayed.NetworkSubscription, relayed.Priority = true, placeholderPriority
+			f.mu.demands.add(relayed)
+			f.mu.demands.remove(wire.ConsumerID{Value: 1})
+			f.applyChanges()
+			f.mu.demands.add(consumer(2, ""))
+			f.applyChanges()
+			f.mu.demands.remove(*relayed.ConsumerID)
+		},
 		"changed filter": func(f *flow, _ *demand) {
 			f.terms.Conduit = false
 			f.mu.demands.add(consumer(1, "+q.a"))
@@ -74,7 +84,7 @@ func TestPlaceholderStrandsNothing(t *testing.T) {
 		t.Run(fmt.Sprint("all exclusive ", allExclusive), func(t *testing.T) {
 			t.Parallel()
 			p := broker.DefaultPolicy()
-			p.AllExclusive, p.Replay = allExclusive, true
+			p.AllExclusive, p.Replay, p.UseConsumerPriority = allExclusive, true, false
 			node := func(name string) *testBroker {
 				return startWith(t, broker.Config{Name: name, Policies: broker.Policies{Entries: []broker.Entry{{Pattern: "q", Policy: p}}}}, 0)
 			}
@@ -136,4 +146,53 @@ func TestPausedDurableSubscriptionKeepsVirtualDemand(t *testing.T) {
 	b.setPaused(false)
 	c.receive(sub, "news")
 	b.await("the end of the placeholder", placeholders(0))
+}
+
+func TestPlaceholderKeepsDemandThroughCompositeQueue(t *testing.T) {
+	t.Parallel()
+	node := func(name string, from, to message.Destination) *testBroker {
+		return startWith(t, broker.Config{Name: name, Virtual: broker.Virtual{ConsumerDemand: true, Composites: []broker.Composite{
+			{Destination: from, Forward: []broker.Forward{{Destination: to}}, ForwardOnly: true},
+		}}}, 0)
+	}
+	threeHops := func(t *Terms) { t.ConsumerTTL, t.MessageTTL = 3, 3 }
+	a, b, c, last := start(t, "a"), node("b", topics("news")[0], queue("in")), node("c", queue("in"), queue("out")), start(t, "d")
+	sub := last.consume(last.client(), client.Spec{Destination: "/queue/out"})
+	c.connect(last, threeHops)
+	b.connect(c, threeHops, virtualDemand)
+	b.awaitConsumers("queue://in", 1)
+	f := c.network.near.registry.all()[0].lastFlow()
+	f.mu.Lock()
+	d := f.mu.byNumber[firstDemand]
+	f.mu.Unlock()
+	f.update(d, func() { d.paused = true })
+	b.await("only the placeholder", func() bool {
+		all := b.Broker.ConsumersOf(queue("in"))
+		return len(all) == 1 && all[0].Spec.Pull
+	})
+	a.connect(b, threeHops, virtualDemand)
+	a.awaitConsumers("topic://news", 1)
+	a.sendNames("news")
+	f.update(d, func() { d.paused = false })
+	last.receive(sub, "news")
+}
+
+func TestAbortedPlaceholderIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opened := make(chan *wire.ConsumerID, 10)
+		f := fakeActiveMQ(t, func(c wire.Data) {
+			if info, ok := c.(*wire.ConsumerInfo); ok && isPlaceholder(info) {
+				opened <- info.ConsumerID
+			}
+		})
+		f.terms.ConsumerTTL = 1
+		f.mu.demands.serves = func(*wire.ConsumerInfo, message.Destination) bool { return true }
+		f.applyAdvisory(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{}, Destination: new(protocolDestination(queue("q"))), NetworkSubscription: true, Priority: placeholderPriority})
+		abort := &wire.ConsumerControl{ConsumerID: <-opened, Close: true}
+		f.handleDispatch(abort)
+		f.handleDispatch(abort)
+		if synctest.Wait(); len(opened) != 1 {
+			t.Errorf("%d new placeholders, want 1", len(opened))
+		}
+	})
 }

@@ -19,6 +19,7 @@ const (
 	opening        // the subscribe request was sent
 	open           // messages are being forwarded
 	draining       // forwards nothing new, and waits for the messages in flight
+	closable       // has no message in flight; replaceConsumers sends the unsubscribe request
 	closing        // the unsubscribe request was sent
 )
 
@@ -52,13 +53,12 @@ func nextDelay(last time.Duration) time.Duration {
 
 // applyChanges opens and closes subscriptions to match the changed demands. mu is held.
 func (f *flow) applyChanges() {
-	for len(f.mu.demands.changed) > 0 {
-		all := f.mu.demands.changed
-		f.mu.demands.changed = nil
-		for _, d := range all {
-			f.step(d)
-		}
+	t := &f.mu.demands
+	for i := 0; i < len(t.changed); i++ { // a step can change further demands
+		f.step(t.changed[i])
 	}
+	f.replaceConsumers(t.changed)
+	t.changed = nil
 	for _, q := range f.mu.demands.joined {
 		if f.inward { // the queue may belong to a virtual topic that only the remote broker has
 			f.createQueue(q, 0)
@@ -109,37 +109,22 @@ func (f *flow) step(d *demand) {
 	switch {
 	case d.phase != closed:
 		f.stepOpen(d, wanted)
-	case wanted && d.relaysPlaceholder():
-		f.openPlaceholder(d)
-	case wanted:
+	case wanted && !d.relaysPlaceholder():
 		d.awaits = cmp.Or(d.awaits, f.mu.last)
 		if o := f.mu.demands.predecessor(d); o == nil {
 			d.awaits = 0
 			f.subscribe(d)
-			f.closePlaceholder(d)
 		} else if !slices.Contains(o.waiters, d) {
 			o.waiters = append(o.waiters, d)
-			f.openPlaceholder(d)
 		}
 	case !d.wanted():
 		f.mu.demands.drop(d)
-		f.closePlaceholder(d)
 	case d.tooWide():
-		f.narrow(d)
+		f.mu.demands.narrow(d)
 	}
 	if !d.ending() {
 		f.mu.demands.changed, d.waiters = append(f.mu.demands.changed, d.waiters...), nil
 	}
-}
-
-// narrow replaces a demand, whose placeholder remains until its successors have consumers at the source. mu is held.
-func (f *flow) narrow(d *demand) {
-	first := len(f.mu.demands.changed)
-	f.mu.demands.narrow(d)
-	for _, next := range slices.Clone(f.mu.demands.changed[first:]) {
-		f.step(next)
-	}
-	f.closePlaceholder(d)
 }
 
 func (d *demand) ending() bool { return d.phase > open || d.phase != closed && !d.wanted() }
@@ -187,8 +172,7 @@ func (f *flow) stepOpen(d *demand, wanted bool) {
 		if wanted && !d.mustClose && !f.outdated(d) {
 			d.phase = open
 		} else if d.inFlight == 0 {
-			f.openPlaceholder(d)
-			f.unsubscribe(d)
+			d.phase = closable
 		}
 	}
 }

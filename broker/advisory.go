@@ -147,6 +147,9 @@ func (p *properties) addIdentifiers(e *Event) {
 	if v := e.virtual; v != nil {
 		p.text("consumerId", v.id)
 		p.text("brokerPath", v.via)
+		if v.placeholder {
+			p.number("priority", placeholderPriority)
+		}
 	}
 	if e.Durable != nil {
 		p.text("subscriptionName", e.Durable.Name)

@@ -241,7 +241,7 @@ func (l *source) rank() (exclusive bool, priority int) {
 	if p.UseConsumerPriority {
 		priority = l.sub.spec.Priority
 	}
-	return l.sub.spec.Exclusive || p.AllExclusive, priority
+	return (l.sub.spec.Exclusive || p.AllExclusive) && !l.sub.spec.isPlaceholder(), priority
 }
 
 // trackConsumers records the selectors of the consumers whose queues now belong to a selector-aware

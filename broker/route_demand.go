@@ -151,6 +151,8 @@ type virtualConsumer struct {
 	id    string
 	via   string // the broker path of the real consumer
 	queue string // the name of the queue, if there is no real consumer
+
+	placeholder bool // the real consumer is a placeholder, and the remote queue can keep its messages
 }
 
 // enqueueVirtual queues the advisories of virtual destinations that follow from an event. Bridges
@@ -204,18 +206,21 @@ func (r *master) virtualEvents(rules *ruleSet, e *Event, reader *principal) (eve
 			(reader == nil || reader.guard.Check(reader.user, access.Read, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name}) == nil)
 	}
 	for _, d := range rules.virtualSources(e.Destination, takes) {
-		if d.Kind == message.Queue && e.Consumer != nil && e.Consumer.spec.isPlaceholder() {
-			continue // the remote queue keeps its messages
-		}
 		v := source
+		v.placeholder = d.Kind == message.Queue && e.Consumer != nil && e.Consumer.spec.isPlaceholder()
 		v.id = "VIRTUAL-" + strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(d.String()))), 10) + "-" + source.id // a reload keeps the ids of unchanged virtual destinations
 		events = append(events, Event{Kind: kind, Destination: d, Count: e.Count, virtual: &v})
 	}
 	return events
 }
 
+// placeholderPriority, with a broker path and a prefetch of 0, identifies the placeholder of a bridge.
+const placeholderPriority = math.MinInt8
+
 // isPlaceholder reports whether a bridge keeps this consumer only to show demand, and takes no messages.
-func (s *Spec) isPlaceholder() bool { return s.Via != "" && s.Pull && s.Priority == math.MinInt8 }
+func (s *Spec) isPlaceholder() bool {
+	return s.Via != "" && s.Pull && s.Priority == placeholderPriority
+}
 
 // virtualSources returns the virtual destinations that forward to the given destination, which may
 // be a list or have wildcards. As in ActiveMQ, the results have their configured names, so a

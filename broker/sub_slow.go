@@ -135,7 +135,7 @@ func (w *slowMonitor) evaluate(s *Subscription, p *Policy, k *slowState, now tim
 	s.mu.Lock()
 	outstanding, window, acks := len(s.pending)-s.head-s.taken-s.staged-s.kept, s.window, s.acks
 	s.mu.Unlock()
-	if idle := outstanding == 0; acks != k.acks || idle && (p.Slow.IgnoreIdle || p.Slow.MaxSinceAck <= 0) {
+	if idle := outstanding == 0; acks != k.acks || idle && (p.Slow.IgnoreIdle || p.Slow.MaxSinceAck <= 0 || s.spec.isPlaceholder()) {
 		k.acks, k.acked = acks, now
 	}
 	slow := false

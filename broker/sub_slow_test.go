@@ -191,3 +191,22 @@ func TestKeptIsNotSlow(t *testing.T) {
 		t.Errorf("the client holds %d messages, want 1", n)
 	}
 }
+
+func TestIdlePlaceholderIsNotSlow(t *testing.T) {
+	var c clock
+	r := newRig(t, slowPolicy(&c, func(p *Policy) {
+		p.Slow.MaxSinceAck, p.Slow.MaxCount, p.Slow.IgnoreIdle, p.Slow.IgnoreNetworking = time.Second, 1, false, false
+	}))
+	w := newSlowMonitor(r.b.current())
+	idle := r.connect("idle")
+	idle.subscribe(Spec{Destination: queueNamed("q"), Pull: true, Via: "[east]"})
+	placeholder := r.connect("east").subscribe(Spec{Destination: queueNamed("q"), Pull: true, Via: "[east]", Priority: -128})
+	r.quiet()
+	w.check()
+	c.advance(time.Minute)
+	w.check()
+	wantKind(t, await(t, idle.closed), KindResourceLimit)
+	if state := w.seen[placeholder]; state == nil || state.count > 0 {
+		t.Fatal("the placeholder counts as slow")
+	}
+}
