@@ -529,7 +529,7 @@ func TestOutdatedRecordsLoseNoJob(t *testing.T) {
 		from, lost, o := startBrokers(t)
 		from.sendScheduled(3)
 		runUntilKilled(t, o, "held", 1)
-		if err := (&mover{from: from.client("")}).removeJob(testContext(t), from.jobs()[2]); err != nil {
+		if err := from.client("").sendJobRequest(testContext(t), "REMOVE", from.jobs()[2]); err != nil {
 			t.Fatal(err)
 		}
 		to := start(t, broker.Config{Name: "new"})

@@ -369,7 +369,7 @@ func TestJobEndsDuringInterruption(t *testing.T) {
 	if !runUntilKilled(t, o, "held", 1) {
 		t.Fatal("nothing was staged")
 	}
-	if err := (&mover{from: from.client("")}).removeJob(testContext(t), from.jobs()[0]); err != nil {
+	if err := from.client("").sendJobRequest(testContext(t), "REMOVE", from.jobs()[0]); err != nil {
 		t.Fatal(err)
 	}
 	move(t, o)

@@ -82,6 +82,11 @@ type mover struct {
 	removed    int             // messages removed from the old broker, including those of an interrupted run
 	dueSoon    int             // scheduled messages that the old broker is about to deliver
 
+	lastPosition  int    // the listing.position of the last job that has not been removed
+	removalFault  error  // see stopRemoving
+	blockedPasses int    // see passSchedule
+	jobsLeft      []Left // from the last pass that has read the schedule
+
 	cronTimes map[cronQuery]int64 // see nextCron
 
 	typeSelector string // see findTypeSelector
@@ -182,6 +187,10 @@ func Run(ctx context.Context, o Options) (_ *Plan, err error) {
 	for {
 		m := &mover{opt: &o}
 		err := m.run(ctx)
+		if m.removalFault != nil { // an error would suggest another run
+			m.leave(Left{"everything else", m.removalFault.Error()})
+			return m.plan, nil
+		}
 		if err == nil {
 			return m.plan, nil
 		}
@@ -422,7 +431,7 @@ func (m *mover) pass(ctx context.Context) error {
 	}
 	m.findMissing(state)
 	m.findTypeSelector(state)
-	if err := m.recordRefusal("scheduled messages", m.retrySmaller(func() error { return m.moveSchedule(ctx) })); err != nil {
+	if err := m.passSchedule(ctx); err != nil {
 		return err
 	}
 	return m.moveQueues(ctx, state)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
-	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -22,7 +21,7 @@ import (
 //  1. stageJobs copies the job, and adds a record which states that its removal has not been requested.
 //  2. takeJob reads the copy back, deletes the record, and removes the job. A removal names only an id, so the old
 //     broker must list exactly one job with that id, and that job must have the content of the copy. At ActiveMQ,
-//     the id must also be unique by its origin; see hasUniqueID.
+//     the id must also be unique by its origin; see hasUniqueID. The job must be the last one there; see lastJobs.
 //  3. scheduleBatch schedules the job, then any run that became due meanwhile, and only then deletes the copy.
 //
 // A copy is discarded instead only if the old broker has listed that same job, and this run has not removed it. The
@@ -70,7 +69,7 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 	for resumed := true; err == nil; resumed = false {
 		// The first iteration handles the messages that an interrupted run has left in the staging
 		// queue.
-		if err = m.moveStagedJobs(ctx, r, resumed); err != nil {
+		if err = m.moveStagedJobs(ctx, r, resumed); err != nil || m.removalFault != nil {
 			break
 		}
 		var jobs []*job
@@ -79,13 +78,14 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 		}
 		err = m.stageJobs(ctx, jobs)
 	}
-	return errors.Join(err, r.close(ctx))
+	if m.removalFault != nil && err != nil {
+		m.opt.warn("some scheduled messages may remain in the queue %s of the new broker: %v", Waiting, err)
+	}
+	return cmp.Or(m.removalFault, errors.Join(err, r.close(ctx)))
 }
 
 // nextJobs returns the next batch of scheduled messages that are not due soon. The jobs that are
-// due last move first, to avoid a fault in ActiveMQ: if a job is removed while later jobs exist,
-// ActiveMQ may throw a NullPointerException, lose the jobs that are due at the same time, and fail
-// to start afterwards.
+// due last move first.
 func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 	jobs, err = m.chooseJobs(ctx, func(f func(*job)) error {
 		return m.from.eachJob(ctx, func(j *job) {
@@ -95,6 +95,14 @@ func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 			f(j)
 		})
 	})
+	if err == nil && len(jobs) > 0 && !m.from.isQuorate() {
+		var hides bool
+		if hides, err = hidesJobs(func(f func(*job)) error { return m.from.listJobs(ctx, 2, f) }); hides {
+			m.leave(hiddenJobs)
+			jobs, m.dueSoon = nil, 0
+			m.lastPosition++ // a hidden job may be the last one
+		}
+	}
 	return jobs, errors.Join(err, m.prober.pause(ctx))
 }
 
@@ -114,11 +122,19 @@ var sharedJobIDs = Left{"scheduled messages", "some may share a job id, such as 
 type listing struct {
 	contents []content.Key // the contentKey of each job that no staged copy has matched yet
 	movable  bool          // there is one job, and nothing keeps it at the old broker
+	position int           // in the list, from 1
+}
+
+// leave adds an entry to Plan.Left once.
+func (m *mover) leave(why Left) {
+	if !slices.Contains(m.plan.Left, why) {
+		m.plan.Left = append(m.plan.Left, why)
+	}
 }
 
 // chooseJobs selects the next batch from the jobs that list yields, and sets listedJobs.
 func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jobs []*job, err error) {
-	m.dueSoon, m.listedJobs = 0, map[string]*listing{}
+	m.dueSoon, m.lastPosition, m.listedJobs = 0, 0, map[string]*listing{}
 	if m.sharedIDs == nil {
 		m.sharedIDs, m.removedIDs = map[string]bool{}, map[string]bool{}
 	}
@@ -128,11 +144,6 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 		to := j.listed.OriginalDestination
 		return m.opt.includes(to) && (to == nil || to.Kind == wire.TypeQueue || to.Kind == wire.TypeTopic || strings.Contains(to.Name, ","))
 	}
-	leave := func(why Left) {
-		if !slices.Contains(m.plan.Left, why) {
-			m.plan.Left = append(m.plan.Left, why)
-		}
-	}
 	choose := func(j *job) {
 		m.listedJobs[j.id].movable = true
 		jobs, bytes = append(jobs, j), bytes+approxSize(j.listed)
@@ -141,50 +152,57 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 		}
 	}
 	var cronErr error
+	lastAwaited := 0
 	err = list(func(j *job) {
 		l := cmp.Or(m.listedJobs[j.id], new(listing))
+		m.lastPosition++
+		l.position = m.lastPosition
 		if m.listedJobs[j.id], l.contents = l, append(l.contents, j.contentKey()); len(l.contents) > 1 {
 			m.sharedIDs[j.id] = true
 		}
 		switch {
 		case !moves(j):
 		case m.removedIDs[j.id]:
-			leave(Left{"scheduled message " + j.id, "ActiveMQ still lists this id after the move, so it may have removed another message with that id: compare the jobs of both brokers, and delete a duplicate"})
+			m.leave(Left{"scheduled message " + j.id, "ActiveMQ still lists this id after the move, so it may have removed another message with that id: compare the jobs of both brokers, and delete a duplicate"})
 		case j.unreadable != nil:
-			leave(Left{"scheduled message " + j.id, fmt.Sprintf("it is unreadable: let the old broker deliver it, or delete it there, and run this again (%v)", j.unreadable)})
+			m.leave(Left{"scheduled message " + j.id, fmt.Sprintf("it is unreadable: let the old broker deliver it, or delete it there, and run this again (%v)", j.unreadable)})
 		case m.binRefusal != "":
-			leave(Left{"scheduled messages", "the old broker cannot keep copies in its bin: fix the cause, or set binTime to 0 there to move them without copies, and run this again (" + m.binRefusal + ")"})
+			m.leave(Left{"scheduled messages", "the old broker cannot keep copies in its bin: fix the cause, or set binTime to 0 there to move them without copies, and run this again (" + m.binRefusal + ")"})
 		case m.needsType(j):
-			leave(m.untypedJobs())
+			m.leave(m.untypedJobs())
 		case m.missing.mayReceive(j.listed.OriginalDestination) || m.missing.unplanned && m.feedsMissing(ctx, j):
-			leave(m.missing.left())
+			m.leave(m.missing.left())
 		case hasWildcardTopic(j.listed.OriginalDestination) && !m.to.isQuorate():
-			leave(wildcardJobs)
+			m.leave(wildcardJobs)
 		case j.cron != "" && j.due != 0 && !j.searched && !portableCron.MatchString(j.cron) && !m.to.isQuorate():
-			leave(unportableCron(j))
+			m.leave(unportableCron(j))
 		case j.repeatsCronRun(time.Now()):
-			leave(cronRepetitions)
+			m.leave(cronRepetitions)
 		case j.hasUnknownCount(time.Now()):
-			leave(unknownRepetitions)
+			m.leave(unknownRepetitions)
 		case j.behind(time.Now()) > maxOverdue:
-			leave(overdueJobs)
+			m.leave(overdueJobs)
 		case j.repeatsRapidly(time.Now()):
-			leave(rapidRepetitions)
+			m.leave(rapidRepetitions)
 		case m.dueTimes != nil && j.lacksDueTime() || j.isDue(time.Now()): // the next pass finds the time of a new job
 			m.dueSoon++
+			lastAwaited = l.position
 		case j.ambiguous || m.sharedIDs[j.id]:
-			leave(sharedJobIDs)
+			m.leave(sharedJobIDs)
 		case cronErr == nil:
 			var changes bool
 			if changes, cronErr = m.changesNextRun(ctx, j, time.Now()); !changes {
 				choose(j)
 			} else if cronErr == nil {
-				leave(changedCronRun)
+				m.leave(changedCronRun(j))
 			}
 		}
 	})
 	if err = cmp.Or(err, cronErr); err == nil && len(m.sharedIDs) > knownShared { // the first job with such an id may have been chosen
 		return m.chooseJobs(ctx, list)
+	}
+	if m.dueTimes != nil {
+		jobs = m.lastJobs(jobs, lastAwaited == m.lastPosition)
 	}
 	return jobs, err
 }
@@ -192,13 +210,18 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 // eachJob calls f for each message that a broker has scheduled. Quorate lists a repeating job again if it fires
 // during the listing. Its job ids are unique, unlike those of ActiveMQ, so only the first listing counts.
 func (conn *connection) eachJob(ctx context.Context, f func(*job), interval ...wire.Property) error {
+	return conn.listJobs(ctx, 1, f, interval...)
+}
+
+// listJobs is eachJob for n consecutive lists.
+func (conn *connection) listJobs(ctx context.Context, n int, f func(*job), interval ...wire.Property) error {
 	seen := map[string]bool{}
 	reply, err := conn.createTemp(ctx, wire.TypeTempQueue)
 	if err != nil {
 		return err
 	}
 	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: reply, DispatchAsync: true})
-	if err == nil {
+	for ; err == nil && n > 0; n-- {
 		err = conn.sendSchedulerRequest(ctx, reply, append(interval, wire.Property{Name: propAction, Value: "BROWSE"}, wire.Property{Name: propDue, Value: true})...)
 	}
 	for err == nil {
@@ -389,7 +412,8 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 	}
 	stays := func() bool {
 		now := time.Now()
-		return !l.movable || m.binRefusal != "" || j.isDue(now) || j.hasUnknownCount(now) || j.repeatsCronRun(now)
+		unsafe := m.removalFault != nil || m.dueTimes != nil && l.position != m.lastPosition
+		return unsafe || !l.movable || m.binRefusal != "" || j.isDue(now) || j.hasUnknownCount(now) || j.repeatsCronRun(now)
 	}
 	if untouched != nil { // otherwise the removal is repeated, because the request of an interrupted run may take effect late
 		if resumed || stays() { // the job is staged again, in its current state
@@ -406,7 +430,7 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 		return false, nil
 	}
 	j.held = time.Now()
-	err = m.removeJob(ctx, j)
+	err = m.from.sendJobRequest(ctx, "REMOVE", j)
 	j.removed = time.Now()
 	if isBinRefusal(err) { // an error would strand the jobs of this batch that have left the old broker
 		m.binRefusal = err.Error()
@@ -415,10 +439,17 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 	if isChangeRefusal(err) {
 		return false, nil
 	}
-	if err == nil && !m.from.isQuorate() {
+	if m.isRemovalFault(err) {
+		return true, m.stopRemoving(ctx, j, err)
+	}
+	if err != nil {
+		return false, fmt.Errorf("remove scheduled message %s from the old broker: %w", j.id, err)
+	}
+	if !m.from.isQuorate() {
 		m.removedIDs[j.id] = true
 	}
-	return true, err
+	m.lastPosition--
+	return true, nil
 }
 
 // flagUnproven flags a staged job that may be either the only copy or a duplicate.
@@ -562,23 +593,6 @@ func (m *mover) moveStagedJobs(ctx context.Context, r *consumer, resumed bool) e
 		m.count("schedule", moved, b.bytes)
 		m.moved++ // forces another pass, which finds the messages that were left to the old broker
 	}
-}
-
-// removeAttempts is the number of attempts to remove a scheduled message. ActiveMQ 5.15 sometimes
-// fails with a NullPointerException and succeeds at the next attempt.
-const removeAttempts = 20
-
-func (m *mover) removeJob(ctx context.Context, j *job) (err error) {
-	for range removeAttempts {
-		err = m.from.sendJobRequest(ctx, "REMOVE", j)
-		if _, refused := errors.AsType[*peer.Refused](err); !refused || isBinRefusal(err) || isChangeRefusal(err) {
-			return err
-		}
-		if stopped := sleep.For(ctx, 50*time.Millisecond); stopped != nil {
-			return stopped
-		}
-	}
-	return fmt.Errorf("remove scheduled message %s from the old broker: %w", j.id, err)
 }
 
 // warnOfJobOwner warns that the command's user will own the jobs at the new broker.

@@ -45,7 +45,8 @@ func (m *mover) findDueTimes(ctx context.Context) error {
 	})
 }
 
-// search finds the times of jobs that are due from start until before end. Both are multiples of dueStep.
+// search finds the times of jobs that are due from start until before end. Both are multiples of dueStep,
+// and of a minute if they are further apart than that.
 func (d dueTimes) search(ids []string, start, end int64, list intervalList) error {
 	if len(ids) == 0 || end-start <= dueStep {
 		for _, id := range ids {
@@ -54,6 +55,12 @@ func (d dueTimes) search(ids []string, start, end int64, list intervalList) erro
 		return nil
 	}
 	middle, listed := (start+end)/2/dueStep*dueStep, map[string]bool{}
+	const minute = 60_000
+	if end-start > minute {
+		middle -= middle % minute
+	} else if end-start == minute { // a cron job is usually due at the start of a minute
+		middle = start + dueStep
+	}
 	if err := list(middle, end-1, func(j *job) { listed[j.id] = true }); err != nil {
 		return err
 	}

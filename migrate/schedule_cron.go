@@ -100,8 +100,11 @@ func unportableCron(j *job) Left {
 		"send it to ActiveMQ again from its application, remove it at the old broker with quorate job remove, and run this again", j.cron)}
 }
 
-var changedCronRun = Left{"scheduled messages", "the new broker would change the next run of a cron schedule: " +
-	"let the old broker deliver a delayed or rescheduled run, or give both brokers and this command the same time zone (TZ), and run this again"}
+func changedCronRun(j *job) Left {
+	return Left{"scheduled message " + j.id, fmt.Sprintf("the new broker would change the next run of its cron entry %q: "+
+		"let the old broker deliver a delayed or rescheduled run, give both brokers and this command the same time zone (TZ), "+
+		"or resend the job to the new broker and delete it at the old one, and run this again", j.cron)}
+}
 
 // changesNextRun reports whether the new broker may start a cron job at another time than its due time. ActiveMQ
 // can postpone or skip a run, so the new broker may be earlier than ActiveMQ.

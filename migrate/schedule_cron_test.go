@@ -176,7 +176,7 @@ func TestBrokersReportTheNextCronRun(t *testing.T) {
 			t.Fatalf("%+v, %v", j, err)
 		}
 		left := move(t, Options{From: from.Broker, To: to.Broker, interrupt: postpone}).Left
-		if n := len(to.jobs()); n != c.moved || len(from.jobs()) != 1-n || slices.Contains(left, changedCronRun) != (n == 0) {
+		if n := len(to.jobs()); n != c.moved || len(from.jobs()) != 1-n || len(left) != 1-n || n == 0 && !slices.Contains(left, changedCronRun(from.jobs()[0])) {
 			t.Errorf("%s: %d jobs have moved; left: %v", name, n, left)
 		}
 		to = startInZone(t, "salvage", c.zone)

@@ -502,7 +502,7 @@ func TestRemovalIsConditionalAndRepeatable(t *testing.T) {
 			if j.from = conn.String(); !want {
 				j.due--
 			}
-			m := &mover{from: conn, records: new(records), listedJobs: map[string]*listing{j.id: {[]content.Key{j.contentKey()}, true}}}
+			m := &mover{from: conn, records: new(records), listedJobs: map[string]*listing{j.id: {contents: []content.Key{j.contentKey()}, movable: true}}}
 			if taken, err := m.takeJob(testContext(t), &j, true); err != nil || taken != want || (len(from.jobs()) == 0) != want {
 				t.Errorf("binTime %v, attempt %d: taken is %t, and %d jobs stay; %v", keep, i, taken, len(from.jobs()), err)
 			}
