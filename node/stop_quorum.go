@@ -62,7 +62,7 @@ func laggingQuorum(st replica.Status, end wal.Index, awaited string) (name strin
 	}
 	var working, current int
 	for _, p := range st.Peers {
-		member := slices.ContainsFunc(st.Table.Seats, func(s seat.Seat) bool { return replica.ID(s.ID) == p.ID })
+		member := slices.ContainsFunc(st.Table.Seats, func(s seat.Member) bool { return replica.ID(s.ID) == p.ID })
 		if !member || !p.Up && p.Seat != awaited || p.Diverged || p.Disk.Room < 0 {
 			continue
 		}

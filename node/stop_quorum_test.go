@@ -26,7 +26,7 @@ func TestStopWaitsForALaggingQuorum(t *testing.T) {
 	} {
 		c.third.ID, c.third.Seat = 3, "c"
 		st := replica.Status{ID: 1, Leader: c.leader, Peers: []replica.PeerStatus{{ID: 2, Up: true}, c.third},
-			Table: &seat.Table{Replicas: 3, Seats: []seat.Seat{{ID: 1}, {ID: 2}, {ID: 3}}}}
+			Table: &seat.Table{Replicas: 3, Seats: []seat.Member{{ID: 1}, {ID: 2}, {ID: 3}}}}
 		if got := laggingQuorum(st, 10, ""); got != c.want {
 			t.Errorf("%s: the stop waits for %q, want %q", name, got, c.want)
 		}
@@ -43,7 +43,7 @@ func TestStopWaitsUntilTheQuorumKeepsUp(t *testing.T) {
 				ticks := wal.Index(time.Since(began) / tick)
 				return replica.Status{ID: 1, Leader: 2, Commit: 100 + ticks,
 					Peers: []replica.PeerStatus{{ID: 2, Up: true}, {ID: 3, Seat: "c", Up: ticks != 20, LastIndex: speed * ticks}},
-					Table: &seat.Table{Replicas: 3, Seats: []seat.Seat{{ID: 1}, {ID: 2}, {ID: 3}}}}
+					Table: &seat.Table{Replicas: 3, Seats: []seat.Member{{ID: 1}, {ID: 2}, {ID: 3}}}}
 			})
 			if ticks := time.Since(began) / tick; got != want || ticks < 90 {
 				t.Errorf("speed %d: %q lags after %d ticks, want %q after at least 90", speed, got, ticks, want)
