@@ -98,12 +98,12 @@ func (m *material) loadKeys(data []byte, p keystore.Passwords) error {
 }
 
 // pemRemark matches a comment in a PEM file, or an attribute that openssl prints.
-var pemRemark = regexp.MustCompile(`(?m)^\x{FEFF}?([ \t]*#|subject=|issuer=|Bag Attributes|[ \t]+[\w.]+: ).*`)
+var pemRemark = regexp.MustCompile(`(?m)^([ \t]*#|subject=|issuer=|Bag Attributes|[ \t]+[\w.]+: ).*`)
 
 // loadTrusted reads a trust store. An empty one is valid, so that an operator can remove the last certificate.
 func (m *material) loadTrusted(data []byte, f File) error {
 	trusted, left, err := keystore.Trusted(data, f.Password)
-	data = bytes.TrimSpace(pemRemark.ReplaceAll(data, nil))
+	data = bytes.TrimSpace(pemRemark.ReplaceAll(bytes.TrimPrefix(data, []byte("\uFEFF")), nil))
 	if err != nil && len(data) > 0 {
 		return err
 	}

@@ -350,7 +350,7 @@ func TestEmptiedTrustStoreAdmitsNobody(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, empty := range []string{string(p12), "", "# none\r\n\r\n", "#-----BEGIN CERTIFICATE-----\n", "Bag Attributes\n    2.16.840: <Unsupported tag 6>\nsubject=CN = a\nissuer=CN = a\n"} {
+	for _, empty := range []string{string(p12), "", "\uFEFF\n", "\uFEFF# none\r\n\r\n", "#-----BEGIN CERTIFICATE-----\n", "Bag Attributes\n    2.16.840: <Unsupported tag 6>\nsubject=CN = a\nissuer=CN = a\n"} {
 		root, dir := ca.New(t, "root"), t.TempDir()
 		c := nodeContext(t, dir, root, root.Issue(t, "node"))
 		ca.File(t, dir, "trust.pem", []byte(empty))
