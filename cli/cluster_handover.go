@@ -28,10 +28,10 @@ func printHandover(out io.Writer, h *console.Handover) {
 	}
 	fmt.Fprintf(out, "passed on: %s, %s, %s\n", plural(int(h.Messages), "non-persistent message"),
 		plural(h.Temporary, "temporary destination"), plural(h.Subscriptions, "non-durable subscription"))
-	if h.Discarded == 0 {
-		fmt.Fprintln(out, "discarded: nothing")
-	} else {
+	if h.Discarded > 0 {
 		fmt.Fprintf(out, "discarded: %s (%s)\n", plural(int(h.Discarded), "message"), printable(h.Reason))
+	} else if h.Lagging == "" {
+		fmt.Fprintln(out, "discarded: nothing")
 	}
 	for _, warning := range h.Warnings() {
 		fmt.Fprintln(out, "warning:", printable(warning))
