@@ -372,6 +372,7 @@ func (b *Broker) AccessChanged() {
 			c.refreshPrincipal()
 		}
 		r.refreshDetached()
+		r.createDeniedQueues() // last, because it waits for the log
 	}
 }
 

@@ -563,3 +563,26 @@ func TestEnablingCloseOnExpiryClosesAnExpiredConnection(t *testing.T) {
 		}
 	})
 }
+
+func TestGrantCreatesTheQueueOfAWildcardConsumer(t *testing.T) {
+	var now atomic.Pointer[access.Guard]
+	r := newRig(t, func(c *Config) {
+		withPermissions(c)
+		c.Virtual.Topics = []VirtualTopic{{Name: "t.>", Prefix: "Consumer.*."}}
+		now.Store(c.Access())
+		c.Access = now.Load
+	})
+	grant := func(admin ...string) {
+		g := *now.Load()
+		g.Permissions = &access.Permissions{Entries: append(slices.Clone(g.Permissions.Entries),
+			access.Entry{Kind: access.Queue, Pattern: "Consumer.>", Read: []string{"r"}, Admin: admin})}
+		now.Store(&g)
+		r.b.AccessChanged()
+	}
+	grant()
+	reader := r.login("r")
+	reader.subscribe(Spec{Destination: queueNamed("Consumer.*.t.y"), Prefetch: 10})
+	grant("r")
+	r.login("root").send(persistent(topicNamed("t.y"), "1"), nil)
+	reader.expect("1")
+}

@@ -405,7 +405,7 @@ type adoption struct {
 	stored   *queue.Entry // the message, if it is in the store
 	purged   bool         // stored is in the bin
 	delivery *Delivery    // nil if the message is not adopted
-	err      error        // a read has failed, so the message may still exist
+	err      error        // the message is not adopted, but may still exist
 }
 
 func (a *adoption) weak() bool { return a.returned() || a.by.weak() }
@@ -467,13 +467,23 @@ func (s *resumingSub) findSources() {
 	for i := range s.claims {
 		switch a := &s.claims[i]; {
 		case a.Queue != 0:
-			a.source = stored[a.Queue]
+			if a.source = stored[a.Queue]; a.source == nil {
+				a.err = s.sub.conn.r.checkQueueIsGone(store.QueueID(a.Queue))
+			}
 		case a.Dest.Kind.IsTopic():
 			a.source = live
 		default:
 			a.source = temps[a.Dest]
 		}
 	}
+}
+
+// checkQueueIsGone returns an error if a claimed queue exists, although this master's rules deny it to the consumer.
+func (r *master) checkQueueIsGone(id store.QueueID) error {
+	if q, ok := r.cfg.Store.Queue(id); ok && q.Kind == store.KindQueue && q.Binned == nil {
+		return errorf(KindInUse, "resume", "the consumer holds messages of the queue %s, which it no longer reads", clip(q.Name))
+	}
+	return nil
 }
 
 // withoutConflicts sorts the claims of one mailbox by place, and keeps one claim for each message.

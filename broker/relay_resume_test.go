@@ -100,3 +100,20 @@ func TestResumeWaitsBrieflyForUnreadableNotes(t *testing.T) {
 		})
 	}
 }
+
+func TestClaimOnAQueueThatIsNoLongerReadClosesItsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newEdgeRig(t, Virtual{})
+		holder := r.connectToEdge()
+		holder.send(persistent(queueNamed("Consumer.A.O.z"), "held"), nil)
+		holder.subscribe(Spec{Destination: queueNamed("Consumer.A.O.>")})
+		holder.expect("held")
+		r.cfg.Virtual.Topics = []VirtualTopic{{Name: "O.>", Prefix: "Consumer.*."}}
+		if err := r.resume(); err != nil {
+			t.Fatal(err)
+		}
+		if len(holder.closed) != 1 {
+			t.Error("the connection is open, but its acknowledgement would remove nothing")
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -212,11 +213,34 @@ func (all virtualTopics) feed(d message.Destination) bool {
 // createWildcardQueue creates the consumer queue for a pattern such as Consumer.*.VirtualTopic.A. A
 // user who may not have that queue still consumes from the other matching queues.
 func (s *Subscription) createWildcardQueue(d message.Destination) error {
-	if !s.conn.virtualTopics().feed(d) || !s.isApplication() || s.conn.mayAll(access.Read, d) != nil || s.conn.mayCreate(d) != nil {
+	if !s.conn.virtualTopics().feed(d) || !s.isApplication() {
+		return nil
+	}
+	if err := cmp.Or(s.conn.mayAll(access.Read, d), s.conn.mayCreate(d)); err != nil {
+		if r := s.conn.r; !s.deniedQueue.Swap(true) && r.usage.shouldLog("wildcard queue") {
+			r.cfg.Logger.Warn("A wildcard consumer gets no copies of its own from a virtual topic", "queue", clip(d.Name), "user", s.conn.info.User, "error", err)
+		}
 		return nil
 	}
 	_, err := s.queue(d)
 	return err
+}
+
+// createDeniedQueues repeats createWildcardQueue after a change of the permissions.
+func (r *master) createDeniedQueues() {
+	for _, c := range r.connections() {
+		for _, s := range c.subscriptions() {
+			if !s.deniedQueue.Load() {
+				continue
+			}
+			all, _ := s.spec.Destination.Split() // Subscribe has checked the list
+			for _, d := range all {
+				if err := s.createWildcardQueue(d); err != nil {
+					r.logFailure(err, "Cannot create the queue of a wildcard consumer", "queue", clip(d.Name))
+				}
+			}
+		}
+	}
 }
 
 // pinNames makes reloads preserve the meaning of the queue names in all until the subscription ends; see
@@ -268,7 +292,7 @@ func (r *master) checkConsumers(next virtualTopics) error {
 	if names = slices.Compact(names); len(names) > most {
 		names = append(names[:most], fmt.Sprintf("and %d more", len(names)-most))
 	}
-	return errorf(KindInUse, "", "the virtual topics would change what connected consumers read; to reload, first close these consumers: %s", strings.Join(names, ", "))
+	return errorf(KindInUse, "", "the virtual topics would change what connected consumers read; to reload, first close these consumers, or remove their network connectors: %s", strings.Join(names, ", "))
 }
 
 // changesMeaning reports whether a subscription to the queue name d would create or read other queues under

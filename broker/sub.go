@@ -94,6 +94,7 @@ type Subscription struct {
 	pinned      bool        // see pinNames
 	inherited   bool        // it continues a detached subscription; see ExpectReconnect
 	carriedOver bool        // and that backlog is complete
+	deniedQueue atomic.Bool // createWildcardQueue has lacked a permission
 	replayed    atomic.Bool // a persistent message was replayed to it
 
 	// Guarded by the registry's lock.
