@@ -108,6 +108,14 @@ func TestOutgoingTLSPrefersTheJavaTrustStoreToSystemCAs(t *testing.T) {
 	if cfg == nil || filepath.Base(cfg.Store.ZK.SSL.Settings().TrustStore.Path) != "trust.pem" {
 		t.Errorf("ZooKeeper lacks the trust store: %s", report)
 	}
+	cfg, report = loadCluster(t, zk, sslStore, func(src *Sources) { src.Options = []string{"-Dzookeeper.ssl.trustStore.password=x"} })
+	if cfg == nil || filepath.Base(cfg.Store.ZK.SSL.Settings().TrustStore.Path) != "trust.pem" {
+		t.Errorf("ZooKeeper lacks the trust store of the context: %s", report)
+	}
+	cfg, report = loadCluster(t, zk, "", func(src *Sources) { src.Environ = []string{"JAVA_TOOL_OPTIONS=-Djavax.net.ssl.trustStore=a.ts"} })
+	if cfg != nil || !strings.Contains(report, "JAVA_TOOL_OPTIONS is not applied") {
+		t.Errorf("an unapplied trust store is not refused: %s", report)
+	}
 	if cfg, report = loadCluster(t, zk, keyOnly, trust); cfg != nil || !strings.Contains(report, "would be verified with the system CAs") {
 		t.Errorf("the shared context is not refused: %s", report)
 	}

@@ -58,6 +58,7 @@ func (l *loader) systemStores() {
 // The system CAs apply only without both.
 func (l *loader) orJavaTrust(own sslcontext.File) sslcontext.File {
 	if own.Path == "" {
+		l.dependsOn(sslcontext.JavaPrefix+"trustStore", "")
 		own.Path, _ = l.property(sslcontext.JavaPrefix + "trustStore")
 		own.Password, _ = l.property(sslcontext.JavaPrefix + "trustStorePassword")
 	}
@@ -102,8 +103,7 @@ func (l *loader) followSecure() bool {
 func (l *loader) resolveTLS() {
 	cfg, s := l.target.cfg, &l.target.ssl
 	zk := l.zkSecure()
-	_, jvmTrust := l.property(sslcontext.JavaPrefix + "trustStore")
-	follows := l.followSecure() && (s.TrustStore.Path != "" || s.Revoked != "" || jvmTrust)
+	follows := l.followSecure() && (l.orJavaTrust(s.TrustStore).Path != "" || s.Revoked != "")
 	if !slices.ContainsFunc(cfg.Transports, encrypted) && !cfg.Store.TLS && !zk && !follows {
 		forLogins := s.Revoked != "" && len(l.target.access.outgoing) > 0
 		if s.line != 0 && !forLogins && !slices.ContainsFunc(cfg.Networks, func(n Network) bool { return n.secure() }) {

@@ -36,9 +36,7 @@ func (l *loader) zkSecure() bool {
 	if !zk.Secure {
 		return false
 	}
-	if l.target.ssl.TrustStore.Path == "" {
-		l.dependsOn(zkPrefix+"ssl.trustStore.location", "")
-	}
+	l.dependsOn(zkPrefix+"ssl.trustStore.location", "")
 	zk.Enabled = zk.Enabled.Or(l.javaClientTLS())
 	if err := zk.Enabled.Apply(new(tls.Config)); err != nil {
 		l.report.add(Finding{What: "TLS to ZooKeeper", Verdict: Refused, Reason: err.Error()})
@@ -48,6 +46,9 @@ func (l *loader) zkSecure() bool {
 		return true
 	}
 	use.crl, own.TrustStore = &own.Revoked, l.orJavaTrust(own.TrustStore)
+	if own.TrustStore.Path == "" {
+		own.TrustStore, own.Revoked = l.target.ssl.TrustStore, l.target.ssl.Revoked
+	}
 	context, err := l.openStores(own)
 	if err != nil {
 		l.report.add(Finding{What: "-D" + zkPrefix + "ssl." + err.Setting + ".location", Verdict: Refused, Reason: err.Error()})
