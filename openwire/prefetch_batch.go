@@ -11,7 +11,8 @@ import (
 const (
 	probePeriod = 500 * time.Millisecond // interval between checks of a consumer that is at its prefetch limit
 	probeAfter  = 4                      // checks without an acknowledgement before a topic consumer is probed
-	probeBytes  = 16 << 20               // what a non-durable subscriber gets beyond its limit, because its batch has thousands of messages
+	probeBytes  = 16 << 20               // what a subscriber gets at once beyond its limit
+	probeRefill = 256 << 10              // what it gets after that with each check
 )
 
 // A batchProbe detects message listeners that acknowledge only full batches. The client computes
@@ -24,7 +25,7 @@ const (
 //	optimizeAcknowledge    up to three more messages, which trigger the acknowledgement because its timeout has passed
 //	DUPS_OK                enough messages to complete the batch
 //
-// If the batch exceeds probeBytes, a ConsumerControl asks for its acknowledgement; see DESIGN.md.
+// A batch above probeBytes fills slowly, because a busy listener keeps the messages in its heap.
 // DUPS_OK queue consumers need no probe, because they do not batch.
 //
 // consumer.calls guards all fields except the atomic ones.
@@ -74,6 +75,9 @@ func (k *consumer) probe() {
 	b.checks++
 	switch {
 	case !b.optimized && b.checks >= probeAfter:
+		if b.filled.Load() >= probeBytes {
+			b.filled.Add(-probeRefill)
+		}
 		k.fillBatch()
 	case b.optimized && b.checks%2 == 0 && k.sub.Outstanding() < p.limit+3: // the first one after a reconnect may trigger nothing
 		k.grantOne()
@@ -83,14 +87,10 @@ func (k *consumer) probe() {
 
 // fillBatch requests the next message of an incomplete batch. The caller holds k.calls.
 func (k *consumer) fillBatch() {
-	b, spec := &k.batches, k.sub.Spec()
-	switch {
-	case k.sub.Outstanding() >= b.requested: // a batch is half of that, but a failed message starts it again
-	case spec.Durable || spec.DurableName != "" || b.filled.Load() < probeBytes:
+	// A batch is half of the client's prefetch, but a failed message starts it again.
+	if b := &k.batches; k.sub.Outstanding() < b.requested && b.filled.Load() < probeBytes {
 		b.filling.Store(true)
 		k.grantOne()
-	case !k.c.xaReplay.usesXA.Load():
-		k.sendPrefetch()
 	}
 }
 

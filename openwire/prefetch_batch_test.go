@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
@@ -51,6 +52,9 @@ func TestProbeOfATopicSubscriberIsLimitedInBytes(t *testing.T) {
 			sender.mustSucceed(sender.messageTo(topic, text))
 		}
 		p.receive(texts...)
-		p.expect(wire.TypeConsumerControl)
+		began := time.Now()
+		if p.receive("waits"); time.Since(began) < probePeriod/2 {
+			t.Errorf("the message beyond the limit came after %v", time.Since(began))
+		}
 	})
 }

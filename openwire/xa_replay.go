@@ -12,9 +12,6 @@ import (
 // receiving and handling them does not count, because a replay can have any size.
 const replayWindow = 5 * time.Second
 
-// restoreWindow is the part of replayWindow after which a consumer is probably new.
-const restoreWindow = 500 * time.Millisecond
-
 // stallLimit is the time after the login in which a replay may continue although it has used up replayWindow. It equals
 // the silence that ends a connection by default.
 const stallLimit = time.Minute
@@ -56,7 +53,7 @@ type xaReplay struct {
 	usesXA atomic.Bool  // the client has named an XA branch on this connection
 	active atomic.Bool  // the replay was not over at the last command
 
-	consumers sync.Map // the keys are the unhandled *wire.ConsumerInfo that may restore a consumer; true within restoreWindow
+	consumers sync.Map // the keys are the unhandled *wire.ConsumerInfo that may restore a consumer; true within replayWindow
 
 	mu            sync.Mutex
 	replayed      map[wire.XATransactionID]replayedBranch // until each replayed Begin is handled
@@ -119,7 +116,7 @@ func (s *xaReplay) note(d wire.Data) {
 		s.release()
 	}
 	if info, ok := d.(*wire.ConsumerInfo); ok && !s.inTransactions && (s.left > 0 || time.Now().Before(s.stallEnd)) {
-		s.consumers.Store(info, replayWindow-s.left < restoreWindow)
+		s.consumers.Store(info, s.left > 0)
 	}
 	if s.active.Store(s.left > 0); s.left == 0 {
 		s.noteStalled(d)
