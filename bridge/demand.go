@@ -96,6 +96,7 @@ type table struct {
 
 	subscribers map[subscriber]*wire.ConsumerInfo // the durable subscribers of the target broker, served or not
 	unserved    map[wire.ConsumerID]string        // the topics of the other subscribers, if the flow is passive
+	virtual     map[wire.ConsumerID]string        // topics; see noteVirtual
 	complete    bool                              // subscribers includes those that are offline
 	scoped      bool                              // the source always lists its subscriptions, so their names can have a scope
 	passive     bool                              // see flow.passive
@@ -108,7 +109,7 @@ type table struct {
 func (t *table) nameable(name string) bool { return !t.foreignSource || !misread(name) }
 
 func newTable(t *Terms, name, from string, serves func(*wire.ConsumerInfo, message.Destination) bool) table {
-	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{},
+	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{}, virtual: map[wire.ConsumerID]string{},
 		readable: map[wire.Destination][]wire.Destination{}, subscribers: map[subscriber]*wire.ConsumerInfo{}, unserved: map[wire.ConsumerID]string{}}
 }
 
@@ -465,6 +466,7 @@ func (t *table) covering(dest wire.Destination) []*demand {
 // remove removes a consumer that has closed. Durable subscribers remain.
 func (t *table) remove(id wire.ConsumerID) {
 	delete(t.unserved, id)
+	delete(t.virtual, id)
 	for d := range t.each() {
 		if _, ok := d.members[id]; ok {
 			d.removeConsumer(id)

@@ -95,7 +95,7 @@ func (f *flow) scheduleProbe(d *demand) {
 			}
 			d.scheduled, d.held = false, held
 			if d.phase == open && !d.needed && !held && (f.mu.informed || f.drains && d.excluded) && !f.mu.ending && !f.mu.demands.awaitsSuccessor(d) {
-				f.probe(d)
+				f.probe(d, func(error) {})
 			}
 		})
 	})
@@ -107,12 +107,12 @@ const heldProblem = "the bridge collects the topics that it no longer lists unti
 // message is pending, the broker answers with a dispatch that has no message. ActiveMQ answers a
 // pull only while the prefetch is 0, so probe sets the prefetch to 0 and restores it afterwards. mu
 // is held.
-func (f *flow) probe(d *demand) {
+func (f *flow) probe(d *demand, executed func(error)) {
 	d.probing = true
 	id, dest := f.consumer(d), d.info.Destination
 	_ = f.from.Send(&wire.ConsumerControl{ConsumerID: id, Destination: dest}, nil) // Bridge.watch notices a closed connection
 	// ActiveMQ fails the pull while its memory is nearly full. Without a response, that error would end the connection.
-	_ = f.from.Send(&wire.MessagePull{ConsumerID: id, Destination: dest, Timeout: -1}, func(error) {}) // the next probe tries again
+	_ = f.from.Send(&wire.MessagePull{ConsumerID: id, Destination: dest, Timeout: -1}, executed) // the next probe tries again
 	_ = f.from.Send(&wire.ConsumerControl{ConsumerID: id, Destination: dest, Prefetch: int32(f.terms.Prefetch)}, nil)
 }
 
@@ -124,6 +124,14 @@ func (f *flow) onEmpty(id *wire.ConsumerID) {
 	defer f.mu.Unlock()
 	d := f.demandOf(id)
 	if d == nil || !d.probing || d.phase != open || d.mustClose {
+		return
+	}
+	if !d.durable() {
+		if h := d.handover; h != nil && h.probed { // an earlier answer may belong to an earlier handover
+			h.done = true
+			f.mu.demands.touch(d)
+			f.applyChanges()
+		}
 		return
 	}
 	// A successor would overtake the messages in flight if the target refused them. A busy topic always has some, so it

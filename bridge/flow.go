@@ -197,7 +197,13 @@ func (f *flow) handleTarget(c wire.Data) {
 	f.acknowledge(f.to, d.ConsumerID, d.Destination, d.Message.MessageID, wire.AckStandard, nil)
 	switch data := d.Message.DataStructure.(type) { // release the claims before updating the demands, because another flow may be handing this consumer over to f
 	case *wire.ConsumerInfo:
-		if dest := d.Message.Destination; dest != nil && strings.HasPrefix(dest.Name, virtualConsumers) {
+		virtual := d.Message.Destination != nil && strings.HasPrefix(d.Message.Destination.Name, virtualConsumers)
+		if virtual || data.NetworkSubscription {
+			f.mu.Lock()
+			f.mu.demands.noteVirtual(data)
+			f.mu.Unlock()
+		}
+		if virtual {
 			data.SubscriptionName, data.BlankSubscription = "", false // the name belongs to a subscription to another topic
 			if data.Destination != nil && isTopic(*data.Destination) {
 				data.Priority = 0 // ActiveMQ copies that of a placeholder, whose virtual topics need a subscription

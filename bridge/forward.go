@@ -154,6 +154,9 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 		}
 		return nil, false
 	}
+	if d.handover != nil {
+		d.handover.onDelivery(in)
+	}
 	d.inFlight++
 	f.mu.inFlight++
 	k := inFlightKey{d, *in.Destination}

@@ -1,0 +1,83 @@
+package bridge
+
+import (
+	"cmp"
+
+	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// A handover keeps a non-durable topic subscription open after its last consumer, because the queues of a virtual
+// destination still need its backlog. Their new subscription has only the later messages.
+type handover struct {
+	unwanted bool  // false if a consumer has joined again; the subscription can then still hold second copies
+	probed   bool  // the source has executed a probe, and thus the earlier subscribe requests
+	cutoff   int64 // the source's time of the first delivery after that probe
+	later    int   // consecutive deliveries that reached the source after cutoff
+	done     bool
+}
+
+// handoverRun is the value of handover.later that ends the handover of a subscription that is never empty. A single
+// message could have overtaken the backlog by its priority.
+const handoverRun = 1000
+
+// noteVirtual records a consumer that is or may relay the demand of a virtual destination, whichever flow serves it.
+func (t *table) noteVirtual(info *wire.ConsumerInfo) {
+	if t.terms.VirtualDemand && info.ConsumerID != nil && info.Destination != nil && info.Destination.Kind == wire.TypeTopic && t.reachable(info.BrokerPath) {
+		t.virtual[*info.ConsumerID] = info.Destination.Name
+	}
+}
+
+// feedsVirtual reports whether a virtual destination may need the messages of dest.
+func (t *table) feedsVirtual(dest *wire.Destination) bool {
+	if dest.Kind != wire.TypeTopic {
+		return false
+	}
+	for _, name := range t.virtual {
+		if wildcard.Overlap(name, dest.Name) {
+			return true
+		}
+	}
+	return false
+}
+
+// stepHandover starts or ends the handover of a non-durable subscription, and reports whether one is running. mu is held.
+func (f *flow) stepHandover(d *demand) bool {
+	switch h, unwanted := d.handover, !d.wanted(); {
+	case d.phase != open:
+		d.handover = nil
+	case h == nil && unwanted && f.mu.demands.feedsVirtual(d.info.Destination), h != nil && h.unwanted != unwanted:
+		d.handover = &handover{unwanted: unwanted}
+		f.probeHandover(d, d.handover)
+	case h != nil && h.done:
+		d.handover = nil
+	}
+	return d.handover != nil
+}
+
+// probeHandover probes a subscription until its handover ends. The first delay lets another connector subscribe.
+func (f *flow) probeHandover(d *demand, h *handover) {
+	f.later(probeInterval, d, func() {
+		if d.handover != h || d.phase != open || f.mu.ending {
+			return
+		}
+		f.probe(d, func(error) {
+			f.update(d, func() { h.probed = true })
+			f.probeHandover(d, h)
+		})
+	})
+}
+
+// onDelivery flags a message, because the dedup may have forgotten the copy from the new subscription.
+func (h *handover) onDelivery(in *wire.MessageDispatch) {
+	in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
+	if !h.probed || !h.unwanted {
+		return
+	}
+	h.cutoff = cmp.Or(h.cutoff, in.Message.BrokerOutTime)
+	// Equal times prove nothing: for STOMP and AMQP, Quorate reports the sender's timestamp, limited to the present.
+	if h.later++; in.Message.BrokerInTime < h.cutoff || in.Message.BrokerInTime == in.Message.BrokerOutTime {
+		h.later = 0
+	}
+	h.done = h.done || h.later >= handoverRun
+}

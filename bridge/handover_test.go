@@ -1,0 +1,67 @@
+package bridge
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+func TestBacklogSurvivesAMoveOfVirtualDemand(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, "near"), startVirtual(t, false)
+	near.connect(far, virtualDemand, func(t *Terms) { t.Prefetch = 1 })
+	near.await("the bridge", func() bool { return near.network.Bridges()[0].Connected })
+	var f *flow
+	dedups := near.network.near.dedups
+	dedups.mu.Lock()
+	for _, c := range dedups.byDirection {
+		f, _ = c.first()
+	}
+	dedups.mu.Unlock()
+	// The queue exists without demand, and this consumer represents an earlier, narrower virtual topic.
+	const name = "/queue/Consumer.A.VirtualTopic.T"
+	there, old := far.client(), &wire.ConsumerID{ConnectionID: "old"}
+	far.send(there, name, "0")
+	f.applyAdvisory(&wire.ConsumerInfo{ConsumerID: old, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "VirtualTopic.T"}})
+	near.awaitConsumers("topic://VirtualTopic.T", 1)
+	subscriptions := func(n int) func() bool {
+		return func() bool {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			return len(f.mu.byNumber) == n
+		}
+	}
+
+	f.dedup.mu.Lock() // blocks the forwarding
+	near.send(near.client(), "/topic/VirtualTopic.T", numbers(1, 20)...)
+	sub := far.consume(there, client.Spec{Destination: name})
+	near.await("the new subscription", subscriptions(2))
+	f.applyAdvisory(&wire.RemoveInfo{ObjectID: old})
+	f.dedup.mu.Unlock()
+
+	near.await("the end of the old subscription", subscriptions(1))
+	near.send(near.client(), "/topic/VirtualTopic.T", "21")
+	if far.receive(sub, numbers(0, 21)...).Redelivered() {
+		t.Error("a message after the handover has the redelivered flag")
+	}
+}
+
+func TestHandoverEndsUnderContinuousTraffic(t *testing.T) {
+	h := &handover{unwanted: true, probed: true}
+	for i, run := range []struct {
+		count    int
+		received int64
+		done     bool
+	}{{2 * handoverRun, 1, false}, {handoverRun, 6, false}, {handoverRun - 1, 6, false}, {1, 1, false}, {handoverRun - 1, 6, false}, {1, 6, true}} {
+		for range run.count {
+			in := &wire.MessageDispatch{Message: &wire.Message{BrokerInTime: run.received, BrokerOutTime: int64(5 + i)}}
+			if h.onDelivery(in); in.RedeliveryCounter == 0 {
+				t.Fatal("a message has no redelivered flag")
+			}
+		}
+		if h.done != run.done {
+			t.Fatalf("done is %v after run %d", h.done, i)
+		}
+	}
+}
