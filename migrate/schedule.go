@@ -96,8 +96,9 @@ func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 		})
 	})
 	if err == nil && len(jobs) > 0 && !m.from.isQuorate() {
+		listTwice := func(f func(*job)) error { return cmp.Or(m.from.eachJob(ctx, f), m.from.eachJob(ctx, f)) }
 		var hides bool
-		if hides, err = hidesJobs(func(f func(*job)) error { return m.from.listJobs(ctx, 2, f) }); hides {
+		if hides, err = hidesJobs(listTwice); hides {
 			m.leave(hiddenJobs)
 			jobs, m.dueSoon = nil, 0
 			m.lastPosition++ // a hidden job may be the last one
@@ -210,18 +211,13 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 // eachJob calls f for each message that a broker has scheduled. Quorate lists a repeating job again if it fires
 // during the listing. Its job ids are unique, unlike those of ActiveMQ, so only the first listing counts.
 func (conn *connection) eachJob(ctx context.Context, f func(*job), interval ...wire.Property) error {
-	return conn.listJobs(ctx, 1, f, interval...)
-}
-
-// listJobs is eachJob for n consecutive lists.
-func (conn *connection) listJobs(ctx context.Context, n int, f func(*job), interval ...wire.Property) error {
 	seen := map[string]bool{}
 	reply, err := conn.createTemp(ctx, wire.TypeTempQueue)
 	if err != nil {
 		return err
 	}
 	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: reply, DispatchAsync: true})
-	for ; err == nil && n > 0; n-- {
+	if err == nil {
 		err = conn.sendSchedulerRequest(ctx, reply, append(interval, wire.Property{Name: propAction, Value: "BROWSE"}, wire.Property{Name: propDue, Value: true})...)
 	}
 	for err == nil {
@@ -239,13 +235,10 @@ func (conn *connection) listJobs(ctx context.Context, n int, f func(*job), inter
 		}
 		err = conn.Ask(ctx, r.newAck(b.messages, nil))
 	}
-	if err == nil {
-		err = r.close(ctx)
+	if r != nil {
+		err = cmp.Or(err, r.close(ctx))
 	}
-	if err == nil {
-		err = conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: reply, OperationType: wire.RemoveDestination})
-	}
-	return err
+	return cmp.Or(err, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: reply, OperationType: wire.RemoveDestination}))
 }
 
 // disableSchedulerRequest keeps the new broker from executing a message that a broker without a scheduler has stored.
