@@ -1,9 +1,7 @@
 package migrate
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -11,18 +9,9 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/amqstore/content"
-	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
 )
-
-// asActiveMQ returns an address at which the broker identifies itself as ActiveMQ.
-func (s *testBroker) asActiveMQ(name string) Broker {
-	return Broker{URL: "tcp://" + s.node.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, solo.Foreign(conn), s.node.Broker, openwire.Options{BrokerName: name}) // the client reports any error
-	})}
-}
 
 // ids consumes a queue and returns the identifiers of its messages, which must all have different identities.
 func (s *testBroker) ids(name string) (all []*wire.MessageID) {

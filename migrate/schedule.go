@@ -208,41 +208,87 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 	return jobs, err
 }
 
-// eachJob calls f for each message that a broker has scheduled. Quorate lists a repeating job again if it fires
-// during the listing. Its job ids are unique, unlike those of ActiveMQ, so only the first listing counts.
-func (conn *connection) eachJob(ctx context.Context, f func(*job), interval ...wire.Property) error {
-	seen := map[string]bool{}
-	reply, err := conn.createTemp(ctx, wire.TypeTempQueue)
+// eachJob calls f for each message that a broker has scheduled.
+//
+// ActiveMQ sends its list without flow control, and drops due jobs while its memory is full. A queue would hold the
+// replies until their acknowledgement. A topic with synchronous dispatch and an unreachable prefetch limit releases
+// each reply when it is written to the socket, so a slow network only slows the list.
+func (conn *connection) eachJob(ctx context.Context, f func(*job), interval ...wire.Property) (err error) {
+	kind, info, read := wire.TypeTempTopic, &wire.ConsumerInfo{PrefetchSize: 1 << 30}, (*consumer).streamJobs
+	if conn.isQuorate() {
+		kind, info, read = wire.TypeTempQueue, &wire.ConsumerInfo{DispatchAsync: true}, (*consumer).pullJobs
+	}
+	if info.Destination, err = conn.createTemp(ctx, kind); err != nil {
+		return err
+	}
+	defer func() {
+		err = cmp.Or(err, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: info.Destination, OperationType: wire.RemoveDestination}))
+	}()
+	request, err := conn.newSchedulerRequest(info.Destination, append(interval, wire.Property{Name: propAction, Value: "BROWSE"}, wire.Property{Name: propDue, Value: true}))
 	if err != nil {
 		return err
 	}
-	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: reply, DispatchAsync: true})
-	if err == nil {
-		err = conn.sendSchedulerRequest(ctx, reply, append(interval, wire.Property{Name: propAction, Value: "BROWSE"}, wire.Property{Name: propDue, Value: true})...)
+	r, err := conn.subscribe(ctx, info)
+	if err != nil {
+		return err
 	}
+	return cmp.Or(read(r, ctx, request, f), r.close(ctx))
+}
+
+// streamJobs reads ActiveMQ's list while the request runs. The response follows the last reply.
+func (r *consumer) streamJobs(ctx context.Context, request *wire.Message, f func(*job)) error {
+	response := make(chan error, 1)
+	err := r.conn.Send(request, func(err error) {
+		response <- err
+		r.conn.handle(&wire.MessageDispatch{ConsumerID: r.info.ConsumerID}) // marks the end
+	})
+	if err != nil {
+		return err
+	}
+	for {
+		d, err := r.next(ctx)
+		if err != nil {
+			return err
+		}
+		if d.Message == nil {
+			break
+		}
+		f(listedJob(d.Message))
+	}
+	// ActiveMQ refuses the pull if it has removed the consumer, for example as a slow one. The list is then incomplete.
+	return cmp.Or(<-response, r.conn.Ask(ctx, &wire.MessagePull{ConsumerID: r.info.ConsumerID, Destination: r.info.Destination}))
+}
+
+// pullJobs reads Quorate's list. Quorate lists a repeating job again if it fires during the listing. Its job ids are
+// unique, unlike those of ActiveMQ, so only the first listing counts.
+func (r *consumer) pullJobs(ctx context.Context, request *wire.Message, f func(*job)) error {
+	seen := map[string]bool{}
+	err := r.conn.Ask(ctx, request)
 	for err == nil {
 		var b *batch
 		if b, err = r.nextBatch(ctx); err != nil || len(b.messages) == 0 {
 			break
 		}
 		for _, d := range b.messages {
-			j, err := readJob(d.Message)
-			j.unreadable = err
-			if !seen[j.id] || !conn.isQuorate() {
+			if j := listedJob(d.Message); !seen[j.id] {
+				seen[j.id] = true
 				f(j)
 			}
-			seen[j.id] = true
 		}
-		err = conn.Ask(ctx, r.newAck(b.messages, nil))
+		err = r.conn.Ask(ctx, r.newAck(b.messages, nil))
 	}
-	if r != nil {
-		err = cmp.Or(err, r.close(ctx))
-	}
-	return cmp.Or(err, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: reply, OperationType: wire.RemoveDestination}))
+	return err
+}
+
+// listedJob returns the job of a reply, even if it is unreadable.
+func listedJob(m *wire.Message) *job {
+	j, err := readJob(m)
+	j.unreadable = err
+	return j
 }
 
 // disableSchedulerRequest keeps the new broker from executing a message that a broker without a scheduler has stored.
-// A wildcard subscription there collects the requests of eachJob, so those only lose their reply queue. Others are refused.
+// A wildcard subscription there collects the requests of eachJob, so those only lose their ReplyTo. Others are refused.
 func disableSchedulerRequest(m *wire.Message) error {
 	if name := m.Destination.Name; !strings.EqualFold(name[:min(len(name), len(schedulerTopic.Name))], schedulerTopic.Name) {
 		return nil
@@ -272,12 +318,17 @@ func (w *writer) preventScheduling(m *wire.Message) error {
 }
 
 // sendSchedulerRequest sends a management request to the broker's scheduler.
-func (conn *connection) sendSchedulerRequest(ctx context.Context, reply *wire.Destination, request ...wire.Property) error {
-	properties, err := wire.AppendMap(nil, append(request, wire.Property{Name: propMove, Value: true}))
+func (conn *connection) sendSchedulerRequest(ctx context.Context, request ...wire.Property) error {
+	m, err := conn.newSchedulerRequest(nil, request)
 	if err != nil {
 		return err
 	}
-	return conn.Ask(ctx, conn.assignID(&wire.Message{Kind: wire.TypeMessage, Destination: schedulerTopic, ReplyTo: reply, Priority: 4, Timestamp: time.Now().UnixMilli(), Properties: properties}))
+	return conn.Ask(ctx, m)
+}
+
+func (conn *connection) newSchedulerRequest(reply *wire.Destination, request []wire.Property) (*wire.Message, error) {
+	properties, err := wire.AppendMap(nil, append(request, wire.Property{Name: propMove, Value: true}))
+	return conn.assignID(&wire.Message{Kind: wire.TypeMessage, Destination: schedulerTopic, ReplyTo: reply, Priority: 4, Timestamp: time.Now().UnixMilli(), Properties: properties}), err
 }
 
 // stageJobs copies scheduled messages into the staging queue, starting with the message that is due
@@ -497,7 +548,7 @@ func (conn *connection) sendJobRequest(ctx context.Context, action string, j *jo
 	if !rapid && j.due < maxMillis { // parseNumber has changed a later time
 		request = append(request, wire.Property{Name: propDue, Value: j.due})
 	}
-	return conn.sendSchedulerRequest(ctx, nil, request...)
+	return conn.sendSchedulerRequest(ctx, request...)
 }
 
 // isChangeRefusal reports whether Quorate has refused sendJobRequest because the staged job is outdated.

@@ -39,7 +39,7 @@ func (conn *connection) checkScheduler(ctx context.Context, jobs []*job) error {
 		err = conn.tryRepeat(ctx, temp, jobs)
 	}
 	if err == nil {
-		err = conn.sendSchedulerRequest(ctx, nil, wire.Property{Name: propAction, Value: ""})
+		err = conn.sendSchedulerRequest(ctx, wire.Property{Name: propAction, Value: ""})
 	}
 	return errors.Join(err, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: temp, OperationType: wire.RemoveDestination}))
 }

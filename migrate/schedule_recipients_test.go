@@ -1,14 +1,11 @@
 package migrate
 
 import (
-	"context"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/store"
@@ -106,9 +103,7 @@ func TestSharedSubscriptionIsMissingAtActiveMQ(t *testing.T) {
 func TestJobStaysIfActiveMQWouldNotSelectIt(t *testing.T) {
 	for selector, stays := range map[string]int{"JMSXUserID IS NULL": 1, "JMSType = 'order'": 0, "JMSType = 'other'": 0} {
 		from, to := start(t, broker.Config{Name: "old"}), startWithUser(t, "new", "bob")
-		to.URL = "tcp://" + to.node.Serve(func(ctx context.Context, conn net.Conn) {
-			_ = openwire.Serve(ctx, solo.Foreign(conn), to.node.Broker, openwire.Options{BrokerName: "new", UserIDs: true}) // the client reports any error
-		})
+		to.URL = to.imitateActiveMQ(openwire.Options{BrokerName: "new", UserIDs: true}).URL
 		app := from.client("app")
 		from.texts(app, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s", Selector: selector})
 		app.disconnect()

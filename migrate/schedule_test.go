@@ -459,7 +459,13 @@ func TestJobWithoutTimestampIsInDoubt(t *testing.T) {
 func TestJobListedTwice(t *testing.T) {
 	from, ctx := start(t, broker.Config{}), testContext(t)
 	from.send(text(queue("q"), "job", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
-	for want, b := range map[int]Broker{1: from.Broker, 2: from.asActiveMQ("old")} {
+	twice := from.editReplies(func(d wire.Data) []wire.Data {
+		if d.Type() == wire.TypeMessageDispatch {
+			return []wire.Data{d, d}
+		}
+		return []wire.Data{d}
+	})
+	for want, b := range map[int]Broker{1: from.Broker, 2: twice} {
 		conn, err := b.connectAs(ctx, "")
 		if err != nil {
 			t.Fatal(err)
@@ -467,12 +473,34 @@ func TestJobListedTwice(t *testing.T) {
 		t.Cleanup(conn.disconnect)
 		n := 0
 		err = conn.eachJob(ctx, func(j *job) {
-			if n++; n == 1 {
+			if n++; n == 1 && conn.isQuorate() {
 				from.send(text(j.listed.Destination, "job", wire.Property{Name: propJob, Value: j.id}))
 			}
 		})
 		if err != nil || n != want {
 			t.Errorf("got %d jobs, %v; want %d", n, err, want)
+		}
+	}
+}
+
+// After the replies, ActiveMQ responds to the request and then to the pull.
+func TestIncompleteListIsAnError(t *testing.T) {
+	for _, refused := range []int{1, 2} {
+		from, left := start(t, broker.Config{}), 0
+		from.sendScheduled(1)
+		from.Broker = from.editReplies(func(d wire.Data) []wire.Data {
+			switch r := d.(type) {
+			case *wire.MessageDispatch:
+				left = refused
+			case *wire.Response:
+				if left--; left == 0 {
+					d = &wire.ExceptionResponse{Response: *r, Exception: &wire.Throwable{Message: "incomplete"}}
+				}
+			}
+			return []wire.Data{d}
+		})
+		if err := from.client("").eachJob(testContext(t), func(*job) {}); err == nil || !strings.Contains(err.Error(), "incomplete") {
+			t.Errorf("response %d is a refusal, but the list ends with %v", refused, err)
 		}
 	}
 }

@@ -216,6 +216,27 @@ func TestHiddenStateOfSource(t *testing.T) {
 	}
 }
 
+// The jobs exceed ActiveMQ's memory limit. A full memory would block the producer, and the scheduler too.
+func TestListOfJobsLeavesMemoryFree(t *testing.T) {
+	both := pair(t, "wayback.xml", "stomp", "openwire", "amqp", "mqtt")
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	w := &wayBack{t, ctx, both[0], both[1]}
+	c := w.dial(w.activemq, "")
+	defer c.Close()
+	const jobs = 80
+	for range jobs {
+		w.check(c.Send(ctx, &client.Message{Destination: "/queue/later", Persistent: true, Body: make([]byte, 1<<20), Headers: []frame.Header{{Name: "AMQ_SCHEDULED_DELAY", Value: "3600000"}}}))
+	}
+	p, err := migrate.Survey(ctx, migrate.Options{From: migrate.Broker{URL: "tcp://" + w.activemq["openwire"]}, Takes: func(string) bool { // called for each listed job
+		w.check(c.Send(ctx, &client.Message{Destination: "/queue/now", Persistent: true}))
+		return true
+	}})
+	if err != nil || p.Scheduled != jobs {
+		t.Errorf("ActiveMQ has %+v, %v, want %d scheduled messages", p, err, jobs)
+	}
+}
+
 func queueFanOut(w *wayBack) {
 	w.send(w.quorate, "/queue/work", 0, 500)
 	w.move(w.quorate, w.activemq, 0)

@@ -1,0 +1,97 @@
+package migrate
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/internal/handshake"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/openwire"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// asActiveMQ returns an address at which the broker identifies itself as ActiveMQ.
+func (s *testBroker) asActiveMQ(name string) Broker {
+	return s.imitateActiveMQ(openwire.Options{BrokerName: name})
+}
+
+// imitateActiveMQ is asActiveMQ with options. Unlike Quorate, ActiveMQ responds to a request for its jobs only after
+// the last reply. A proxy therefore sends a marker after the request, and turns its delivery into the response.
+func (s *testBroker) imitateActiveMQ(o openwire.Options) Broker {
+	address := s.node.Serve(func(ctx context.Context, conn net.Conn) {
+		_ = openwire.Serve(ctx, conn, s.node.Broker, o) // the client reports any error
+	})
+	return Broker{URL: proxy(&testBroker{t: s.t, Broker: Broker{URL: address}}, func(near, far net.Conn) {
+		const marker = "end of the list"
+		var request atomic.Int32
+		client, server := openWireEnd(solo.Foreign(near)), openWireEnd(far)
+		go client.relay(server, func(d wire.Data) []wire.Data {
+			m, ok := d.(*wire.Message)
+			if !ok || m.ReplyTo == nil || !strings.Contains(string(m.Properties), "BROWSE") {
+				return []wire.Data{d}
+			}
+			request.Store(m.CommandID)
+			return []wire.Data{m, &wire.Message{Kind: wire.TypeMessage, ProducerID: m.ProducerID, MessageID: m.MessageID, Destination: m.ReplyTo, CorrelationID: marker}}
+		})
+		server.relay(client, func(d wire.Data) []wire.Data {
+			if r, ok := d.(*wire.Response); ok && r.CorrelationID == request.Load() {
+				return nil
+			}
+			if m, ok := d.(*wire.MessageDispatch); ok && m.Message != nil && m.Message.CorrelationID == marker {
+				d = &wire.Response{CorrelationID: request.Load()}
+			}
+			return []wire.Data{d}
+		})
+	})}
+}
+
+// A wireEnd is one connection of a proxy that decodes the commands. An error closes it, which the client reports.
+type wireEnd struct {
+	net.Conn
+	reader  *wire.Reader
+	encoder *wire.Encoder
+}
+
+func openWireEnd(conn net.Conn) *wireEnd {
+	e, offer := &wireEnd{conn, wire.NewReader(conn), wire.NewEncoder()}, handshake.Offer(0)
+	own, _ := offer.Info()
+	e.send(own)
+	d, _ := e.reader.Read()
+	if info, ok := d.(*wire.WireFormatInfo); !ok {
+		e.Close()
+	} else if _, err := handshake.Complete(offer, info, e.encoder, e.reader); err != nil {
+		e.Close()
+	}
+	return e
+}
+
+func (e *wireEnd) send(d wire.Data) {
+	b, err := e.encoder.Append(nil, d)
+	if err == nil {
+		_, err = e.Write(b)
+	}
+	if err != nil {
+		e.Close()
+	}
+}
+
+// relay replaces each command with the result of edit, until the connection ends.
+func (e *wireEnd) relay(to *wireEnd, edit func(wire.Data) []wire.Data) {
+	defer to.Close()
+	for d, err := e.reader.Read(); err == nil; d, err = e.reader.Read() {
+		for _, d := range edit(d) {
+			to.send(d)
+		}
+	}
+}
+
+// editReplies returns an address of an imitated ActiveMQ whose commands pass through edit.
+func (s *testBroker) editReplies(edit func(wire.Data) []wire.Data) Broker {
+	return Broker{URL: proxy(&testBroker{t: s.t, Broker: s.asActiveMQ("old")}, func(near, far net.Conn) {
+		client, server := openWireEnd(solo.Foreign(near)), openWireEnd(far)
+		go client.relay(server, func(d wire.Data) []wire.Data { return []wire.Data{d} })
+		server.relay(client, edit)
+	})}
+}
