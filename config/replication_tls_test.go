@@ -108,7 +108,9 @@ func TestOutgoingTLSPrefersTheJavaTrustStoreToSystemCAs(t *testing.T) {
 	if cfg == nil || filepath.Base(cfg.Store.ZK.SSL.Settings().TrustStore.Path) != "trust.pem" {
 		t.Errorf("ZooKeeper lacks the trust store: %s", report)
 	}
-	cfg, report = loadCluster(t, zk, sslStore, func(src *Sources) { src.Options = []string{"-Dzookeeper.ssl.trustStore.password=x"} })
+	cfg, report = loadCluster(t, zk, sslStore, func(src *Sources) {
+		src.Options = []string{"-Dzookeeper.ssl.trustStore.password=x", "-Djavax.net.ssl.trustStore=other.pem"}
+	})
 	if cfg == nil || filepath.Base(cfg.Store.ZK.SSL.Settings().TrustStore.Path) != "trust.pem" {
 		t.Errorf("ZooKeeper lacks the trust store of the context: %s", report)
 	}

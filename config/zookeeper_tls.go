@@ -45,10 +45,12 @@ func (l *loader) zkSecure() bool {
 	if use.prefix = zkPrefix; own == (sslcontext.Settings{}) {
 		return true
 	}
-	use.crl, own.TrustStore = &own.Revoked, l.orJavaTrust(own.TrustStore)
 	if own.TrustStore.Path == "" {
-		own.TrustStore, own.Revoked = l.target.ssl.TrustStore, l.target.ssl.Revoked
+		own.TrustStore, own.Revoked = l.orJavaTrust(l.target.ssl.TrustStore), l.target.ssl.Revoked
+	} else if l.target.ssl.Revoked != "" {
+		l.warn("ssl.crlPath", "it does not apply to ZooKeeper, which has its own trust store")
 	}
+	use.crl = &own.Revoked
 	context, err := l.openStores(own)
 	if err != nil {
 		l.report.add(Finding{What: "-D" + zkPrefix + "ssl." + err.Setting + ".location", Verdict: Refused, Reason: err.Error()})
