@@ -2,6 +2,8 @@ package bridge
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/wire"
@@ -23,7 +25,10 @@ const handoverRun = 1000
 
 // noteVirtual records a consumer that is or may relay the demand of a virtual destination, whichever flow serves it.
 func (t *table) noteVirtual(info *wire.ConsumerInfo) {
-	if t.terms.VirtualDemand && info.ConsumerID != nil && info.Destination != nil && info.Destination.Kind == wire.TypeTopic && t.reachable(info.BrokerPath) {
+	relayed := slices.ContainsFunc(info.NetworkConsumerPath, func(id *wire.ConsumerID) bool {
+		return id != nil && strings.HasPrefix(id.ConnectionID, "VIRTUAL-") // only Quorate marks its virtual consumers
+	})
+	if (t.terms.VirtualDemand || relayed) && info.ConsumerID != nil && info.Destination != nil && info.Destination.Kind == wire.TypeTopic && t.reachable(info.BrokerPath) {
 		t.virtual[*info.ConsumerID] = info.Destination.Name
 	}
 }

@@ -65,3 +65,14 @@ func TestHandoverEndsUnderContinuousTraffic(t *testing.T) {
 		}
 	}
 }
+
+func TestRelayedVirtualDemandNeedsNoOption(t *testing.T) {
+	topic := &wire.Destination{Kind: wire.TypeTopic, Name: "VirtualTopic.T"}
+	for origin, want := range map[string]bool{"VIRTUAL-1-c": true, "c": false} {
+		demands := newTable(&Terms{ConsumerTTL: 3}, "n", "from", nil)
+		demands.noteVirtual(&wire.ConsumerInfo{ConsumerID: new(wire.ConsumerID), Destination: topic, NetworkConsumerPath: []*wire.ConsumerID{{ConnectionID: origin}}})
+		if got := demands.feedsVirtual(topic); got != want {
+			t.Errorf("demand from %s: feedsVirtual is %v", origin, got)
+		}
+	}
+}
