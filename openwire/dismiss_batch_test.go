@@ -26,12 +26,13 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 		"busy DUPS_OK":        {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{2, 1}, false, 0},
 		"AUTO_ACKNOWLEDGE":    {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{1}, false, 3},
 		"late XA":             {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{3}, false, 3},
+		"restored":            {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{3}, false, 1},
 		"sendAcksAsync=false": {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{1}, true, 2},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
 			cluster := new(Cluster)
 			_, address := serve(t, broker.Config{}, Options{Cluster: cluster})
-			p := login(t, address, "c", func(info *wire.ConnectionInfo) { info.Manageable, info.ClientID = true, "c" })
+			p := login(t, address, "c", failover(name == "restored"), func(info *wire.ConnectionInfo) { info.Manageable, info.ClientID = true, "c" })
 			c.info.ConsumerID = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
 			p.mustSucceed(&c.info)
 			p.mustSucceed(&wire.ConsumerControl{ConsumerID: c.info.ConsumerID, Prefetch: 100}) // as after a reconnect
