@@ -119,7 +119,7 @@ var wildcardJobs = Left{"scheduled messages", "some are for a topic with a wildc
 
 var sharedJobIDs = Left{"scheduled messages", "some may share a job id, such as redeliveries and AMQP messages, so ActiveMQ could remove the wrong one: let it deliver them and run this again, or stop it and run quorate import"}
 
-// A listing is what the old broker's latest list has under one job id.
+// A listing describes the jobs with one id in the old broker's latest list.
 type listing struct {
 	contents []content.Key // the contentKey of each job that no staged copy has matched yet
 	movable  bool          // there is one job, and nothing keeps it at the old broker

@@ -77,7 +77,7 @@ func (d dueTimes) search(ids []string, start, end int64, list intervalList) erro
 // lacksDueTime reports whether nothing shows which runs of an endless job the old broker has delivered.
 func (j *job) lacksDueTime() bool { return j.due == 0 && j.isEndless() }
 
-// complete adds to a listed job of ActiveMQ what the list omits.
+// complete sets the fields of a job that the list of ActiveMQ omits.
 func (d dueTimes) complete(j *job, version string) {
 	j.ambiguous = !j.hasUniqueID(version)
 	if at := d[j.id]; at != 0 && j.isEndless() {

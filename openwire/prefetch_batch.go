@@ -11,8 +11,8 @@ import (
 const (
 	probePeriod = 500 * time.Millisecond // interval between checks of a consumer that is at its prefetch limit
 	probeAfter  = 4                      // checks without an acknowledgement before a topic consumer is probed
-	probeBytes  = 16 << 20               // what a subscriber gets at once beyond its limit
-	probeRefill = 256 << 10              // what it gets after that with each check
+	probeBytes  = 16 << 20               // bytes that a subscriber gets at once beyond its limit
+	probeRefill = 256 << 10              // further bytes for each check
 )
 
 // A batchProbe detects message listeners that acknowledge only full batches. The client computes
