@@ -107,7 +107,7 @@ func (k *consumer) mayHoldBatch() bool {
 
 // mayBelongToBranch reports whether a may cover the messages of an XA branch that began while the request was on its way.
 func (k *consumer) mayBelongToBranch(a *wire.MessageAck) bool {
-	return k.flushed.Load() && a.AckType == wire.AckStandard && a.TransactionID == nil && k.c.xaReplay.usesXA.Load()
+	return k.flushed.Load() && !a.ResponseRequired && a.AckType == wire.AckStandard && a.TransactionID == nil && k.c.xaReplay.usesXA.Load()
 }
 
 // mayBeUnfinished reports whether the application may still be processing the last message of an

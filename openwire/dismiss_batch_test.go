@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -26,6 +27,7 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 		"busy DUPS_OK":        {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{2, 1}, false, 0},
 		"AUTO_ACKNOWLEDGE":    {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{1}, false, 3},
 		"late XA":             {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{3}, false, 3},
+		"late XA, confirmed":  {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{1}, true, 2},
 		"restored":            {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{3}, false, 1},
 		"sendAcksAsync=false": {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{1}, true, 2},
 	} {
@@ -55,7 +57,7 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 				if prefetch := p.expect(wire.TypeConsumerControl).(*wire.ConsumerControl).Prefetch; prefetch != 100 {
 					t.Errorf("the request changes the prefetch to %d", prefetch)
 				}
-				if name == "late XA" {
+				if strings.HasPrefix(name, "late XA") {
 					p.mustSucceed(beginBranch())
 				}
 				if a := ack(wire.AckStandard, got[:n]...); c.confirm {
