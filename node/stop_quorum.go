@@ -24,11 +24,11 @@ func (n *Node) keepQuorum(ctx context.Context) {
 		return
 	}
 	n.log.Warn("Stopping although the quorum needs a lagging node", "node", lagging)
-	report := console.Handover{At: n.env.Now()}
-	if last := n.lastTransfer.Load(); last != nil && report.At.Sub(last.At) <= n.quorumWait() { // the transfer of this stop
+	now, report := n.env.Now(), console.Handover{}
+	if last := n.lastTransfer.Load(); last != nil && now.Sub(last.At) <= n.cfg.StopTimeout { // it may belong to this stop
 		report = *last
 	}
-	report.Lagging = lagging
+	report.At, report.Lagging = now, lagging
 	n.lastTransfer.Store(&report)
 }
 
