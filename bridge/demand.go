@@ -30,7 +30,7 @@ type demand struct {
 	subscription
 	durableState
 
-	placeholder placeholder
+	placeholder *wire.ConsumerID // nil while the placeholder is closed
 }
 
 // A member is one consumer that a demand serves.

@@ -8,9 +8,6 @@ import (
 
 // A placeholder is a consumer with a prefetch of 0 that represents a demand while its subscription is closed.
 // A selector-aware virtual topic, and a bridge with useVirtualDestSubs, feed only destinations that have a consumer.
-type placeholder struct {
-	id *wire.ConsumerID // nil while the placeholder is closed
-}
 
 // placeholderPriority keeps a placeholder behind the other consumers if a policy of ActiveMQ or 0.3 makes them all exclusive.
 const placeholderPriority = math.MinInt8
@@ -38,7 +35,7 @@ func (f *flow) needsPlaceholder(d *demand) bool {
 // subscriptions. It closes consumers last, because one demand can succeed another. mu is held.
 func (f *flow) replaceConsumers(changed []*demand) {
 	for _, d := range changed {
-		if d.placeholder.id == nil && f.needsPlaceholder(d) {
+		if d.placeholder == nil && f.needsPlaceholder(d) {
 			f.openPlaceholder(d)
 		}
 	}
@@ -46,7 +43,7 @@ func (f *flow) replaceConsumers(changed []*demand) {
 		if d.phase == closable {
 			f.unsubscribe(d)
 		}
-		if d.placeholder.id != nil && !f.needsPlaceholder(d) {
+		if d.placeholder != nil && !f.needsPlaceholder(d) {
 			f.closePlaceholder(d)
 		}
 	}
@@ -56,7 +53,7 @@ func (f *flow) replaceConsumers(changed []*demand) {
 // slow consumer. mu is held.
 func (f *flow) renewPlaceholder(id wire.ConsumerID) {
 	for d := range f.mu.demands.each() {
-		if d.placeholder.id != nil && *d.placeholder.id == id {
+		if d.placeholder != nil && *d.placeholder == id {
 			f.closePlaceholder(d)
 			f.mu.demands.touch(d)
 			f.applyChanges()
@@ -69,9 +66,9 @@ func (f *flow) renewPlaceholder(id wire.ConsumerID) {
 // a replay. mu is held.
 func (f *flow) openPlaceholder(d *demand) {
 	f.mu.last++
-	d.placeholder.id = f.from.Consumer(f.mu.last)
+	d.placeholder = f.from.Consumer(f.mu.last)
 	info := f.consumerInfo(d)
-	info.ConsumerID, info.PrefetchSize, info.Priority = d.placeholder.id, 0, placeholderPriority
+	info.ConsumerID, info.PrefetchSize, info.Priority = d.placeholder, 0, placeholderPriority
 	info.Exclusive, info.NetworkConsumerPath = false, nil
 	if isTopic(*info.Destination) { // it must collect no copies
 		info.Selector, info.SubscriptionName, info.ClientID, info.Retroactive = "FALSE", "", "", false
@@ -85,6 +82,6 @@ func (f *flow) openPlaceholder(d *demand) {
 
 // closePlaceholder closes the open placeholder of a demand. mu is held.
 func (f *flow) closePlaceholder(d *demand) {
-	_ = f.from.Send(&wire.RemoveInfo{ObjectID: d.placeholder.id, LastDeliveredSequenceID: wire.NothingDelivered}, func(error) {}) // the source may have refused it
-	d.placeholder.id = nil
+	_ = f.from.Send(&wire.RemoveInfo{ObjectID: d.placeholder, LastDeliveredSequenceID: wire.NothingDelivered}, func(error) {}) // the source may have refused it
+	d.placeholder = nil
 }
