@@ -445,21 +445,24 @@ func (r *master) diskNeedsBinSpace(further int64) bool {
 const binFullWait = 10 * time.Minute
 
 // disksStayFull reports whether the cluster has needed the space of the bin at every scan for binFullWait.
-func (r *master) disksStayFull(now time.Time) bool {
+// It keeps the time of the first such scan in since.
+func (r *master) disksStayFull(since *time.Time) bool {
 	if !r.diskNeedsBinSpace(0) || r.cfg.Room().Elsewhere {
-		r.fullSince = time.Time{}
+		*since = time.Time{}
 		return false
 	}
-	if r.fullSince.IsZero() {
-		r.fullSince = now
+	now := r.cfg.Now()
+	if since.IsZero() {
+		*since = now
 	}
-	return now.Sub(r.fullSince) >= binFullWait
+	return now.Sub(*since) >= binFullWait
 }
 
 // binExpiryLoop deletes bin entries that have expired or whose space is needed, until the node
 // stops being master.
 func (r *master) binExpiryLoop() {
 	jobsRestored := r.finishJobRestore()
+	var fullSince time.Time
 	t := time.NewTimer(binPeriod)
 	defer t.Stop()
 	for {
@@ -469,7 +472,7 @@ func (r *master) binExpiryLoop() {
 		case <-t.C:
 			jobsRestored = jobsRestored || r.finishJobRestore()
 			began := time.Now()
-			batch := r.binExpiry(r.cfg.Store.InBin())
+			batch := r.binExpiry(r.cfg.Store.InBin(), r.disksStayFull(&fullSince))
 			r.retained.selectors.prune()
 			pause := max(binPeriod, binScanFactor*time.Since(began))
 			if batch.Len() > 0 {
@@ -484,8 +487,8 @@ func (r *master) binExpiryLoop() {
 
 // binExpiry returns the batch that deletes the expired entries among all. An entry that was empty stays
 // if a message reaches it first, because the message has not had its time in the bin.
-func (r *master) binExpiry(all []store.QueueInfo) *store.Batch {
-	batch, ids := new(store.Batch), r.expiredBinEntries(all)
+func (r *master) binExpiry(all []store.QueueInfo, disksFull bool) *store.Batch {
+	batch, ids := new(store.Batch), r.expiredBinEntries(all, disksFull)
 	for i := 0; len(ids) > 0 && batch.Len() < maxBatchOps; i++ { // the next scan finds the rest
 		if all[i].ID != ids[0] {
 			continue
@@ -523,7 +526,7 @@ func (r *master) configuredBinLimit() int64 {
 //
 // Messages can arrive after a request has checked the limit. The entries of the last binGrace may
 // therefore exceed the limit, by at most the size of the store.
-func (r *master) expiredBinEntries(all []store.QueueInfo) (ids []store.QueueID) {
+func (r *master) expiredBinEntries(all []store.QueueInfo, disksFull bool) (ids []store.QueueID) {
 	limit := r.configuredBinLimit()
 	total, sum, early := int64(0), int64(0), uint64(0)
 	for i := range all {
@@ -533,12 +536,11 @@ func (r *master) expiredBinEntries(all []store.QueueInfo) (ids []store.QueueID) 
 		}
 	}
 	now := r.cfg.Now()
-	tight := r.disksStayFull(now)
 	for i := range all {
 		q := &all[i]
 		age := now.Sub(time.UnixMilli(q.Binned.Wall))
 		late := age >= r.cfg.Bin.Keep || q.Depth == 0 && age >= 2*removalBinAge
-		due := late || tight || len(all)-i > maxBinEntries
+		due := late || disksFull || len(all)-i > maxBinEntries
 		switch {
 		case !due && age < binGrace && total-limit <= r.cfg.Limits.Store:
 			continue

@@ -16,7 +16,7 @@ func TestExpiryOfMoreBinEntriesThanABatchHolds(t *testing.T) {
 	for i := range all {
 		all[i] = store.QueueInfo{ID: store.QueueID(1000 + i), Depth: 1, Binned: new(store.Binned)}
 	}
-	batch := r.binExpiry(all)
+	batch := r.binExpiry(all, false)
 	if batch.Len() == 0 {
 		t.Fatal("no entry expires")
 	}
@@ -90,6 +90,7 @@ func TestOnlyLastingShortageEmptiesTheBin(t *testing.T) {
 	now, full := time.UnixMilli(1e12), FreeSpace{Store: binMinFreeSpace - 1}
 	r := &master{cfg: &Config{Store: new(store.Store), Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }, Bin: Bin{Keep: 24 * time.Hour, Bytes: 100}}}
 	all := []store.QueueInfo{{ID: 1, Depth: 1, Bytes: 10, Binned: &store.Binned{Wall: now.UnixMilli()}}}
+	var since time.Time
 	for i, step := range []struct {
 		after   time.Duration
 		free    FreeSpace
@@ -106,7 +107,7 @@ func TestOnlyLastingShortageEmptiesTheBin(t *testing.T) {
 		{time.Second, full, true},
 	} {
 		now, r.cfg.Room = now.Add(step.after), func() FreeSpace { return step.free }
-		if got := r.expiredBinEntries(all); (len(got) > 0) != step.emptied {
+		if got := r.expiredBinEntries(all, r.disksStayFull(&since)); (len(got) > 0) != step.emptied {
 			t.Errorf("step %d: deleted %v", i, got)
 		}
 	}

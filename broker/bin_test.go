@@ -150,11 +150,10 @@ func TestBinExpiry(t *testing.T) {
 		return store.QueueInfo{ID: id, Depth: depth, Bytes: bytes, Binned: &store.Binned{Wall: now.Add(-age).UnixMilli()}}
 	}
 	all := []store.QueueInfo{in(1, time.Hour, 1, 10), in(2, 30*time.Minute, 1, 70), in(3, 3*time.Minute, 0, 0), in(4, time.Minute, 1, 60), in(5, time.Second, 0, 0)}
-	r.cfg.Room = func() FreeSpace { return FreeSpace{Store: binMinFreeSpace} }
-	if got, want := r.expiredBinEntries(all), []store.QueueID{1, 2, 3}; !slices.Equal(got, want) {
+	if got, want := r.expiredBinEntries(all, false), []store.QueueID{1, 2, 3}; !slices.Equal(got, want) {
 		t.Errorf("deleted %v, want %v", got, want)
 	}
-	if got, want := r.expiredBinEntries([]store.QueueInfo{in(6, time.Minute, 1, 90), in(7, time.Second, 1, 101)}), []store.QueueID{7}; !slices.Equal(got, want) {
+	if got, want := r.expiredBinEntries([]store.QueueInfo{in(6, time.Minute, 1, 90), in(7, time.Second, 1, 101)}, false), []store.QueueID{7}; !slices.Equal(got, want) {
 		t.Errorf("deleted %v with an entry that is larger than the bin, want %v", got, want)
 	}
 }
@@ -166,7 +165,7 @@ func TestManyRemovals(t *testing.T) {
 	for i := range all {
 		all[i] = store.QueueInfo{ID: store.QueueID(i + 1), Depth: 1, Bytes: 100, Binned: &store.Binned{How: store.HowRemoved, Wall: 1e12}}
 	}
-	if got := r.expiredBinEntries(all); len(got) > 0 {
+	if got := r.expiredBinEntries(all, false); len(got) > 0 {
 		t.Errorf("%d entries are deleted, including %d", len(got), got[0])
 	}
 }

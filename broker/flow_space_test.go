@@ -14,6 +14,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// awaitMeasurement advances virtual time until the master has measured the usage.
+func awaitMeasurement() {
+	time.Sleep(usagePeriod)
+	synctest.Wait()
+}
+
 // The error for a full store names the largest destinations, and the warning is logged once.
 func TestAFullDiskNamesItsHolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -32,7 +38,7 @@ func TestAFullDiskNamesItsHolders(t *testing.T) {
 		b.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
 		a.sends(topicNamed("t"), 1, 10)
 		used.Store(120_000)
-		r.b.current().usage.refresh()
+		awaitMeasurement()
 		for range 3 {
 			err := a.trySend(persistent(queueNamed("little"), "2"), nil)
 			wantKind(t, err, KindResourceLimit)
@@ -59,7 +65,7 @@ func TestRetryingSendersSeeFreedSpace(t *testing.T) {
 		})
 		a := r.connect("a")
 		used.Store(120)
-		r.b.current().usage.refresh()
+		awaitMeasurement()
 		wantKind(t, a.trySend(persistent(queueNamed("q"), "1"), nil), KindResourceLimit)
 		used.Store(0)
 		r.until("a send succeeds", func() bool { return a.trySend(persistent(queueNamed("q"), "1"), nil) == nil })
@@ -81,7 +87,7 @@ func TestDisksThatFillUp(t *testing.T) {
 		a.sends(queueNamed("q"), 1, 1)
 		for _, n := range []int64{50, 70, 75, 69, 71, 86, 99, 80, 86, 50, 70} {
 			used.Store(n)
-			r.b.current().usage.refresh()
+			awaitMeasurement()
 		}
 		for text, want := range map[string]int{"is at 70%": 2, "is at 71%": 0, "is at 86%": 2, "is at 99%": 1, "level=WARN": 5} {
 			if n := log.count(text); n != want {
@@ -207,7 +213,7 @@ func TestAFullStoreHidesItsHoldersFromRestrictedUsers(t *testing.T) {
 			r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "hidden", Name: "s", Topic: "t.t"}))
 			r.login("root").sends(queueNamed("hidden.q,topic://t.t"), 1, 1)
 			used.Store(bytes)
-			r.b.current().usage.refresh()
+			awaitMeasurement()
 			err := r.login("w").trySend(persistent(topicNamed("t.t"), "2"), nil)
 			if wantKind(t, err, KindResourceLimit); strings.Contains(err.Error(), "hidden") {
 				t.Fatal(err)

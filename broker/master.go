@@ -45,7 +45,6 @@ type master struct {
 	importing   atomic.Bool             // see restoreWithNotes
 	retained    retainedStore
 	removalBins removalBins // bin entries for removed messages
-	fullSince   time.Time   // see disksStayFull; used only by binExpiryLoop
 	orphanAcks  orphanAcks
 	totals      ledger // sum over all destinations
 	trace       traceLog
