@@ -28,6 +28,7 @@ run() {
 failures() {
 	[ -z "${CI:-}" ] || cat "$1"
 	printf '\nFailures in %s:\n' "$1"
+	grep -aE -m6 -A6 '^(Previous )?([Rr]ead|[Ww]rite) at 0x' "$1" || true # the two sides of a data race
 	{ grep -aE -A8 '^ *--- FAIL|^panic: |^fatal error: |^# ' "$1" || tail -n 40 "$1"; } | cut -c1-300
 }
 
