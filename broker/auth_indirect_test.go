@@ -657,8 +657,12 @@ func TestConsumerQueueWithWildcardsNeedsAdminOnAllMatches(t *testing.T) {
 				{Kind: access.Queue, Pattern: "Consumer.A.VirtualTopic.Public", Admin: []string{"r"}},
 			}
 		})
-		_, err := r.login("r").c.Subscribe(Spec{Destination: queueNamed("Consumer.A.VirtualTopic.*"), Prefetch: 10})
-		wantKind(t, err, KindSecurity)
+		reader, spec := r.login("r"), Spec{Destination: queueNamed("Consumer.A.VirtualTopic.*"), Prefetch: 10}
+		wantKind(t, errorOf(reader.c.Subscribe(spec)), KindSecurity)
+
+		wantKind(t, r.b.Create(t.Context(), queueNamed("other.*")), KindInvalidDestination)
+		r.must(r.b.Create(t.Context(), spec.Destination))
+		reader.subscribe(spec)
 	})
 }
 
