@@ -129,7 +129,8 @@ func TestTokenOptions(t *testing.T) {
 		`oauth2.jwksUrl="keys.json"`: "cannot be located", `jwksFile="keys.json"`: "both", `oauth2.jwksUrl="" jwksFile="users"`: "no signing key",
 		"roleMapping=a": "value=group", "caCertificate=users": "no certificate", "tlsVersion=SSLv3": "tlsVersion",
 		`oauth2.jwksUrl="http://issuer.invalid/keys"`: "without TLS", `audience="*"`: "different values", `audience="broker"`: "<nil>",
-		"requireOAuth2MTLS=true oauth2.requireOAuth2MTLS=false": "different values",
+		`oauth2.jwksUrl="https://issuer.invalid/keys" caCertificate=empty`: "caCertificate is empty",
+		"requireOAuth2MTLS=true oauth2.requireOAuth2MTLS=false":            "different values",
 	} {
 		_, remarks, err := tokenRealm(i, classicTokens+option+";")
 		if got := fmt.Sprint(err, remarks); !strings.Contains(got, want) {
