@@ -155,6 +155,7 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 		"Java's console address":    {java: "-Djetty.host=0.0.0.0 -Djetty.port=2", imported: consolePort, holds: loads},
 		"Java's private console":    {java: "-Djetty.host=127.0.0.1", imported: consolePort, refusal: "JAVA_TOOL_OPTIONS"},
 		"Java's public roots":       {java: "-Djavax.net.ssl.trustStore=/jre/cacerts -Djavax.net.ssl.trustStorePassword=changeit", inside: tlsBridge, holds: loads},
+		"Java's similar name":       {java: "-Djavax.net.ssl.trustStore=partner-cacerts", inside: tlsBridge, refusal: "JAVA_TOOL_OPTIONS"},
 		"Java's private roots":      {java: "-Djavax.net.ssl.trustStore=partner.ts", inside: tlsBridge, refusal: "JAVA_TOOL_OPTIONS"},
 
 		"Java's same console":      {java: "-Djetty.host=127.0.0.1", imported: strings.Replace(consolePort, "/>", `><property name="host" value="127.0.0.1"/></bean>`, 1), holds: loads},

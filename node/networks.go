@@ -42,7 +42,7 @@ func (n *Node) startBridges(b *broker.Broker) *networks {
 			all.serving.Go(func() { _ = openwire.Serve(context.Background(), innerConn{far, n.cfg.BrokerName, n.log}, b, o) }) // the bridge logs the error
 			return near
 		}})
-	all.Update(networkConnectors(n.running.Load().cfg))
+	all.Update(networkConnectors(n.running.Load().cfg, n.log))
 	return all
 }
 
@@ -79,10 +79,10 @@ func unreadBacklogs(b *broker.Broker) map[string]uint64 {
 	return unread
 }
 
-func networkConnectors(cfg *config.Config) (all []bridge.Connector) {
+func networkConnectors(cfg *config.Config, log *slog.Logger) (all []bridge.Connector) {
 	for i := range cfg.Networks {
 		c := &cfg.Networks[i]
-		all = append(all, bridge.Connector{Terms: bridgeTerms(c), Brokers: remoteBrokers(c)})
+		all = append(all, bridge.Connector{Terms: bridgeTerms(c), Brokers: remoteBrokers(c, log)})
 	}
 	return all
 }
@@ -150,10 +150,10 @@ func bridgeTerms(c *config.Network) *bridge.Terms {
 	return t
 }
 
-func remoteBrokers(c *config.Network) (all []bridge.Far) {
+func remoteBrokers(c *config.Network, log *slog.Logger) (all []bridge.Far) {
 	for _, b := range c.Brokers {
 		far := bridge.Far{URL: b.URL, Target: client.Target{Addresses: b.Addresses, OpenWire: true, Secure: b.TLS, Randomize: b.Randomize, Inactivity: b.Inactivity, Stores: c.Stores}}
-		far.Target.Stores.AnyHost, far.Target.Stores.Enabled = b.AnyHost, b.Enabled
+		far.Target.Stores.AnyHost, far.Target.Stores.Enabled, far.Target.Stores.Logger = b.AnyHost, b.Enabled, log
 		if b.Inactivity == 0 {
 			far.Target.Inactivity = -1
 		}

@@ -211,7 +211,7 @@ func (n *Node) apply(c *candidate, force bool) error {
 	networks := n.mu.networks
 	n.mu.Unlock()
 	if networks != nil {
-		networks.Update(networkConnectors(c.cfg))
+		networks.Update(networkConnectors(c.cfg, n.log))
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ type Client struct {
 	AnyHost     bool   // do not verify the host name in the broker's certificate
 	Revoked     string // path of the certificate revocation lists; may be empty
 	Enabled     Enabled
+	Logger      *slog.Logger // reports the changes of the files during a watched connection; may be nil
 }
 
 // Apply loads the files and configures cfg with them. The error for an unusable file is a *FileError.
@@ -81,9 +82,10 @@ func (c *Client) Watched(conn net.Conn, cfg *tls.Config) (net.Conn, error) {
 		}
 		return cmp.Or(err, lists.track(cfg, &peer{conn: conn, chain: slices.Concat(chains...), needsTrust: c.TrustStore.Path != "" && len(chains) > 0}))
 	}
+	files := lists.watcher(cmp.Or(c.Logger, slog.New(slog.DiscardHandler)))
 	ctx, stop := context.WithCancel(context.Background())
 	w := &watchedConn{Conn: conn, cfg: cfg, stop: stop}
-	w.watcher.Go(func() { lists.Watch(ctx, slog.New(slog.DiscardHandler)) }) // the next handshake reports the reason
+	w.watcher.Go(func() { files.run(ctx) })
 	return w, nil
 }
 

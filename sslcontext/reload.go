@@ -17,6 +17,10 @@ import (
 func (c *Context) Watch(ctx context.Context, log *slog.Logger) {
 	w := c.watcher(log)
 	w.warn(time.Now())
+	w.run(ctx)
+}
+
+func (w *watcher) run(ctx context.Context) {
 	t := time.NewTicker(filewatch.Period)
 	defer t.Stop()
 	for {

@@ -368,3 +368,21 @@ func TestEmptiedTrustStoreAdmitsNobody(t *testing.T) {
 		}
 	}
 }
+
+func TestWatchedConnectionLogsAnUnusableTrustStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		dir, root := t.TempDir(), ca.New(t, "root")
+		c := Client{TrustStore: nodeContext(t, dir, root, root.Issue(t, "own")).settings.TrustStore, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+		raw, _ := net.Pipe()
+		conn, err := c.Watched(raw, new(tls.Config))
+		if err != nil {
+			t.Fatal(err)
+		}
+		ca.File(t, dir, "trust.pem", []byte("not a certificate"))
+		time.Sleep(time.Minute)
+		if conn.Close(); strings.Count(log.String(), "Cannot reload") != 1 {
+			t.Errorf("the log: %s", &log)
+		}
+	})
+}
