@@ -154,8 +154,8 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 		}
 		return nil, false
 	}
-	if d.handover != nil {
-		d.handover.onDelivery(in)
+	if d.handover != nil { // the dedup may have forgotten the copy from the new subscription
+		in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
 	}
 	d.inFlight++
 	f.mu.inFlight++

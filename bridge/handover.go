@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -12,16 +11,10 @@ import (
 // A handover keeps a non-durable topic subscription open after its last consumer, because the queues of a virtual
 // destination still need its backlog. Their new subscription has only the later messages.
 type handover struct {
-	unwanted bool  // false if a consumer has joined again; the subscription can then still hold second copies
-	probed   bool  // the source has executed a probe, and thus the earlier subscribe requests
-	cutoff   int64 // the source's time of the first delivery after that probe
-	later    int   // consecutive deliveries that reached the source after cutoff
-	done     bool
+	unwanted bool // false if a consumer has joined again; the subscription can then still hold second copies
+	probed   bool // the source has executed a probe, and thus the earlier subscribe requests
+	done     bool // the subscription was empty after that probe
 }
-
-// handoverRun is the value of handover.later that ends the handover of a subscription that is never empty. A single
-// message could have overtaken the backlog by its priority.
-const handoverRun = 1000
 
 // noteVirtual records a consumer that is or may relay the demand of a virtual destination, whichever flow serves it.
 func (t *table) noteVirtual(info *wire.ConsumerInfo) {
@@ -49,9 +42,9 @@ func (t *table) feedsVirtual(dest *wire.Destination) bool {
 // stepHandover starts or ends the handover of a non-durable subscription, and reports whether one is running. mu is held.
 func (f *flow) stepHandover(d *demand) bool {
 	switch h, unwanted := d.handover, !d.wanted(); {
-	case d.phase != open:
+	case d.phase != open, unwanted && !f.mu.demands.feedsVirtual(d.info.Destination):
 		d.handover = nil
-	case h == nil && unwanted && f.mu.demands.feedsVirtual(d.info.Destination), h != nil && h.unwanted != unwanted:
+	case h == nil && unwanted, h != nil && h.unwanted != unwanted:
 		d.handover = &handover{unwanted: unwanted}
 		f.probeHandover(d, d.handover)
 	case h != nil && h.done:
@@ -71,18 +64,4 @@ func (f *flow) probeHandover(d *demand, h *handover) {
 			f.probeHandover(d, h)
 		})
 	})
-}
-
-// onDelivery flags a message, because the dedup may have forgotten the copy from the new subscription.
-func (h *handover) onDelivery(in *wire.MessageDispatch) {
-	in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
-	if !h.probed || !h.unwanted {
-		return
-	}
-	h.cutoff = cmp.Or(h.cutoff, in.Message.BrokerOutTime)
-	// Equal times prove nothing: for STOMP and AMQP, Quorate reports the sender's timestamp, limited to the present.
-	if h.later++; in.Message.BrokerInTime < h.cutoff || in.Message.BrokerInTime == in.Message.BrokerOutTime {
-		h.later = 0
-	}
-	h.done = h.done || h.later >= handoverRun
 }

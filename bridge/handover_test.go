@@ -47,22 +47,17 @@ func TestBacklogSurvivesAMoveOfVirtualDemand(t *testing.T) {
 	}
 }
 
-func TestHandoverEndsUnderContinuousTraffic(t *testing.T) {
-	h := &handover{unwanted: true, probed: true}
-	for i, run := range []struct {
-		count    int
-		received int64
-		done     bool
-	}{{2 * handoverRun, 1, false}, {handoverRun, 6, false}, {handoverRun - 1, 6, false}, {1, 1, false}, {handoverRun - 1, 6, false}, {1, 6, true}} {
-		for range run.count {
-			in := &wire.MessageDispatch{Message: &wire.Message{BrokerInTime: run.received, BrokerOutTime: int64(5 + i)}}
-			if h.onDelivery(in); in.RedeliveryCounter == 0 {
-				t.Fatal("a message has no redelivered flag")
-			}
-		}
-		if h.done != run.done {
-			t.Fatalf("done is %v after run %d", h.done, i)
-		}
+func TestHandoverLastsWhileItsBacklogIsNeeded(t *testing.T) {
+	f := fakeActiveMQ(t, func(wire.Data) {})
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	d := f.mu.demands.new(&wire.ConsumerInfo{}, protocolDestination(topics("t")[0]), false)
+	d.phase, d.handover = open, &handover{unwanted: true, probed: true}
+	if f.mu.demands.virtual[wire.ConsumerID{}] = ">"; !f.stepHandover(d) {
+		t.Error("the handover ends before the subscription is empty")
+	}
+	if clear(f.mu.demands.virtual); f.stepHandover(d) {
+		t.Error("the handover outlasts the virtual demand")
 	}
 }
 
