@@ -482,6 +482,9 @@ func parseComposite(text string) (composite, error) {
 // networks completes the network connectors with settings from the rest of the file.
 func (l *loader) networks() {
 	cfg := l.target.cfg
+	if v := &cfg.Messaging.Virtual; v.ConsumerDemand && !v.QueueDemand {
+		l.warn("messaging.useVirtualDestSubs", `as in ActiveMQ, a queue without a consumer misses remote messages, even those that a bridge has yet to forward: set useVirtualDestSubsOnCreation="true"`)
+	}
 	if len(cfg.Networks) == 0 {
 		return
 	}
