@@ -25,6 +25,40 @@ func TestOldCopyWithoutConfirmation(t *testing.T) {
 	})
 }
 
+// The client had rolled back its old copies before the reconnect. It keeps them, and drops their redeliveries unconfirmed.
+func TestRangeThatBeginsWithUnconfirmedOldCopies(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		p, old := reconnected(t, "1", "2", "3", "4")
+		id := p.consume("q", 1, 10)
+		now := p.receive("1+", "2+", "3+", "4+")
+		p.ackAndFinish(1, wire.CommitOnePhase, old[0], old[1], now[2])
+		p.closeAndExpect(id, "4+")
+	})
+}
+
+func (p *peer) mustNotCommit(number int64, all ...*wire.MessageDispatch) {
+	p.t.Helper()
+	a := ack(wire.AckStandard, all...)
+	a.TransactionID = p.transaction(number)
+	p.mustSucceed(a)
+	p.mustFail(&wire.TransactionInfo{TransactionID: a.TransactionID, Step: wire.CommitOnePhase})
+}
+
+func TestRangeOfUnconfirmedOldCopies(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		p, old := reconnected(t, "1", "2", "3", "4")
+		id := p.consume("q", 1, 10)
+		p.send("q", "5")
+		now := p.receive("1+", "2+", "3+", "4+", "5")
+		p.mustNotCommit(1, old...) // the range may be older than the reconnect
+		p.mustSucceed(ack(wire.AckDelivered, now[3]))
+		p.mustNotCommit(2, old[:3]...) // the confirmed message 4 must not replace message 2
+		p.mustNotCommit(3, old[0], old[2], old[3])
+		p.ackAndFinish(4, wire.CommitOnePhase, old...)
+		p.closeAndExpect(id, "5")
+	})
+}
+
 func TestRolledBackSuspectsStayWithTheClient(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		p, old := reconnected(t, "1", "2")

@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"sync"
@@ -51,12 +52,19 @@ func (k *consumer) isOldCopy(id *wire.MessageID) bool {
 // delivery returns the ID of the delivery that a message ID refers to, or 0 if there is none. in is
 // the destination of the message, or nil if the client does not name it.
 func (k *consumer) delivery(id *wire.MessageID, in *wire.Destination) uint64 {
-	d := k.c.delivery(id.BrokerSequenceID)
-	if d != 0 || id.ProducerID == nil {
+	if d := k.c.delivery(id.BrokerSequenceID); d != 0 {
 		return d
 	}
-	for _, c := range k.acks.resent.all[keyOf(id)] {
-		if (in == nil || c.from == fromDestination(in)) && k.sub.Holds(c.delivery) {
+	return k.acks.resent.find(id, in, k.sub)
+}
+
+// find returns the outstanding delivery of sub for an old copy, or 0.
+func (r *resentIndex) find(id *wire.MessageID, in *wire.Destination, sub *broker.Subscription) uint64 {
+	if id.ProducerID == nil {
+		return 0
+	}
+	for _, c := range r.all[keyOf(id)] {
+		if (in == nil || c.from == fromDestination(in)) && sub.Holds(c.delivery) {
 			return c.delivery
 		}
 	}
@@ -120,8 +128,8 @@ func (r *redeliveries) written(d *broker.Delivery, sent *wire.MessageDispatch) {
 }
 
 // adoptRedeliveries adds a redelivery to the index of resent messages if the acknowledgement names
-// its old copy, as though the client had confirmed the redelivery. It ignores a range of more than
-// two messages, because a range names only its first and last message. The caller holds k.calls.
+// its old copy, as though the client had confirmed the redelivery. It leaves a range of more than
+// two messages to resolveAcrossConnections, because a range names only its ends. The caller holds k.calls.
 func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
 	if !k.c.reconnected || a.MessageCount > 2 {
 		return
@@ -139,9 +147,43 @@ func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
 }
 
 // resolveAcrossConnections resolves a range that names a message from an earlier connection. first
-// or last is 0 if that message was not redelivered on this connection. The range covers the resent
-// messages, followed by the new messages up to last.
+// or last is 0 if the client has not confirmed a redelivery of that message.
+//
+// The client repeats a refused range until it dead-letters the messages, so unconfirmed redeliveries
+// must count too. That is safe once the client has noticed the reconnect, because it then drops the
+// old copies that were not redelivered to it. Only its first range can be older than the reconnect.
 func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint64, tx *broker.Tx) ackSet {
+	b, continues := &k.acks, !k.isOldCopy(a.LastMessageID)
+	noticed := b.hadOldRange || continues && tx != nil
+	b.hadOldRange = b.hadOldRange || tx != nil
+	set := k.resolveResent(a, first, last, tx)
+	if !set.incomplete || !noticed || tx == nil && a.AckType == wire.AckStandard {
+		return set
+	}
+	b.redeliveries.mu.Lock()
+	first = cmp.Or(first, b.redeliveries.find(a.FirstMessageID, nil, k.sub))
+	last = cmp.Or(last, b.redeliveries.find(a.LastMessageID, a.Destination, k.sub))
+	b.redeliveries.mu.Unlock()
+	if continues {
+		return k.resolveResent(a, first, last, tx)
+	}
+	// The messages between two old copies are certain only if the range needs every redelivery.
+	all := slices.DeleteFunc(k.sub.AppendUnacked(nil, 0, k.c.newest.Load(), tx), func(u broker.Unacked) bool { return k.sub.Fresh(u.ID) })
+	if n := len(all); n > 0 && n == int(a.MessageCount) && all[0].ID == first && all[n-1].ID == last && fromOneConnection(a) {
+		return ackSet{list: all}
+	}
+	return set
+}
+
+// fromOneConnection reports whether the ends of a range are close enough to share a login time. A range
+// with copies from two connections can contain one message twice.
+func fromOneConnection(a *wire.MessageAck) bool {
+	distance := a.LastMessageID.BrokerSequenceID - a.FirstMessageID.BrokerSequenceID
+	return 0 < distance && distance < maxTracked
+}
+
+// resolveResent returns the ends of a range, the confirmed resent messages, and the new messages up to last.
+func (k *consumer) resolveResent(a *wire.MessageAck, first, last uint64, tx *broker.Tx) ackSet {
 	resent := map[uint64]bool{}
 	for _, d := range k.acks.resent.deliveries() {
 		resent[d] = true

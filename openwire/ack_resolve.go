@@ -30,6 +30,7 @@ type ackState struct {
 
 	resent       resentIndex
 	redeliveries redeliveries
+	hadOldRange  bool // a transaction has acknowledged a range with an old copy
 	stray        strayAcks
 	overlaps     overlaps
 }
