@@ -84,7 +84,7 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	spec.Remotes = joinConsumerPath(info.NetworkConsumerPath)
 	k.prefetch.eligible, k.prefetch.policy = c.bridge == "" && !info.NetworkSubscription, l.conn.PolicyPrefetch(&spec)
 	k.batches.optimized = info.OptimizedAcknowledge
-	k.flush.unknownMode = c.reconnected && info.PrefetchSize == 0
+	k.batches.unknownMode = c.reconnected && info.PrefetchSize == 0
 	k.prefetch.restored = restored
 	spec.Prefetch = k.choosePrefetch(&spec, spec.Prefetch)
 	if !restored || k.browser { // the acknowledgements of a browser consume nothing

@@ -34,7 +34,6 @@ const (
 // A flushState is the progress of that exchange for one consumer. consumer.calls guards it.
 type flushState struct {
 	singly, batched bool // the consumer has acknowledged one message, or several, outside a transaction
-	unknownMode     bool // the Java client omits optimizeAcknowledge when it restores a consumer with a prefetch of 0
 
 	asked      time.Time // of the latest request
 	acked      time.Time // of the latest batch
@@ -121,7 +120,7 @@ func (k *consumer) mayBeUnfinished(a *wire.MessageAck, tx *broker.Tx) bool {
 		f.batched, f.acked = true, time.Now()
 	}
 	f.singly = f.singly || !f.batched
-	unfinished := !f.asked.IsZero() && !a.ResponseRequired && (k.batches.optimized || f.singly || f.unknownMode)
+	unfinished := !f.asked.IsZero() && !a.ResponseRequired && (k.batches.optimized || f.singly || k.batches.unknownMode)
 	if unfinished {
 		f.unfinished++
 	}

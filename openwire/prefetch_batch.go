@@ -34,11 +34,12 @@ type batchProbe struct {
 	filling atomic.Bool  // the next delivery continues fillBatch
 	filled  atomic.Int64 // bytes of those deliveries
 
-	active    bool // the consumer may acknowledge in batches
-	optimized bool // the consumer uses optimizeAcknowledge
-	requested int  // the client's prefetch
-	checks    int  // checks since the last acknowledgement
-	extra     bool // the consumer was granted credit beyond its limit
+	active      bool // the consumer may acknowledge in batches
+	optimized   bool // the consumer uses optimizeAcknowledge
+	unknownMode bool // the Java client omits optimizeAcknowledge when it restores a consumer with a prefetch of 0
+	requested   int  // the client's prefetch
+	checks      int  // checks since the last acknowledgement
+	extra       bool // the consumer was granted credit beyond its limit
 }
 
 // watchBatches enables or disables the periodic checks for a stalled listener (see batchProbe)
@@ -47,7 +48,7 @@ func (k *consumer) watchBatches(requested int) {
 	b, p := &k.batches, &k.prefetch
 	b.requested, b.checks = requested, 0
 	b.active = p.active && p.limit > 0 && p.limit < requested && !k.browser && !k.pooled() && !k.c.out.outgoing.quorateClient &&
-		(b.optimized || k.from.Kind.IsTopic())
+		(b.optimized || b.unknownMode || k.from.Kind.IsTopic())
 	b.armed.Store(b.active)
 }
 
@@ -73,13 +74,13 @@ func (k *consumer) probe() {
 		return
 	}
 	b.checks++
-	switch {
-	case !b.optimized && b.checks >= probeAfter:
+	switch mayBeDupsOK := !b.optimized && k.from.Kind.IsTopic() && !k.flush.singly; {
+	case mayBeDupsOK && b.checks >= probeAfter:
 		if b.filled.Load() >= probeBytes {
 			b.filled.Add(-probeRefill)
 		}
 		k.fillBatch()
-	case b.optimized && b.checks%2 == 0 && k.sub.Outstanding() < p.limit+3: // the first one after a reconnect may trigger nothing
+	case !mayBeDupsOK && b.checks%2 == 0 && k.sub.Outstanding() < p.limit+3: // the first one after a reconnect may trigger nothing
 		k.grantOne()
 	}
 	k.scheduleProbe()
@@ -132,8 +133,10 @@ func (k *consumer) noteBatch(a *wire.MessageAck) {
 	if b.extra {
 		_ = k.sub.Flow(0, -1, func() {}) // withdraws the unused credit
 	}
+	// An optimizeAcknowledge client also acknowledges single messages when they are far apart. A consumer
+	// of unknown mode counts as one until it has answered a probe without a batch.
+	b.active = b.optimized || b.unknownMode && !b.extra && a.AckType == wire.AckStandard && a.TransactionID == nil
 	b.checks, b.extra = 0, false
-	b.active = b.optimized // keep watching an optimizeAcknowledge client, because it also acknowledges single messages when they are far apart
 	if int(a.MessageCount) > p.limit {
 		b.active, p.limit, p.pullOnly = false, b.requested, false
 		k.sub.SetPrefetch(p.limit)
