@@ -33,7 +33,6 @@ type consumer struct {
 	prefetch policyPrefetch
 	batches  batchProbe
 	flush    flushState
-	flushed  atomic.Bool // askForBatch has sent a request
 
 	doubtsOldCopies atomic.Bool // a ConsumerControl may have provoked the acknowledgement of an earlier connection's messages
 }

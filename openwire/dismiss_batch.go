@@ -40,6 +40,11 @@ type flushState struct {
 	unfinished int       // messages that stay unacknowledged, because the application may be processing them
 }
 
+// mayHaveProvoked reports whether a may be the answer to a request.
+func (f *flushState) mayHaveProvoked(a *wire.MessageAck) bool {
+	return !f.asked.IsZero() && !a.ResponseRequired && a.AckType == wire.AckStandard && a.TransactionID == nil
+}
+
 // flushBatches asks the consumers that may acknowledge in batches for their pending
 // acknowledgements, and waits for them. It uses at most half of the time that ctx has left.
 func (c *connection) flushBatches(ctx context.Context) {
@@ -79,7 +84,6 @@ func (k *consumer) askForBatch(began, last time.Time) bool {
 	}
 	if due {
 		f.asked = now
-		k.flushed.Store(true)
 		k.doubtsOldCopies.Store(true)
 		k.sendPrefetch()
 	}
@@ -106,7 +110,12 @@ func (k *consumer) mayHoldBatch() bool {
 
 // mayBelongToBranch reports whether a may cover the messages of an XA branch that began while the request was on its way.
 func (k *consumer) mayBelongToBranch(a *wire.MessageAck) bool {
-	return k.flushed.Load() && !a.ResponseRequired && a.AckType == wire.AckStandard && a.TransactionID == nil && k.c.xaReplay.usesXA.Load()
+	if !k.c.xaReplay.usesXA.Load() {
+		return false
+	}
+	k.calls.Lock()
+	defer k.calls.Unlock()
+	return k.flush.mayHaveProvoked(a)
 }
 
 // mayBeUnfinished reports whether the application may still be processing the last message of an
@@ -120,7 +129,7 @@ func (k *consumer) mayBeUnfinished(a *wire.MessageAck, tx *broker.Tx) bool {
 		f.batched, f.acked = true, time.Now()
 	}
 	f.singly = f.singly || !f.batched
-	unfinished := !f.asked.IsZero() && !a.ResponseRequired && (k.batches.optimized || f.singly || k.batches.unknownMode)
+	unfinished := f.mayHaveProvoked(a) && (k.batches.optimized || f.singly || k.batches.unknownMode)
 	if unfinished {
 		f.unfinished++
 	}
