@@ -175,16 +175,17 @@ func (o *tokenOptions) keys(v *oauth.Verifier) []Remark {
 	}
 	s.TLS, s.CA = o.tls()
 	v.Remote = oauth.NewRemote(s)
-	if u.Scheme == "https" && s.CA == noCA {
-		return []Remark{{"login.config", o.Line, "caCertificate is empty: no keys can be fetched, but cached keys stay valid"}}
+	var remarks []Remark
+	if s.CA == noCA {
+		remarks = []Remark{{"login.config", o.Line, "caCertificate contains no certificate in PEM or DER: no keys can be fetched over TLS, but cached keys may stay valid"}}
 	}
 	if u.Scheme == "https" || u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback() {
-		return nil
+		return remarks
 	}
-	return []Remark{{"login.config", o.Line, fmt.Sprintf("keys are fetched from %s without TLS: an attacker who can alter that traffic can log in as any user", u.Host)}}
+	return append(remarks, Remark{"login.config", o.Line, fmt.Sprintf("keys are fetched from %s without TLS: an attacker who can alter that traffic can log in as any user", u.Host)})
 }
 
-// noCA stands for the contents of an empty caCertificate. Such a file is valid, so that it blocks no reload of the users.
+// noCA stands for the contents of a caCertificate without certificates. Such a file is valid, so that it blocks no reload of the users.
 const noCA = "none"
 
 // tls returns the configuration for requests to the issuer, and the contents of caCertificate.
@@ -203,13 +204,10 @@ func (o *tokenOptions) tls() (*tls.Config, string) {
 	}
 	data := o.file("caCertificate")
 	cfg.RootCAs = x509.NewCertPool()
-	if strings.TrimSpace(string(data)) == "" {
-		return cfg, noCA
-	}
 	if c, err := x509.ParseCertificate(data); err == nil {
 		cfg.RootCAs.AddCert(c)
 	} else if !cfg.RootCAs.AppendCertsFromPEM(data) {
-		o.fail("caCertificate contains no certificate: expected PEM or DER")
+		return cfg, noCA
 	}
 	return cfg, string(data)
 }

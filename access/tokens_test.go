@@ -127,10 +127,9 @@ func TestTokenOptions(t *testing.T) {
 		`oauth2.issuer=""`: "no issuer", `oauth2.audience=""`: "no audience", "allowPlainJWT=true": "allowPlainJWT", `requireOAuth2MTLS=""`: "true or false", "audiance=x": "unknown option audiance",
 		"oauth2.networkConnectionGroups=x": "not supported", `maxClockSkew="-1"`: "from 0 to 3600", "closeOnExpiry=never": "true or false",
 		`oauth2.jwksUrl="keys.json"`: "cannot be located", `jwksFile="keys.json"`: "both", `oauth2.jwksUrl="" jwksFile="users"`: "no signing key",
-		"roleMapping=a": "value=group", "caCertificate=users": "no certificate", "tlsVersion=SSLv3": "tlsVersion",
+		"roleMapping=a": "value=group", "caCertificate=users": "no certificate", "caCertificate=empty": "cached keys may stay", "tlsVersion=SSLv3": "tlsVersion",
 		`oauth2.jwksUrl="http://issuer.invalid/keys"`: "without TLS", `audience="*"`: "different values", `audience="broker"`: "<nil>",
-		`oauth2.jwksUrl="https://issuer.invalid/keys" caCertificate=empty`: "caCertificate is empty",
-		"requireOAuth2MTLS=true oauth2.requireOAuth2MTLS=false":            "different values",
+		"requireOAuth2MTLS=true oauth2.requireOAuth2MTLS=false": "different values",
 	} {
 		_, remarks, err := tokenRealm(i, classicTokens+option+";")
 		if got := fmt.Sprint(err, remarks); !strings.Contains(got, want) {
