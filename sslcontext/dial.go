@@ -11,8 +11,10 @@ import (
 // Client returns the TLS configuration for outgoing connections. The server's CA must be in the
 // trustStore, or among the system CAs if there is no trustStore. The configuration does not verify
 // the host name; [Dial] does that. [Context.Watch] closes a connection from Dial when the server's
-// certificate is revoked.
-func (c *Context) Client() *tls.Config {
+// certificate is revoked or no longer trusted.
+func (c *Context) Client() *tls.Config { return c.dialConfig(c.settings.TrustStore.Path != "") }
+
+func (c *Context) dialConfig(needsTrust bool) *tls.Config {
 	return &tls.Config{
 		MinVersion:                  tls.VersionTLS12,
 		DynamicRecordSizingDisabled: true,
@@ -23,7 +25,7 @@ func (c *Context) Client() *tls.Config {
 		},
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			if q, ok := hello.Conn.(*contextQuery); ok {
-				q.answer = c
+				q.answer, q.needsTrust = c, needsTrust
 			}
 			return c.nodeServerConfig(hello.Conn), nil
 		},
@@ -47,23 +49,24 @@ func (c *Context) serverChain(s tls.ConnectionState) ([]*x509.Certificate, error
 // the connection, so the query uses GetConfigForClient, which crypto/tls calls only in a server.
 type contextQuery struct {
 	net.Conn
-	answer *Context
+	answer     *Context
+	needsTrust bool // see peer
 }
 
-// trackServer is track for an outgoing connection. It does nothing unless conf comes from a Context with revocation lists.
+// trackServer is track for an outgoing connection. It does nothing unless conf comes from a Context.
 func trackServer(conn net.Conn, conf *tls.Config, s tls.ConnectionState) error {
 	q := &contextQuery{Conn: conn}
 	if conf.GetConfigForClient != nil {
 		_, _ = conf.GetConfigForClient(&tls.ClientHelloInfo{Conn: q}) // the result is for a server
 	}
-	if q.answer == nil || q.answer.settings.Revoked == "" {
+	if q.answer == nil || !q.needsTrust && q.answer.settings.Revoked == "" {
 		return nil
 	}
 	chain, err := q.answer.serverChain(s)
 	if err != nil {
 		return err
 	}
-	return q.answer.track(conf, &peer{conn: conn, chain: chain})
+	return q.answer.track(conf, &peer{conn: conn, chain: chain, needsTrust: q.needsTrust})
 }
 
 // clientCertificate selects the certificate to present to a server. If none matches the request, it
@@ -83,7 +86,7 @@ func (m *material) clientCertificate(r *tls.CertificateRequestInfo) *tls.Certifi
 // Mutual returns the TLS configuration for both ends of a connection between nodes. Each end
 // presents its certificate, which may be a server-only certificate.
 func (c *Context) Mutual() *tls.Config {
-	conf := c.Client()
+	conf := c.dialConfig(false)
 	conf.MinVersion = tls.VersionTLS13 // both ends run Quorate
 	return conf
 }

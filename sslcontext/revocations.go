@@ -261,8 +261,8 @@ type revocable interface {
 type peer struct {
 	conn  net.Conn
 	chain []*x509.Certificate
-	// needsTrust ends the connection of a client or bridge when the trust store drops it. The cluster's own
-	// connections stay, because one wrong file would otherwise stop it.
+	// needsTrust ends the connection when the trust store drops the peer. Connections between
+	// nodes stay, because one wrong file would otherwise stop the cluster.
 	needsTrust bool
 }
 

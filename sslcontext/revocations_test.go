@@ -386,3 +386,21 @@ func TestWatchedConnectionLogsAnUnusableTrustStore(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyNodesStayConnectedWithoutTrust(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		root, dir := ca.New(t, "root"), t.TempDir()
+		own, other := nodeContext(t, dir, root, root.Issue(t, "own")), nodeContext(t, t.TempDir(), root, root.Issue(t, "other"))
+		go own.Watch(t.Context(), slog.New(slog.DiscardHandler))
+		node, server := connect(t, own.Mutual(), other.Mutual()), connect(t, own.Client(), other.Config(Terms{}))
+		synctest.Wait()
+		ca.File(t, dir, "trust.pem", nil)
+		time.Sleep(10 * time.Second)
+		if _, err := node.Write([]byte(".")); err != nil {
+			t.Errorf("the connection between nodes has ended: %v", err)
+		}
+		if _, err := server.Write([]byte(".")); err == nil {
+			t.Error("the connection to the server is still open")
+		}
+	})
+}
