@@ -88,7 +88,8 @@ func (b *Broker) Create(ctx context.Context, d message.Destination) error {
 	if err := checkName(op, d); err != nil {
 		return err
 	}
-	if d.Kind.IsTemp() || wildcard.IsPattern(d.Name) && !r.rules().virtualTopics().feed(d) || d.Composite() {
+	consumerQueue := r.rules().virtualTopics().feed(d) && withSingleTail(d) == d
+	if d.Kind.IsTemp() || wildcard.IsPattern(d.Name) && !consumerQueue || d.Composite() {
 		return errorf(KindInvalidDestination, op, "%s: name a single queue or topic that is not temporary, without wildcards or commas", d)
 	}
 	if d.Kind == message.Topic {

@@ -661,6 +661,7 @@ func TestConsumerQueueWithWildcardsNeedsAdminOnAllMatches(t *testing.T) {
 		wantKind(t, errorOf(reader.c.Subscribe(spec)), KindSecurity)
 
 		wantKind(t, r.b.Create(t.Context(), queueNamed("other.*")), KindInvalidDestination)
+		wantKind(t, r.b.Create(t.Context(), queueNamed("Consumer.A.VirtualTopic.>.>")), KindInvalidDestination)
 		r.must(r.b.Create(t.Context(), spec.Destination))
 		reader.subscribe(spec)
 	})
