@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -415,14 +416,17 @@ func warnOfOutage(ctx context.Context, out io.Writer, cfg *config.Config) error 
 		return nil
 	}
 	informed, err := withMaster(ask, answers, nodes)
-	warning := cmp.Or(outageWarning(informed[0]), backlogWarning(ask, nodes[0], answers[0]))
+	outage := outageWarning(informed[0])
 	if err != nil {
-		warning = cmp.Or(warning, "warning: this may end the quorum: "+err.Error())
+		outage = cmp.Or(outage, "warning: this may end the quorum: "+err.Error())
 	}
-	if warning == "" {
+	warnings := slices.DeleteFunc([]string{outage, backlogWarning(ask, nodes[0], answers[0])}, func(w string) bool { return w == "" })
+	if len(warnings) == 0 {
 		return nil
 	}
-	fmt.Fprintln(out, printable(warning))
+	for _, w := range warnings {
+		fmt.Fprintln(out, printable(w))
+	}
 	if f, ok := out.(*os.File); !ok || !isTerminal(f) {
 		return nil
 	}
@@ -463,7 +467,8 @@ func outageWarning(st console.Status) string {
 	case healthy >= st.Quorum:
 		return ""
 	case others < st.Quorum:
-		return fmt.Sprintf("warning: this ends the quorum: the cluster stops serving clients until %d of its %d nodes run again", st.Quorum, st.Replicas)
+		return fmt.Sprintf("warning: this ends the quorum: the cluster stops serving clients until %d of its %d nodes run again, "+
+			"and can lose non-persistent messages and the backlogs of temporary queues and non-durable subscriptions", st.Quorum, st.Replicas)
 	}
 	return "warning: this may end the quorum: " + strings.Join(unhealthyMembers(st), "; ")
 }

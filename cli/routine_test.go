@@ -14,7 +14,7 @@ func TestOutageWarning(t *testing.T) {
 		want          string
 	}{
 		{console.Member{Up: true}, console.Member{Up: true}, ""},
-		{console.Member{Up: true}, console.Member{}, "this ends the quorum"},
+		{console.Member{Up: true}, console.Member{}, "can lose non-persistent messages"},
 		{console.Member{Up: true}, console.Member{Up: true, Diverged: true}, "this ends the quorum"},
 		{console.Member{Up: true}, console.Member{Seat: "c", Up: true, Learning: true}, "may end the quorum: c is catching up"},
 		{console.Member{}, console.Member{}, ""},
