@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/handshake"
@@ -52,10 +53,11 @@ type wireEnd struct {
 	net.Conn
 	reader  *wire.Reader
 	encoder *wire.Encoder
+	sending sync.Mutex
 }
 
 func openWireEnd(conn net.Conn) *wireEnd {
-	e, offer := &wireEnd{conn, wire.NewReader(conn), wire.NewEncoder()}, handshake.Offer(0)
+	e, offer := &wireEnd{Conn: conn, reader: wire.NewReader(conn), encoder: wire.NewEncoder()}, handshake.Offer(0)
 	own, _ := offer.Info()
 	e.send(own)
 	d, _ := e.reader.Read()
@@ -68,6 +70,8 @@ func openWireEnd(conn net.Conn) *wireEnd {
 }
 
 func (e *wireEnd) send(d wire.Data) {
+	e.sending.Lock()
+	defer e.sending.Unlock()
 	b, err := e.encoder.Append(nil, d)
 	if err == nil {
 		_, err = e.Write(b)
@@ -94,4 +98,33 @@ func (s *testBroker) editReplies(edit func(wire.Data) []wire.Data) Broker {
 		go client.relay(server, func(d wire.Data) []wire.Data { return []wire.Data{d} })
 		server.relay(client, edit)
 	})}
+}
+
+// screenMessages returns an address of an imitated ActiveMQ that refuses a message if screen returns an exception class.
+// It numbers the replies of all lists consecutively.
+func (s *testBroker) screenMessages(screen func(*wire.Message) (class string)) Broker {
+	return Broker{URL: proxy(&testBroker{t: s.t, Broker: s.asActiveMQ("old")}, func(near, far net.Conn) {
+		client, server := openWireEnd(solo.Foreign(near)), openWireEnd(far)
+		go client.relay(server, func(d wire.Data) []wire.Data {
+			if m, ok := d.(*wire.Message); ok {
+				if class := screen(m); class != "" {
+					client.send(&wire.ExceptionResponse{Response: wire.Response{CorrelationID: m.CommandID}, Exception: &wire.Throwable{Class: class}})
+					return nil
+				}
+			}
+			return []wire.Data{d}
+		})
+		var replies int64
+		server.relay(client, func(d wire.Data) []wire.Data {
+			if m, ok := d.(*wire.MessageDispatch); ok && m.Message != nil && m.Message.Destination.Kind == wire.TypeTempTopic {
+				replies++
+				m.Message.MessageID.ProducerSequenceID = replies
+			}
+			return []wire.Data{d}
+		})
+	})}
+}
+
+func hasAction(m *wire.Message, action string) bool {
+	return *m.Destination == *schedulerTopic && strings.Contains(string(m.Properties), action)
 }

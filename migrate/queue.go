@@ -140,6 +140,7 @@ func (m *mover) moveBatch(ctx context.Context, r *consumer, w *writer, b *batch)
 		return err
 	}
 	m.count(place, len(b.messages), b.bytes)
+	m.discountReplies(b)
 	if err := m.removeCopies(ctx, arrived.copies); err != nil {
 		return err
 	}

@@ -53,3 +53,53 @@ func TestHiddenJobsLeaveAGap(t *testing.T) {
 		}
 	}
 }
+
+// The batch has the jobs 7 to 4. The removal of job 6 fails, and also destroys job 5.
+func TestFailedRemovalEndsTheRun(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.sendScheduled(8)
+	from.fill(queue("other"), 1)
+	jobs, removals := from.jobs(), 0
+	o.From = from.screenMessages(func(m *wire.Message) string {
+		if !hasAction(m, "REMOVE") {
+			return ""
+		}
+		if removals++; removals != 2 {
+			return ""
+		}
+		for _, j := range jobs[5:7] {
+			if err := from.node.Broker.RemoveJob(t.Context(), j.id); err != nil {
+				t.Error(err)
+			}
+		}
+		return "java.lang.NullPointerException"
+	})
+	left := move(t, o).Left
+	if removals != 2 || len(left) != 1 || !strings.Contains(left[0].Why, "do not restart it") || len(from.drain("other")) != 1 {
+		t.Errorf("the run has continued, with %d removals; left: %v", removals, left)
+	}
+	if stay, moved, flagged := len(from.jobs()), len(to.jobs()), to.flaggedJobs(); stay != 5 || moved != 3 || flagged != 2 {
+		t.Errorf("%d jobs stay, %d have moved and %d are flagged, want 5, 3 and 2", stay, moved, flagged)
+	}
+}
+
+// An excluded job blocks an earlier one, which delivers a message during each list.
+func TestBlockedJobsAreListedInTwoPasses(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.sendScheduled(1)
+	from.send(text(queue("x"), "later", wire.Property{Name: propDelay, Value: int64(2 * hourMillis)}))
+	o.Takes = func(d string) bool { return d != "queue://x" }
+	const want = 1 + 2*3 // revealQueues, and three lists per pass
+	lists := 0
+	o.From = from.screenMessages(func(m *wire.Message) string {
+		if hasAction(m, "BROWSE") && lists <= want { // ends a run that would loop
+			lists++
+			from.fill(queue("q"), 1)
+		}
+		return ""
+	})
+	left := move(t, o).Left
+	if moved := len(to.drain("q")); lists != want || moved != want || !slices.Equal(left, []Left{earlierJobs}) {
+		t.Errorf("%d lists and %d moved messages, want %d; left: %v", lists, moved, want, left)
+	}
+}
