@@ -1,9 +1,6 @@
 package bridge
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -18,10 +15,7 @@ type handover struct {
 
 // noteVirtual records a consumer that is or may relay the demand of a virtual destination, whichever flow serves it.
 func (t *table) noteVirtual(info *wire.ConsumerInfo) {
-	relayed := slices.ContainsFunc(info.NetworkConsumerPath, func(id *wire.ConsumerID) bool {
-		return id != nil && strings.HasPrefix(id.ConnectionID, "VIRTUAL-") // only Quorate marks its virtual consumers
-	})
-	if (t.terms.VirtualDemand || relayed) && info.ConsumerID != nil && info.Destination != nil && info.Destination.Kind == wire.TypeTopic && t.reachable(info.BrokerPath) {
+	if info.ConsumerID != nil && info.Destination != nil && info.Destination.Kind == wire.TypeTopic && t.reachable(info.BrokerPath) {
 		t.virtual[*info.ConsumerID] = info.Destination.Name
 	}
 }
@@ -33,6 +27,16 @@ func (t *table) feedsVirtual(dest *wire.Destination) bool {
 	}
 	for _, name := range t.virtual {
 		if wildcard.Overlap(name, dest.Name) {
+			return true
+		}
+	}
+	return t.findOverlapping(*dest, (*demand).hasDurableRelay) != nil
+}
+
+// hasDurableRelay reports whether the demand serves the durable subscription of another bridge, which may be offline.
+func (d *demand) hasDurableRelay() bool {
+	for s := range d.durables {
+		if isBridgeSubscription(s.name) {
 			return true
 		}
 	}

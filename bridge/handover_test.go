@@ -63,11 +63,13 @@ func TestHandoverLastsWhileItsBacklogIsNeeded(t *testing.T) {
 
 func TestRelayedVirtualDemandNeedsNoOption(t *testing.T) {
 	topic := &wire.Destination{Kind: wire.TypeTopic, Name: "VirtualTopic.T"}
-	for origin, want := range map[string]bool{"VIRTUAL-1-c": true, "c": false} {
-		demands := newTable(&Terms{ConsumerTTL: 3}, "n", "from", nil)
-		demands.noteVirtual(&wire.ConsumerInfo{ConsumerID: new(wire.ConsumerID), Destination: topic, NetworkConsumerPath: []*wire.ConsumerID{{ConnectionID: origin}}})
-		if got := demands.feedsVirtual(topic); got != want {
-			t.Errorf("demand from %s: feedsVirtual is %v", origin, got)
-		}
+	demands := newTable(&Terms{ConsumerTTL: 3}, "n", "from", nil)
+	if demands.noteVirtual(&wire.ConsumerInfo{ConsumerID: new(wire.ConsumerID), Destination: topic, NetworkSubscription: true}); !demands.feedsVirtual(topic) {
+		t.Error("the subscription of another bridge does not count")
+	}
+	demands.remove(wire.ConsumerID{})
+	demands.new(&wire.ConsumerInfo{}, *topic, true).durables = map[subscriber]member{{name: durablePrefix}: {}}
+	if !demands.feedsVirtual(topic) {
+		t.Error("the offline durable subscription of another bridge does not count")
 	}
 }
