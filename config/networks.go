@@ -99,6 +99,10 @@ func (l *loader) network(e *element, path string) {
 	}
 	l.childrenOf(e, path)
 	n.reportHiddenForceDurable()
+	if n.VirtualDemand && len(n.ForceDurable) == 0 {
+		l.report.add(Finding{Line: e.line, What: "networkConnector useVirtualDestSubs", Warning: true, Reason: "as in ActiveMQ, the bridge subscribes non-durably, so a virtual topic's " +
+			"queues can lose persistent messages when a bridge on the route reconnects or changes: include the topic with ?forceDurable=true"})
+	}
 	for _, f := range n.ignored {
 		l.report.add(f)
 	}

@@ -208,3 +208,13 @@ func TestVirtualDemandThatEndsWithItsConsumerIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestNonDurableVirtualDemandIsReported(t *testing.T) {
+	for topic, want := range map[string]bool{"t": true, "t?forceDurable=true": false} {
+		_, report := reportOf(t, `<broker brokerName="b"><networkConnectors><networkConnector uri="static:(tcp://a:1)" useVirtualDestSubs="true">
+			<dynamicallyIncludedDestinations><topic physicalName="`+topic+`"/></dynamicallyIncludedDestinations></networkConnector></networkConnectors></broker>`)
+		if strings.Contains(report, "subscribes non-durably") != want {
+			t.Errorf("%s: want a warning: %v\n%s", topic, want, report)
+		}
+	}
+}

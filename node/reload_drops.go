@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -207,6 +208,11 @@ func routeDrops(queues []store.QueueInfo, old, next *dropSettings) (lines []stri
 		if topics := c.CutOff(after, stored); len(topics) > 0 {
 			lines = append(lines, fmt.Sprintf("networkConnector %q would relay fewer messages of the topics %s: a backlog at an earlier broker can be dropped, "+
 				"so first check that the NC-DS_ subscriptions there are empty", c.Terms.Name, firstNames(topics)))
+		}
+		unchanged := slices.ContainsFunc(after, func(o bridge.Connector) bool { return reflect.DeepEqual(c, o) })
+		if c.Terms.VirtualDemand && len(c.Terms.ForceDurable) == 0 && !unchanged {
+			lines = append(lines, fmt.Sprintf("networkConnector %q would disconnect, and it feeds virtual topics without forceDurable: "+
+				"first stop their producers, and wait for the backlog", c.Terms.Name))
 		}
 	}
 	return lines

@@ -2,9 +2,11 @@ package node
 
 import (
 	"bytes"
+	"encoding/json"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/store"
 )
 
@@ -33,4 +35,22 @@ func FuzzDropSettings(f *testing.F) {
 			t.Errorf("unchanged policies drop messages: %q", lines)
 		}
 	})
+}
+
+func TestChangeOfNonDurableVirtualDemandDrops(t *testing.T) {
+	topics := []config.Destination{{Kind: config.Topic, Name: "t"}}
+	for _, c := range []struct {
+		forced         []config.Destination
+		prefetch, want int
+	}{{nil, 1, 0}, {nil, 2, 1}, {topics, 2, 0}} {
+		settings := func(prefetch int) *dropSettings {
+			network := config.Network{VirtualDemand: true, Included: topics, ForceDurable: c.forced, Prefetch: prefetch}
+			return (&running{cfg: &config.Config{Networks: []config.Network{network}}}).dropSettings()
+		}
+		sent, err := json.Marshal(settings(c.prefetch)) // as by quorate restart
+		next, ok := readDropSettings(bytes.NewReader(sent))
+		if got := routeDrops(nil, settings(1), &next); err != nil || !ok || len(got) != c.want {
+			t.Errorf("%+v: got %q, error %v", c, got, err)
+		}
+	}
 }
