@@ -77,8 +77,9 @@ sequential_packages = $(foreach p,config keystore selector broker/queue migrate 
 # a test in real time would starve on a busy machine.
 virtual_packages = $(foreach p,broker store mqtt amqp wal,-e /quorate/$(p)$$)
 
-# By default, the race detector delays the exit of each test binary by one second.
-unit: export GORACE ?= atexit_sleep_ms=10
+# By default, the race detector delays the exit of each test binary by one second. It also maps new memory for each
+# allocation of a large message, which costs a tenth of the processor time in broker.
+unit: export GORACE ?= atexit_sleep_ms=10 clear_shadow_mmap_threshold=4194304
 unit: race_test = $(gotest) $$race -p 3 -parallel 4 -timeout 30m
 # With -o, Go keeps the test binaries and links only those that have changed. Their names must differ.
 unit: all = nice -n 4 $(race_test) -o .cache/bin/unit/ $(call packages,./broker ./store,grep $(virtual_packages)) || status=1; \
