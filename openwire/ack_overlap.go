@@ -24,7 +24,7 @@ type overlaps struct {
 // noteOverlap records the deliveries of a refused range, if they lack its first delivery. The caller holds k.calls.
 func (k *consumer) noteOverlap(first uint64, list []broker.Unacked) {
 	o := &k.acks.overlaps
-	if _, has := find(list, first); has || first == 0 || len(list) == 0 {
+	if _, has := find(list, first); has || first <= k.acks.old.adopted || len(list) == 0 { // an old copy explains the missing delivery
 		return
 	}
 	if len(o.refused) == 0 {

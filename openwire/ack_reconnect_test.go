@@ -3,6 +3,7 @@ package openwire
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -44,19 +45,80 @@ func (p *peer) mustNotCommit(number int64, all ...*wire.MessageDispatch) {
 	p.mustFail(&wire.TransactionInfo{TransactionID: a.TransactionID, Step: wire.CommitOnePhase})
 }
 
-func TestRangeOfUnconfirmedOldCopies(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		p, old := reconnected(t, "1", "2", "3", "4")
-		id := p.consume("q", 1, 10)
-		p.send("q", "5")
-		now := p.receive("1+", "2+", "3+", "4+", "5")
-		p.mustNotCommit(1, old...) // the range may be older than the reconnect
-		p.mustSucceed(ack(wire.AckDelivered, now[3]))
-		p.mustNotCommit(2, old[:3]...) // the confirmed message 4 must not replace message 2
-		p.mustNotCommit(3, old[0], old[2], old[3])
-		p.ackAndFinish(4, wire.CommitOnePhase, old...)
-		p.closeAndExpect(id, "5")
-	})
+// confirmResent reports that the client has discarded redeliveries, because it holds their old copies.
+func (p *peer) confirmResent(all ...*wire.MessageDispatch) {
+	p.t.Helper()
+	for _, d := range all {
+		a := ack(wire.AckDelivered, d)
+		a.FirstMessageID = nil
+		p.mustSucceed(a)
+	}
+}
+
+func TestCountDoesNotSelectDeliveries(t *testing.T) {
+	type copies = []*wire.MessageDispatch
+	for name, c := range map[string]struct {
+		run  func(p *peer, old, now copies)
+		left []string
+	}{
+		"another consumer has a message": {func(p *peer, old, now copies) {
+			p.mustNotCommit(1, old[1], old[0], old[3], old[4])
+			p.mustNotCommit(2, old[1], old[0], old[3], old[4])
+		}, []string{"1+", "2+", "3+", "4+"}},
+		"credit is no confirmation": {func(p *peer, old, now copies) {
+			p.mustSucceed(ack(wire.AckDelivered, now[1]))
+			p.mustSucceed(ack(wire.AckDelivered, now[3]))
+			p.mustNotCommit(1, old[1], now[1], now[2])
+			p.mustSucceed(ack(wire.AckStandard, old[1], now[1], now[2])) // CLIENT_ACKNOWLEDGE
+		}, []string{"3+", "4+"}},
+		"part of the confirmed copies": {func(p *peer, old, now copies) {
+			p.confirmResent(now[1:]...)
+			p.ackAndFinish(1, wire.Rollback, old[1], old[4], old[3], old[2])
+			p.mustNotCommit(2, old[1], old[4], old[3])
+			p.ackAndFinish(3, wire.CommitOnePhase, old[1], old[4], old[3], old[2])
+		}, nil},
+		"unreported rollback": {func(p *peer, old, now copies) {
+			p.confirmResent(now[1], now[3], now[4])
+			p.finish(1, wire.Begin)
+			p.finish(1, wire.Rollback)
+			p.mustNotCommit(2, old[1:4]...)
+		}, []string{"1+", "2+", "3+", "4+"}},
+		"second copy of a consumed message": {func(p *peer, old, now copies) {
+			p.ackAndFinish(1, wire.CommitOnePhase, old[2])
+			p.mustSucceed(ack(wire.AckRedelivered, now[1:]...))
+			p.mustNotCommit(2, now[1:4]...)
+		}, []string{"1+", "3+", "4+"}},
+		"a second copy is no overlap of branches": {func(p *peer, old, now copies) {
+			p.ackAndFinish(1, wire.CommitOnePhase, old[1])
+			a := ack(wire.AckStandard, now[1:]...)
+			a.TransactionID = &wire.XATransactionID{GlobalTransactionID: "g", BranchQualifier: "b"}
+			p.mustSucceed(&wire.TransactionInfo{TransactionID: a.TransactionID, Step: wire.Begin})
+			p.mustSucceed(a)
+			p.mustSucceed(&wire.TransactionInfo{TransactionID: a.TransactionID, Step: wire.Rollback})
+			time.Sleep(3 * strayWait) // simulated time
+			p.ackAndFinish(2, wire.CommitOnePhase, now[2:]...)
+		}, nil},
+		"poison returns a refused range": {func(p *peer, old, now copies) {
+			p.mustNotCommit(1, old[1:4]...)
+			p.mustSucceed(ack(wire.AckRedelivered, old[1:4]...))
+			p.write(ack(wire.AckPoison, old[1:4]...))
+			p.ackAndFinish(2, wire.CommitOnePhase, append(now[4:], p.receive("1+", "2+", "3+")...)...)
+		}, nil},
+		"poison leaves an unidentified message": {func(p *peer, old, now copies) {
+			p.write(ack(wire.AckPoison, old[2], old[3], old[0]))
+			p.receive("2+")
+			p.mustNotCommit(1, now[1], now[2], now[4])
+		}, []string{"1+", "2+", "3+", "4+"}},
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			p, old := reconnected(t, "0", "1", "2", "3", "4")
+			p.consume("q", 5, 1)
+			now := p.receive("0+")
+			id := p.consume("q", 1, 10)
+			c.run(p, old, append(now, p.receive("1+", "2+", "3+", "4+")...))
+			p.closeAndExpect(id, c.left...)
+		})
+	}
 }
 
 func TestRolledBackSuspectsStayWithTheClient(t *testing.T) {

@@ -1,7 +1,6 @@
 package openwire
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"sync"
@@ -23,16 +22,21 @@ type resentIndex struct {
 }
 
 type resentCopy struct {
-	delivery uint64
-	from     message.Destination
+	delivery  uint64
+	from      message.Destination
+	confirmed bool // the client has discarded the new copy, because it holds an old one
 }
 
-func (r *resentIndex) deliveries() (list []uint64) {
+// confirmed returns the outstanding deliveries of sub that the client has confirmed, in ascending order.
+func (r *resentIndex) confirmed(sub *broker.Subscription) (list []uint64) {
 	for _, copies := range r.all {
 		for _, c := range copies {
-			list = append(list, c.delivery)
+			if c.confirmed && sub.Holds(c.delivery) {
+				list = append(list, c.delivery)
+			}
 		}
 	}
+	slices.Sort(list)
 	return list
 }
 
@@ -52,19 +56,12 @@ func (k *consumer) isOldCopy(id *wire.MessageID) bool {
 // delivery returns the ID of the delivery that a message ID refers to, or 0 if there is none. in is
 // the destination of the message, or nil if the client does not name it.
 func (k *consumer) delivery(id *wire.MessageID, in *wire.Destination) uint64 {
-	if d := k.c.delivery(id.BrokerSequenceID); d != 0 {
+	d := k.c.delivery(id.BrokerSequenceID)
+	if d != 0 || id.ProducerID == nil {
 		return d
 	}
-	return k.acks.resent.find(id, in, k.sub)
-}
-
-// find returns the outstanding delivery of sub for an old copy, or 0.
-func (r *resentIndex) find(id *wire.MessageID, in *wire.Destination, sub *broker.Subscription) uint64 {
-	if id.ProducerID == nil {
-		return 0
-	}
-	for _, c := range r.all[keyOf(id)] {
-		if (in == nil || c.from == fromDestination(in)) && sub.Holds(c.delivery) {
+	for _, c := range k.acks.resent.all[keyOf(id)] {
+		if (in == nil || c.from == fromDestination(in)) && k.sub.Holds(c.delivery) {
 			return c.delivery
 		}
 	}
@@ -72,13 +69,14 @@ func (r *resentIndex) find(id *wire.MessageID, in *wire.Destination, sub *broker
 }
 
 // noteResent adds the acknowledged delivery to the resentIndex if the acknowledgement may be the
-// client's confirmation of a message that was resent after a failover.
+// client's confirmation of a message that was resent after a failover. A "delivered" acknowledgement
+// with a first message only asks for prefetch credit.
 func (k *consumer) noteResent(a *wire.MessageAck) {
 	id, r := a.LastMessageID, &k.acks.resent
-	if !k.c.reconnected || id.ProducerID == nil || a.MessageCount > 1 {
+	if !k.c.reconnected || id.ProducerID == nil || a.MessageCount > 1 || a.AckType == wire.AckDelivered && a.FirstMessageID != nil {
 		return
 	}
-	c := resentCopy{delivery: k.c.delivery(id.BrokerSequenceID), from: k.from}
+	c := resentCopy{delivery: k.c.delivery(id.BrokerSequenceID), from: k.from, confirmed: true}
 	if a.Destination != nil {
 		c.from = fromDestination(a.Destination)
 	}
@@ -124,93 +122,104 @@ type redeliveries struct {
 func (r *redeliveries) written(d *broker.Delivery, sent *wire.MessageDispatch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.add(keyOf(sent.Message.MessageID), resentCopy{d.ID, fromDestination(sent.Destination)}, d.Sub)
+	r.add(keyOf(sent.Message.MessageID), resentCopy{delivery: d.ID, from: fromDestination(sent.Destination)}, d.Sub)
 }
 
 // adoptRedeliveries adds a redelivery to the index of resent messages if the acknowledgement names
-// its old copy, as though the client had confirmed the redelivery. It leaves a range of more than
-// two messages to resolveAcrossConnections, because a range names only its ends. The caller holds k.calls.
+// its old copy. The caller holds k.calls.
 func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
-	if !k.c.reconnected || a.MessageCount > 2 {
+	if !k.c.reconnected {
 		return
 	}
-	r := &k.acks.redeliveries
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	b := &k.acks
+	b.redeliveries.mu.Lock()
+	defer b.redeliveries.mu.Unlock()
 	for _, id := range []*wire.MessageID{a.FirstMessageID, a.LastMessageID} {
 		if k.isOldCopy(id) && id.ProducerID != nil {
-			for _, c := range r.all[keyOf(id)] {
-				k.acks.resent.add(keyOf(id), c, k.sub)
+			for _, c := range b.redeliveries.all[keyOf(id)] {
+				b.resent.add(keyOf(id), c, k.sub)
+				b.old.adopted = max(b.old.adopted, c.delivery)
 			}
 		}
 	}
 }
 
-// resolveAcrossConnections resolves a range that names a message from an earlier connection. first
-// or last is 0 if the client has not confirmed a redelivery of that message.
-//
-// The client repeats a refused range until it dead-letters the messages, so unconfirmed redeliveries
-// must count too. That is safe once the client has noticed the reconnect, because it then drops the
-// old copies that were not redelivered to it. Only its first range can be older than the reconnect.
+// oldCopies records what a consumer's ranges have shown about its copies from earlier connections.
+type oldCopies struct {
+	end        int64  // the last sequence number of the first range with an old copy
+	unreported bool   // a rollback that the client did not report may have preceded that range
+	adopted    uint64 // the client may still hold the new copies of settled deliveries up to this ID
+	dropped    bool   // the client has rejected old copies that the broker could not identify
+}
+
+// noteOldRange records the first range with an old copy, which is that of the interrupted transaction.
+func (k *consumer) noteOldRange(a *wire.MessageAck) {
+	if o := &k.acks.old; o.end == 0 && a.AckType != wire.AckDelivered && a.AckType != wire.AckExpired && k.isOldCopy(a.FirstMessageID) {
+		o.end, o.unreported = a.LastMessageID.BrokerSequenceID, a.AckType == wire.AckStandard && k.c.rolledBack.Load()
+	}
+}
+
+// coversConfirmed reports whether a range contains the old copies of all confirmed deliveries, whose IDs are sorted.
+func (k *consumer) coversConfirmed(a *wire.MessageAck, first, last uint64, confirmed []uint64) bool {
+	o, end := &k.acks.old, a.LastMessageID.BrokerSequenceID
+	switch {
+	case len(confirmed) == 0 || !k.isOldCopy(a.FirstMessageID):
+		return false
+	case !k.isOldCopy(a.LastMessageID):
+		return true
+	case o.unreported: // copies from two connections, whose numbers are far apart, can be the same message
+		return end == o.end && first == confirmed[0] && last == confirmed[len(confirmed)-1] && uint64(end-a.FirstMessageID.BrokerSequenceID) < maxTracked
+	}
+	return end == o.end
+}
+
+// resolveAcrossConnections resolves a range that may contain an old copy, or the second copy of a settled message.
+// first or last is 0 if that message has no delivery. The count can include a message twice, or one that another
+// consumer has now, so it never selects a delivery. It only shows whether the set is complete. See DESIGN.md.
 func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint64, tx *broker.Tx) ackSet {
-	b, continues := &k.acks, !k.isOldCopy(a.LastMessageID)
-	noticed := b.hadOldRange || continues && tx != nil
-	b.hadOldRange = b.hadOldRange || tx != nil
-	set := k.resolveResent(a, first, last, tx)
-	if !set.incomplete || !noticed || tx == nil && a.AckType == wire.AckStandard {
-		return set
-	}
-	b.redeliveries.mu.Lock()
-	first = cmp.Or(first, b.redeliveries.find(a.FirstMessageID, nil, k.sub))
-	last = cmp.Or(last, b.redeliveries.find(a.LastMessageID, a.Destination, k.sub))
-	b.redeliveries.mu.Unlock()
-	if continues {
-		return k.resolveResent(a, first, last, tx)
-	}
-	// The messages between two old copies are certain only if the range needs every redelivery.
-	all := slices.DeleteFunc(k.sub.AppendUnacked(nil, 0, k.c.newest.Load(), tx), func(u broker.Unacked) bool { return k.sub.Fresh(u.ID) })
-	if n := len(all); n > 0 && n == int(a.MessageCount) && all[0].ID == first && all[n-1].ID == last && fromOneConnection(a) {
-		return ackSet{list: all}
-	}
-	return set
-}
-
-// fromOneConnection reports whether the ends of a range are close enough to share a login time. A range
-// with copies from two connections can contain one message twice.
-func fromOneConnection(a *wire.MessageAck) bool {
-	distance := a.LastMessageID.BrokerSequenceID - a.FirstMessageID.BrokerSequenceID
-	return 0 < distance && distance < maxTracked
-}
-
-// resolveResent returns the ends of a range, the confirmed resent messages, and the new messages up to last.
-func (k *consumer) resolveResent(a *wire.MessageAck, first, last uint64, tx *broker.Tx) ackSet {
-	resent := map[uint64]bool{}
-	for _, d := range k.acks.resent.deliveries() {
-		resent[d] = true
-	}
-	held, count := k.unacked(0, math.MaxUint64, tx), int(a.MessageCount)
+	b, count := &k.acks, int(a.MessageCount)
+	held, confirmed := k.unacked(0, math.MaxUint64, tx), b.resent.confirmed(k.sub)
 	latest, _ := find(held, last)
-	continues := !k.isOldCopy(a.LastMessageID)
+	beginsOld, continues := k.isOldCopy(a.FirstMessageID), !k.isOldCopy(a.LastMessageID)
+	settles := tx == nil && a.AckType == wire.AckStandard
 	// Outside a transaction, the count includes an unknown number of old messages, so it cannot
 	// show whether the client sorts by priority.
-	byPriority := k.c.byPriority.Load() || tx == nil && a.AckType == wire.AckStandard && k.acks.mixed()
+	byPriority := k.c.byPriority.Load() || settles && b.mixed()
 	if byPriority && continues {
 		k.sub.Settle(0, last, broker.Outcome{Result: broker.Received}, nil, nil) // restore the prefetch credit, so that deliveries omitted from the result do not stall the consumer
 	}
 	isEnd := func(u broker.Unacked) bool { return u.ID == first || u.ID == last }
-	isNew := func(u broker.Unacked) bool {
-		return continues && !resent[u.ID] && u.ID < last && (!byPriority || precedes(u, latest))
+	isConfirmed := func(u broker.Unacked) bool { _, ok := slices.BinarySearch(confirmed, u.ID); return ok }
+	isPassed := func(u broker.Unacked) bool {
+		return continues && (beginsOld || first < u.ID) && u.ID < last && (!byPriority || precedes(u, latest))
 	}
-	// After a rollback, the application may have received only some of the resent messages again.
-	for _, covers := range []func(broker.Unacked) bool{
-		func(u broker.Unacked) bool { return resent[u.ID] },
-		func(u broker.Unacked) bool { return resent[u.ID] && u.ID >= first && (continues || u.ID <= last) },
-	} {
-		list := slices.DeleteFunc(slices.Clone(held), func(u broker.Unacked) bool { return !isEnd(u) && !isNew(u) && !covers(u) })
-		if len(list) <= count {
-			return ackSet{list: list, incomplete: len(list) < count || first == 0 || last == 0}
-		}
+	all := k.coversConfirmed(a, first, last, confirmed)
+	list := filter(held, func(u broker.Unacked) bool {
+		return isEnd(u) || all && isConfirmed(u) || isPassed(u) && (settles || !b.old.dropped || k.sub.Fresh(u.ID))
+	})
+	if len(list) > count {
+		list = filter(held, isEnd)
 	}
-	list := slices.DeleteFunc(held, func(u broker.Unacked) bool { return !isEnd(u) })
-	return ackSet{list: list, incomplete: len(list) < count || first == 0 || last == 0}
+	set := ackSet{list: list, incomplete: len(list) < count || first == 0 || last == 0}
+	if !set.incomplete || b.tx != nil {
+		return set
+	}
+	// The broker refuses to commit this range, so its failures do not count against the messages.
+	switch a.AckType {
+	case wire.AckRedelivered:
+		return ackSet{}
+	case wire.AckPoison:
+		between := func(u broker.Unacked) bool { return first <= u.ID && u.ID <= last }
+		fits := len(filter(held, between)) <= count
+		b.old.dropped = b.old.dropped || beginsOld
+		k.settleList(filter(held, func(u broker.Unacked) bool {
+			return isEnd(u) || isConfirmed(u) || isPassed(u) || fits && between(u)
+		}), broker.Outcome{Result: broker.Returned}, nil)
+		return ackSet{}
+	}
+	return set
+}
+
+func filter(list []broker.Unacked, keep func(broker.Unacked) bool) []broker.Unacked {
+	return slices.DeleteFunc(slices.Clone(list), func(u broker.Unacked) bool { return !keep(u) })
 }

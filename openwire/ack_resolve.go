@@ -30,7 +30,7 @@ type ackState struct {
 
 	resent       resentIndex
 	redeliveries redeliveries
-	hadOldRange  bool // a transaction has acknowledged a range with an old copy
+	old          oldCopies
 	stray        strayAcks
 	overlaps     overlaps
 }
@@ -88,6 +88,7 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 		return ackSet{last: last}
 	}
 	first, count := k.delivery(a.FirstMessageID, nil), int(a.MessageCount)
+	k.noteOldRange(a)
 	settles := result == broker.Consumed && tx == nil
 	if settles && count > 1 && k.reorders(first, last, count) {
 		k.warnOfRanges()
@@ -104,7 +105,7 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 		return k.resolveReceived(first, last, count)
 	case result != broker.Consumed && count > 0 && len(b.inTx) == count && b.inTx[0] == first && b.inTx[count-1] == last:
 		return k.outstandingAmong(slices.Sorted(slices.Values(b.inTx)), tx)
-	case k.isOldCopy(a.FirstMessageID) || k.isOldCopy(a.LastMessageID):
+	case k.isOldCopy(a.FirstMessageID) || k.isOldCopy(a.LastMessageID) || first <= b.old.adopted && b.tx == nil:
 		return k.resolveAcrossConnections(a, first, last, tx)
 	}
 	// In a transaction, a Java client that reorders messages acknowledges them individually.
@@ -302,7 +303,7 @@ func (k *consumer) withdraw(a *wire.MessageAck) {
 		b.inTx = slices.DeleteFunc(b.inTx, func(d uint64) bool { return d == last })
 	case wire.AckRedelivered, wire.AckPoison:
 		if k.isOldCopy(a.FirstMessageID) && a.MessageCount > 1 { // the range covers all resent messages
-			for _, d := range k.acks.resent.deliveries() {
+			for _, d := range k.acks.resent.confirmed(k.sub) {
 				k.sub.Withdraw(d)
 			}
 		}

@@ -31,8 +31,8 @@ func txAcrossFailover(t *testing.T, o Options) (p *peer, id *wire.ConsumerID, ol
 	p.sent = sent
 	p.consume("q", 1, 10)
 	now = p.receive("1+1", "2+1", "3+1")
-	p.mustSucceed(ack(wire.AckDelivered, now[0]))
-	p.mustSucceed(ack(wire.AckDelivered, now[2]))
+	p.confirmResent(now[0])
+	p.confirmResent(now[2])
 	return p, id, old, now
 }
 
@@ -198,7 +198,7 @@ func testReplayWithoutAcks(t *testing.T, stall time.Duration) {
 			p.mustSucceed(m)
 		}
 		p.skipCommand()
-		p.mustSucceed(ack(wire.AckDelivered, p.receive("1+")...))
+		p.confirmResent(p.receive("1+")...)
 
 		got := p.mustFail(&wire.TransactionInfo{TransactionID: p.transaction(1), Step: wire.CommitOnePhase})
 		if want := "javax.jms.TransactionRolledBackException"; got.Class != want {
