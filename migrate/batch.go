@@ -17,6 +17,11 @@ const (
 	maxPrefetch     = 2000     // the prefetch for small messages
 	batchBytes      = 8 << 20  // the size at which a batch is full; its last message may exceed it
 	prefetchBytes   = 32 << 20 // the limit for the size of all prefetched messages
+
+	// heldBytes limits the unacknowledged messages at ActiveMQ. It keeps them in memory even beyond its memory limit,
+	// and then blocks producers or discards due jobs.
+	heldBytes    = 4 << 20
+	heldOverhead = 1 << 10 // ActiveMQ adds this to the size of each message
 )
 
 // A batch holds the messages that move in one transaction.
@@ -42,6 +47,9 @@ func (b *batch) full() bool {
 // earlier messages. An empty batch means that the broker has no message for the consumer.
 func (r *consumer) nextBatch(ctx context.Context) (*batch, error) {
 	b := &batch{limit: r.batchLimit}
+	if !r.conn.isQuorate() { // the other half arrives while the batch moves
+		b.limit = min(cmp.Or(b.limit, batchBytes), heldBytes/2)
+	}
 	for {
 		before := len(b.messages)
 		for !b.full() {
@@ -63,7 +71,7 @@ func (r *consumer) nextBatch(ctx context.Context) (*batch, error) {
 		}
 		// setPrefetch waits for the broker's response. The messages that arrive before that
 		// response are added to the batch.
-		if err := r.setPrefetch(ctx, max(r.info.PrefetchSize, initialPrefetch)); err != nil {
+		if err := r.setPrefetch(ctx, min(max(r.info.PrefetchSize, initialPrefetch), r.prefetchFor(b))); err != nil {
 			return nil, err
 		}
 	}
@@ -83,9 +91,22 @@ func (m *mover) retrySmaller(move func() error) error {
 	}
 }
 
+// prefetchShare returns the limit in bytes for each of n consumers that are open together.
+func (conn *connection) prefetchShare(n int) int {
+	if conn.isQuorate() {
+		return min(prefetchBytes, groupPrefetchBytes/n)
+	}
+	return heldBytes / n
+}
+
+// prefetchFor returns the largest prefetch for messages like those of b. OpenWire has no prefetch in bytes.
+func (r *consumer) prefetchFor(b *batch) int32 {
+	return int32(min(max(r.prefetchLimit/(b.bytes/len(b.messages)+heldOverhead), 1), maxPrefetch))
+}
+
 // adjustPrefetch sets the prefetch according to the average message size of the batch.
 func (r *consumer) adjustPrefetch(ctx context.Context, b *batch) error {
-	n := int32(min(max(cmp.Or(r.prefetchLimit, prefetchBytes)/(b.bytes/len(b.messages)), 1), maxPrefetch))
+	n := r.prefetchFor(b)
 	if n/2 < r.info.PrefetchSize && r.info.PrefetchSize <= n {
 		return nil
 	}

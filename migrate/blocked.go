@@ -12,11 +12,14 @@ import (
 // never ends if a transaction exceeds the memory limit. The methods below replace those of
 // peer.Peer, and close a connection that is blocked for connection.patience.
 
-// blockedTimeout is the patience with a new broker that is not Quorate.
+// blockedTimeout is the patience with a new broker that is not Quorate, and with each reply of ActiveMQ's list of jobs.
 const blockedTimeout = time.Minute
 
 var errBlocked = errors.New("the new broker has accepted nothing for a minute, probably because of its producer flow control: " +
 	`raise its memoryLimit and storeUsage or set producerFlowControl="false", restart it, and run this again`)
+
+var errListBlocked = errors.New("ActiveMQ's list of scheduled messages has stalled for a minute, probably because its store or memory is full: " +
+	"raise its storeUsage or memoryUsage and run this again, or stop it and run quorate import")
 
 // limitWaits sets the patience of the connection to the new broker.
 func (m *mover) limitWaits() {

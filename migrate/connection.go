@@ -79,7 +79,11 @@ func (conn *connection) assignID(m *wire.Message) *wire.Message {
 
 // createTemp creates a temporary queue or topic.
 func (conn *connection) createTemp(ctx context.Context, kind wire.Type) (*wire.Destination, error) {
-	d := &wire.Destination{Kind: kind, Name: fmt.Sprintf("%s:%d", conn.ID().Value, conn.nextNumber())}
+	return conn.createNumbered(ctx, kind, conn.nextNumber())
+}
+
+func (conn *connection) createNumbered(ctx context.Context, kind wire.Type, number int64) (*wire.Destination, error) {
+	d := &wire.Destination{Kind: kind, Name: fmt.Sprintf("%s:%d", conn.ID().Value, number)}
 	if err := conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: d}); err != nil {
 		return nil, fmt.Errorf("create a temporary destination at %s: %w", conn, err)
 	}

@@ -19,7 +19,7 @@ type consumer struct {
 	pulled bool
 
 	batchLimit    int // see batch.limit
-	prefetchLimit int // in bytes; 0 means prefetchBytes
+	prefetchLimit int // in bytes
 }
 
 // subscribe starts a consumer.
@@ -39,7 +39,7 @@ func (conn *connection) subscribe(ctx context.Context, info *wire.ConsumerInfo) 
 		}
 		defer func() { err = cmp.Or(err, (&consumer{conn: conn, info: first}).close(ctx)) }()
 	}
-	r := &consumer{conn: conn, info: info}
+	r := &consumer{conn: conn, info: info, prefetchLimit: conn.prefetchShare(1)}
 	info.ConsumerID = conn.Consumer(conn.nextNumber())
 	conn.mu.Lock()
 	if conn.mu.consumers == nil {

@@ -30,8 +30,7 @@ func (conn *connection) countQueue(ctx context.Context, q *Queue) error {
 
 // checkMemory returns a refusal if ActiveMQ's memory is full. It then reads nothing from its store, so its queues look
 // empty to consumers and browsers. Flow control shows that state: it refuses a send, or answers a later command first.
-func (m *mover) checkMemory(ctx context.Context) error {
-	conn := m.from
+func (o *Options) checkMemory(ctx context.Context, conn *connection) error {
 	if conn.isQuorate() {
 		return nil
 	}
@@ -50,11 +49,11 @@ func (m *mover) checkMemory(ctx context.Context) error {
 		if refused, ok := errors.AsType[*peer.Refused](<-answer); !ok {
 			return conn.Err()
 		} else if strings.Contains(refused.Class, "SecurityException") {
-			m.opt.warn("ActiveMQ hides stored messages while its memory is full, and this user cannot check that without permission to write to temporary queues")
+			o.warn("ActiveMQ hides stored messages while its memory is full, and this user cannot check that without permission to write to temporary queues")
 			return nil
 		}
 	}
-	return &peer.Refused{Message: "ActiveMQ accepts no message, and hides stored messages while its memory is full: raise its memoryUsage or empty the destinations that fill it, and run this again"}
+	return &peer.Refused{Message: "ActiveMQ accepts no message, can discard due scheduled messages, and hides stored messages while its memory is full: raise its memoryUsage or empty the destinations that fill it, and run this again"}
 }
 
 // countSelected counts the messages of a queue that match a selector, up to maxCounted.
@@ -93,7 +92,13 @@ func (conn *connection) browse(ctx context.Context, queue *wire.Destination, sel
 // subscription cannot be browsed, so countSubscription receives the messages without acknowledging
 // them. If the broker refuses the connection or the consumer, s.Counted stays false and no error is
 // returned.
+//
+// The messages stay in ActiveMQ's memory after the close, so all counts share heldBytes. Each takes
+// half of the rest, which leaves room for small backlogs after a large one.
 func (o *Options) countSubscription(ctx context.Context, s *Subscription) (err error) {
+	if o.held >= heldBytes {
+		return nil
+	}
 	defer func() {
 		if _, refused := errors.AsType[*peer.Refused](err); refused || errors.Is(err, errInUse) {
 			err = nil
@@ -112,7 +117,7 @@ func (o *Options) countSubscription(ctx context.Context, s *Subscription) (err e
 		return err
 	}
 	const timeLimit = 3 * time.Second // the subscription's application cannot connect during the count
-	for bytes, began := 0, time.Now(); !s.More; {
+	for limit, began := (o.held+heldBytes)/2, time.Now(); !s.More; {
 		d, err := r.pullOne(ctx)
 		if err != nil {
 			return err
@@ -121,8 +126,8 @@ func (o *Options) countSubscription(ctx context.Context, s *Subscription) (err e
 			break
 		}
 		s.Messages++
-		bytes += approxSize(d.Message)
-		s.More = s.Messages == maxCounted || bytes > prefetchBytes || time.Since(began) > timeLimit
+		o.held += approxSize(d.Message) + heldOverhead
+		s.More = s.Messages == maxCounted || o.held > limit || time.Since(began) > timeLimit
 	}
 	s.Counted = true
 	return r.close(ctx)

@@ -27,7 +27,7 @@ type Options struct {
 	AllowCopies bool
 	// CountSubscriptions makes Survey count the pending messages of durable subscriptions. Quorate
 	// reports the counts. At other brokers, Survey connects briefly with the client id of each
-	// subscription.
+	// subscription, and reads about 4 MiB in total.
 	CountSubscriptions bool
 
 	// For tests: interrupt is called after each step, and asActiveMQ treats the new broker as
@@ -39,6 +39,7 @@ type Options struct {
 
 	current      []Subscription // see checkUnchanged
 	currentUntil time.Time
+	held         int // in bytes; see countSubscription
 }
 
 func (o *Options) includes(d *wire.Destination) bool {
@@ -107,6 +108,12 @@ func (m *mover) count(place string, messages, bytes int) {
 	}
 }
 
+// countBatch counts a batch that has left a queue or a subscription.
+func (m *mover) countBatch(place string, b *batch) {
+	m.count(place, len(b.messages), b.bytes)
+	m.discountReplies(b)
+}
+
 // afterStep calls the test hook that can interrupt the command after a step.
 func (m *mover) afterStep(step string) error {
 	if m.opt.interrupt == nil {
@@ -127,7 +134,7 @@ func Survey(ctx context.Context, o Options) (*Plan, error) {
 		p, err := o.surveyAndCount(ctx, conn)
 		lost := conn.Err() != nil
 		conn.disconnect()
-		if err == nil || ctx.Err() != nil || !lost || !o.From.reconnects() {
+		if err == nil || ctx.Err() != nil || !lost || errors.Is(err, errListBlocked) || !o.From.reconnects() {
 			return p, err
 		}
 		if err := o.awaitReconnect(ctx, err); err != nil {
@@ -167,11 +174,15 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 			}
 		}
 	}
-	return p, conn.eachJob(ctx, func(j *job) {
+	err = conn.eachJob(ctx, func(j *job) {
 		if o.includes(j.listed.OriginalDestination) {
 			p.Scheduled++
 		}
 	})
+	if err != nil {
+		return p, err
+	}
+	return p, (&mover{plan: p}).recordRefusal("an unknown place", o.checkMemory(ctx, conn)) // an error would prevent the move, which frees the memory
 }
 
 // Run moves messages in passes until a pass finds none, and returns a plan whose Left field lists
@@ -198,7 +209,7 @@ func Run(ctx context.Context, o Options) (_ *Plan, err error) {
 		if m.to != nil && errors.Is(m.to.Err(), errBlocked) {
 			return nil, errBlocked
 		}
-		if ctx.Err() != nil || !m.connectionLost() || !o.From.reconnects() || !o.To.reconnects() {
+		if ctx.Err() != nil || !m.connectionLost() || errors.Is(err, errListBlocked) || !o.From.reconnects() || !o.To.reconnects() {
 			return nil, err
 		}
 		if err := o.awaitReconnect(ctx, err); err != nil {
@@ -320,7 +331,7 @@ func (m *mover) reportRemaining(ctx context.Context) error {
 	if m.confirmed != m.removed {
 		m.plan.Left = append(m.plan.Left, Left{"all", fmt.Sprintf("%d messages were removed from the old broker, but the new broker has confirmed %d", m.removed, m.confirmed)})
 	}
-	if err := m.recordRefusal("an unknown place", m.checkMemory(ctx)); err != nil {
+	if err := m.recordRefusal("an unknown place", m.opt.checkMemory(ctx, m.from)); err != nil {
 		return err
 	}
 	for i := range m.plan.Queues {

@@ -139,8 +139,7 @@ func (m *mover) moveBatch(ctx context.Context, r *consumer, w *writer, b *batch)
 	if err := m.afterStep("committed"); err != nil {
 		return err
 	}
-	m.count(place, len(b.messages), b.bytes)
-	m.discountReplies(b)
+	m.countBatch(place, b)
 	if err := m.removeCopies(ctx, arrived.copies); err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -14,12 +15,15 @@ import (
 // ActiveMQ sends its list without flow control, and drops due jobs while its memory is full. A queue would hold the
 // replies until their acknowledgement. A topic with synchronous dispatch and an unreachable prefetch limit releases
 // each reply when it is written to the socket, so a slow network only slows the list.
+//
+// The topic keeps its name, because ActiveMQ can create a dead letter queue for each name. Each list recreates the
+// topic, because a recovery policy would replay earlier replies.
 func (conn *connection) eachJob(ctx context.Context, f func(*job), interval ...wire.Property) (err error) {
-	kind, info, read := wire.TypeTempTopic, &wire.ConsumerInfo{PrefetchSize: 1 << 30}, (*consumer).streamJobs
+	kind, number, info, read := wire.TypeTempTopic, int64(0), &wire.ConsumerInfo{PrefetchSize: 1 << 30}, (*consumer).streamJobs
 	if conn.isQuorate() {
-		kind, info, read = wire.TypeTempQueue, &wire.ConsumerInfo{DispatchAsync: true}, (*consumer).pullJobs
+		kind, number, info, read = wire.TypeTempQueue, conn.nextNumber(), &wire.ConsumerInfo{DispatchAsync: true}, (*consumer).pullJobs
 	}
-	if info.Destination, err = conn.createTemp(ctx, kind); err != nil {
+	if info.Destination, err = conn.createNumbered(ctx, kind, number); err != nil {
 		return err
 	}
 	defer func() {
@@ -47,7 +51,9 @@ func (r *consumer) streamJobs(ctx context.Context, request *wire.Message, f func
 		return err
 	}
 	for {
+		stalled := time.AfterFunc(cmp.Or(r.conn.patience, blockedTimeout), func() { r.conn.Break(errListBlocked) })
 		d, err := r.next(ctx)
+		stalled.Stop()
 		if err != nil {
 			return err
 		}

@@ -285,7 +285,7 @@ func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *
 	if err := m.afterStep("committed"); err != nil {
 		return err
 	}
-	m.count(s.place(), len(b.messages), b.bytes)
+	m.countBatch(s.place(), b)
 	if len(fresh) == 0 {
 		return nil
 	}

@@ -43,7 +43,7 @@ func (m *mover) moveTogether(ctx context.Context, all []*Subscription) error {
 		if err != nil {
 			return m.recordGroupRefusal(all, sub, err)
 		}
-		s.source.prefetchLimit = min(prefetchBytes, groupPrefetchBytes/len(all))
+		s.source.prefetchLimit = m.from.prefetchShare(len(all))
 		streams = append(streams, s)
 	}
 	err := m.publish(ctx, streams, groupPlace(all))
@@ -378,6 +378,6 @@ func (m *mover) acknowledgeStream(ctx context.Context, s *stream) error {
 		return err
 	}
 	s.dropTaken()
-	m.count(s.sub.place(), len(b.messages), b.bytes)
+	m.countBatch(s.sub.place(), b)
 	return m.afterStep("committed")
 }
