@@ -54,16 +54,15 @@ func (c *localConn) refuseBranch(x store.Xid) error {
 }
 
 // mayRollBack adds a check to mayEnd: a rollback destroys the prepared messages, so the user must have sent them, or
-// be permitted to remove them. Release 0.3 recorded no sender.
+// be permitted to remove them. Release 0.3 recorded no sender, so its messages count as another user's.
 func (c *localConn) mayRollBack(b *branch) error {
 	tx, _ := c.r.branches.get(b)
 	if !c.authEnabled() || tx != nil && tx.c.Sender() == c.Sender() {
 		return nil
 	}
-	own := []string{"", c.Sender()}
 	for _, t := range c.r.cfg.Store.Touches(b.xid) {
 		m, err := message.DecodeHeader(t.Header)
-		if err != nil || tx == nil && slices.Contains(own, wireOf(m).Sender) {
+		if err != nil || tx == nil && wireOf(m).Sender == c.Sender() {
 			continue // a removal has no header
 		}
 		protected := func(to store.Target) bool { // the rules may have changed since the prepare

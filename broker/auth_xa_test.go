@@ -306,3 +306,26 @@ func TestRefusedJoinFailsTheBranch(t *testing.T) {
 		})
 	}
 }
+
+// A node of release 0.3 records no sender.
+func TestWriterRollsBackOnlyItsOwnPreparedMessages(t *testing.T) {
+	for name, recorded := range map[string]bool{"own sender": true, "no sender": false} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withPermissions)
+			r.must(r.login("root").c.Create(queueNamed("t.q")))
+			w, m := r.login("w"), persistent(queueNamed("t.q"), "1")
+			if recorded {
+				m = withWire(m, message.Wire{Sender: w.c.Sender()})
+			}
+			w.send(m, w.begin(branchName))
+			r.must(errorOf(w.prepare(branchName)))
+			r.failover()
+			err := r.login("w").rollback(branchName)
+			if !recorded {
+				wantSecurity(t, err)
+				err = r.login("rw").rollback(branchName)
+			}
+			r.must(err)
+		})
+	}
+}
