@@ -180,7 +180,8 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 			"the queue gets each message twice if the other broker has the same virtual destination", "topic", sent.Name, "queue", in.Destination.Name)
 	}
 	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
-		hops: len(in.Message.BrokerPath), round: d.round, opened: d.opened, counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
+		hops: len(in.Message.BrokerPath), round: d.round, opened: d.opened, counted: k, surplus: f.mu.demands.surplus(d, in.Destination),
+		follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
 }
 
 // deadLetterProperty matches the encoded properties of a dead letter. ActiveMQ records no cause after a STOMP NACK.
@@ -261,6 +262,7 @@ type transfer struct {
 	counted     inFlightKey
 	follows     bool        // the target must not accept the message ahead of a refused one; see wire.FollowingProducer
 	wildcard    bool        // see sentToWildcard
+	surplus     bool        // see table.surplus
 	admitted    bool        // this or an overlapping subscription sends the message
 	registered  bool        // tracked by the dedup
 	skipped     bool        // this subscription did not forward the message

@@ -20,17 +20,27 @@ func (t *table) noteVirtual(info *wire.ConsumerInfo) {
 	}
 }
 
-// feedsVirtual reports whether a virtual destination may need the messages of dest.
+// feedsVirtual reports whether a virtual destination may need the messages of dest. Without useVirtualDestSubs that is
+// only a guess, so it must not keep a wildcard open for a narrower subscription.
 func (t *table) feedsVirtual(dest *wire.Destination) bool {
 	if dest.Kind != wire.TypeTopic {
 		return false
 	}
+	needs := wildcard.Covers
+	if t.terms.VirtualDemand {
+		needs = wildcard.Overlap
+	}
 	for _, name := range t.virtual {
-		if wildcard.Overlap(name, dest.Name) {
+		if needs(name, dest.Name) {
 			return true
 		}
 	}
-	return t.findOverlapping(*dest, (*demand).hasDurableRelay) != nil
+	return t.findOverlapping(*dest, func(o *demand) bool { return o.hasDurableRelay() && needs(o.info.Destination.Name, dest.Name) }) != nil
+}
+
+// surplus reports whether d has delivered a message to dest only because its handover keeps it open for other topics.
+func (t *table) surplus(d *demand, dest *wire.Destination) bool {
+	return d.handover != nil && !d.wanted() && !namesSeveralTopics(dest) && d.includes(*dest) && !t.feedsVirtual(dest)
 }
 
 // hasDurableRelay reports whether the demand serves the durable subscription of another bridge, which may be offline.

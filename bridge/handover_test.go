@@ -73,3 +73,21 @@ func TestRelayedVirtualDemandNeedsNoOption(t *testing.T) {
 		t.Error("the offline durable subscription of another bridge does not count")
 	}
 }
+
+func TestHandoverOfAWildcardForwardsNoOtherTopic(t *testing.T) {
+	topic := func(name string) *wire.Destination { return &wire.Destination{Kind: wire.TypeTopic, Name: name} }
+	for _, option := range []bool{false, true} {
+		demands := newTable(&Terms{ConsumerTTL: 3, VirtualDemand: option}, "n", "from", nil)
+		demands.virtual[wire.ConsumerID{}] = "t.small"
+		if got := demands.feedsVirtual(topic("t.>")); got != option {
+			t.Errorf("useVirtualDestSubs is %v, but the wildcard stays open: %v", option, got)
+		}
+		d := demands.new(&wire.ConsumerInfo{}, *topic("t.>"), false)
+		d.handover = &handover{unwanted: true}
+		for name, want := range map[string]bool{"t.small": false, "t.big": true, "t.big,t.small": false, "t.*": false} {
+			if got := demands.surplus(d, topic(name)); got != want {
+				t.Errorf("%s: surplus is %v", name, got)
+			}
+		}
+	}
+}

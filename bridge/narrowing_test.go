@@ -1,10 +1,11 @@
 package bridge
 
 import (
-	"github.com/quorate/quorate/openwire/wire"
 	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 func TestCutOff(t *testing.T) {
