@@ -3,12 +3,12 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
 	"math"
 	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -37,8 +37,9 @@ type retentionSettings struct {
 }
 
 type connectorRoute struct {
-	Terms   bridge.Terms
-	Brokers [][]string // the addresses of each remote broker
+	Terms    bridge.Terms
+	Brokers  [][]string // the addresses of each remote broker
+	Volatile string     // a hash of all settings if a reconnect can drop the messages of virtual topics, or else ""
 }
 
 func (r *running) dropSettings() *dropSettings {
@@ -47,8 +48,11 @@ func (r *running) dropSettings() *dropSettings {
 	out := &dropSettings{Policies: r.messaging.Policies, Retention: &retentionSettings{m.IdleDurables, u.BinTime, binLimit, m.Scheduler}}
 	out.Routes = r.cfg.Fingerprints()["virtual destinations"]
 	for _, network := range r.cfg.Networks {
-		network.Password, network.RemotePassword = "", ""
 		c := connectorRoute{Terms: *bridgeTerms(&network)}
+		if network.NonDurableVirtualDemand() {
+			c.Volatile = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%#v %#v", c.Terms, remoteBrokers(&network, nil))))
+		}
+		c.Terms.Password, c.Terms.RemotePassword = "", ""
 		for _, b := range network.Brokers {
 			c.Brokers = append(c.Brokers, b.Addresses)
 		}
@@ -209,9 +213,10 @@ func routeDrops(queues []store.QueueInfo, old, next *dropSettings) (lines []stri
 			lines = append(lines, fmt.Sprintf("networkConnector %q would relay fewer messages of the topics %s: a backlog at an earlier broker can be dropped, "+
 				"so first check that the NC-DS_ subscriptions there are empty", c.Terms.Name, firstNames(topics)))
 		}
-		unchanged := slices.ContainsFunc(after, func(o bridge.Connector) bool { return reflect.DeepEqual(c, o) })
-		if c.Terms.VirtualDemand && len(c.Terms.ForceDurable) == 0 && !unchanged {
-			lines = append(lines, fmt.Sprintf("networkConnector %q would disconnect, and it feeds virtual topics without forceDurable: "+
+	}
+	for _, c := range old.Connectors {
+		if c.Volatile != "" && !slices.ContainsFunc(next.Connectors, func(o connectorRoute) bool { return o.Volatile == c.Volatile }) {
+			lines = append(lines, fmt.Sprintf("networkConnector %q would disconnect, and it may feed virtual topics without forceDurable: "+
 				"first stop their producers, and wait for the backlog", c.Terms.Name))
 		}
 	}

@@ -40,16 +40,17 @@ func FuzzDropSettings(f *testing.F) {
 func TestChangeOfNonDurableVirtualDemandDrops(t *testing.T) {
 	topics := []config.Destination{{Kind: config.Topic, Name: "t"}}
 	for _, c := range []struct {
-		forced         []config.Destination
-		prefetch, want int
-	}{{nil, 1, 0}, {nil, 2, 1}, {topics, 2, 0}} {
-		settings := func(prefetch int) *dropSettings {
-			network := config.Network{VirtualDemand: true, Included: topics, ForceDurable: c.forced, Prefetch: prefetch}
+		forced   []config.Destination
+		password string
+		want     int
+	}{{nil, "old", 0}, {nil, "new", 1}, {topics, "new", 0}} {
+		settings := func(password string) *dropSettings {
+			network := config.Network{VirtualDemand: true, Included: topics, ForceDurable: c.forced, Password: password, Brokers: []config.NetworkBroker{{Addresses: []string{"a:1"}}}}
 			return (&running{cfg: &config.Config{Networks: []config.Network{network}}}).dropSettings()
 		}
-		sent, err := json.Marshal(settings(c.prefetch)) // as by quorate restart
+		sent, err := json.Marshal(settings(c.password)) // as by quorate restart
 		next, ok := readDropSettings(bytes.NewReader(sent))
-		if got := routeDrops(nil, settings(1), &next); err != nil || !ok || len(got) != c.want {
+		if got := routeDrops(nil, settings("old"), &next); err != nil || !ok || len(got) != c.want {
 			t.Errorf("%+v: got %q, error %v", c, got, err)
 		}
 	}
