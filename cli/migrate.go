@@ -152,7 +152,7 @@ func (m *migration) printPlan(p *migrate.Plan) {
 
 // options converts the flags to the options of package migrate.
 func (m *migration) options(ctx context.Context) (migrate.Options, error) {
-	o := migrate.Options{Takes: m.matches, Moved: m.count, AllowCopies: m.allowCopies, CountSubscriptions: m.dryRun, Say: func(text string) {
+	o := migrate.Options{Takes: m.matches, Moved: m.count, AllowCopies: m.allowCopies, Say: func(text string) {
 		m.from.println(m.from.paint.colour(yellow, printable(withTrustHint(text))))
 	}}
 	if len(m.queues)+len(m.exclude) == 0 {

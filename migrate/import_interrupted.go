@@ -136,7 +136,7 @@ func (im *importer) adoptSubscription(ctx context.Context, b *content.Backlog) e
 	if err := im.ledger.write(ctx, &writer{conn: im.to}, own, nil, keys); err != nil {
 		return err
 	}
-	return im.records.delete(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched })...)
+	return im.records.delete(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched && !r.guardsReplay() })...)
 }
 
 // adoptStagedJobs empties the staging queue after the import of all stores. It discards the jobs that the broker

@@ -25,9 +25,8 @@ type Options struct {
 	Say func(string)
 	// AllowCopies moves messages even if an ActiveMQ then delivers them to additional subscriptions or queues.
 	AllowCopies bool
-	// CountSubscriptions makes Survey count the pending messages of durable subscriptions. Quorate
-	// reports the counts. At other brokers, Survey connects briefly with the client id of each
-	// subscription, and reads about 4 MiB in total.
+	// CountSubscriptions has no effect. Quorate always reports the counts of durable subscriptions.
+	// Counting at ActiveMQ would receive the messages, after which it can repeat some and hide others.
 	CountSubscriptions bool
 
 	// For tests: interrupt is called after each step, and asActiveMQ treats the new broker as
@@ -39,7 +38,6 @@ type Options struct {
 
 	current      []Subscription // see checkUnchanged
 	currentUntil time.Time
-	held         int // in bytes; see countSubscription
 }
 
 func (o *Options) includes(d *wire.Destination) bool {
@@ -165,13 +163,6 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 		}
 		if q.Messages > 0 && isList(q.Name) {
 			p.Left = append(p.Left, q.left())
-		}
-	}
-	for i := range p.Subscriptions {
-		if s := &p.Subscriptions[i]; o.CountSubscriptions && !s.InUse && !s.Counted {
-			if err := o.countSubscription(ctx, s); err != nil {
-				return nil, fmt.Errorf("count the messages of %s: %w", s, err)
-			}
 		}
 	}
 	err = conn.eachJob(ctx, func(j *job) {

@@ -151,10 +151,7 @@ func (conn *connection) checkIntact(ctx context.Context, queue *wire.Destination
 // This finds all earlier records, because the broker stores messages in order.
 func (rs *records) refresh(ctx context.Context) error {
 	last := &record{name: newBatchName(), from: rs.conn.String()}
-	m, err := last.message()
-	if err == nil {
-		err = rs.conn.Ask(ctx, rs.conn.assignID(m))
-	}
+	err := rs.write(ctx, last)
 	if err == nil {
 		err = rs.deleteNew(ctx, last.name)
 	}
@@ -162,6 +159,15 @@ func (rs *records) refresh(ctx context.Context) error {
 		return err
 	}
 	return rs.delete(ctx, rs.filter(func(place string) bool { return place == "" })...) // the markers of interrupted runs
+}
+
+// write stores a record outside a transaction.
+func (rs *records) write(ctx context.Context, r *record) error {
+	m, err := r.message()
+	if err != nil {
+		return err
+	}
+	return rs.conn.Ask(ctx, rs.conn.assignID(m))
 }
 
 // pull reads the next record and reports whether there was one. The record stays in the queue until

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ func (m *mover) hasMoved(ctx context.Context, s *Subscription) (bool, error) {
 		return false, err
 	}
 	for _, r := range m.records.byName {
-		if r.place == s.place() || strings.HasPrefix(r.place, groupPrefix) && r.mayConcern(s) {
+		if r.place == s.place() && !r.guardsReplay() || strings.HasPrefix(r.place, groupPrefix) && r.mayConcern(s) {
 			return false, nil // a move was interrupted
 		}
 	}
@@ -240,18 +241,26 @@ func (s *Subscription) place() string { return "topic://" + s.Topic + " for " + 
 // The records are deleted when the subscription is empty.
 func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writer) error {
 	arrived, left := m.records.ids(func(place string) bool { return place == s.place() })
+	var guard *replayGuard
+	if !r.conn.isQuorate() {
+		guard = &replayGuard{records: m.records, restored: arrived, seen: map[string]bool{}}
+	}
 	for {
 		b, err := r.nextBatch(ctx)
 		if err != nil {
 			return err
 		}
 		if len(b.messages) == 0 {
-			return m.records.deleteFinished(ctx, r.conn, left)
+			return cmp.Or(guard.forget(ctx, 0), m.records.deleteFinished(ctx, r.conn, left))
+		}
+		replay := guard.cut(b)
+		if len(b.messages) == 0 {
+			return replay
 		}
 		fresh := slices.DeleteFunc(slices.Clone(b.messages), func(d *wire.MessageDispatch) bool {
 			return matchRecords(arrived[copyKey(d)], d) || matchRecords(arrived[messageKey(d)], d)
 		})
-		if err := m.copyBatch(ctx, s, r, w, b, fresh); err != nil {
+		if err := cmp.Or(m.copyBatch(ctx, s, r, w, guard, b, fresh), replay); err != nil {
 			return err
 		}
 	}
@@ -259,7 +268,7 @@ func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writ
 
 // copyBatch sends fresh, the messages of b that have not arrived yet, to the new broker. It then
 // acknowledges the whole batch at the old broker.
-func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *writer, b *batch, fresh []*wire.MessageDispatch) error {
+func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *writer, guard *replayGuard, b *batch, fresh []*wire.MessageDispatch) error {
 	if err := m.checkImported(content.Target{Client: s.Client, Name: s.Name}, fresh); err != nil {
 		return err
 	}
@@ -286,8 +295,8 @@ func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *
 		return err
 	}
 	m.countBatch(s.place(), b)
-	if len(fresh) == 0 {
-		return nil
+	if err := guard.remember(ctx, sent, b); err != nil || len(fresh) == 0 {
+		return err
 	}
 	return m.records.deleteNew(ctx, sent.name)
 }
