@@ -14,14 +14,13 @@ import (
 // A connection is an OpenWire connection to one of the brokers. It is not safe for concurrent use.
 type connection struct {
 	*peer.Peer
-	addresses   string // all addresses of the URL, because the nodes of a cluster count as one broker
-	producer    *wire.ProducerID
-	sent        int64         // the sequence number of the producer's last message
-	lastNumber  int64         // the last number given to a consumer, a transaction or a temporary queue
-	closed      bool          // disconnect has closed the connection, so the connection does not count as lost
-	patience    time.Duration // the limit for one wait; 0 means none
-	restamps    bool          // the broker has changed the timestamp of a probe
-	listedLarge bool          // largeReplyWarning was reported
+	addresses  string // all addresses of the URL, because the nodes of a cluster count as one broker
+	producer   *wire.ProducerID
+	sent       int64         // the sequence number of the producer's last message
+	lastNumber int64         // the last number given to a consumer, a transaction or a temporary queue
+	closed     bool          // disconnect has closed the connection, so the connection does not count as lost
+	patience   time.Duration // the limit for one wait; 0 means none
+	restamps   bool          // the broker has changed the timestamp of a probe
 
 	mu struct {
 		sync.Mutex

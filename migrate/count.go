@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -85,4 +86,43 @@ func (conn *connection) browse(ctx context.Context, queue *wire.Destination, sel
 			seen = nil
 		}
 	}
+}
+
+// countSubscription counts the pending messages of a durable subscription that is not in use. A
+// subscription cannot be browsed, so countSubscription receives the messages without acknowledging
+// them. If the broker refuses the connection or the consumer, s.Counted stays false and no error is
+// returned.
+func (o *Options) countSubscription(ctx context.Context, s *Subscription) (err error) {
+	defer func() {
+		if _, refused := errors.AsType[*peer.Refused](err); refused || errors.Is(err, errInUse) {
+			err = nil
+		}
+	}()
+	conn, err := o.From.connect(ctx, peer.Options{Login: wire.ConnectionInfo{ClientID: s.Client}})
+	if err != nil {
+		return err
+	}
+	defer conn.disconnect()
+	if err := o.checkUnchanged(ctx, s); err != nil {
+		return err
+	}
+	r, err := s.open(ctx, conn)
+	if err != nil {
+		return err
+	}
+	const timeLimit = 3 * time.Second // the subscription's application cannot connect during the count
+	for bytes, began := 0, time.Now(); !s.More; {
+		d, err := r.pullOne(ctx)
+		if err != nil {
+			return err
+		}
+		if d == nil {
+			break
+		}
+		s.Messages++
+		bytes += approxSize(d.Message)
+		s.More = s.Messages == maxCounted || bytes > prefetchBytes || time.Since(began) > timeLimit
+	}
+	s.Counted = true
+	return r.close(ctx)
 }

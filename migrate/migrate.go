@@ -25,8 +25,9 @@ type Options struct {
 	Say func(string)
 	// AllowCopies moves messages even if an ActiveMQ then delivers them to additional subscriptions or queues.
 	AllowCopies bool
-	// CountSubscriptions has no effect. Quorate always reports the counts of durable subscriptions.
-	// Counting at ActiveMQ would receive the messages, after which it can repeat some and hide others.
+	// CountSubscriptions makes Survey count the pending messages of durable subscriptions. Quorate
+	// reports the counts. At other brokers, Survey receives the messages with the client id of each
+	// subscription. ActiveMQ then keeps them in memory, and can repeat some and hide others until it restarts.
 	CountSubscriptions bool
 
 	// For tests: interrupt is called after each step, and asActiveMQ treats the new broker as
@@ -165,7 +166,19 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 			p.Left = append(p.Left, q.left())
 		}
 	}
+	for i := range p.Subscriptions {
+		if s := &p.Subscriptions[i]; o.CountSubscriptions && !s.InUse && !s.Counted {
+			if err := o.countSubscription(ctx, s); err != nil {
+				return nil, fmt.Errorf("count the messages of %s: %w", s, err)
+			}
+		}
+	}
+	warned := conn.isQuorate()
 	err = conn.eachJob(ctx, func(j *job) {
+		if !warned {
+			warned = true
+			o.warn(dueJobsWarning)
+		}
 		if o.includes(j.listed.OriginalDestination) {
 			p.Scheduled++
 		}

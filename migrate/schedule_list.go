@@ -60,10 +60,6 @@ func (r *consumer) streamJobs(ctx context.Context, request *wire.Message, f func
 		if d.Message == nil {
 			break
 		}
-		if approxSize(d.Message) >= largeReply && !r.conn.listedLarge {
-			r.conn.listedLarge = true
-			reportWait(ctx, largeReplyWarning)
-		}
 		f(listedJob(d.Message))
 	}
 	// ActiveMQ refuses the pull if it has removed the consumer, for example as a slow one. The list is then incomplete.
@@ -98,12 +94,9 @@ func listedJob(m *wire.Message) *job {
 	return j
 }
 
-// largeReply is the size in bytes from which a listed job causes a warning. ActiveMQ reports neither its free memory
-// nor the size of a job in advance, so the command cannot refuse the list.
-const largeReply = 1 << 20
-
-const largeReplyWarning = "ActiveMQ has listed a large scheduled message. With sendFailIfNoSpace, it discards due messages while such a list fills its memory: " +
-	`search its log for "Failed to send scheduled message"`
+// ActiveMQ reports neither its free memory nor the size of a message in advance, so the command can only warn.
+const dueJobsWarning = "With sendFailIfNoSpace, ActiveMQ discards scheduled messages that become due while its memory is full, and listing or moving large messages can fill it: " +
+	`turn that option off first, or search its log for "Failed to send scheduled message"`
 
 var expiredJobs = Left{"scheduled messages", "ActiveMQ does not list some, because they are older than their time to live, and each attempt has added a dead letter " +
 	"with the JMSType Advisory: let it deliver them and run this again, or stop it and run quorate import"}

@@ -3,7 +3,6 @@ package migrate
 import (
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -52,14 +51,14 @@ func TestBlockedListEnds(t *testing.T) {
 	}
 }
 
-func TestListOfALargeJobWarns(t *testing.T) {
-	for size, want := range map[int]bool{1: false, largeReply: true} {
+func TestSurveyWarnsOfDueJobs(t *testing.T) {
+	for jobs, want := range map[int]bool{0: false, 1: true} {
 		from, _, o := startBrokers(t)
-		from.send(text(queue("q"), strings.Repeat("x", size), wire.Property{Name: propDelay, Value: int64(hourMillis)}))
+		from.sendScheduled(jobs)
 		warned := false
-		o.From, o.Say = from.asActiveMQ("old"), func(line string) { warned = warned || line == largeReplyWarning }
+		o.From, o.Say = from.asActiveMQ("old"), func(line string) { warned = warned || line == dueJobsWarning }
 		if _, err := Survey(testContext(t), o); err != nil || warned != want {
-			t.Errorf("%d bytes: warned %t, error %v", size, warned, err)
+			t.Errorf("%d jobs: warned %t, error %v", jobs, warned, err)
 		}
 	}
 }

@@ -125,7 +125,7 @@ func TestJobOfATemporaryQueueStays(t *testing.T) {
 	}
 }
 
-// dryRunWith runs a dry run against a broker that acts as ActiveMQ, and calls meanwhile after the listing.
+// dryRunWith runs a dry run against a broker that acts as ActiveMQ, and calls meanwhile between the listing and the counts.
 func dryRunWith(t *testing.T, from *testBroker, meanwhile func()) {
 	once := sync.OnceFunc(meanwhile)
 	foreign := &testBroker{t, from.asActiveMQ("old"), from.node}

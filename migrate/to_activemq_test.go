@@ -205,14 +205,13 @@ func TestPreparedBranchStays(t *testing.T) {
 	}
 }
 
-func TestSurveyCountsSubscriptionsOnlyAtQuorate(t *testing.T) {
+func TestSurveyCountsSubscriptions(t *testing.T) {
 	from, _, o := startBrokers(t)
 	from.pending("c", "s", "t")
 	from.fill(topic("t"), 3)
 	o.CountSubscriptions = true
-	for n, b := range map[int]Broker{3: from.Broker, 0: from.asActiveMQ("old")} {
-		o.From = b
-		if p, err := Survey(testContext(t), o); err != nil || p.Subscriptions[0] != (Subscription{Client: "c", Name: "s", Topic: "t", Messages: n, Counted: n > 0}) {
+	for _, o.From = range []Broker{from.Broker, from.asActiveMQ("old")} {
+		if p, err := Survey(testContext(t), o); err != nil || p.Subscriptions[0] != (Subscription{Client: "c", Name: "s", Topic: "t", Messages: 3, Counted: true}) {
 			t.Errorf("survey: %+v, %v", p, err)
 		}
 	}

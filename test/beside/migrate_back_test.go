@@ -3,6 +3,7 @@ package beside
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -290,11 +291,10 @@ func consumersOfEachProtocol(w *wayBack) {
 	if seen := playMQTT(w.T, w.activemq, "d> connect device lasting\nd<\nd<\nd<\nd> disconnect"); strings.Count(seen, "with QoS 1") != 3 {
 		w.Errorf("the MQTT client received:\n%s", seen)
 	}
-	p, err := migrate.Run(w.ctx, migrate.Options{From: migrate.Broker{URL: "tcp://" + w.activemq["openwire"]}, To: migrate.Broker{URL: "tcp://" + w.quorate["openwire"]},
-		Moved: func(place string, n, _ int) { w.Errorf("ActiveMQ still had %d messages of %s", n, place) },
+	p, err := migrate.Survey(w.ctx, migrate.Options{From: migrate.Broker{URL: "tcp://" + w.activemq["openwire"]}, CountSubscriptions: true,
 		Takes: func(d string) bool { return strings.HasSuffix(d, "all") }})
 	w.check(err)
-	if len(p.Subscriptions) != 2 || len(p.Left) > 0 {
+	if len(p.Subscriptions) != 2 || p.Queues[0].Messages > 0 || slices.ContainsFunc(p.Subscriptions, func(s migrate.Subscription) bool { return s.Messages > 0 }) {
 		w.Errorf("after the acknowledgements ActiveMQ has %+v", p)
 	}
 }
