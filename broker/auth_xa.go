@@ -54,7 +54,7 @@ func (c *localConn) refuseBranch(x store.Xid) error {
 }
 
 // mayRollBack adds a check to mayEnd: a rollback destroys the prepared messages, so the user must have sent them, or
-// be permitted to remove them. Release 0.3 recorded no sender, so its messages count as another user's.
+// be permitted to remove them. Messages from release 0.3 or from a time without logins count as another user's.
 func (c *localConn) mayRollBack(b *branch) error {
 	tx, _ := c.r.branches.get(b)
 	if !c.authEnabled() || tx != nil && tx.c.Sender() == c.Sender() {
@@ -77,7 +77,8 @@ func (c *localConn) mayRollBack(b *branch) error {
 			return len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return !c.mayDiscardAt(message.Topics(name)) })
 		}
 		if d := m.Destination; !c.mayDiscardCopies(d) || d.Kind.IsTemp() && c.mayInspect(access.Read, d) != nil || slices.ContainsFunc(t.Targets, protected) {
-			return c.refuseBranch(b.xid)
+			return errorf(KindSecurity, "", "User %s is not authorized to end: transaction %s: the user is not the recorded sender of its messages, "+
+				"so a rollback needs read or admin on their destinations, or quorate transaction rollback", c.principal.Load().user.User, b.xid)
 		}
 	}
 	return nil
