@@ -308,7 +308,7 @@ func (c *Context) closeRevoked(log *slog.Logger) {
 		if r, ok := p.conn.(revocable); ok {
 			r.Abort(err)
 		} else if p.conn.Close() == nil { // an error means that the connection had already ended
-			log.Warn("Closed a connection with a revoked certificate", "remote", p.conn.RemoteAddr(), "reason", err)
+			log.Warn("Closed a connection with a revoked or untrusted certificate", "remote", p.conn.RemoteAddr(), "reason", err)
 		}
 	}
 }
