@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/store"
 )
 
 // virtualDemand configures a connector to forward messages for virtual destinations, and to exclude
@@ -215,4 +216,17 @@ func TestForcedTopicOfAWiderSubscriptionNeedsNoSubscriber(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCompositeTopicFeedsAnOfflineTarget(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, "near"), startWith(t, broker.Config{Name: "far", Virtual: broker.Virtual{ConsumerDemand: true, QueueDemand: true,
+		Composites: []broker.Composite{{Destination: topics("in")[0], Forward: []broker.Forward{{Destination: topics("out")[0]}}}}}}, 0)
+	if err := far.Broker.CreateDurable(t.Context(), store.Subscription{Client: "ann", Name: "ann", Topic: "out"}); err != nil {
+		t.Fatal(err)
+	}
+	near.connect(far, virtualDemand)
+	near.awaitConsumers("topic://in", 1)
+	near.sendNames("in")
+	far.receive(far.resume("ann", "out"), "in")
 }

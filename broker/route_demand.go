@@ -208,8 +208,33 @@ func (r *master) virtualEvents(rules *ruleSet, e *Event, reader *principal) (eve
 	for _, d := range rules.virtualSources(e.Destination, takes) {
 		v := source
 		v.placeholder = d.Kind == message.Queue && e.Consumer != nil && e.Consumer.spec.isPlaceholder()
-		v.id = "VIRTUAL-" + strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(d.String()))), 10) + "-" + source.id // a reload keeps the ids of unchanged virtual destinations
+		v.id = virtualID(d, source.id)
 		events = append(events, Event{Kind: kind, Destination: d, Count: e.Count, virtual: &v})
+	}
+	return events
+}
+
+// virtualID returns the id of a consumer of the virtual destination d. A reload keeps the ids of unchanged destinations.
+func virtualID(d message.Destination, source string) string {
+	return "VIRTUAL-" + strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(d.String()))), 10) + "-" + source
+}
+
+// standingDemand returns a ConsumerAdded event for each composite topic with a target that is no plain queue. No
+// queue represents such a target, although it can lead to offline subscriptions or to further queues.
+func (r *master) standingDemand(v *Virtual) (events []Event) {
+	leadsOn := func(to message.Destination) bool {
+		return to.Kind == message.Topic || slices.ContainsFunc(v.Composites, func(c Composite) bool {
+			return c.Destination.Kind == to.Kind && reaches(c.Destination.Name, to.Name)
+		})
+	}
+	for _, c := range v.Composites {
+		for _, f := range c.Forward {
+			targets, _ := f.Destination.Split() // an invalid list has no targets
+			if d := c.Destination; d.Kind == message.Topic && slices.ContainsFunc(targets, leadsOn) {
+				events = append(events, Event{Kind: ConsumerAdded, Destination: d, virtual: &virtualConsumer{id: virtualID(d, r.cfg.Name+":1:1")}})
+				break
+			}
+		}
 	}
 	return events
 }
@@ -279,6 +304,9 @@ func (r *master) virtualConsumers() []Event { return r.virtualConsumersOf(r.rule
 func (r *master) virtualConsumersOf(rules *ruleSet) (events []Event) {
 	if !rules.Virtual.ConsumerDemand {
 		return nil
+	}
+	if rules.Virtual.QueueDemand {
+		events = r.standingDemand(&rules.Virtual)
 	}
 	for _, b := range r.registry.boxes() {
 		if b.durable == nil {

@@ -102,7 +102,7 @@ func (l *loader) network(e *element, path string) {
 	if n.NonDurableVirtualDemand() {
 		l.report.add(Finding{Line: e.line, What: "networkConnector useVirtualDestSubs", Warning: true, Reason: "as in ActiveMQ, the bridge subscribes non-durably, so a virtual topic's " +
 			"queues can lose persistent messages when a bridge on the route reconnects or changes: " +
-			"list the virtual topics with ?forceDurable=true in dynamicallyIncludedDestinations, and give other topics a connector without this option"})
+			"set dynamicallyIncludedDestinations to the queues and topics that must cross, with ?forceDurable=true on each topic"})
 	}
 	for _, f := range n.ignored {
 		l.report.add(f)
@@ -496,7 +496,7 @@ func parseComposite(text string) (composite, error) {
 func (l *loader) networks() {
 	cfg := l.target.cfg
 	if v := &cfg.Messaging.Virtual; v.ConsumerDemand && !v.QueueDemand {
-		l.warn("messaging.useVirtualDestSubs", `as in ActiveMQ, a queue without a consumer misses remote messages, even those that a bridge has yet to forward: set useVirtualDestSubsOnCreation="true"`)
+		l.warn("messaging.useVirtualDestSubs", `as in ActiveMQ, a target without a consumer misses remote messages, even those that a bridge has yet to forward: set useVirtualDestSubsOnCreation="true"`)
 	}
 	if len(cfg.Networks) == 0 {
 		return
