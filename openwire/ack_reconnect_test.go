@@ -98,17 +98,26 @@ func TestCountDoesNotSelectDeliveries(t *testing.T) {
 			time.Sleep(3 * strayWait) // simulated time
 			p.ackAndFinish(2, wire.CommitOnePhase, now[2:]...)
 		}, nil},
-		"poison returns a refused range": {func(p *peer, old, now copies) {
-			p.mustNotCommit(1, old[1:4]...)
-			p.mustSucceed(ack(wire.AckRedelivered, old[1:4]...))
-			p.write(ack(wire.AckPoison, old[1:4]...))
-			p.ackAndFinish(2, wire.CommitOnePhase, append(now[4:], p.receive("1+", "2+", "3+")...)...)
-		}, nil},
-		"poison leaves an unidentified message": {func(p *peer, old, now copies) {
-			p.write(ack(wire.AckPoison, old[2], old[3], old[0]))
-			p.receive("2+")
-			p.mustNotCommit(1, now[1], now[2], now[4])
+		"smaller batch after an interrupted commit": {func(p *peer, old, now copies) {
+			p.confirmResent(now[1:]...)
+			p.ackAndFinish(1, wire.Rollback, old[1:]...)
+			p.ackAndFinish(2, wire.CommitOnePhase, old[1:4]...)
+		}, []string{"4+"}},
+		"smaller batch after an unreported rollback": {func(p *peer, old, now copies) {
+			p.confirmResent(now[1:]...)
+			p.finish(1, wire.Rollback)
+			p.ackAndFinish(2, wire.CommitOnePhase, old[1:4]...)
+		}, []string{"4+"}},
+		"unconfirmed first copy": {func(p *peer, old, now copies) {
+			p.confirmResent(now[2], now[4])
+			p.finish(1, wire.Rollback)
+			p.mustNotCommit(2, old[1], old[3], old[4])
 		}, []string{"1+", "2+", "3+", "4+"}},
+		"poison spares the new copies": {func(p *peer, old, now copies) {
+			p.mustNotCommit(1, old[1:4]...)
+			p.mustSucceed(ack(wire.AckPoison, old[1:4]...))
+			p.ackAndFinish(2, wire.CommitOnePhase, now[1:]...)
+		}, nil},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
 			p, old := reconnected(t, "0", "1", "2", "3", "4")
@@ -119,6 +128,25 @@ func TestCountDoesNotSelectDeliveries(t *testing.T) {
 			p.closeAndExpect(id, c.left...)
 		})
 	}
+}
+
+// The ends and the count fit the confirmed messages 1, 4 and 3, but the range contains the unconfirmed message 2.
+func TestOvertakingRedeliveryIsNotCommitted(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		p, old := reconnected(t, "1", "2", "3", "4")
+		early := p.consume("q", 5, 2)
+		p.receive("1+", "2+")
+		late := p.consume("q", 6, 1)
+		p.receive("3+")
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: early, LastDeliveredSequenceID: wire.NothingDelivered})
+		id := p.consume("q", 1, 10)
+		now := p.receive("1+", "2+", "4+")
+		p.write(&wire.RemoveInfo{ObjectID: late, LastDeliveredSequenceID: wire.NothingDelivered})
+		p.confirmResent(now[0], now[2], p.receive("3+")[0])
+		p.finish(1, wire.Rollback)
+		p.mustNotCommit(2, old[:3]...)
+		p.closeAndExpect(id, "1+", "2+", "3+", "4+")
+	})
 }
 
 func TestRolledBackSuspectsStayWithTheClient(t *testing.T) {

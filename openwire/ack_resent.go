@@ -24,7 +24,8 @@ type resentIndex struct {
 type resentCopy struct {
 	delivery  uint64
 	from      message.Destination
-	confirmed bool // the client has discarded the new copy, because it holds an old one
+	arrived   int64 // see Message.ReceivedAt; only redeliveries records it
+	confirmed bool  // the client has discarded the new copy, because it holds an old one
 }
 
 // confirmed returns the outstanding deliveries of sub that the client has confirmed, in ascending order.
@@ -122,7 +123,31 @@ type redeliveries struct {
 func (r *redeliveries) written(d *broker.Delivery, sent *wire.MessageDispatch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.add(keyOf(sent.Message.MessageID), resentCopy{delivery: d.ID, from: fromDestination(sent.Destination)}, d.Sub)
+	r.add(keyOf(sent.Message.MessageID), resentCopy{delivery: d.ID, from: fromDestination(sent.Destination), arrived: d.Message.ReceivedAt()}, d.Sub)
+}
+
+// overtaken reports whether the last redelivery in list may have preceded one of the others on an earlier connection.
+// Concurrent producers do not enqueue in the order of arrival, so the times count only if a priority is higher or strict is set.
+func (r *redeliveries) overtaken(list []broker.Unacked, last messageKey, strict bool) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.all[last]) == 0 {
+		return true
+	}
+	end, priority := r.all[last][0], list[len(list)-1].Priority
+	for key, copies := range r.all {
+		for _, c := range copies {
+			u, listed := find(list, c.delivery)
+			later := key.sequence > last.sequence
+			if key.producer != last.producer {
+				later = c.arrived > end.arrived && (strict || u.Priority > priority)
+			}
+			if listed && (later || c.from != end.from) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // adoptRedeliveries adds a redelivery to the index of resent messages if the acknowledgement names
@@ -148,29 +173,49 @@ func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
 type oldCopies struct {
 	end        int64  // the last sequence number of the first range with an old copy
 	unreported bool   // a rollback that the client did not report may have preceded that range
+	reordered  bool   // a range has shown that the old copies and their redeliveries differ in order
 	adopted    uint64 // the client may still hold the new copies of settled deliveries up to this ID
-	dropped    bool   // the client has rejected old copies that the broker could not identify
 }
 
-// noteOldRange records the first range with an old copy, which is that of the interrupted transaction.
-func (k *consumer) noteOldRange(a *wire.MessageAck) {
-	if o := &k.acks.old; o.end == 0 && a.AckType != wire.AckDelivered && a.AckType != wire.AckExpired && k.isOldCopy(a.FirstMessageID) {
-		o.end, o.unreported = a.LastMessageID.BrokerSequenceID, a.AckType == wire.AckStandard && k.c.rolledBack.Load()
+// noteOldRange records what a range that begins with an old copy shows. The first is that of the interrupted transaction.
+func (k *consumer) noteOldRange(a *wire.MessageAck, first, last uint64) {
+	if a.AckType == wire.AckDelivered || a.AckType == wire.AckExpired || !k.isOldCopy(a.FirstMessageID) {
+		return
+	}
+	o, end := &k.acks.old, a.LastMessageID.BrokerSequenceID
+	if o.end == 0 {
+		o.end, o.unreported = end, a.AckType == wire.AckStandard && k.c.rolledBack.Load()
+	}
+	confirmed := k.acks.resent.confirmed(k.sub)
+	if i, ok := slices.BinarySearch(confirmed, last); ok {
+		endsEarly := end == o.end && !o.unreported && i < len(confirmed)-1
+		o.reordered = o.reordered || endsEarly || first > confirmed[0] || first == confirmed[0] && i+1 != int(a.MessageCount)
 	}
 }
 
-// coversConfirmed reports whether a range contains the old copies of all confirmed deliveries, whose IDs are sorted.
-func (k *consumer) coversConfirmed(a *wire.MessageAck, first, last uint64, confirmed []uint64) bool {
+// confirmedUpTo returns the ID up to which a range contains the old copies of the confirmed deliveries, or 0 if that is unknown.
+func (k *consumer) confirmedUpTo(a *wire.MessageAck, first, last uint64, held []broker.Unacked, isConfirmed func(broker.Unacked) bool) uint64 {
 	o, end := &k.acks.old, a.LastMessageID.BrokerSequenceID
 	switch {
-	case len(confirmed) == 0 || !k.isOldCopy(a.FirstMessageID):
-		return false
-	case !k.isOldCopy(a.LastMessageID):
-		return true
-	case o.unreported: // copies from two connections, whose numbers are far apart, can be the same message
-		return end == o.end && first == confirmed[0] && last == confirmed[len(confirmed)-1] && uint64(end-a.FirstMessageID.BrokerSequenceID) < maxTracked
+	case !k.isOldCopy(a.FirstMessageID):
+		return 0
+	case !k.isOldCopy(a.LastMessageID) || end == o.end && !o.unreported:
+		return math.MaxUint64
+	case o.reordered || end <= a.FirstMessageID.BrokerSequenceID:
+		return 0
 	}
-	return end == o.end
+	list := filter(held, func(u broker.Unacked) bool { return u.ID <= last && isConfirmed(u) })
+	if len(list) < 2 || list[0].ID != first || list[len(list)-1].ID != last {
+		return 0
+	}
+	other := slices.IndexFunc(held, func(u broker.Unacked) bool { return (u.ID > last || !isConfirmed(u)) && !k.sub.Fresh(u.ID) })
+	if other < 0 && end-a.FirstMessageID.BrokerSequenceID < maxTracked { // copies from one connection are distinct, and no other redelivery exists
+		return last
+	}
+	if k.acks.redeliveries.overtaken(list[1:], keyOf(a.LastMessageID), other >= 0 && held[other].ID < last) {
+		return 0
+	}
+	return last
 }
 
 // resolveAcrossConnections resolves a range that may contain an old copy, or the second copy of a settled message.
@@ -193,29 +238,17 @@ func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint
 	isPassed := func(u broker.Unacked) bool {
 		return continues && (beginsOld || first < u.ID) && u.ID < last && (!byPriority || precedes(u, latest))
 	}
-	all := k.coversConfirmed(a, first, last, confirmed)
-	list := filter(held, func(u broker.Unacked) bool {
-		return isEnd(u) || all && isConfirmed(u) || isPassed(u) && (settles || !b.old.dropped || k.sub.Fresh(u.ID))
-	})
+	upTo := k.confirmedUpTo(a, first, last, held, isConfirmed)
+	list := filter(held, func(u broker.Unacked) bool { return isEnd(u) || isPassed(u) || isConfirmed(u) && u.ID <= upTo })
 	if len(list) > count {
 		list = filter(held, isEnd)
 	}
 	set := ackSet{list: list, incomplete: len(list) < count || first == 0 || last == 0}
-	if !set.incomplete || b.tx != nil {
-		return set
-	}
-	// The broker refuses to commit this range, so its failures do not count against the messages.
-	switch a.AckType {
-	case wire.AckRedelivered:
-		return ackSet{}
-	case wire.AckPoison:
-		between := func(u broker.Unacked) bool { return first <= u.ID && u.ID <= last }
-		fits := len(filter(held, between)) <= count
-		b.old.dropped = b.old.dropped || beginsOld
-		k.settleList(filter(held, func(u broker.Unacked) bool {
-			return isEnd(u) || isConfirmed(u) || isPassed(u) || fits && between(u)
-		}), broker.Outcome{Result: broker.Returned}, nil)
-		return ackSet{}
+	if set.incomplete && b.tx == nil && (a.AckType == wire.AckRedelivered || a.AckType == wire.AckPoison) {
+		// The failure applies to all candidates, except unconfirmed old copies: the client may still commit their new copies.
+		set.list = filter(held, func(u broker.Unacked) bool {
+			return isPassed(u) || continues && isEnd(u) || beginsOld && isConfirmed(u) && (upTo == 0 || u.ID <= upTo)
+		})
 	}
 	return set
 }

@@ -88,7 +88,7 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 		return ackSet{last: last}
 	}
 	first, count := k.delivery(a.FirstMessageID, nil), int(a.MessageCount)
-	k.noteOldRange(a)
+	k.noteOldRange(a, first, last)
 	settles := result == broker.Consumed && tx == nil
 	if settles && count > 1 && k.reorders(first, last, count) {
 		k.warnOfRanges()
