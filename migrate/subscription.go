@@ -18,12 +18,15 @@ import (
 
 // open starts a consumer of the durable subscription. It passes the complete definition, because a
 // broker discards the messages of a subscription whose topic, selector or noLocal flag changes.
+//
+// With synchronous dispatch, ActiveMQ delivers before it confirms an acknowledgement. Otherwise pullOne could
+// reopen the consumer while a message is in transit, and so cause a replay.
 func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, error) {
 	if !conn.isQuorate() && wire.TrimName(s.Topic) != s.Topic { // the client has subscribed to "a ?b", and ActiveMQ would now trim "a "
 		return nil, &peer.Refused{Message: "its topic ends with a space, so ActiveMQ would discard its messages: let its application consume them and unsubscribe, and run this again"}
 	}
 	return conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, SubscriptionName: s.Name,
-		BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: true})
+		BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: conn.isQuorate()})
 }
 
 // moveSubscription moves the pending messages of a durable subscription, and creates the

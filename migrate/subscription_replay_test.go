@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -38,4 +39,17 @@ func TestReplayStopsEveryRunUntilARestart(t *testing.T) {
 			t.Errorf("%+v: %d messages have moved; left: %v", c, len(got), left)
 		}
 	}
+}
+
+// The second run has acknowledged the batch of the first, whose record then matches no stored message.
+func TestImportDeletesTheRecordsOfAGuardedMove(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.pending("c", "s", "t")
+	from.fill(topic("t"), 3000)
+	o.From = from.asActiveMQ("old")
+	if !runUntilKilled(t, o, "sent", 1) || !runUntilKilled(t, o, "committed", 2) {
+		t.Fatal("a run was not interrupted")
+	}
+	to.importTwice(&content.Store{Reader: listStore{text(topic("t"), "last")},
+		Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}}}}})
 }
