@@ -221,7 +221,7 @@ func TestForcedTopicOfAWiderSubscriptionNeedsNoSubscriber(t *testing.T) {
 func TestCompositeTopicFeedsAnOfflineTarget(t *testing.T) {
 	t.Parallel()
 	near, far := start(t, "near"), startWith(t, broker.Config{Name: "far", Virtual: broker.Virtual{ConsumerDemand: true, QueueDemand: true,
-		Composites: []broker.Composite{{Destination: topics("in")[0], Forward: []broker.Forward{{Destination: topics("out")[0]}}}}}}, 0)
+		Composites: []broker.Composite{{Destination: topics("in")[0], ForwardOnly: true, Forward: []broker.Forward{{Destination: topics("out")[0]}}}}}}, 0)
 	if err := far.Broker.CreateDurable(t.Context(), store.Subscription{Client: "ann", Name: "ann", Topic: "out"}); err != nil {
 		t.Fatal(err)
 	}

@@ -221,6 +221,8 @@ func virtualID(d message.Destination, source string) string {
 
 // standingDemand returns a ConsumerAdded event for each composite topic with a target that is no plain queue. No
 // queue represents such a target, although it can lead to offline subscriptions or to further queues.
+//
+// A topic that also keeps its forwarded messages has none. A broker with the same rule would send both the original and the copy.
 func (r *master) standingDemand(v *Virtual) (events []Event) {
 	leadsOn := func(to message.Destination) bool {
 		return to.Kind == message.Topic || slices.ContainsFunc(v.Composites, func(c Composite) bool {
@@ -230,7 +232,7 @@ func (r *master) standingDemand(v *Virtual) (events []Event) {
 	for _, c := range v.Composites {
 		for _, f := range c.Forward {
 			targets, _ := f.Destination.Split() // an invalid list has no targets
-			if d := c.Destination; d.Kind == message.Topic && slices.ContainsFunc(targets, leadsOn) {
+			if d := c.Destination; d.Kind == message.Topic && (c.ForwardOnly || c.Unmatched) && slices.ContainsFunc(targets, leadsOn) {
 				events = append(events, Event{Kind: ConsumerAdded, Destination: d, virtual: &virtualConsumer{id: virtualID(d, r.cfg.Name+":1:1")}})
 				break
 			}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -83,5 +84,24 @@ func TestWideRouteSharesTheCache(t *testing.T) {
 	reg.cacheRoute(message.Destination{Name: "after"}, &route{})
 	if len(reg.routes) != 3 {
 		t.Errorf("the cache has %d of 3 routes", len(reg.routes))
+	}
+}
+
+func TestStandingDemand(t *testing.T) {
+	composite := func(from, to message.Destination, only bool) Composite {
+		return Composite{Destination: from, Forward: []Forward{{Destination: to}}, ForwardOnly: only}
+	}
+	var got []string
+	for _, e := range (&master{cfg: new(Config)}).standingDemand(&Virtual{Composites: []Composite{
+		composite(topicNamed("to topic"), topicNamed("t"), true),
+		composite(topicNamed("keeps"), topicNamed("t"), false),
+		composite(topicNamed("to queue"), queueNamed("q"), true),
+		composite(topicNamed("chain"), queueNamed("link"), true),
+		composite(queueNamed("link"), topicNamed("t"), true),
+	}}) {
+		got = append(got, e.Destination.Name)
+	}
+	if want := []string{"to topic", "chain"}; !slices.Equal(got, want) {
+		t.Errorf("got demand for %q, want %q", got, want)
 	}
 }
