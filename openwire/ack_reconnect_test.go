@@ -77,6 +77,12 @@ func TestCountDoesNotSelectDeliveries(t *testing.T) {
 			p.mustNotCommit(2, old[1], old[4], old[3])
 			p.ackAndFinish(3, wire.CommitOnePhase, old[1], old[4], old[3], old[2])
 		}, nil},
+		"whole batch in another order": {func(p *peer, old, now copies) {
+			p.confirmResent(now[1:4]...)
+			p.finish(1, wire.Begin)
+			p.finish(1, wire.Rollback)
+			p.ackAndFinish(2, wire.CommitOnePhase, old[2], old[1], old[3])
+		}, []string{"4+"}},
 		"unreported rollback": {func(p *peer, old, now copies) {
 			p.confirmResent(now[1], now[3], now[4])
 			p.finish(1, wire.Begin)
@@ -249,4 +255,14 @@ func TestPlannedDisconnectDuringReplayClosesNoConsumer(t *testing.T) {
 		p.write(&wire.ConsumerInfo{Head: awaited, ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}}, &wire.MessagePull{ConsumerID: id})
 		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ProducerID{ConnectionID: "c"}}) // no ConsumerControl precedes the response
 	})
+}
+
+// A transacted send enqueues at its commit, so an earlier arrival proves no earlier delivery.
+func TestHigherPriorityOfAnotherProducerMayHaveOvertaken(t *testing.T) {
+	other, last := messageKey{producer: wire.ProducerID{Value: 1}}, messageKey{producer: wire.ProducerID{Value: 2}}
+	r := new(redeliveries)
+	r.all = map[messageKey][]resentCopy{other: {{delivery: 1, arrived: 1}}, last: {{delivery: 2, arrived: 2}}}
+	if !r.overtaken([]broker.Unacked{{ID: 1, Priority: 9}, {ID: 2, Priority: 4}}, last, false) {
+		t.Error("the range counts as ordered")
+	}
 }

@@ -126,8 +126,21 @@ func (r *redeliveries) written(d *broker.Delivery, sent *wire.MessageDispatch) {
 	r.add(keyOf(sent.Message.MessageID), resentCopy{delivery: d.ID, from: fromDestination(sent.Destination), arrived: d.Message.ReceivedAt()}, d.Sub)
 }
 
+// sources returns the destination of each redelivery, by its ID.
+func (r *redeliveries) sources() map[uint64]message.Destination {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := make(map[uint64]message.Destination, r.size)
+	for _, copies := range r.all {
+		for _, c := range copies {
+			all[c.delivery] = c.from
+		}
+	}
+	return all
+}
+
 // overtaken reports whether the last redelivery in list may have preceded one of the others on an earlier connection.
-// Concurrent producers do not enqueue in the order of arrival, so the times count only if a priority is higher or strict is set.
+// Concurrent producers do not enqueue in the order of arrival, so a higher priority always counts, and the times only if strict is set.
 func (r *redeliveries) overtaken(list []broker.Unacked, last messageKey, strict bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -140,7 +153,7 @@ func (r *redeliveries) overtaken(list []broker.Unacked, last messageKey, strict 
 			u, listed := find(list, c.delivery)
 			later := key.sequence > last.sequence
 			if key.producer != last.producer {
-				later = c.arrived > end.arrived && (strict || u.Priority > priority)
+				later = u.Priority > priority || strict && c.arrived > end.arrived
 			}
 			if listed && (later || c.from != end.from) {
 				return true
@@ -199,7 +212,7 @@ func (k *consumer) confirmedUpTo(a *wire.MessageAck, first, last uint64, held []
 	switch {
 	case !k.isOldCopy(a.FirstMessageID):
 		return 0
-	case !k.isOldCopy(a.LastMessageID) || end == o.end && !o.unreported:
+	case !k.isOldCopy(a.LastMessageID) || end == o.end && (!o.unreported || k.isWholeBatch(a, first, last, held, isConfirmed)):
 		return math.MaxUint64
 	case o.reordered || end <= a.FirstMessageID.BrokerSequenceID:
 		return 0
@@ -216,6 +229,26 @@ func (k *consumer) confirmedUpTo(a *wire.MessageAck, first, last uint64, held []
 		return 0
 	}
 	return last
+}
+
+// isWholeBatch reports whether a range from one connection has as many messages as the client has confirmed, including
+// its ends, and no unconfirmed redelivery precedes one of them in its source.
+func (k *consumer) isWholeBatch(a *wire.MessageAck, first, last uint64, held []broker.Unacked, isConfirmed func(broker.Unacked) bool) bool {
+	confirmed := filter(held, isConfirmed)
+	_, hasFirst := find(confirmed, first)
+	_, hasLast := find(confirmed, last)
+	if !hasFirst || !hasLast || len(confirmed) != int(a.MessageCount) || uint64(a.LastMessageID.BrokerSequenceID-a.FirstMessageID.BrokerSequenceID) >= maxTracked {
+		return false
+	}
+	sources, skipped := k.acks.redeliveries.sources(), map[message.Destination]bool{}
+	for _, u := range held {
+		from, redelivered := sources[u.ID]
+		if isConfirmed(u) && skipped[from] {
+			return false
+		}
+		skipped[from] = skipped[from] || redelivered && !isConfirmed(u)
+	}
+	return true
 }
 
 // resolveAcrossConnections resolves a range that may contain an old copy, or the second copy of a settled message.
