@@ -136,11 +136,7 @@ func (im *importer) adoptSubscription(ctx context.Context, b *content.Backlog) e
 	if err := im.ledger.write(ctx, &writer{conn: im.to}, own, nil, keys); err != nil {
 		return err
 	}
-	guarded := map[string]bool{} // a run that a replay has stopped leaves the records of acknowledged batches
-	for _, r := range selected {
-		guarded[r.from] = guarded[r.from] || r.guardsReplay()
-	}
-	return im.records.delete(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched && !guarded[r.from] })...)
+	return im.records.delete(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched && !r.guardsReplay() })...)
 }
 
 // adoptStagedJobs empties the staging queue after the import of all stores. It discards the jobs that the broker

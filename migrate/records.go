@@ -28,16 +28,17 @@ const unfinishedWork = onlyRecords + " OR " + propFrom + " IS NOT NULL"
 // A record is a message at the new broker that proves the arrival of a batch. The import's ledger
 // uses the same format.
 type record struct {
-	name     string
-	from     string // the old broker
-	place    string // the queue or subscription that the messages came from
-	messages int
-	ids      string // the message keys, one per line
-	id       *wire.MessageID
-	queue    *wire.Destination // nil means Records
-	matched  bool              // the old broker still had the batch's branch or one of its messages
-	keys     []string          // the old broker's key of each published message, whose identity may have been renewed
-	copies   *record           // lists the copies that the new broker made of the batch; nil if it made none
+	name         string
+	from         string // the old broker
+	place        string // the queue or subscription that the messages came from
+	messages     int
+	ids          string // the message keys, one per line
+	id           *wire.MessageID
+	queue        *wire.Destination // nil means Records
+	matched      bool              // the old broker still had the batch's branch or one of its messages
+	acknowledged int               // the number of its messages that this run has removed from a subscription
+	keys         []string          // the old broker's key of each published message, whose identity may have been renewed
+	copies       *record           // lists the copies that the new broker made of the batch; nil if it made none
 
 	checksums string // the end of ids after checksumPrefix; set by readRecord
 }

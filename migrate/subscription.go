@@ -241,7 +241,7 @@ func (s *Subscription) place() string { return "topic://" + s.Topic + " for " + 
 // drain moves the messages of a subscription in batches. An interrupted run may have sent messages
 // to the new broker without acknowledging them at the old broker. The old broker delivers those
 // messages first, and drain does not send them again, because the records of that run list them.
-// The records are deleted when the subscription is empty.
+// A record is deleted when its messages are acknowledged, or the subscription is empty.
 func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writer) error {
 	arrived, left := m.records.ids(func(place string) bool { return place == s.place() })
 	var guard *replayGuard
@@ -263,10 +263,30 @@ func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writ
 		fresh := slices.DeleteFunc(slices.Clone(b.messages), func(d *wire.MessageDispatch) bool {
 			return matchRecords(arrived[copyKey(d)], d) || matchRecords(arrived[messageKey(d)], d)
 		})
-		if err := cmp.Or(m.copyBatch(ctx, s, r, w, guard, b, fresh), replay); err != nil {
+		if err := m.copyBatch(ctx, s, r, w, guard, b, fresh); err != nil {
+			return err
+		}
+		done := acknowledgedRecords(arrived, b)
+		left = slices.DeleteFunc(left, func(r *record) bool { return slices.Contains(done, r) })
+		if err := cmp.Or(m.records.delete(ctx, done...), replay); err != nil {
 			return err
 		}
 	}
+}
+
+// acknowledgedRecords returns the records of earlier runs whose last messages the old broker has removed with b.
+func acknowledgedRecords(arrived map[string][]*record, b *batch) (done []*record) {
+	for _, d := range b.messages {
+		for _, r := range slices.Compact(slices.Clone(arrived[copyKey(d)])) {
+			if !r.proves(d) {
+				continue
+			}
+			if r.acknowledged++; r.acknowledged == r.messages {
+				done = append(done, r)
+			}
+		}
+	}
+	return done
 }
 
 // copyBatch sends fresh, the messages of b that have not arrived yet, to the new broker. It then

@@ -13,7 +13,7 @@ import (
 
 // When a backlog exceeds its cache, ActiveMQ's TopicStorePrefetch reads the store from the last acknowledgement, and relies
 // on its duplicate detection to skip the delivered messages. DurableTopicSubscription.deactivate removes from that detection
-// whatever a consumer leaves unacknowledged. ActiveMQ can then replay those messages. It subtracts each replay from the
+// the messages that a consumer leaves unacknowledged. ActiveMQ can then replay those messages. It subtracts each replay from the
 // size of the backlog, and so hides as many messages at the end until it restarts.
 //
 // The move therefore stops before the first replay. That replay stays at the head of the subscription, where it
@@ -40,7 +40,7 @@ func replayKey(d *wire.MessageDispatch) string {
 	return fmt.Sprintf("#%.10x", sha256.Sum256(fmt.Appendf(nil, "%s %d %d", copyKey(d), d.Message.MessageID.BrokerSequenceID, d.Message.BrokerInTime)))
 }
 
-// guardsReplay reports whether a replayGuard has written the record, which then stands for no unfinished batch.
+// guardsReplay reports whether a replayGuard has written the record, which then represents no unfinished batch.
 func (r *record) guardsReplay() bool { return r.messages == 0 && strings.HasPrefix(r.ids, "#") }
 
 // cut ends the batch before its first replay, and returns errReplay if it had one.

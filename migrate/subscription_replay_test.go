@@ -45,11 +45,17 @@ func TestReplayStopsEveryRunUntilARestart(t *testing.T) {
 func TestImportDeletesTheRecordsOfAGuardedMove(t *testing.T) {
 	from, to, o := startBrokers(t)
 	from.pending("c", "s", "t")
-	from.fill(topic("t"), 3000)
+	from.fill(topic("t"), 1)
 	o.From = from.asActiveMQ("old")
-	if !runUntilKilled(t, o, "sent", 1) || !runUntilKilled(t, o, "committed", 2) {
-		t.Fatal("a run was not interrupted")
+	if !runUntilKilled(t, o, "sent", 1) {
+		t.Fatal("the first run was not interrupted")
 	}
-	to.importTwice(&content.Store{Reader: listStore{text(topic("t"), "last")},
+	last := text(topic("t"), "last")
+	o.Moved = func(string, int, int) { from.send(last) }
+	if !runUntilKilled(t, o, "sent", 2) {
+		t.Fatal("the second run was not interrupted")
+	}
+	to.importTwice(&content.Store{Reader: listStore{last},
 		Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}}}}})
+	to.expectPending("c", "s", "t", "0", "last")
 }
