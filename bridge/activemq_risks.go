@@ -39,3 +39,14 @@ func (f *flow) watchRisks(m *wire.Message, audited bool) {
 		f.warnRisk(riskSequence)
 	}
 }
+
+// warnOfVirtualDurable reports a virtual consumer whose demand ends with its connection, although its subscription
+// remains. Only ActiveMQ announces such a consumer. mu must not be held.
+func (f *flow) warnOfVirtualDurable(info *wire.ConsumerInfo) {
+	if d := info.Destination; d != nil && isDurable(info) && isTopic(*d) && firstMatch(f.terms.Static, destination(d)) < 0 {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.warnRisk("a durable subscriber behind the composite topic " + d.Name + " misses messages while it is offline: " +
+			"add that topic to staticallyIncludedDestinations, with ?forceDurable=true")
+	}
+}

@@ -204,6 +204,7 @@ func (f *flow) handleTarget(c wire.Data) {
 			f.mu.Unlock()
 		}
 		if virtual {
+			f.warnOfVirtualDurable(data)
 			data.SubscriptionName, data.BlankSubscription = "", false // the name belongs to a subscription to another topic
 			if data.Destination != nil && isTopic(*data.Destination) {
 				data.Priority = 0 // ActiveMQ copies that of a placeholder, whose virtual topics need a subscription
