@@ -185,7 +185,7 @@ func (o *tokenOptions) keys(v *oauth.Verifier) []Remark {
 	return append(remarks, Remark{"login.config", o.Line, fmt.Sprintf("keys are fetched from %s without TLS: an attacker who can alter that traffic can log in as any user", u.Host)})
 }
 
-// noCA stands for the contents of a caCertificate without certificates. Such a file is valid, so that it blocks no reload of the users.
+// noCA replaces the contents of a caCertificate without certificates. Such a file is valid, so that it blocks no reload of the users.
 const noCA = "none"
 
 // tls returns the configuration for requests to the issuer, and the contents of caCertificate.

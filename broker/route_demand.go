@@ -225,20 +225,39 @@ func virtualID(d message.Destination, source string) string {
 // A topic that also keeps its forwarded messages has none. A broker with the same rule would send both the original and the copy.
 func (r *master) standingDemand(v *Virtual) (events []Event) {
 	leadsOn := func(to message.Destination) bool {
-		return to.Kind == message.Topic || slices.ContainsFunc(v.Composites, func(c Composite) bool {
-			return c.Destination.Kind == to.Kind && reaches(c.Destination.Name, to.Name)
-		})
+		return to.Kind == message.Topic || slices.ContainsFunc(v.Composites, func(c Composite) bool { return overlap(c.Destination, to) })
 	}
 	for _, c := range v.Composites {
-		for _, f := range c.Forward {
-			targets, _ := f.Destination.Split() // an invalid list has no targets
-			if d := c.Destination; d.Kind == message.Topic && (c.ForwardOnly || c.Unmatched) && slices.ContainsFunc(targets, leadsOn) {
-				events = append(events, Event{Kind: ConsumerAdded, Destination: d, virtual: &virtualConsumer{id: virtualID(d, r.cfg.Name+":1:1")}})
-				break
-			}
+		switch d := c.Destination; {
+		case d.Kind != message.Topic || !c.hasTarget(leadsOn):
+		case !v.keepsForwarded(d):
+			events = append(events, Event{Kind: ConsumerAdded, Destination: d, virtual: &virtualConsumer{id: virtualID(d, r.cfg.Name+":1:1")}})
+		case r.usage.shouldLog("demand for " + d.Name):
+			r.cfg.Logger.Warn("The offline targets of a composite topic miss the messages of a broker that lacks this rule: "+
+				"add the topic to that broker's staticallyIncludedDestinations, with ?forceDurable=true", "topic", clip(d.Name))
 		}
 	}
 	return events
+}
+
+// keepsForwarded reports whether a rule can also deliver to the subscribers of the composite topic d.
+func (v *Virtual) keepsForwarded(d message.Destination) bool {
+	matches := func(o message.Destination) bool { return overlap(o, d) }
+	return slices.ContainsFunc(v.Topics, func(t VirtualTopic) bool { return wildcard.Overlap(t.Name, d.Name) }) ||
+		slices.ContainsFunc(v.Composites, func(c Composite) bool {
+			return matches(c.Destination) && (!c.ForwardOnly && !c.Unmatched || c.hasTarget(matches))
+		})
+}
+
+func (c *Composite) hasTarget(test func(message.Destination) bool) bool {
+	return slices.ContainsFunc(c.Forward, func(f Forward) bool {
+		targets, _ := f.Destination.Split() // an invalid list has no targets
+		return slices.ContainsFunc(targets, test)
+	})
+}
+
+func overlap(a, b message.Destination) bool {
+	return a.Kind == b.Kind && wildcard.Overlap(a.Name, b.Name)
 }
 
 // placeholderPriority, with a broker path and a prefetch of 0, identifies the placeholder of a bridge.

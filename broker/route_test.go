@@ -92,7 +92,13 @@ func TestStandingDemand(t *testing.T) {
 		return Composite{Destination: from, Forward: []Forward{{Destination: to}}, ForwardOnly: only}
 	}
 	var got []string
-	for _, e := range (&master{cfg: new(Config)}).standingDemand(&Virtual{Composites: []Composite{
+	var log logBuffer
+	r := newRig(t, func(c *Config) { c.Logger = log.logger() }).b.current()
+	for _, e := range r.standingDemand(&Virtual{Topics: []VirtualTopic{{Name: "virtual.>"}}, Composites: []Composite{
+		composite(topicNamed("virtual.a"), topicNamed("t"), true),
+		composite(topicNamed("self"), topicNamed("self,t"), true),
+		composite(topicNamed("wide.>"), topicNamed("t"), true),
+		composite(topicNamed("wide.a"), queueNamed("link"), false),
 		composite(topicNamed("to topic"), topicNamed("t"), true),
 		composite(topicNamed("keeps"), topicNamed("t"), false),
 		composite(topicNamed("to queue"), queueNamed("q"), true),
@@ -103,5 +109,8 @@ func TestStandingDemand(t *testing.T) {
 	}
 	if want := []string{"to topic", "chain"}; !slices.Equal(got, want) {
 		t.Errorf("got demand for %q, want %q", got, want)
+	}
+	if n := log.count("offline targets"); n != 5 {
+		t.Errorf("%d warnings, want 5", n)
 	}
 }

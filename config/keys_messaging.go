@@ -66,7 +66,7 @@ var messagingKeys = []Key{
 		Doc: "Whether a consumer of a virtual topic's queue, or of a composite destination's target, creates demand for that virtual destination. Network connectors with `useVirtualDestSubs` then forward the messages of the virtual destination to this broker. This setting requires `advisorySupport`."},
 	{Name: "messaging.useVirtualDestSubsOnCreation", XML: []string{pathBroker + "@useVirtualDestSubsOnCreation"},
 		Type: "true or false", Default: "false", Since: version03, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Virtual.QueueDemand }),
-		Doc: "Whether a target queue of a virtual destination creates demand even without a consumer. A `forwardOnly` composite topic that leads to a topic or a composite queue then always has demand. It needs `useVirtualDestSubs`."},
+		Doc: "Whether a target queue of a virtual destination creates demand even without a consumer. A `forwardOnly` composite topic that leads to a topic or a composite queue then has demand too, unless another rule keeps its messages. It needs `useVirtualDestSubs`."},
 	{Name: "messaging.useMirroredQueues", XML: []string{pathBroker + "@useMirroredQueues"},
 		Type: "true or false", Default: "false", Since: version01, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.useMirroredQueues }),
 		Doc: "Whether every message of a queue is copied to the topic `VirtualTopic.Mirror.NAME`, where `NAME` is the queue's name. This applies only without `<destinationInterceptors>`."},

@@ -497,9 +497,6 @@ func (l *loader) networks() {
 	cfg := l.target.cfg
 	if v := &cfg.Messaging.Virtual; v.ConsumerDemand && !v.QueueDemand {
 		l.warn("messaging.useVirtualDestSubs", `as in ActiveMQ, a target without a consumer misses remote messages, even those that a bridge has yet to forward: set useVirtualDestSubsOnCreation="true"`)
-	} else if v.ConsumerDemand && slices.ContainsFunc(v.Composites, copiesToTopic) {
-		l.warn("messaging.useVirtualDestSubsOnCreation", "offline subscribers behind a composite topic without forwardOnly miss the messages of a broker that lacks this rule: "+
-			"add the topic to the staticallyIncludedDestinations of that broker")
 	}
 	if len(cfg.Networks) == 0 {
 		return
@@ -523,10 +520,6 @@ func (l *loader) networks() {
 			}
 		}
 	}
-}
-
-func copiesToTopic(c Composite) bool {
-	return c.Kind == Topic && !c.ForwardOnly && !c.Unmatched && slices.ContainsFunc(c.Forward, func(f Forward) bool { return f.Kind == Topic })
 }
 
 func (n *Network) secure() bool {

@@ -218,14 +218,3 @@ func TestNonDurableVirtualDemandIsReported(t *testing.T) {
 		}
 	}
 }
-
-func TestCompositeTopicWithoutStandingDemandIsReported(t *testing.T) {
-	for only, want := range map[string]bool{"true": false, "false": true} {
-		_, report := reportOf(t, `<broker useVirtualDestSubs="true" useVirtualDestSubsOnCreation="true"><destinationInterceptors><virtualDestinationInterceptor><virtualDestinations>
-			<compositeTopic name="in" forwardOnly="`+only+`"><forwardTo><topic physicalName="out"/></forwardTo></compositeTopic>
-			</virtualDestinations></virtualDestinationInterceptor></destinationInterceptors></broker>`)
-		if strings.Contains(report, "offline subscribers") != want {
-			t.Errorf("forwardOnly=%s: want a warning: %v\n%s", only, want, report)
-		}
-	}
-}
