@@ -35,22 +35,12 @@ func (t *table) feedsVirtual(dest *wire.Destination) bool {
 			return true
 		}
 	}
-	return t.findOverlapping(*dest, func(o *demand) bool { return o.hasDurableRelay() && needs(o.info.Destination.Name, dest.Name) }) != nil
+	return t.findOverlapping(*dest, func(o *demand) bool { return o.hasDistantSubscriber() && needs(o.info.Destination.Name, dest.Name) }) != nil
 }
 
 // surplus reports whether d has delivered a message to dest only because its handover keeps it open for other topics.
 func (t *table) surplus(d *demand, dest *wire.Destination) bool {
 	return d.handover != nil && !d.wanted() && !namesSeveralTopics(dest) && d.includes(*dest) && !t.feedsVirtual(dest)
-}
-
-// hasDurableRelay reports whether the demand serves the durable subscription of another bridge, which may be offline.
-func (d *demand) hasDurableRelay() bool {
-	for s := range d.durables {
-		if isBridgeSubscription(s.name) {
-			return true
-		}
-	}
-	return false
 }
 
 // stepHandover starts or ends the handover of a non-durable subscription, and reports whether one is running. mu is held.
