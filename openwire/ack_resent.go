@@ -182,7 +182,7 @@ func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
 	}
 }
 
-// oldCopies records what a consumer's ranges have shown about its copies from earlier connections.
+// oldCopies holds the evidence about a consumer's copies from earlier connections.
 type oldCopies struct {
 	end        int64  // the last sequence number of the first range with an old copy
 	unreported bool   // a rollback that the client did not report may have preceded that range
@@ -190,7 +190,7 @@ type oldCopies struct {
 	adopted    uint64 // the client may still hold the new copies of settled deliveries up to this ID
 }
 
-// noteOldRange records what a range that begins with an old copy shows. The first is that of the interrupted transaction.
+// noteOldRange updates oldCopies from a range that begins with an old copy. The first such range belongs to the interrupted transaction.
 func (k *consumer) noteOldRange(a *wire.MessageAck, first, last uint64) {
 	if a.AckType == wire.AckDelivered || a.AckType == wire.AckExpired || !k.isOldCopy(a.FirstMessageID) {
 		return
@@ -253,7 +253,7 @@ func (k *consumer) isWholeBatch(a *wire.MessageAck, first, last uint64, held []b
 
 // resolveAcrossConnections resolves a range that may contain an old copy, or the second copy of a settled message.
 // first or last is 0 if that message has no delivery. The count can include a message twice, or one that another
-// consumer has now, so it never selects a delivery. It only shows whether the set is complete. See DESIGN.md.
+// consumer has now, so the count alone never selects a delivery. See DESIGN.md.
 func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint64, tx *broker.Tx) ackSet {
 	b, count := &k.acks, int(a.MessageCount)
 	held, confirmed := k.unacked(0, math.MaxUint64, tx), b.resent.confirmed(k.sub)
