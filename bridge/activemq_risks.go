@@ -40,13 +40,10 @@ func (f *flow) watchRisks(m *wire.Message, audited bool) {
 	}
 }
 
-// warnOfVirtualDurable reports a virtual consumer whose demand ends with its connection, although its subscription
-// remains. Only ActiveMQ announces such a consumer. mu must not be held.
-func (f *flow) warnOfVirtualDurable(info *wire.ConsumerInfo) {
-	if d := info.Destination; d != nil && isDurable(info) && isTopic(*d) && firstMatch(f.terms.Static, destination(d)) < 0 {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.warnRisk("a durable subscriber behind the composite topic " + d.Name + " misses messages while it is offline: " +
+// warnOfVirtualDurable reports that the next flow cannot learn of an offline subscriber behind a composite topic. mu is held.
+func (f *flow) warnOfVirtualDurable(topic *wire.Destination) {
+	if firstMatch(f.terms.Static, destination(topic)) < 0 {
+		f.warnRisk("ActiveMQ does not announce an offline subscriber behind the composite topic " + topic.Name + " when the bridge reconnects: " +
 			"add that topic to staticallyIncludedDestinations, with ?forceDurable=true")
 	}
 }

@@ -96,7 +96,7 @@ type table struct {
 
 	subscribers map[subscriber]*wire.ConsumerInfo // the durable subscribers of the target broker, served or not
 	unserved    map[wire.ConsumerID]string        // the topics of the other subscribers, if the flow is passive
-	virtual     map[wire.ConsumerID]string        // topics; see noteVirtual
+	virtual     map[wire.ConsumerID]string        // the topics of the virtual consumers, served or not
 	complete    bool                              // subscribers includes those that are offline
 	scoped      bool                              // the source always lists its subscriptions, so their names can have a scope
 	passive     bool                              // see flow.passive
@@ -319,7 +319,7 @@ func (t *table) isExclusive(info *wire.ConsumerInfo, dest wire.Destination) bool
 }
 
 func (t *table) needsDurable(info *wire.ConsumerInfo, dest wire.Destination) bool {
-	return isDurable(info) || t.forced(dest)
+	return isDurable(info) || t.forced(dest) || t.virtual[*info.ConsumerID] != ""
 }
 
 // shares reports whether a consumer may join an existing demand. Topic consumers share wherever they can,

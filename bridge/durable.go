@@ -37,7 +37,7 @@ type durableState struct {
 	path    []*wire.BrokerID // the brokers beyond the target that lead to the consumers
 
 	// The steps of a deletion. See durable_delete.go.
-	awaiting  bool // forceDurable: the backlog is not read yet, to give consumers time to reconnect
+	awaiting  bool // the backlog is not read yet, to give consumers time to reconnect
 	scheduled bool // the timer for the next probe is running
 	held      bool // see awaitsConnector
 	probing   bool // a probe, which checks whether the subscription is empty, was sent

@@ -31,7 +31,7 @@ func (f *flow) admit(p *transfer, in *wire.MessageDispatch) (err error) {
 	d, path, all := p.demand, in.Message.BrokerPath, in.Destination.Name
 	// The source checks the path for the other subscriptions. A durable one would retain the filtered messages.
 	switch {
-	case p.surplus, isBridgeAdvisory(in.Destination), d.durable() && contains(path, f.toID.Value):
+	case isBridgeAdvisory(in.Destination), d.durable() && contains(path, f.toID.Value):
 		return errNotForTarget
 	case d.durable() && !within(path, f.terms.MessageTTL):
 		if d.superseded && d.anyScope(func(s scope) bool { return within(path, s.messageTTL()) }) {
@@ -146,8 +146,8 @@ func (f *flow) checkSubscriber(p *transfer, topic string) error {
 	if !f.orphaned(p.demand, topic) {
 		return nil
 	}
-	// The list of this broker is always complete, but only the advisories show the consumers of a forceDurable topic.
-	needsAdvisories := !f.passive() && (!f.inward || f.mu.demands.forced(wire.Destination{Kind: wire.TypeTopic, Name: topic}))
+	// The list of this broker is always complete, but only the advisories show the consumers of a forceDurable or virtual topic.
+	needsAdvisories := !f.passive() && (!f.inward || f.terms.VirtualDemand || f.mu.demands.forced(wire.Destination{Kind: wire.TypeTopic, Name: topic}))
 	if !f.inward && f.mu.lists == 0 || needsAdvisories && !f.mu.informed {
 		return errUninformed
 	}
@@ -176,6 +176,12 @@ func (t *table) hasSubscriber(d *demand, topic string) bool {
 		// Any consumer suffices for forceDurable, and so does a static inclusion.
 		if firstMatch(t.terms.Static, destination(&dest)) >= 0 || t.hasUnserved(topic) ||
 			slices.ContainsFunc(t.covering(dest), func(o *demand) bool { return o.hasConsumerOf(topic) }) {
+			return true
+		}
+	}
+	for _, name := range t.virtual {
+		if wildcard.Includes(name, topic) {
+			d.subscribed = name
 			return true
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // its subscription. Only tests change it.
 var probeInterval = time.Second
 
-// consumerWait is how long the backlog of a forceDurable topic waits for a consumer after a reconnect. After a restart
+// consumerWait is how long the backlog of a forceDurable or virtual topic waits for a consumer after a reconnect. After a restart
 // of the target broker, the bridge is often connected before the consumers are.
 const consumerWait = 3 * time.Second
 
@@ -71,7 +71,7 @@ func (f *flow) awaitConsumers(d *demand) {
 	d.awaiting = true
 	f.later(consumerWait, d, func() {
 		t, topic := &f.mu.demands, d.info.Destination.Name
-		if d.awaiting = false; len(d.consumers()) == 0 && !t.hasUnserved(topic) && !t.subscribesToPartOf(topic) && !f.orphaned(d, topic) {
+		if d.awaiting = false; t.forcesPartOf(*d.info.Destination) && len(d.consumers()) == 0 && !t.hasUnserved(topic) && !t.subscribesToPartOf(topic) && !f.orphaned(d, topic) {
 			f.near.Logger.Warn("A bridge knows no subscriber of a forceDurable topic: it forwards any backlog now, and later subscribers miss it",
 				"connector", f.terms.Name, "broker", f.to.Broker().BrokerName, "topic", topic)
 		}
@@ -95,7 +95,7 @@ func (f *flow) scheduleProbe(d *demand) {
 			}
 			d.scheduled, d.held = false, held
 			if d.phase == open && !d.needed && !held && (f.mu.informed || f.drains && d.excluded) && !f.mu.ending && !f.mu.demands.awaitsSuccessor(d) {
-				f.probe(d, func(error) {})
+				f.probe(d)
 			}
 		})
 	})
@@ -107,12 +107,12 @@ const heldProblem = "the bridge collects the topics that it no longer lists unti
 // message is pending, the broker answers with a dispatch that has no message. ActiveMQ answers a
 // pull only while the prefetch is 0, so probe sets the prefetch to 0 and restores it afterwards. mu
 // is held.
-func (f *flow) probe(d *demand, executed func(error)) {
+func (f *flow) probe(d *demand) {
 	d.probing = true
 	id, dest := f.consumer(d), d.info.Destination
 	_ = f.from.Send(&wire.ConsumerControl{ConsumerID: id, Destination: dest}, nil) // Bridge.watch notices a closed connection
 	// ActiveMQ fails the pull while its memory is nearly full. Without a response, that error would end the connection.
-	_ = f.from.Send(&wire.MessagePull{ConsumerID: id, Destination: dest, Timeout: -1}, executed) // the next probe tries again
+	_ = f.from.Send(&wire.MessagePull{ConsumerID: id, Destination: dest, Timeout: -1}, func(error) {}) // the next probe tries again
 	_ = f.from.Send(&wire.ConsumerControl{ConsumerID: id, Destination: dest, Prefetch: int32(f.terms.Prefetch)}, nil)
 }
 
@@ -124,14 +124,6 @@ func (f *flow) onEmpty(id *wire.ConsumerID) {
 	defer f.mu.Unlock()
 	d := f.demandOf(id)
 	if d == nil || !d.probing || d.phase != open || d.mustClose {
-		return
-	}
-	if !d.durable() {
-		if h := d.handover; h != nil && h.probed { // an earlier answer may belong to an earlier handover
-			h.done = true
-			f.mu.demands.touch(d)
-			f.applyChanges()
-		}
 		return
 	}
 	// A successor would overtake the messages in flight if the target refused them. A busy topic always has some, so it

@@ -89,7 +89,7 @@ func (f *flow) restore(stored []*wire.ConsumerInfo) {
 			d.replaced = d.replaced || d.excluded
 		}
 		f.warnIfNarrowed(d)
-		if !d.excluded && t.forcesPartOf(*s.Destination) {
+		if !d.excluded && (f.terms.VirtualDemand || t.forcesPartOf(*s.Destination)) {
 			f.awaitConsumers(d)
 		}
 		if !f.drains && !d.replaced {

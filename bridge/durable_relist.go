@@ -21,6 +21,9 @@ import (
 // unknownClient, followed by the topic, replaces the client ID that an advisory lacks.
 const unknownClient = "\x00"
 
+// virtualClient is like unknownClient, for a subscriber behind a composite topic. The list shows it with another topic.
+const virtualClient = unknownClient + "\x00"
+
 // ambiguous reports whether a durable subscriber from an advisory may have another client id at the target broker.
 func (t *table) ambiguous(s subscriber) bool {
 	return t.foreign && (strings.HasPrefix(s.client, unknownClient) || isBridgeSubscription(s.name))
@@ -93,10 +96,14 @@ func (t *table) prune(unverified map[*wire.ConsumerInfo]bool, list []*wire.Consu
 	type named struct{ name, topic string }
 	present := map[named]bool{}
 	deleted := func(info *wire.ConsumerInfo) bool {
-		return unverified[info] && !present[named{info.SubscriptionName, info.Destination.Name}]
+		topic := info.Destination.Name
+		if strings.HasPrefix(info.ClientID, virtualClient) {
+			topic = ""
+		}
+		return unverified[info] && !present[named{info.SubscriptionName, topic}]
 	}
 	for _, s := range list {
-		present[named{s.SubscriptionName, s.Destination.Name}] = true
+		present[named{s.SubscriptionName, s.Destination.Name}], present[named{s.SubscriptionName, ""}] = true, true
 	}
 	maps.DeleteFunc(t.subscribers, func(_ subscriber, info *wire.ConsumerInfo) bool { return deleted(info) })
 	for d := range t.each() {

@@ -197,18 +197,8 @@ func (f *flow) handleTarget(c wire.Data) {
 	f.acknowledge(f.to, d.ConsumerID, d.Destination, d.Message.MessageID, wire.AckStandard, nil)
 	switch data := d.Message.DataStructure.(type) { // release the claims before updating the demands, because another flow may be handing this consumer over to f
 	case *wire.ConsumerInfo:
-		virtual := d.Message.Destination != nil && strings.HasPrefix(d.Message.Destination.Name, virtualConsumers)
-		if virtual || data.NetworkSubscription {
-			f.mu.Lock()
-			f.mu.demands.noteVirtual(data)
-			f.mu.Unlock()
-		}
-		if virtual {
-			f.warnOfVirtualDurable(data)
-			data.SubscriptionName, data.BlankSubscription = "", false // the name belongs to a subscription to another topic
-			if data.Destination != nil && isTopic(*data.Destination) {
-				data.Priority = 0 // ActiveMQ copies that of a placeholder, whose virtual topics need a subscription
-			}
+		if d.Message.Destination != nil && strings.HasPrefix(d.Message.Destination.Name, virtualConsumers) {
+			f.noteVirtual(data)
 		}
 		if data.ConsumerID != nil && data.Destination != nil && hasWildcardChar(data.Destination.Name) { // a claim includes the filter
 			f.releaseClaims(func(old *wire.ConsumerInfo) bool {
@@ -225,6 +215,23 @@ func (f *flow) handleTarget(c wire.Data) {
 		})
 	}
 	f.applyAdvisory(d.Message.DataStructure)
+}
+
+// noteVirtual records and adjusts a consumer of a virtual destination. That of a topic needs a durable subscription, because it
+// stands for queues and durable subscriptions.
+func (f *flow) noteVirtual(info *wire.ConsumerInfo) {
+	if info.ConsumerID == nil || info.Destination == nil || info.Destination.Kind != wire.TypeTopic {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	info.Priority = 0    // ActiveMQ copies that of a placeholder, whose virtual topics need a subscription
+	if isDurable(info) { // ActiveMQ copies the names of the subscription behind a composite topic
+		info.ClientID = virtualClient + info.Destination.Name
+		f.warnOfVirtualDurable(info.Destination)
+	} else if t := &f.mu.demands; t.reachable(info.BrokerPath) {
+		t.virtual[*info.ConsumerID] = info.Destination.Name
+	}
 }
 
 // applyAdvisory updates the demands from an advisory of the target broker.

@@ -149,7 +149,7 @@ func fakeActiveMQ(t *testing.T, seen func(wire.Data)) *flow {
 // ActiveMQ fails the pull of an empty subscription while its memory is above cursorMemoryHighWaterMark.
 func TestFailedProbeKeepsTheConnection(t *testing.T) {
 	f := fakeActiveMQ(t, func(wire.Data) {})
-	f.probe(f.mu.demands.new(&wire.ConsumerInfo{}, protocolDestination(topics("t")[0]), true), func(error) {})
+	f.probe(f.mu.demands.new(&wire.ConsumerInfo{}, protocolDestination(topics("t")[0]), true))
 	if err := f.from.Ask(t.Context(), &wire.KeepAliveInfo{}); err != nil {
 		t.Error(err)
 	}

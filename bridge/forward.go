@@ -154,9 +154,6 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 		}
 		return nil, false
 	}
-	if d.handover != nil { // the dedup may have forgotten the copy from the new subscription
-		in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
-	}
 	d.inFlight++
 	f.mu.inFlight++
 	k := inFlightKey{d, *in.Destination}
@@ -180,7 +177,7 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 			"the queue gets each message twice if the other broker has the same virtual destination", "topic", sent.Name, "queue", in.Destination.Name)
 	}
 	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
-		hops: len(in.Message.BrokerPath), round: d.round, opened: d.opened, counted: k, surplus: f.mu.demands.surplus(d, in.Destination),
+		hops: len(in.Message.BrokerPath), round: d.round, opened: d.opened, counted: k,
 		follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
 }
 
@@ -262,7 +259,6 @@ type transfer struct {
 	counted     inFlightKey
 	follows     bool        // the target must not accept the message ahead of a refused one; see wire.FollowingProducer
 	wildcard    bool        // see sentToWildcard
-	surplus     bool        // see table.surplus
 	admitted    bool        // this or an overlapping subscription sends the message
 	registered  bool        // tracked by the dedup
 	skipped     bool        // this subscription did not forward the message

@@ -90,6 +90,9 @@ func (c Connector) leadsTo(far Far) bool {
 // collected returns the topics for which the connector may have durable subscriptions in one direction.
 func (t *Terms) collected(stored []Durable, inward bool) []string {
 	wanted := slices.Clone(t.ForceDurable)
+	if inward && t.VirtualDemand { // this broker stores no subscription for its virtual topics
+		wanted = append(wanted, message.Destination{Kind: message.Topic, Name: ">"})
+	}
 	for _, d := range stored {
 		if inward || isBridgeSubscription(d.Name) {
 			wanted = append(wanted, message.Destination{Kind: message.Topic, Name: d.Topic})

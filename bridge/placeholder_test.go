@@ -140,7 +140,7 @@ func TestPausedDurableSubscriptionKeepsVirtualDemand(t *testing.T) {
 	b.setPaused(true)
 	b.await("the placeholder", placeholders(1))
 	a.connect(b, twoHops, virtualDemand)
-	a.awaitConsumers("topic://news", 1)
+	a.awaitBridgeTopics("news", "t")
 	a.sendNames("news")
 	b.awaitPending(b.durables()[0].Client, 1)
 	b.setPaused(false)
@@ -171,7 +171,7 @@ func TestPlaceholderKeepsDemandThroughCompositeQueue(t *testing.T) {
 		return len(all) == 1 && all[0].Spec.Pull
 	})
 	a.connect(b, threeHops, virtualDemand)
-	a.awaitConsumers("topic://news", 1)
+	a.awaitBridgeTopics("news")
 	a.sendNames("news")
 	f.update(d, func() { d.paused = false })
 	last.receive(sub, "news")

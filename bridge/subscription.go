@@ -38,7 +38,6 @@ type subscription struct {
 	consumed  bool   // the subscribe request named at least one consumer
 	overlaps  bool   // another subscription has covered the same topic, so duplicates may arrive even after that subscription has closed
 	delay     time.Duration
-	handover  *handover // nil unless one is running
 	awaits    int64     // number of the last subscription that may be a predecessor; 0 unless the demand waits
 	waiters   []*demand // they subscribe when this subscription is no longer ending; see predecessor
 }
@@ -109,7 +108,7 @@ func (f *flow) step(d *demand) {
 	wanted := d.wanted() && !d.paused && !d.tooWide() && !f.belongsToSource(d.info.Destination)
 	switch {
 	case d.phase != closed:
-		f.stepOpen(d, f.stepHandover(d) || wanted)
+		f.stepOpen(d, wanted)
 	case wanted && !d.relaysPlaceholder():
 		d.awaits = cmp.Or(d.awaits, f.mu.last)
 		if o := f.mu.demands.predecessor(d); o == nil {

@@ -38,9 +38,9 @@ func TestVirtualDestinationsAreForwardedForConsumers(t *testing.T) {
 	// that the bridge forwards to its queue.
 	early := far.consume(there, client.Spec{Destination: "/queue/Consumer.A.VirtualTopic.T", Selector: "color = 'red'"})
 	near.connect(far, virtualDemand, func(t *Terms) { t.Conduit = false })
-	near.awaitConsumers("topic://VirtualTopic.T", 1)
+	near.awaitBridgeTopics("VirtualTopic.>")
 	late := far.consume(there, client.Spec{Destination: "/queue/target"})
-	near.awaitConsumers("topic://news", 1)
+	near.awaitBridgeTopics("VirtualTopic.>", "news")
 
 	near.send(here, "/topic/VirtualTopic.T", "1", "2")
 	all := far.consume(there, client.Spec{Destination: "/queue/Consumer.A.VirtualTopic.T"})
@@ -55,9 +55,8 @@ func TestVirtualDestinationsAreForwardedForConsumers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, d := range []string{"topic://VirtualTopic.T", "topic://news", "queue://orders"} {
-		near.awaitConsumers(d, 0)
-	}
+	near.awaitBridgeTopics()
+	near.awaitConsumers("queue://orders", 0)
 }
 
 func TestVirtualDestinationsAreForwardedForQueues(t *testing.T) {
@@ -67,7 +66,7 @@ func TestVirtualDestinationsAreForwardedForQueues(t *testing.T) {
 	far.send(far.client(), "/queue/target", "1")
 	far.Failover() // the new master knows the queue only from the store
 	near.connect(far, virtualDemand)
-	near.awaitConsumers("topic://news", 1)
+	near.awaitBridgeTopics("news")
 	near.send(here, "/topic/news", "2")
 	there := far.client()
 	far.receive(far.consume(there, client.Spec{Destination: "/queue/target"}), "1", "2")
@@ -75,28 +74,29 @@ func TestVirtualDestinationsAreForwardedForQueues(t *testing.T) {
 	const name = "Consumer.A.VirtualTopic.T"
 	near.send(here, "/topic/VirtualTopic.T", "without demand")
 	far.send(there, "/queue/"+name, "3")
-	near.awaitConsumers("topic://VirtualTopic.T", 1)
+	near.awaitBridgeTopics("VirtualTopic.>", "news")
 	if err := far.Broker.Delete(far.ctx(), name); err != nil {
 		t.Fatal(err)
 	}
-	near.awaitConsumers("topic://VirtualTopic.T", 0)
+	near.awaitBridgeTopics("news")
 }
 
-func TestVirtualTopicWithForceDurableKeepsMessages(t *testing.T) {
-	t.Parallel()
-	near, far := start(t, "near"), startVirtual(t, true)
-	forced := func(t *Terms) {
-		t.Included = []message.Destination{{Kind: message.Topic, Name: "VirtualTopic.>"}}
-		t.ForceDurable = t.Included
-	}
-	sub := far.consume(far.client(), client.Spec{Destination: "/queue/Consumer.A.VirtualTopic.T"})
-	near.connect(far, virtualDemand, forced)
-	near.await("the durable subscription", func() bool { return len(near.durables()) == 1 })
-	near.network.Stop()
-	near.send(near.client(), "/topic/VirtualTopic.T", "1", "2")
-	near.resetNetwork()
-	near.connect(far, virtualDemand, forced)
-	far.receive(sub, "1", "2")
+func TestVirtualTopicSurvivesAnOutage(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		const name, topic = "/queue/Consumer.A.VirtualTopic.T", "VirtualTopic.T"
+		l.target = startVirtual(t, true)
+		l.target.send(l.target.client(), name, "0")
+		l.up(virtualDemand)
+		l.source.awaitBridgeTopics("VirtualTopic.>")
+		l.outage(topic, []string{"1", "2"}, virtualDemand)
+		sub := l.target.consume(l.target.client(), client.Spec{Destination: name})
+		l.target.receive(sub, "0", "1", "2")
+
+		old := l.source.durables()[0]
+		l.outage(topic, []string{"3"}, virtualDemand, func(t *Terms) { t.Name = "renamed" })
+		l.target.receive(sub, "3")
+		l.source.expectDeadLetters(old)
+	})
 }
 
 func TestForwardingATopicAndItsQueueLogsAWarning(t *testing.T) {
@@ -218,15 +218,39 @@ func TestForcedTopicOfAWiderSubscriptionNeedsNoSubscriber(t *testing.T) {
 	}
 }
 
-func TestCompositeTopicFeedsAnOfflineTarget(t *testing.T) {
+// startComposite starts a broker whose topic "in" keeps its messages, and leads to the topic "out" through a queue.
+func startComposite(t *testing.T, name string) *testBroker {
+	return startWith(t, broker.Config{Name: name, Virtual: broker.Virtual{ConsumerDemand: true, Composites: []broker.Composite{
+		{Destination: topics("in")[0], Forward: []broker.Forward{{Destination: queue("link")}}},
+		{Destination: queue("link"), ForwardOnly: true, Forward: []broker.Forward{{Destination: topics("out")[0]}}},
+	}}}, 0)
+}
+
+func TestCompositeTopicFeedsAnOfflineSubscriber(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.target = startComposite(t, "far")
+		l.up(virtualDemand)
+		if err := l.target.Broker.CreateDurable(t.Context(), store.Subscription{Client: "ann", Name: "ann", Topic: "out"}); err != nil {
+			t.Fatal(err)
+		}
+		l.source.awaitBridgeTopics("in", "out")
+		l.outage("in", []string{"1", "2"}, virtualDemand)
+		l.target.await("the backlog", func() bool {
+			return slices.ContainsFunc(l.target.Store.Queues(), func(q store.QueueInfo) bool { return q.Name == "ann:ann" && q.Depth == 2 })
+		})
+		l.target.unsubscribe("ann", "ann")
+		l.source.awaitBridgeTopics()
+	})
+}
+
+func TestSecondCopyBehindACompositeTopicIsFlagged(t *testing.T) {
 	t.Parallel()
-	near, far := start(t, "near"), startWith(t, broker.Config{Name: "far", Virtual: broker.Virtual{ConsumerDemand: true, QueueDemand: true,
-		Composites: []broker.Composite{{Destination: topics("in")[0], ForwardOnly: true, Forward: []broker.Forward{{Destination: topics("out")[0]}}}}}}, 0)
-	if err := far.Broker.CreateDurable(t.Context(), store.Subscription{Client: "ann", Name: "ann", Topic: "out"}); err != nil {
-		t.Fatal(err)
-	}
+	near, far := startComposite(t, "near"), startComposite(t, "far")
+	sub := far.resume("ann", "out")
 	near.connect(far, virtualDemand)
-	near.awaitConsumers("topic://in", 1)
+	near.awaitBridgeTopics("in", "out")
 	near.sendNames("in")
-	far.receive(far.resume("ann", "out"), "in")
+	if far.receive(sub, "in"); !far.receive(sub, "in").Redelivered() {
+		t.Error("the second copy lacks the redelivered flag")
+	}
 }

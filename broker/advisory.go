@@ -272,9 +272,7 @@ func (r *master) observe(e Event) {
 	if e.Kind == ConnectionStarted || e.Kind == ConnectionStopped {
 		r.advisor.adviseDuplex(e.Conn.local(), e.Kind == ConnectionStarted)
 	}
-	if r.rules().Virtual.ConsumerDemand {
-		r.advisor.enqueueVirtual(&e)
-	}
+	r.advisor.enqueueVirtual(&e)
 }
 
 // adviseQueue emits NoConsumers for a non-persistent message to a queue without consumers.

@@ -139,6 +139,7 @@ func (r *master) addDurable(id store.QueueID, name string, sub *store.Subscripti
 		b.charge = reg.resources.force(durableCharge("", sub, sel))
 	}
 	reg.subs[subscriber{sub.Client, sub.Name}] = b
+	r.advisor.enqueueVirtual(&Event{Kind: DestinationAdded, Destination: b.dest, Durable: sub})
 	reg.clients[sub.Client] = append(reg.clients[sub.Client], b)
 	b.wildcard = wildcard.IsPattern(sub.Topic) || b.dest.Composite()
 	if topics := r.withAlias(sub.Topic); topics != sub.Topic {

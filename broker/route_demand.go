@@ -145,7 +145,7 @@ const virtualSubject = "VirtualDestination"
 
 var virtualIndex = slices.Index(advisorySubjects[:], virtualSubject)
 
-// A virtualConsumer represents a consumer or a queue as a consumer of one virtual destination. It has no selector and
+// A virtualConsumer represents a consumer, queue or durable subscription as a consumer of one virtual destination. It has no selector and
 // is not durable. Its id differs from the real consumer's, because bridges keep one subscription for each id.
 type virtualConsumer struct {
 	id    string
@@ -158,7 +158,7 @@ type virtualConsumer struct {
 // enqueueVirtual queues the advisories of virtual destinations that follow from an event. Bridges
 // depend on them, so maxAdvisories does not apply.
 func (a *advisor) enqueueVirtual(e *Event) {
-	if a.watchers[virtualIndex].Load() == 0 {
+	if a.watchers[virtualIndex].Load() == 0 || !a.r.rules().Virtual.ConsumerDemand {
 		return
 	}
 	var reader *principal
@@ -190,12 +190,16 @@ func (r *master) virtualEvents(rules *ruleSet, e *Event, reader *principal) (eve
 		}
 		source = virtualConsumer{id: s.ID(), via: cmp.Or(s.spec.Via, s.conn.info.Via)}
 		filter = s.spec.Queues
-	case DestinationAdded, DestinationRemoved:
-		if !rules.Virtual.QueueDemand || e.Destination.Kind != message.Queue {
+	case DestinationAdded, DestinationRemoved, SubscriptionRemoved:
+		switch s := e.Durable; {
+		case s != nil:
+			source = virtualConsumer{id: r.cfg.Name + "-" + keyIn(subscriptionName(subscriber{s.Client, s.Name}), s.Topic) + ":1:1", via: bridgeTarget(s)}
+		case rules.Virtual.QueueDemand && e.Destination.Kind == message.Queue:
+			source = virtualConsumer{id: r.cfg.Name + "-" + e.Destination.Name + ":1:1", queue: e.Destination.Name}
+		default:
 			return nil
 		}
-		source = virtualConsumer{id: r.cfg.Name + "-" + e.Destination.Name + ":1:1", queue: e.Destination.Name}
-		if kind = ConsumerAdded; e.Kind == DestinationRemoved {
+		if kind = ConsumerAdded; e.Kind != DestinationAdded {
 			kind = ConsumerRemoved
 		}
 	default:
@@ -206,6 +210,10 @@ func (r *master) virtualEvents(rules *ruleSet, e *Event, reader *principal) (eve
 			(reader == nil || reader.guard.Check(reader.user, access.Read, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name}) == nil)
 	}
 	for _, d := range rules.virtualSources(e.Destination, takes) {
+		// A remote queue keeps its messages for an offline subscriber. Demand for a subscription's own topic could circle for ever.
+		if e.Durable != nil && (d.Kind != message.Topic || wildcard.Covers(e.Durable.Topic, d.Name)) {
+			continue
+		}
 		v := source
 		v.placeholder = d.Kind == message.Queue && e.Consumer != nil && e.Consumer.spec.isPlaceholder()
 		v.id = virtualID(d, source.id)
@@ -219,45 +227,15 @@ func virtualID(d message.Destination, source string) string {
 	return "VIRTUAL-" + strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(d.String()))), 10) + "-" + source
 }
 
-// standingDemand returns a ConsumerAdded event for each composite topic with a target that is no plain queue. No
-// queue represents such a target, although it can lead to offline subscriptions or to further queues.
-//
-// A topic that also keeps its forwarded messages has none. A broker with the same rule would send both the original and the copy.
-func (r *master) standingDemand(v *Virtual) (events []Event) {
-	leadsOn := func(to message.Destination) bool {
-		return to.Kind == message.Topic || slices.ContainsFunc(v.Composites, func(c Composite) bool { return overlap(c.Destination, to) })
+// bridgeTarget returns the broker in the client id of a bridge's subscription, or "" for an application's. If the
+// connector's name has an underscore, the result names no broker, and only counts as a hop.
+func bridgeTarget(s *store.Subscription) string {
+	if !strings.HasPrefix(s.Name, bridgePrefix) {
+		return ""
 	}
-	for _, c := range v.Composites {
-		switch d := c.Destination; {
-		case d.Kind != message.Topic || !c.hasTarget(leadsOn):
-		case !v.keepsForwarded(d):
-			events = append(events, Event{Kind: ConsumerAdded, Destination: d, virtual: &virtualConsumer{id: virtualID(d, r.cfg.Name+":1:1")}})
-		case r.usage.shouldLog("demand for " + d.Name):
-			r.cfg.Logger.Warn("The offline targets of a composite topic miss the messages of a broker that lacks this rule: "+
-				"add the topic to that broker's staticallyIncludedDestinations, with ?forceDurable=true", "topic", clip(d.Name))
-		}
-	}
-	return events
-}
-
-// keepsForwarded reports whether a rule can also deliver to the subscribers of the composite topic d.
-func (v *Virtual) keepsForwarded(d message.Destination) bool {
-	matches := func(o message.Destination) bool { return overlap(o, d) }
-	return slices.ContainsFunc(v.Topics, func(t VirtualTopic) bool { return wildcard.Overlap(t.Name, d.Name) }) ||
-		slices.ContainsFunc(v.Composites, func(c Composite) bool {
-			return matches(c.Destination) && (!c.ForwardOnly && !c.Unmatched || c.hasTarget(matches))
-		})
-}
-
-func (c *Composite) hasTarget(test func(message.Destination) bool) bool {
-	return slices.ContainsFunc(c.Forward, func(f Forward) bool {
-		targets, _ := f.Destination.Split() // an invalid list has no targets
-		return slices.ContainsFunc(targets, test)
-	})
-}
-
-func overlap(a, b message.Destination) bool {
-	return a.Kind == b.Kind && wildcard.Overlap(a.Name, b.Name)
+	_, name, _ := strings.Cut(s.Client, "_")
+	name, _, _ = strings.Cut(name, "_inbound")
+	return cmp.Or(name, "?")
 }
 
 // placeholderPriority, with a broker path and a prefetch of 0, identifies the placeholder of a bridge.
@@ -268,10 +246,26 @@ func (s *Spec) isPlaceholder() bool {
 	return s.Via != "" && s.Pull && s.Priority == placeholderPriority
 }
 
-// virtualSources returns the virtual destinations that forward to the given destination, which may
+// virtualSources returns the directSources of a destination, and the topics that lead to those through further rules.
+func (rs *ruleSet) virtualSources(of message.Destination, takes func(target message.Destination) bool) []message.Destination {
+	sources := rs.directSources(of, takes)
+	for chain, i := slices.Clone(sources), 0; i < len(chain); i++ {
+		for _, d := range rs.directSources(chain[i], func(message.Destination) bool { return true }) {
+			if slices.Contains(chain, d) {
+				continue
+			}
+			if chain = append(chain, d); d.Kind == message.Topic {
+				sources = append(sources, d)
+			}
+		}
+	}
+	return sources
+}
+
+// directSources returns the virtual destinations that forward to the given destination, which may
 // be a list or have wildcards. As in ActiveMQ, the results have their configured names, so a
 // virtual topic appears as its pattern, such as "VirtualTopic.>".
-func (rs *ruleSet) virtualSources(of message.Destination, takes func(target message.Destination) bool) (sources []message.Destination) {
+func (rs *ruleSet) directSources(of message.Destination, takes func(target message.Destination) bool) (sources []message.Destination) {
 	targets, err := of.Split()
 	if err != nil {
 		return nil
@@ -326,13 +320,8 @@ func (r *master) virtualConsumersOf(rules *ruleSet) (events []Event) {
 	if !rules.Virtual.ConsumerDemand {
 		return nil
 	}
-	if rules.Virtual.QueueDemand {
-		events = r.standingDemand(&rules.Virtual)
-	}
 	for _, b := range r.registry.boxes() {
-		if b.durable == nil {
-			events = append(events, r.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: b.dest}, nil)...)
-		}
+		events = append(events, r.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: b.dest, Durable: b.durable}, nil)...)
 	}
 	for _, c := range r.connections() {
 		for _, s := range c.subscriptions() {

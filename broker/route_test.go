@@ -87,30 +87,18 @@ func TestWideRouteSharesTheCache(t *testing.T) {
 	}
 }
 
-func TestStandingDemand(t *testing.T) {
-	composite := func(from, to message.Destination, only bool) Composite {
-		return Composite{Destination: from, Forward: []Forward{{Destination: to}}, ForwardOnly: only}
+func TestVirtualSourcesFollowChainsToTopics(t *testing.T) {
+	rule := func(from, to message.Destination) Composite {
+		return Composite{Destination: from, Forward: []Forward{{Destination: to}}}
 	}
-	var got []string
-	var log logBuffer
-	r := newRig(t, func(c *Config) { c.Logger = log.logger() }).b.current()
-	for _, e := range r.standingDemand(&Virtual{Topics: []VirtualTopic{{Name: "virtual.>"}}, Composites: []Composite{
-		composite(topicNamed("virtual.a"), topicNamed("t"), true),
-		composite(topicNamed("self"), topicNamed("self,t"), true),
-		composite(topicNamed("wide.>"), topicNamed("t"), true),
-		composite(topicNamed("wide.a"), queueNamed("link"), false),
-		composite(topicNamed("to topic"), topicNamed("t"), true),
-		composite(topicNamed("keeps"), topicNamed("t"), false),
-		composite(topicNamed("to queue"), queueNamed("q"), true),
-		composite(topicNamed("chain"), queueNamed("link"), true),
-		composite(queueNamed("link"), topicNamed("t"), true),
-	}}) {
-		got = append(got, e.Destination.Name)
-	}
-	if want := []string{"to topic", "chain"}; !slices.Equal(got, want) {
-		t.Errorf("got demand for %q, want %q", got, want)
-	}
-	if n := log.count("offline targets"); n != 5 {
-		t.Errorf("%d warnings, want 5", n)
+	r := newRig(t, func(c *Config) {
+		c.Virtual.Composites = []Composite{
+			rule(topicNamed("self"), topicNamed("self,t")), rule(queueNamed("link"), topicNamed("t")), rule(queueNamed("waits"), queueNamed("link")),
+			rule(topicNamed("chain"), queueNamed("waits")), rule(topicNamed("other"), queueNamed("q")),
+		}
+	}).b.current()
+	got := r.rules().virtualSources(topicNamed("t"), func(message.Destination) bool { return true })
+	if want := []message.Destination{topicNamed("self"), queueNamed("link"), topicNamed("chain")}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -171,7 +171,7 @@ func (r *master) mergeRoutes(s *outgoing) {
 		}
 	} else if stored != nil {
 		s.producer = *stored // the store drops the message
-	} else if r.meetsRoutedCopy(s) {
+	} else if inQueue := r.meetsRoutedCopy(s); r.meetsOriginal(s) || inQueue {
 		s.flagResent()
 	}
 }
@@ -182,7 +182,6 @@ func (r *master) mergeRoutes(s *outgoing) {
 func (r *master) meetsRoutedCopy(s *outgoing) (meets bool) {
 	m, keys := s.msg, &r.commonKeys.routed
 	for _, box := range s.boxes {
-		const routedHere, routedBefore = 0, 1
 		own, other, sentTo := uint64(routedHere), uint64(routedBefore), box.dest
 		if box.dest == m.Destination {
 			own, other, sentTo = other, own, m.Original
@@ -193,6 +192,34 @@ func (r *master) meetsRoutedCopy(s *outgoing) (meets bool) {
 		name := box.dest.Name + "\x00" + m.JMSMessageID()
 		keys.add(digestOf(name, own))
 		meets = meets || keys.knows(digestOf(name, other)) || r.storedFor(s, sentTo)
+	}
+	return meets
+}
+
+const routedHere, routedBefore = 0, 1
+
+// meetsOriginal is like meetsRoutedCopy, for a composite topic that keeps its messages. Its targets can be topics, or
+// lead to further rules.
+func (r *master) meetsOriginal(s *outgoing) bool {
+	m, keys := s.msg, &r.commonKeys.routed
+	hasRule := func(d message.Destination) bool {
+		return slices.ContainsFunc(r.rules().Virtual.Composites, func(c Composite) bool { return c.Destination.Kind == d.Kind && Match(c.Destination.Name, d.Name) })
+	}
+	original, copied := m.Destination.Kind == message.Topic && hasRule(m.Destination), m.Original != m.Destination && hasRule(m.Original)
+	if !original && !copied {
+		return false
+	}
+	here, before := digestOf(m.JMSMessageID(), routedHere), digestOf(m.JMSMessageID(), routedBefore)
+	meets := original && keys.knows(before) || copied && (keys.knows(here) || r.storedFor(s, m.Original))
+	if original {
+		keys.add(here)
+	}
+	if copied {
+		keys.add(before)
+	}
+	if meets && r.usage.shouldLog("composite at both brokers") {
+		r.cfg.Logger.Warn("A bridge forwards both a composite topic and its targets, which can get each message twice: exclude either from the connector",
+			"destination", clip(m.Destination.String()))
 	}
 	return meets
 }

@@ -54,7 +54,7 @@ var networkKeys = []Key{
 		Doc: "Whether only `staticallyIncludedDestinations` are forwarded, regardless of remote consumers."},
 	{Name: "network.useVirtualDestSubs", XML: []string{pathNetwork + "@useVirtualDestSubs"}, Type: "true or false", Default: "false", Since: version03,
 		set: boolean(func(t *target) *bool { return &t.network.VirtualDemand }),
-		Doc: "Whether a virtual topic or composite destination of the remote broker is forwarded when one of its target queues has a consumer. The remote broker must have `useVirtualDestSubs=\"true\"`."},
+		Doc: "Whether a virtual topic or composite destination of the remote broker is forwarded when one of its target queues has a consumer. The bridge subscribes durably to such a topic. The remote broker must have `useVirtualDestSubs=\"true\"`."},
 	{Name: "network.bridgeTempDestinations", XML: []string{pathNetwork + "@bridgeTempDestinations"}, Type: "true or false", Default: "true", Since: version02,
 		set: boolean(func(t *target) *bool { return &t.network.Temporary }),
 		Doc: "Whether messages for temporary destinations of the remote broker, such as replies, are forwarded."},

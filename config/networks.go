@@ -99,11 +99,6 @@ func (l *loader) network(e *element, path string) {
 	}
 	l.childrenOf(e, path)
 	n.reportHiddenForceDurable()
-	if n.NonDurableVirtualDemand() {
-		l.report.add(Finding{Line: e.line, What: "networkConnector useVirtualDestSubs", Warning: true, Reason: "as in ActiveMQ, the bridge subscribes non-durably, so a virtual topic's " +
-			"queues can lose persistent messages when a bridge on the route reconnects or changes: " +
-			"set dynamicallyIncludedDestinations to the queues and topics that must cross, with ?forceDurable=true on each topic"})
-	}
 	for _, f := range n.ignored {
 		l.report.add(f)
 	}
@@ -117,14 +112,6 @@ func (l *loader) network(e *element, path string) {
 	if served && n.Start {
 		*all = append(*all, *n)
 	}
-}
-
-// NonDurableVirtualDemand reports whether the connector may feed a remote virtual topic from a non-durable subscription.
-func (n *Network) NonDurableVirtualDemand() bool {
-	unforced := func(d Destination) bool {
-		return d.Kind == Topic && !slices.ContainsFunc(n.ForceDurable, func(o Destination) bool { return o.Name == d.Name })
-	}
-	return n.VirtualDemand && (len(n.Included) == 0 && !n.StaticOnly || slices.ContainsFunc(slices.Concat(n.Included, n.Static), unforced))
 }
 
 // reportHiddenForceDurable reports each forceDurable behind a wider inclusion. As in ActiveMQ, the first match decides.

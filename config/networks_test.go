@@ -208,13 +208,3 @@ func TestVirtualDemandThatEndsWithItsConsumerIsReported(t *testing.T) {
 		}
 	}
 }
-
-func TestNonDurableVirtualDemandIsReported(t *testing.T) {
-	for topic, want := range map[string]bool{"t": true, "t?forceDurable=true": false, `other?forceDurable=true"/><topic physicalName="t`: true} {
-		_, report := reportOf(t, `<broker brokerName="b"><networkConnectors><networkConnector uri="static:(tcp://a:1)" useVirtualDestSubs="true">
-			<dynamicallyIncludedDestinations><topic physicalName="`+topic+`"/></dynamicallyIncludedDestinations></networkConnector></networkConnectors></broker>`)
-		if strings.Contains(report, "subscribes non-durably") != want {
-			t.Errorf("%s: want a warning: %v\n%s", topic, want, report)
-		}
-	}
-}

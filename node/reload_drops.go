@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -37,9 +36,8 @@ type retentionSettings struct {
 }
 
 type connectorRoute struct {
-	Terms    bridge.Terms
-	Brokers  [][]string // the addresses of each remote broker
-	Volatile string     // a hash of all settings if a reconnect can drop the messages of virtual topics, or else ""
+	Terms   bridge.Terms
+	Brokers [][]string // the addresses of each remote broker
 }
 
 func (r *running) dropSettings() *dropSettings {
@@ -49,9 +47,6 @@ func (r *running) dropSettings() *dropSettings {
 	out.Routes = r.cfg.Fingerprints()["virtual destinations"]
 	for _, network := range r.cfg.Networks {
 		c := connectorRoute{Terms: *bridgeTerms(&network)}
-		if network.NonDurableVirtualDemand() {
-			c.Volatile = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%#v %#v", c.Terms, remoteBrokers(&network, nil))))
-		}
 		c.Terms.Password, c.Terms.RemotePassword = "", ""
 		for _, b := range network.Brokers {
 			c.Brokers = append(c.Brokers, b.Addresses)
@@ -212,12 +207,6 @@ func routeDrops(queues []store.QueueInfo, old, next *dropSettings) (lines []stri
 		if topics := c.CutOff(after, stored); len(topics) > 0 {
 			lines = append(lines, fmt.Sprintf("networkConnector %q would relay fewer messages of the topics %s: a backlog at an earlier broker can be dropped, "+
 				"so first check that the NC-DS_ subscriptions there are empty", c.Terms.Name, firstNames(topics)))
-		}
-	}
-	for _, c := range old.Connectors {
-		if c.Volatile != "" && !slices.ContainsFunc(next.Connectors, func(o connectorRoute) bool { return o.Volatile == c.Volatile }) {
-			lines = append(lines, fmt.Sprintf("networkConnector %q would disconnect, and it may feed virtual topics without forceDurable: "+
-				"first stop their producers, and wait for the backlog", c.Terms.Name))
 		}
 	}
 	return lines

@@ -2,11 +2,9 @@ package node
 
 import (
 	"bytes"
-	"encoding/json"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/store"
 )
 
@@ -35,23 +33,4 @@ func FuzzDropSettings(f *testing.F) {
 			t.Errorf("unchanged policies drop messages: %q", lines)
 		}
 	})
-}
-
-func TestChangeOfNonDurableVirtualDemandDrops(t *testing.T) {
-	topics := []config.Destination{{Kind: config.Topic, Name: "t"}}
-	for _, c := range []struct {
-		forced   []config.Destination
-		password string
-		want     int
-	}{{nil, "old", 0}, {nil, "new", 1}, {topics, "new", 0}} {
-		settings := func(password string) *dropSettings {
-			network := config.Network{VirtualDemand: true, Included: topics, ForceDurable: c.forced, Password: password, Brokers: []config.NetworkBroker{{Addresses: []string{"a:1"}}}}
-			return (&running{cfg: &config.Config{Networks: []config.Network{network}}}).dropSettings()
-		}
-		sent, err := json.Marshal(settings(c.password)) // as by quorate restart
-		next, ok := readDropSettings(bytes.NewReader(sent))
-		if got := routeDrops(nil, settings("old"), &next); err != nil || !ok || len(got) != c.want {
-			t.Errorf("%+v: got %q, error %v", c, got, err)
-		}
-	}
 }
