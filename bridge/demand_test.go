@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -212,6 +213,26 @@ func TestPruneAnonymousSubscribers(t *testing.T) {
 	s.table.prune(map[*wire.ConsumerInfo]bool{kept: true, deleted: true}, []*wire.ConsumerInfo{announce("ann", "kept")})
 	if got, want := s.wanted(), "topic://kept=NC-DS_near_kept, topic://newer=NC-DS_near_newer"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestSubscriberBehindActiveMQsCompositeTopicLastsUntilItsDeletion(t *testing.T) {
+	var log strings.Builder
+	f, s := fakeActiveMQ(t, func(wire.Data) {}), newScenario(nil)
+	f.to, f.near.Logger, s.table.foreign = f.from, slog.New(slog.NewTextHandler(&log, nil)), true
+	on := func(topic string) *wire.ConsumerInfo {
+		return &wire.ConsumerInfo{ConsumerID: new(wire.ConsumerID), ClientID: "ann", SubscriptionName: "s", Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topic}}
+	}
+	virtual := on("in")
+	f.noteVirtual(virtual)
+	s.table.add(virtual)
+	s.table.remove(*virtual.ConsumerID)
+	s.table.prune(map[*wire.ConsumerInfo]bool{virtual: true}, []*wire.ConsumerInfo{on("out")})
+	if got := s.wanted(); got != "topic://in=NC-DS_near_in" || !strings.Contains(log.String(), "offline subscriber") {
+		t.Errorf("the offline subscriber has the demand %q and the log %q", got, &log)
+	}
+	if s.table.prune(map[*wire.ConsumerInfo]bool{virtual: true}, nil); s.wanted() != "" {
+		t.Errorf("the deleted subscriber has the demand %q", s.wanted())
 	}
 }
 

@@ -1,6 +1,8 @@
 package openwire
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -126,12 +128,16 @@ func TestCountDoesNotSelectDeliveries(t *testing.T) {
 		}, nil},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			p, old := reconnected(t, "0", "1", "2", "3", "4")
+			var log strings.Builder
+			p, old := reconnectedWith(t, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, "0", "1", "2", "3", "4")
 			p.consume("q", 5, 1)
 			now := p.receive("0+")
 			id := p.consume("q", 1, 10)
 			c.run(p, old, append(now, p.receive("1+", "2+", "3+", "4+")...))
 			p.closeAndExpect(id, c.left...)
+			if synctest.Wait(); strings.Contains(log.String(), "interrupted batch") != strings.HasPrefix(name, "smaller batch") {
+				t.Errorf("only a smaller batch must cause a warning:\n%s", &log)
+			}
 		})
 	}
 }

@@ -277,6 +277,9 @@ func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint
 		list = filter(held, isEnd)
 	}
 	set := ackSet{list: list, incomplete: len(list) < count || first == 0 || last == 0}
+	if !set.incomplete && a.AckType == wire.AckStandard && count > 2 && upTo == last && count < len(confirmed) {
+		k.warnOfPart()
+	}
 	if set.incomplete && b.tx == nil && (a.AckType == wire.AckRedelivered || a.AckType == wire.AckPoison) {
 		// The failure applies to all candidates, except unconfirmed old copies: the client may still commit their new copies.
 		set.list = filter(held, func(u broker.Unacked) bool {
@@ -284,6 +287,14 @@ func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint
 		})
 	}
 	return set
+}
+
+// warnOfPart reports a range that only the assumed order of the old copies resolves.
+func (k *consumer) warnOfPart() {
+	k.c.warnedPart.Do(func() {
+		k.c.opt.Logger.Warn("After a reconnect, a client acknowledges a part of its interrupted batch, which can cover the wrong message if the order has changed: replace the session after a failed commit",
+			"client", k.c.clientID, "remote", k.c.remote, "destination", k.from.String())
+	})
 }
 
 func filter(list []broker.Unacked, keep func(broker.Unacked) bool) []broker.Unacked {

@@ -170,7 +170,12 @@ func TestExpiredAfterIndividualAcknowledgement(t *testing.T) {
 // failover.
 func reconnected(t *testing.T, texts ...string) (p *peer, old []*wire.MessageDispatch) {
 	t.Helper()
-	n, address := serve(t, broker.Config{}, Options{})
+	return reconnectedWith(t, Options{}, texts...)
+}
+
+func reconnectedWith(t *testing.T, o Options, texts ...string) (p *peer, old []*wire.MessageDispatch) {
+	t.Helper()
+	n, address := serve(t, broker.Config{}, o)
 	p = login(t, address, "c", failover(false))
 	p.send("q", texts...)
 	p.consume("q", 1, 10)

@@ -63,6 +63,7 @@ type connection struct {
 	warnedUnacked sync.Once // see checkAcknowledged
 	warnedResumed sync.Once // see checkResumed
 	warnedRanges  sync.Once // see warnOfRanges
+	warnedPart    sync.Once // see warnOfPart
 
 	doneNoResponse func(error) // shared callback for requests that need no response
 
