@@ -71,6 +71,19 @@ func (l *loop) checkOneWay() {
 	l.peerCheck.oneWay = seen
 }
 
+// withInboundMembers adds the cluster members that have connected to this empty node in one
+// direction. They prove that a cluster exists. The node does not dial them back, because it could
+// join an unrelated cluster that once had a member at this address.
+func (n *Node) withInboundMembers(peers []PeerStatus) []PeerStatus {
+	in, _ := n.mesh.Half()
+	for _, hello := range in {
+		if p := (&peer{hello: hello}).status(hello.ID); p.Founded {
+			peers = append(slices.DeleteFunc(peers, func(old PeerStatus) bool { return old.ID == p.ID }), p)
+		}
+	}
+	return peers
+}
+
 func (n *Node) dials(addr string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -96,5 +97,24 @@ func TestUnlistedNode(t *testing.T) {
 		if up := len(outside.node.up()); up != 0 {
 			t.Errorf("%d links to an unlisted node", up)
 		}
+	})
+}
+
+// An empty node reports a member that it does not dial, for as long as that member is connected.
+func TestEmptyNodeSeesInboundMember(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		rest := others(c, l)
+		rest[0].close()
+		empty := rest[1]
+		empty.close()
+		empty.wipe()
+		empty.start()
+		empty.node.SetAddresses(nil)
+		seen := func() bool {
+			return slices.ContainsFunc(empty.node.Status().Peers, func(p PeerStatus) bool { return p.Founded && !p.Up && p.Heard == 0 })
+		}
+		c.eventually("the empty node reports the survivor", seen)
+		l.close()
+		c.eventually("the stopped survivor no longer counts", func() bool { return !seen() })
 	})
 }

@@ -79,7 +79,7 @@ type PeerStatus struct {
 	Address   string
 	Up        bool          // connected in both directions
 	Encrypted bool          // both connections use TLS
-	Heard     time.Duration // time since the last valid frame
+	Heard     time.Duration // time since the last valid frame; without Up, 0 if a cluster member has connected to this empty node
 	Reported  bool          // the peer has sent a report, so the fields below are valid
 	LastTerm  uint64
 	LastIndex wal.Index
@@ -171,8 +171,6 @@ func (n *Node) Status() Status {
 		}
 		s.Peers = append(s.Peers, p)
 	}
-	slices.SortFunc(s.Peers, func(a, b PeerStatus) int { return cmp.Compare(a.ID, b.ID) })
-	s.markSlowDisks()
 	if n.mesh != nil {
 		s.NoLinks = n.mesh.Refusals()
 	}
@@ -180,6 +178,11 @@ func (n *Node) Status() Status {
 		p := &s.Peers[i]
 		p.Heard, p.Encrypted = n.mesh.Heard(p.ID), n.mesh.Encrypted(p.ID)
 	}
+	if s.Empty && n.mesh != nil {
+		s.Peers = n.withInboundMembers(s.Peers)
+	}
+	slices.SortFunc(s.Peers, func(a, b PeerStatus) int { return cmp.Compare(a.ID, b.ID) })
+	s.markSlowDisks()
 	return s
 }
 

@@ -44,6 +44,7 @@ func decodeRecord(data []byte) (*seat.Table, []byte, error) {
 // bootstrapState is the bootstrap state that the driver keeps between calls of syncOnce.
 type bootstrapState struct {
 	quorumSince time.Duration // link.Now() when a quorum was first seen; 0 without a quorum
+	notBefore   time.Duration // link.Now() at which restoreTime ends
 	refused     []byte        // record that the replica rejected
 	foreign     bool          // the record belongs to another cluster, which has been logged
 	seen        []byte        // last record read, possibly by an earlier run
@@ -92,7 +93,8 @@ func (d *Driver) reconcileRecord(t *tree, st *replica.Status) error {
 func (d *Driver) checkRecordCluster(t *tree, table *seat.Table, st *replica.Status) {
 	foreign := st.Table != nil && table.Cluster != st.Table.Cluster
 	if foreign && !d.bootstrapState.foreign {
-		d.log.Error("The cluster record in ZooKeeper belongs to another cluster: give each cluster its own zkPath or brokerName",
+		d.log.Error("The cluster record in ZooKeeper belongs to another cluster: give each cluster its own zkPath or brokerName. "+
+			"If the other cluster has been stopped and discarded, delete the znode "+t.record+" while this cluster runs, and this cluster writes its own record",
 			"path", d.cfg.Path, "record", hex.EncodeToString(table.Cluster[:]), "own", hex.EncodeToString(st.Table.Cluster[:]))
 	}
 	d.progress, d.bootstrapState.foreign = progress{}, foreign
@@ -160,7 +162,14 @@ func (d *Driver) createRecord(t *tree, st *replica.Status) error {
 	f := d.bootstrapInput(st, &r)
 	table, why := seat.Found(f)
 	if table == nil {
+		if name := survivor(st, &r); name != "" {
+			why += ". If " + name + " is unrelated to this node, give the new cluster its own securityToken or replication ports"
+		}
 		d.progress.log(d, "This node has no cluster yet: "+why)
+		return nil
+	}
+	if link.Now() < d.bootstrapState.notBefore {
+		d.progress.log(d, "This node has no cluster yet: ZooKeeper has just become available, and a running cluster may still restore its record")
 		return nil
 	}
 	data, err := encodeRecord(table)
@@ -207,11 +216,12 @@ func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
 			continue
 		}
 		f.Others = append(f.Others, p)
-	}
-	for i := range st.Peers { // a connected node can prove that a cluster exists even if it is not registered
-		if p := &st.Peers[i]; p.Up && p.Reported && p.Founded && r.find(p.ID) == nil {
-			f.Others = append(f.Others, seat.Participant{Seat: p.Seat, ID: uint64(p.ID), Address: p.Address, Founded: true})
+		if m.survivor != "" {
+			f.Others = append(f.Others, seat.Participant{Seat: m.survivor, Founded: true})
 		}
+	}
+	if name := survivor(st, r); name != "" {
+		f.Others = append(f.Others, seat.Participant{Seat: name, Founded: true})
 	}
 	switch {
 	case len(r.members) < cluster.Quorum(d.cfg.Replicas):
@@ -223,6 +233,17 @@ func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
 		f.Waited = link.Now() - d.bootstrapState.quorumSince
 	}
 	return f
+}
+
+// survivor returns the name of an unregistered member of a cluster that has connected to this empty
+// node, or "". One direction is enough, because an empty node dials only registered nodes.
+func survivor(st *replica.Status, r *roster) string {
+	for i := range st.Peers {
+		if p := &st.Peers[i]; st.Empty && p.Founded && (p.Up || p.Heard == 0) && r.find(p.ID) == nil {
+			return p.Seat
+		}
+	}
+	return ""
 }
 
 // progress remembers the last bootstrap message that was logged.

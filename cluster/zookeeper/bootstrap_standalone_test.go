@@ -31,6 +31,9 @@ func nodesThatRanAlone(t *testing.T, e testEnsemble) {
 	await(t, "the node that may add members owns the record", waitTimeout, func() bool { return b.r.held() == "" })
 	a.r.set(func(st *replica.Status) { st.Held = true })
 	await(t, "the other node logs the foreign record", waitTimeout, func() bool { return a.log.count("belongs to another cluster") > 0 })
+	if a.log.count("delete the znode "+record) == 0 {
+		t.Error("the log does not name the znode")
+	}
 	if a.r.held() == "" {
 		t.Error("both nodes may add members")
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -33,14 +34,31 @@ type checkedConn struct {
 	limit   time.Duration // timeout for the connect response
 	failed  func(error)   // called if no valid connect response arrives
 
-	verified bool
-	first    []byte // part of the connect response that the library has not read yet
+	requested bool // the connect request has been written
+	verified  bool
+	first     []byte // part of the connect response that the library has not read yet
 }
 
 const (
 	minConnectResponse = 4 + 4 + 8 + 4
 	maxConnectResponse = 1024
 )
+
+// Write implements net.Conn. It clears the last seen transaction ID in the connect request, which
+// the library writes in one call:
+//
+//	length  version  transaction  ...
+//	4       4        8
+//
+// A server that has lost its data disconnects a client that has seen later transactions, which looks
+// like an outage. Without the ID, the server reports that the session has expired.
+func (c *checkedConn) Write(b []byte) (int, error) {
+	if !c.requested && len(b) >= 16 {
+		c.requested, b = true, slices.Clone(b)
+		clear(b[8:16])
+	}
+	return c.Conn.Write(b)
+}
 
 // Read implements net.Conn.
 func (c *checkedConn) Read(b []byte) (int, error) {

@@ -38,6 +38,10 @@ const (
 	// abandonAfterTimeouts is the number of session timeouts without contact after which the driver
 	// abandons a session. The client library could otherwise keep a dead session indefinitely.
 	abandonAfterTimeouts = 4
+	// restoreTime is how long a node that had to wait for ZooKeeper delays a bootstrap. ZooKeeper may
+	// have returned empty, and running members need up to two of the library's one-second pauses to
+	// restore the cluster record.
+	restoreTime = 3 * time.Second
 )
 
 // A Replica is the part of the replicated log that this driver uses.
@@ -340,7 +344,7 @@ func (d *Driver) register(t *tree, st *replica.Status, r *roster) error {
 func (d *Driver) ownMember(st *replica.Status, r *roster, own string) *Member {
 	m := &Member{
 		ID: d.cfg.BrokerName, Position: -1, Weight: d.cfg.Weight, Node: cluster.NodeText(st.ID),
-		Seat: d.cfg.Seat, Link: d.cfg.Replica.Address(), Term: st.LastTerm, State: stateOf(st),
+		Seat: d.cfg.Seat, Link: d.cfg.Replica.Address(), Term: st.LastTerm, State: stateOf(st), survivor: survivor(st, r),
 	}
 	if d.cfg.Container != "" {
 		m.Container = &d.cfg.Container

@@ -49,6 +49,7 @@ func TestDriver(t *testing.T) {
 		"gate and members":                      gateAndMembers,
 		"linked but no member":                  linkedButNoMember,
 		"member removed":                        memberRemoved,
+		"an unregistered survivor":              unregisteredSurvivor,
 		"stale self":                            staleSelf,
 		"an ActiveMQ broker blocks the cluster": activeMQBrokerBlocksCluster,
 		"password":                              password,
@@ -85,6 +86,7 @@ func TestServerFaults(t *testing.T) {
 		"one server is down":      {3, oneServerDown},
 		"all servers are down":    {1, ensembleDown},
 		"start without ZooKeeper": {1, startWithoutZooKeeper},
+		"ZooKeeper returns empty": {1, returnsEmpty},
 		"expiry":                  {1, expiry},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -39,6 +39,13 @@ type Member struct {
 	Seat      string  `json:"seat"` // member name that the node was configured with
 
 	sequence string // ten digits from the znode's name; not part of the data
+	survivor string // see the function survivor; published because another node may be the one that bootstraps
+}
+
+// memberData is the JSON form of a Member.
+type memberData struct {
+	*Member
+	Survivor string `json:"survivor,omitempty"`
 }
 
 // encode returns the JSON data in ActiveMQ's format: no spaces, and null for unset fields.
@@ -46,7 +53,7 @@ func (m *Member) encode() ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
-	if err := e.Encode(m); err != nil {
+	if err := e.Encode(memberData{m, m.survivor}); err != nil {
 		return nil, fmt.Errorf("encode member: %w", err)
 	}
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
@@ -54,7 +61,8 @@ func (m *Member) encode() ([]byte, error) {
 
 func decodeMember(name string, data []byte) (Member, error) {
 	m := Member{Position: -1}
-	if err := json.Unmarshal(data, &m); err != nil {
+	decoded := memberData{Member: &m}
+	if err := json.Unmarshal(data, &decoded); err != nil {
 		return m, fmt.Errorf("member %s: %w", name, err)
 	}
 	if m.Node != "" {
@@ -62,7 +70,7 @@ func decodeMember(name string, data []byte) (Member, error) {
 			return m, fmt.Errorf("member %s: %w", name, err)
 		}
 	}
-	m.sequence = name[1:]
+	m.sequence, m.survivor = name[1:], decoded.Survivor
 	return m, nil
 }
 

@@ -27,7 +27,7 @@ func retryForever(ctx context.Context, run func(context.Context) error, lost fun
 			return
 		}
 		lost(err)
-		if time.Since(began) > 2*connectTimeout {
+		if time.Since(began) >= connectTimeout {
 			pause = pauseMin
 		}
 		_ = sleep.For(ctx, pause)

@@ -148,6 +148,9 @@ func (d *Driver) setRoster(st *replica.Status, r roster) {
 	if now-d.mu.lastRefresh > d.cfg.SessionTimeout+tick {
 		d.mu.graceEnd = now + d.cfg.SessionTimeout
 	}
+	if !d.mu.known && now-d.mu.lastRefresh >= tick {
+		d.bootstrapState.notBefore = now + restoreTime
+	}
 	d.mu.lastRefresh = now
 	changed := !d.mu.known || r.key() != d.mu.roster.key()
 	d.mu.roster, d.mu.known = r, true

@@ -206,6 +206,15 @@ func (e *Ensemble) StopAll() {
 // Kill sends SIGKILL to server i and waits for it to exit.
 func (e *Ensemble) Kill(i int) { e.t.Helper(); e.terminate(i, syscall.SIGKILL) }
 
+// Wipe kills server i and deletes its data.
+func (e *Ensemble) Wipe(i int) {
+	e.t.Helper()
+	e.Kill(i)
+	if err := os.RemoveAll(filepath.Join(e.servers[i].dir, "data", "version-2")); err != nil {
+		e.t.Fatal(err)
+	}
+}
+
 // Pause sends SIGSTOP to server i. Its connections stay open, but it does not respond.
 func (e *Ensemble) Pause(i int) { e.t.Helper(); e.signal(e.servers[i], syscall.SIGSTOP) }
 
