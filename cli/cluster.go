@@ -114,8 +114,8 @@ func clusterStatusCommand() *cobra.Command {
 
 The exit status is 1 if no node responds or there is no master. With --complete, it is also 1
 if a configured node is not a member, is missing, is catching up, or is not eligible for
-election. In those cases one more failure could interrupt service. Unrepaired damage and
-replicas that differed at the last verification count too.
+election. In those cases one more failure could interrupt service. Unrepaired damage,
+replicas that differed at the last verification, and nodes of a second cluster count too.
 
 On a standby site, the exit status is 1 if the primary site does not respond. With --complete,
 it is 0 only if the primary site confirms, while the command runs, that the standby site has

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/console"
@@ -42,6 +43,12 @@ func incompleteReasons(st console.Status) (reasons []string) {
 		reasons = append(reasons, st.Node+" is not a member")
 	case st.Node != "" && !st.Ready:
 		reasons = append(reasons, st.Node+" is not ready")
+	}
+	for _, note := range st.Notes { // release 0.3 uses the same words
+		if strings.Contains(note, " has the store of another cluster") {
+			reasons = append(reasons, "nodes of another cluster are running")
+			break
+		}
 	}
 	return append(reasons, unhealthyMembers(st)...)
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/cluster"
+	"github.com/quorate/quorate/cluster/zookeeper"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/limits"
@@ -151,14 +153,36 @@ func (n *Node) memberNotes(st *replica.Status) []string {
 	}
 	notes = append(notes, n.unencryptedPeerNotes(st)...)
 	if !st.Alone && !st.Succeeded && !errors.Is(st.Failed, replica.ErrSucceeded) { // in the excluded cases, it is this node's store that must be moved away
-		for _, s := range st.Strangers {
-			if rejoined(st, s.Seat, s.Address) {
-				continue
-			}
-			notes = append(notes, fmt.Sprintf("%s at %s has the store of another cluster and is ignored: move its store directory away, and it receives a snapshot from the master", s.Seat, s.Address))
-		}
+		notes = append(notes, n.otherClusterNotes(st)...)
 	}
 	return notes
+}
+
+// otherClusterNotes reports nodes that compete with this cluster. Both clusters print the note, so
+// it must not choose the stores to discard. "cluster status --complete" looks for the words "has the
+// store of another cluster".
+func (n *Node) otherClusterNotes(st *replica.Status) (notes []string) {
+	for _, s := range st.Strangers {
+		if !rejoined(st, s.Seat, s.Address) && !n.unrelated(s) {
+			notes = append(notes, fmt.Sprintf("%s at %s has the store of another cluster", s.Seat, s.Address))
+		}
+	}
+	if notes == nil {
+		return nil
+	}
+	return append(notes, "each cluster may have messages that the other lacks: compare their queues, and keep one cluster. "+
+		"Stop the nodes of the unwanted cluster, move their store directories away, and see quorate store salvage --help")
+}
+
+// unrelated reports whether a node of another cluster only has an address that this node remembers,
+// or remembers this node's address: it is not registered under this node's zkPath and brokerName.
+func (n *Node) unrelated(s replica.Stranger) bool {
+	d, ok := n.driver.(interface{ Members() []zookeeper.Member })
+	if !ok || s.Kin {
+		return false
+	}
+	members := d.Members() // empty until ZooKeeper has been read
+	return len(members) > 0 && !slices.ContainsFunc(members, func(m zookeeper.Member) bool { return m.Node == cluster.NodeText(s.ID) })
 }
 
 // rejoined reports whether a connected peer has the name or the address of a node that was refused. The

@@ -11,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/cluster"
+	"github.com/quorate/quorate/cluster/zookeeper"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/replica"
@@ -121,5 +123,18 @@ func TestWhyChosen(t *testing.T) {
 		if got := whyChosen(&replica.Status{Strangers: []replica.Stranger{{Seat: "b", Kin: kin}}}); !strings.Contains(got, want) {
 			t.Errorf("Kin = %v: got %s", kin, got)
 		}
+	}
+}
+
+// oneMember is a driver that has found node 1 in ZooKeeper.
+type oneMember struct{ *zookeeper.Driver }
+
+func (oneMember) Members() []zookeeper.Member { return []zookeeper.Member{{Node: cluster.NodeText(1)}} }
+
+func TestOtherClusterNotes(t *testing.T) {
+	n := &Node{driver: oneMember{}}
+	notes := n.otherClusterNotes(&replica.Status{Strangers: []replica.Stranger{{ID: 1, Seat: "a", Address: "a:1"}, {ID: 2, Seat: "unrelated"}}})
+	if len(notes) != 2 || notes[0] != "a at a:1 has the store of another cluster" || !strings.Contains(notes[1], "compare their queues") {
+		t.Errorf("got %q", notes)
 	}
 }
