@@ -175,3 +175,30 @@ func TestChartRefusesInvalidValues(t *testing.T) {
 		template.expect(1, want, "clusters="+values)
 	}
 }
+
+func TestChartEntryKeepsRestrictions(t *testing.T) {
+	template := command(t, tool(t, "kubernetes")+"/bin/helm").with("template", "mq", chartDir, "--set", "clusters[0].name=a", "--set")
+	const permissions = "broker=<plugins><authorizationPlugin/></plugins>"
+	for _, c := range []struct{ release, entry, lost string }{
+		{permissions, "broker=<destinationPolicy/>", "authorizationPlugin"},
+		{permissions, "broker=<!-- <authorizationPlugin/> -->", "authorizationPlugin"},
+		{permissions, "broker=", "authorizationPlugin"},
+		{permissions, permissions + "<destinationPolicy/>", ""},
+		{permissions, "replicas=5", ""},
+		{"broker=<destinationPolicy/>", "broker=<destinations/>", ""},
+		{"broker=<simpleAuthenticationPlugin/>", permissions, "AuthenticationPlugin"},
+		{"users.ann=a", "env.QUORATE_CONFIG=/data/own.xml", "users"},
+		{"users.ann=a", "env.QUORATE_SECURITY_TOKEN=", "securityToken"},
+		{"env.ACTIVEMQ_CONNECTION_PASSWORD=a", "env.ACTIVEMQ_CONNECTION_PASSWORD=null", "env.ACTIVEMQ_CONNECTION_PASSWORD"},
+		{"env.ACTIVEMQ_WEB_PASSWORD=a", "env.ACTIVEMQ_WEB_PASSWORD=", "env.ACTIVEMQ_WEB_PASSWORD"},
+		{"env.ACTIVEMQ_WEB_PASSWORD=a", "env.ACTIVEMQ_WEB_PASSWORD=b", ""},
+		{"env.ACTIVEMQ_OPTS=-Djolokia.conf=a", "env.ACTIVEMQ_OPTS=-Xmx1g", "-Djolokia.conf"},
+		{"service.annotations.source-ranges=a", "service.annotations.source-ranges=", "service.annotations"},
+	} {
+		if values := c.release + ",clusters[0]." + c.entry; c.lost == "" {
+			template.run(values)
+		} else {
+			template.expect(1, "access restrictions of the release ("+c.lost, values)
+		}
+	}
+}

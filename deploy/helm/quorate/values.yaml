@@ -3,7 +3,8 @@ replicas: 3
 
 # Several independent clusters in one release. See docs/kubernetes.md. If the list is empty, the release has one cluster.
 # The other values apply to each cluster. An entry can override replicas, clients, image, brokerName, securityToken, broker, env,
-# persistence, resources, service, nodeSelector, tolerations and podAnnotations.
+# persistence, resources, service, nodeSelector, tolerations and podAnnotations. An entry's broker replaces the whole text, so it
+# must repeat access restrictions such as <authorizationPlugin>.
 clusters: []
 #  - name: orders
 #    preferredPod: 0 # ordinal of the preferred master, 0 by default; -1 for none

@@ -78,6 +78,50 @@ quorate.checkKept refuses an upgrade that would open a cluster, hide its store o
 {{- end }}
 {{- end }}
 
+{{- /*
+quorate.checkInherited refuses an entry of clusters that drops an access restriction of the release. An entry may replace a
+restriction with its own. The argument is the list of the release's values and the cluster's merged values.
+*/}}
+{{- define "quorate.checkInherited" }}
+{{- $cluster := last . }}
+{{- $lost := include "quorate.restrictions" (first .) | fromJsonArray }}
+{{- range include "quorate.restrictions" $cluster | fromJsonArray }}{{ $lost = without $lost . }}{{ end }}
+{{- if $lost }}
+{{- fail (printf "clusters: the entry %s drops access restrictions of the release (%s), because its values replace those of the release: repeat the restrictions in the entry, or move them from the release to the entries that need them" $cluster.name (join ", " $lost)) }}
+{{- end }}
+{{- end }}
+
+{{- /* The names of the settings that restrict access, as a JSON list. The argument is a map of values. */}}
+{{- define "quorate.restrictions" }}
+{{- $found := list }}
+{{- $config := "/conf/activemq.xml" }}
+{{- $token := true }}
+{{- range $name, $value := .env }}
+{{- $text := include "quorate.text" $value | trim }}
+{{- if kindIs "invalid" $value }}
+{{- else if eq $name "QUORATE_CONFIG" }}{{ $config = $text }}
+{{- else if eq $name "QUORATE_SECURITY_TOKEN" }}{{ $token = $text }}
+{{- else if hasSuffix "_OPTS" $name }}
+{{- $found = concat $found (regexFindAll `-D(java\.security|javax\.net\.ssl|jdk\.(tls|certpath)|jetty\.host|jolokia\.conf)[\w.]*` $text -1) }}
+{{- else if and $text (regexMatch "^ACTIVEMQ_(CONNECTION|WEB|JMX)_|^QUORATE_(CERTIFICATE_NAME|PLAIN_LINKS|CONSOLE.*|ZK_PASSWORD|ZK_SECURE|.*_PER_USER)$" $name) }}
+{{- $found = append $found (print "env." $name) }}
+{{- end }}
+{{- end }}
+{{- if $token }}{{ $found = append $found "securityToken" }}{{ end }}
+{{- if eq $config "/conf/activemq.xml" }}
+{{- if or .users .usersSecret }}{{ $found = append $found "users" }}{{ end }}
+{{- $xml := regexReplaceAll "(?s)<!--.*?-->" (.broker | default "") "" }}
+{{- $found = concat $found (regexFindAll `AuthenticationPlugin|[aA]uthorizationPlugin|tempDestinationAuthorizationEntry|sslContext|crlPath|needClientAuth|allowedOrigins|enabledProtocols|enabledCipherSuites|populateJMSXUserID|rejectDurableConsumers` $xml -1) }}
+{{- else if $config }}{{ $found = append $found "env.QUORATE_CONFIG" }}
+{{- end }}
+{{- range $name, $value := (.service | default dict).annotations }}
+{{- if and (include "quorate.text" $value) (regexMatch "internal|source-ranges|security-groups|allowed|load-balancer-(scheme|type)" $name) }}
+{{- $found = append $found (print "service.annotations." $name) }}
+{{- end }}
+{{- end }}
+{{- $found | uniq | toJson }}
+{{- end }}
+
 {{- /* The store directory of a node. The argument is a map of its environment variables. */}}
 {{- define "quorate.store" }}
 {{- $env := . | default dict }}

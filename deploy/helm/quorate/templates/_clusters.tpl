@@ -8,6 +8,7 @@ Without the value clusters, the template is rendered once with the root context,
 {{- $template := last . }}
 {{- range $entry := $root.Values.clusters }}
 {{- $values := mergeOverwrite (deepCopy (omit $root.Values "clusters")) (deepCopy $entry) }}
+{{- include "quorate.checkInherited" (list $root.Values $values) }}
 {{- $_ := set $values "brokerName" (include "quorate.brokerName" (list $root $entry)) }}
 {{- $_ := set $values "preferredPod" (int $entry.preferredPod) }}
 {{- if and $root.Values.securityToken (not $entry.securityToken) }}
