@@ -39,8 +39,9 @@ func migrateCommand() *cobra.Command {
 		Long: `Moves all queues, the pending messages of durable subscriptions, and scheduled messages from
 the source broker at URL to a target broker. Applications can use both brokers meanwhile. See
 docs/migrating.md for the precautions. After any interruption, run the same command again to continue.
-The command ends when the source broker has no messages left. The exit status is 1 if some
-messages could not be moved.
+The command ends when the source broker delivers no more messages. The exit status is 1 if some
+messages could not be moved. ActiveMQ can hide messages despite status 0: after the last run,
+stop it and run 'quorate import' on its data directory.
 
 The source broker needs no changes, but its OpenWire port must be reachable and advisories
 must be enabled (the default). The user needs all permissions on the destinations to move, on
@@ -329,9 +330,9 @@ func (m *migration) printResult(out io.Writer, p *migrate.Plan, took time.Durati
 	case filtered && len(p.Queues)+len(p.Subscriptions)+result.Moved == 0:
 		fmt.Fprintln(out, paint.colour(yellow, "no queue or durable subscription of the source broker matches the patterns"))
 	case filtered:
-		fmt.Fprintln(out, paint.colour(green, "the source broker has no messages left that match the patterns; other destinations were not checked"))
+		fmt.Fprintln(out, paint.colour(green, "the source broker delivers no more messages that match the patterns; other destinations were not checked"))
 	default:
-		fmt.Fprintln(out, paint.colour(green, "the source broker has no messages left"))
+		fmt.Fprintln(out, paint.colour(green, "the source broker delivers no more messages"))
 	}
 	return failure
 }

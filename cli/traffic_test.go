@@ -85,7 +85,7 @@ func TestQuietMigrationPrintsWarnings(t *testing.T) {
 	url := "tcp://" + n.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = openwire.Serve(ctx, solo.Foreign(conn), n.Broker, openwire.Options{}) // the command reports any error
 	})
-	const warning = "does not list a scheduled message"
+	const warning = "may not list all its queues"
 	if out, errs, code := quorate(t, "migrate", url, "--dry-run", "-q"); code != 0 || !strings.Contains(errs, warning) || strings.Contains(out, warning) {
 		t.Errorf("exit code %d\noutput: %s\nerrors: %s", code, out, errs)
 	}

@@ -117,6 +117,7 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 	if im.ledger, err = readLedger(ctx, im.to); err != nil {
 		return err
 	}
+	im.imported = im.ledger // for retire
 	if err := im.openMigration(ctx); err != nil {
 		return fmt.Errorf("check for an interrupted migration: %w", err)
 	}

@@ -28,7 +28,7 @@ func (m *mover) readImported(ctx context.Context, state *brokerState) (err error
 }
 
 // checkImported returns errImported if the ledger has one of the messages of a target. It flags the possible
-// duplicates of imported jobs.
+// duplicates of imported jobs and of retired batches.
 func (m *mover) checkImported(t content.Target, all []*wire.MessageDispatch) error {
 	if m.imported == nil {
 		return nil
@@ -36,6 +36,9 @@ func (m *mover) checkImported(t content.Target, all []*wire.MessageDispatch) err
 	for _, d := range all {
 		if d.Message.MessageID != nil && m.imported.has(content.KeyOf(t, d.Message)) {
 			return errImported
+		}
+		if m.imported.hasArrived(t, d) {
+			d.RedeliveryCounter = max(d.RedeliveryCounter, 1)
 		}
 		m.imported.flagJobDelivery(d.Message)
 	}

@@ -113,11 +113,12 @@ func (conn *connection) tryAdvisories(ctx context.Context) *brokerState {
 }
 
 // adoptSubscription adds to the ledger the messages of a subscription that an interrupted migration
-// has moved and not acknowledged, and deletes their records.
+// has moved and not acknowledged, and retires their records. A record that matches no message may belong to another
+// broker, so it stays unless arrival keys can replace it.
 func (im *importer) adoptSubscription(ctx context.Context, b *content.Backlog) error {
 	own := (&Subscription{Client: b.Client, Name: b.Name, Topic: b.Topic}).place()
 	arrived, selected := im.records.ids(func(place string) bool { return place == own })
-	if len(arrived) == 0 {
+	if b.Queue != "" || len(arrived) == 0 && !im.ledger.hasArrivals {
 		return nil
 	}
 	var keys []content.Key
@@ -128,15 +129,17 @@ func (im *importer) adoptSubscription(ctx context.Context, b *content.Backlog) e
 		}
 		key, repeated := im.ledger.distinct(content.KeyOf(b.Target, m))
 		d := &wire.MessageDispatch{Message: m, Destination: m.Destination}
-		if matchRecords(arrived[copyKey(d)], d) || !repeated && matchRecords(arrived[messageKey(d)], d) {
+		if matchRecords(arrived[copyKey(d)], d) || !repeated && matchRecords(arrived[messageKey(d)], d) || im.ledger.hasArrived(b.Target, d) {
 			keys = append(keys, key)
 		}
 	}
 	im.ledger.beginPlace() // the import of the backlog derives the same keys
-	if err := im.ledger.write(ctx, &writer{conn: im.to}, own, nil, keys); err != nil {
-		return err
+	if len(keys) > 0 {
+		if err := im.ledger.write(ctx, &writer{conn: im.to}, own, nil, keys); err != nil {
+			return err
+		}
 	}
-	return im.records.delete(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched && !r.guardsReplay() })...)
+	return im.retire(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched && !r.guardsReplay() && r.arrivalKeys() == "" }))
 }
 
 // adoptStagedJobs empties the staging queue after the import of all stores. It discards the jobs that the broker

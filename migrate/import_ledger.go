@@ -35,14 +35,15 @@ type ledger struct {
 	// keys holds two facts for each key, in one map to save memory. The lowest bit is set if the
 	// broker's ledger has the key. The other bits are the number of the last place (queue,
 	// subscription or XA branch) in which this run saw the key.
-	keys       map[content.Key]uint32
-	place      uint32
-	inBranches map[content.Key]int  // how often the earlier XA branches of the current store have acknowledged each key
-	staged     map[content.Key]bool // the keys that an earlier run has written before it scheduled their staged jobs
-	hasOrigin  bool                 // the origin record has been read
-	hadJobs    bool                 // an earlier run has imported scheduled messages
-	replicas   []importedReplica
-	journals   []importedJournals
+	keys        map[content.Key]uint32
+	place       uint32
+	inBranches  map[content.Key]int  // how often the earlier XA branches of the current store have acknowledged each key
+	staged      map[content.Key]bool // the keys that an earlier run has written before it scheduled their staged jobs
+	hasOrigin   bool                 // the origin record has been read or written
+	hadJobs     bool                 // an earlier run has imported scheduled messages
+	hasArrivals bool                 // some keys are arrival keys
+	replicas    []importedReplica
+	journals    []importedJournals
 }
 
 // An importedReplica records the import of a LevelDB store.
@@ -63,6 +64,7 @@ func readLedger(ctx context.Context, conn *connection) (*ledger, error) {
 		err = g.browse(ctx, conn, last.name)
 	}
 	if err == nil && !g.hasOrigin {
+		g.hasOrigin = true
 		err = (&writer{conn: conn}).write(ctx, nil, &record{name: newBatchName(), place: originPlace, queue: ledgerQueue})
 	}
 	if err != nil {
@@ -143,6 +145,7 @@ func (g *ledger) load(r *record) error {
 		if r.place == stagedPlace {
 			g.staged[content.Key(b)] = true
 		}
+		g.hasArrivals = g.hasArrivals || r.place == arrivalPlace
 		g.hadJobs = g.hadJobs || r.place == jobsPlace || r.place == stagedPlace
 	}
 	return nil

@@ -149,7 +149,7 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 		return nil, err
 	}
 	if !conn.isQuorate() {
-		o.warn("ActiveMQ does not list a scheduled message that is older than its time to live, and may not list a queue that its scheduler or a wildcard consumer of a virtual topic has created: if applications use these, or its memory is full, stop it after the last run, and move the rest with 'quorate import'")
+		o.warn("ActiveMQ may not list all its queues and messages: 'quorate import --dry-run' counts them once it is stopped")
 	}
 	if slices.ContainsFunc(p.Queues, func(q Queue) bool { return isConsumerQueue(q.Name) }) {
 		o.warn(selectorAdvice + "; ActiveMQ's selector cache can gain or lose selectors of a wildcard queue")
@@ -189,8 +189,12 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 	return p, (&mover{plan: p}).recordRefusal("an unknown place", o.checkMemory(ctx, conn)) // an error would prevent the move, which frees the memory
 }
 
+// importAdvice ends every run from an ActiveMQ, because no OpenWire request proves that it is empty.
+const importAdvice = "ActiveMQ can hide messages from this command: after the last run, stop ActiveMQ and run 'quorate import' on its data directory before you discard its files"
+
 // Run moves messages in passes until a pass finds none, and returns a plan whose Left field lists
 // everything that was not moved. After an error, another call of Run continues the migration.
+// ActiveMQ can hide messages, which Left does not list, so a migration from ActiveMQ must end with [Import].
 func Run(ctx context.Context, o Options) (_ *Plan, err error) {
 	ctx = o.withWaitReporter(ctx)
 	opened := false // only a run that has reached both brokers can have prepared a batch
@@ -207,6 +211,9 @@ func Run(ctx context.Context, o Options) (_ *Plan, err error) {
 			return m.plan, nil
 		}
 		if err == nil {
+			if !m.from.isQuorate() {
+				o.warn(importAdvice)
+			}
 			return m.plan, nil
 		}
 		opened = opened || m.records != nil

@@ -230,11 +230,15 @@ func (rs *records) deleteNew(ctx context.Context, name string) error {
 	return rs.delete(ctx, rs.byName[name])
 }
 
-// deleteFinished deletes each selected record that names the old broker as its source, or whose
-// batch was found at the old broker. It keeps the other records, because they may belong to an
-// interrupted migration from another broker.
+// recordsFrom returns each selected record that names the old broker as its source, or whose batch was found
+// at the old broker. The other records may belong to an interrupted migration from another broker.
+func recordsFrom(from *connection, selected []*record) []*record {
+	return slices.DeleteFunc(selected, func(r *record) bool { return !r.matched && r.from != from.String() })
+}
+
+// deleteFinished deletes the selected records of the old broker.
 func (rs *records) deleteFinished(ctx context.Context, from *connection, selected []*record) error {
-	return rs.delete(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched && r.from != from.String() })...)
+	return rs.delete(ctx, recordsFrom(from, selected)...)
 }
 
 // delete removes records from the queue by acknowledging them.

@@ -105,14 +105,10 @@ func (conn *connection) mayHideBacklog(s *Subscription) bool {
 	return conn.mayUseLevelDB() && strings.TrimSpace(s.Selector) != ""
 }
 
-// warnOfSelector warns if either broker may hide the backlog of s.
+// warnOfSelector warns if the new broker may hide the backlog of s.
 func (m *mover) warnOfSelector(s *Subscription) {
-	const risk = "the subscription %s has a selector, so ActiveMQ before 5.17 can hide its backlog after a restart with LevelDB or a crash with KahaDB: %s"
-	if m.from.mayHideBacklog(s) {
-		m.warnOnce(risk, s, "after you stop ActiveMQ, count the remaining messages with quorate import --dry-run, and import them")
-	}
 	if m.to.mayHideBacklog(s) {
-		m.warnOnce(risk, s, "let its application consume the backlog before ActiveMQ stops")
+		m.warnOnce("the subscription %s has a selector, so ActiveMQ before 5.17 can hide its backlog after a restart with LevelDB or a crash with KahaDB: let its application consume the backlog before ActiveMQ stops", s)
 	}
 }
 
@@ -241,7 +237,7 @@ func (s *Subscription) place() string { return "topic://" + s.Topic + " for " + 
 // drain moves the messages of a subscription in batches. An interrupted run may have sent messages
 // to the new broker without acknowledging them at the old broker. The old broker delivers those
 // messages first, and drain does not send them again, because the records of that run list them.
-// A record is deleted when its messages are acknowledged, or the subscription is empty.
+// A record is deleted when its messages are acknowledged, and retired when the subscription looks empty.
 func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writer) error {
 	arrived, left := m.records.ids(func(place string) bool { return place == s.place() })
 	var guard *replayGuard
@@ -254,7 +250,7 @@ func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writ
 			return err
 		}
 		if len(b.messages) == 0 {
-			return cmp.Or(guard.forget(ctx, 0), m.records.deleteFinished(ctx, r.conn, left))
+			return cmp.Or(guard.forget(ctx, 0), m.retire(ctx, recordsFrom(r.conn, left)))
 		}
 		replay := guard.cut(b)
 		if len(b.messages) == 0 {
@@ -292,11 +288,16 @@ func acknowledgedRecords(arrived map[string][]*record, b *batch) (done []*record
 // copyBatch sends fresh, the messages of b that have not arrived yet, to the new broker. It then
 // acknowledges the whole batch at the old broker.
 func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *writer, guard *replayGuard, b *batch, fresh []*wire.MessageDispatch) error {
-	if err := m.checkImported(content.Target{Client: s.Client, Name: s.Name}, fresh); err != nil {
+	target := content.Target{Client: s.Client, Name: s.Name}
+	if err := m.checkImported(target, fresh); err != nil {
 		return err
 	}
 	m.lastBatch = len(fresh)
-	sent := &record{name: newBatchName(), from: r.conn.String(), place: s.place(), messages: len(fresh), ids: joinKeys(fresh, copyKey) + checksumLine(fresh)}
+	sent := &record{name: newBatchName(), from: r.conn.String(), place: s.place(), messages: len(fresh), ids: joinKeys(fresh, copyKey)}
+	if !r.conn.isQuorate() {
+		sent.ids += arrivalLine(target, fresh)
+	}
+	sent.ids += checksumLine(fresh)
 	if len(fresh) > 0 {
 		if err := w.write(ctx, fresh, sent); err != nil {
 			if strings.Contains(err.Error(), "does not match the consumer") { // ActiveMQ keeps a virtual topic that the subscriber has left

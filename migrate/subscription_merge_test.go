@@ -155,7 +155,7 @@ func TestWarningOfHiddenSelectorBacklogs(t *testing.T) {
 	for _, c := range []struct {
 		Options
 		want int
-	}{{direct, 0}, {Options{From: from.asActiveMQ("old"), To: to.Broker}, 1}, {Options{From: from.Broker, To: to.asActiveMQ("new")}, 1}} {
+	}{{direct, 0}, {Options{From: from.asActiveMQ("old"), To: to.Broker}, 0}, {Options{From: from.Broker, To: to.asActiveMQ("new")}, 1}} {
 		said := ""
 		c.Say = func(line string) { said += line }
 		if move(t, c.Options); strings.Count(said, "can hide its backlog") != c.want {

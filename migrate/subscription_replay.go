@@ -14,13 +14,14 @@ import (
 // When a backlog exceeds its cache, ActiveMQ's TopicStorePrefetch reads the store from the last acknowledgement, and relies
 // on its duplicate detection to skip the delivered messages. DurableTopicSubscription.deactivate removes from that detection
 // the messages that a consumer leaves unacknowledged. ActiveMQ can then replay those messages. It subtracts each replay from the
-// size of the backlog, and so hides as many messages at the end until it restarts.
+// size of the backlog, and so hides as many messages at the end.
 //
 // The move therefore stops before the first replay. That replay stays at the head of the subscription, where it
-// stops every later run too. It exists only in ActiveMQ's memory, so a restart ends the refusal.
+// stops every later run too. It exists only in ActiveMQ's memory, so a restart ends the refusal. A restart is no remedy,
+// because ActiveMQ 5.15.3 then hides the messages that precede the last acknowledged one.
 
 var errReplay = &peer.Refused{Message: "ActiveMQ delivers moved messages again, and can hide as many others: " +
-	"restart it and run this again, or stop it and run quorate import"}
+	"after the last run, stop it and run quorate import"}
 
 // replayWindow is the number of acknowledged messages that a replayGuard remembers. It covers ActiveMQ's largest prefetch.
 const replayWindow = 1 << 15

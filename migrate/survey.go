@@ -150,7 +150,8 @@ func (conn *connection) checkNotInterrupted(ctx context.Context, seen *brokerSta
 		if n, err := conn.countSelected(ctx, d, unfinishedWork); err != nil {
 			return err
 		} else if n > 0 {
-			return fmt.Errorf("a migration to %s was interrupted, and its queue %s is not empty: finish that migration first", conn, d.Name)
+			return fmt.Errorf("a migration to %s was interrupted, and its queue %s is not empty: finish that migration first. "+
+				"If its source is stopped or was imported, run quorate import with all its files instead, and follow that command's warnings", conn, d.Name)
 		}
 	}
 	return nil
