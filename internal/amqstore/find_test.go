@@ -159,7 +159,7 @@ func TestArchiveOfAConvertedSchedulerIsNoStore(t *testing.T) {
 
 func TestKahaDBFlagsARestoredMessage(t *testing.T) {
 	data, _ := oldstore.Unpack(t, stoppedKahaDB)
-	s, err := kahadb.Open(t.Context(), filepath.Join(data, "kahadb"))
+	s, err := kahadb.Open(t.Context(), filepath.Join(data, "kahadb"), false)
 	check(t, err)
 	defer s.Close()
 	for _, b := range s.Backlogs {

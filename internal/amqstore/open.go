@@ -18,7 +18,7 @@ import (
 type Options struct {
 	LogDirectory string           // ActiveMQ's logDirectory, for a single LevelDB store
 	Skipped      bool             // include the messages of content.Backlog.Skipped that are certainly unacknowledged
-	Doubtful     bool             // with Skipped, also include those whose acknowledgements may have been deleted
+	Doubtful     bool             // with Skipped, also include those whose acknowledgements may have been deleted; KahaDB needs no Skipped
 	Reading      func(dir string) // is called before each store is read
 }
 
@@ -140,13 +140,13 @@ func read(ctx context.Context, l Location, outside []string, o Options) (s *cont
 	case LevelDB:
 		s, err = leveldb.Open(ctx, l.Dir, o.LogDirectory)
 	case KahaDB:
-		s, err = kahadb.Open(ctx, l.Dir)
+		s, err = kahadb.Open(ctx, l.Dir, o.Doubtful)
 	case Scheduler:
 		s, err = kahadb.OpenScheduler(ctx, l.Dir)
 	default:
 		var parts []string
 		if parts, err = partsOf(l.Dir, searchDepth, outside); err == nil {
-			s, err = kahadb.OpenMulti(ctx, l.Dir, parts)
+			s, err = kahadb.OpenMulti(ctx, l.Dir, parts, o.Doubtful)
 		}
 	}
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 // restoreDropped finds the topic messages that ActiveMQ has dropped from its index although a subscription
 // has not acknowledged them. One cause is that ActiveMQ 5.15.3 restarts with an open transaction, and counts
 // the acknowledgements of other subscriptions twice. The index need not show that, so the whole journal is read.
-func (o *opener) restoreDropped(ctx context.Context, j *journal, s *state) error {
+func (o *opener) restoreDropped(ctx context.Context, j *journal, s *state, withDoubtful bool) error {
 	if !slices.ContainsFunc(slices.Collect(maps.Values(s.destinations)), func(d *destination) bool { return len(d.subscriptions) > 0 }) {
 		return nil
 	}
@@ -22,14 +22,14 @@ func (o *opener) restoreDropped(ctx context.Context, j *journal, s *state) error
 		return err
 	}
 	intact := j.intactFrom()
-	s.restore(logged, intact, intact == 0 && slices.Contains(j.numbers, 1), o.Store)
+	s.restore(logged, intact, intact == 0 && slices.Contains(j.numbers, 1), withDoubtful, o.Store)
 	return nil
 }
 
 // restore adds the pending messages of logged, which is a replay of the journal without the index. A message before
-// the location intact may have lost its acknowledgement with a deleted file, so it is only reported. Unless the
+// the location intact may have lost its acknowledgement with a deleted file, so it needs withDoubtful. Unless the
 // journal is complete, a message that only a subscription's list still names causes a warning.
-func (s *state) restore(logged *state, intact location, complete bool, store *content.Store) {
+func (s *state) restore(logged *state, intact location, complete, withDoubtful bool, store *content.Store) {
 	for id, tx := range logged.transactions {
 		if open := s.transactions[id]; open != nil && open.prepared != 0 && open.xid != nil && open.xid.FormatID != localFormat && !s.applied(open) {
 			continue // its acknowledgements can still be rolled back
@@ -41,7 +41,7 @@ func (s *state) restore(logged *state, intact location, complete bool, store *co
 		}
 	}
 	for n, d := range s.destinations {
-		from := logged.destination(n)
+		from, added := logged.destination(n), map[messageID]bool{}
 		for _, key := range slices.Sorted(maps.Keys(d.subscriptions)) {
 			sub, loggedSub := d.subscriptions[key], cmp.Or(from.subscriptions[key], &subscription{})
 			doubtful := 0
@@ -49,17 +49,19 @@ func (s *state) restore(logged *state, intact location, complete bool, store *co
 			for id, m := range from.messages {
 				_, known := d.messages[id]
 				_, pending := loggedSub.pending[m.seq]
-				switch at := from.storedAt(id); {
+				at := from.storedAt(id)
+				dropped := (!known || added[id]) && (sub.dangling > 1 || s.firstOpen != 0 && at >= s.firstOpen)
+				switch {
 				case !pending || known && d.lists(sub, id):
 				case at < sub.since: // ActiveMQ writes the record again if nothing is pending, and a retroactive one would claim consumed messages
-				case at >= intact:
+				case at >= intact, dropped && withDoubtful:
 					if !known {
-						d.messages[id] = entry{d.next, m.at}
+						d.messages[id], added[id] = entry{d.next, m.at}, true
 						d.next++
 					}
 					seq := d.messages[id].seq
 					sub.pending[seq], sub.restored[seq], d.restored = struct{}{}, true, true
-				case !known && (sub.dangling > 1 || s.firstOpen != 0 && at >= s.firstOpen):
+				case dropped:
 					doubtful++
 				}
 			}
@@ -69,7 +71,7 @@ func (s *state) restore(logged *state, intact location, complete bool, store *co
 			if !complete && sub.dangling > len(sub.restored)+doubtful+1 { // a restart can also leave unused numbers in the list
 				store.Warn("%s: the index names messages that no file has. ActiveMQ may have dropped them if it was restarted during a transaction", sub.Target)
 			}
-			store.LeaveOut(sub.Target.String(), doubtful, "ActiveMQ has dropped them from its index, and has deleted journal files that would show whether they were consumed")
+			store.LeaveOut(sub.Target.String(), doubtful, "ActiveMQ has dropped them from its index, and has deleted journal files that would show whether they were consumed. Pass --doubtful to import them")
 		}
 	}
 }

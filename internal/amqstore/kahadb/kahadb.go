@@ -60,8 +60,9 @@ func open(format, dir string, fill func(*opener) error) (*content.Store, error) 
 var errScheduler = errors.New("is the store of a scheduler, without " + SchedulerIndexFile)
 
 // Open reads a KahaDB. It also reads a scheduler's store that has lost its index, because the file names are then the same.
-func Open(ctx context.Context, dir string) (*content.Store, error) {
-	s, err := open("KahaDB", dir, func(o *opener) error { return o.add(ctx, dir) })
+// doubtful includes the dropped topic messages whose acknowledgements may have been deleted.
+func Open(ctx context.Context, dir string, doubtful bool) (*content.Store, error) {
+	s, err := open("KahaDB", dir, func(o *opener) error { return o.add(ctx, dir, doubtful) })
 	if errors.Is(err, errScheduler) {
 		return OpenScheduler(ctx, dir)
 	}
@@ -69,7 +70,7 @@ func Open(ctx context.Context, dir string) (*content.Store, error) {
 }
 
 // OpenMulti reads the mKahaDB in dir. parts lists the KahaDB directories that it consists of.
-func OpenMulti(ctx context.Context, dir string, parts []string) (*content.Store, error) {
+func OpenMulti(ctx context.Context, dir string, parts []string, doubtful bool) (*content.Store, error) {
 	return open("mKahaDB", dir, func(o *opener) error {
 		if err := o.readDecisions(ctx, filepath.Join(dir, TransactionDirectory)); err != nil {
 			return err
@@ -81,7 +82,7 @@ func OpenMulti(ctx context.Context, dir string, parts []string) (*content.Store,
 		}
 		owners := map[content.Log]string{} // the part that has each journal file, by its number and first message
 		for i, part := range parts {
-			if err := o.add(ctx, part); err != nil {
+			if err := o.add(ctx, part, doubtful); err != nil {
 				return err
 			}
 			for _, log := range o.Journals[i].Logs {
@@ -146,7 +147,7 @@ func (o *opener) loadIndex(j *journal, file string, load func(*pages) error) (lo
 }
 
 // add reads one KahaDB directory.
-func (o *opener) add(ctx context.Context, dir string) error {
+func (o *opener) add(ctx context.Context, dir string, doubtful bool) error {
 	j, err := openJournal(ctx, dir, &o.reader.files)
 	if err != nil {
 		return err
@@ -168,7 +169,7 @@ func (o *opener) add(ctx context.Context, dir string) error {
 	}
 	o.Damage = append(o.Damage, malformed...)
 	j.report(o.Store, s.start(), s.checkpoint, clean)
-	if err := o.restoreDropped(ctx, j, s); err != nil {
+	if err := o.restoreDropped(ctx, j, s, doubtful); err != nil {
 		return err
 	}
 	part := int32(len(o.Journals))

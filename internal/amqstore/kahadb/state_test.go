@@ -164,7 +164,7 @@ func TestDroppedMessageOfATransaction(t *testing.T) {
 		for _, d := range s.destinations {
 			clear(d.messages)
 		}
-		s.restore(logged, c.intact, c.intact == 0, store)
+		s.restore(logged, c.intact, c.intact == 0, false, store)
 		o := collected(s, nil)
 		var acks []content.Ref
 		for _, b := range o.branches {
@@ -175,6 +175,25 @@ func TestDroppedMessageOfATransaction(t *testing.T) {
 		if got := fmt.Sprintf("pending %v, acknowledged %v, %d reports", o.Backlogs[0].Messages, acks, len(store.Unproven)); got != c.want {
 			t.Errorf("%s: %s; want %s", name, got, c.want)
 		}
+	}
+}
+
+func TestDoubtfulMessageIsRestoredForEverySubscription(t *testing.T) {
+	s, logged, store := newState(), newState(), &content.Store{}
+	logged.seeds, s.firstOpen = s.seeds, 1
+	for i, r := range []record{subscriptionRecord(t, "a"), subscriptionRecord(t, "b"), {command: cmdAdd, data: []byte(text(2, topic) + text(3, "1"))}} {
+		r.at = location(i + 1)
+		if err := errors.Join(s.apply(r), logged.apply(r)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, d := range s.destinations {
+		clear(d.messages)
+	}
+	s.restore(logged, 4, false, true, store)
+	all := collected(s, nil).Backlogs
+	if got, want := fmt.Sprint(all[0].Messages, all[1].Messages, store.Unproven), "[{3 0 1}] [{3 0 1}] []"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
@@ -218,7 +237,7 @@ func TestMessagesDroppedFromTheIndex(t *testing.T) {
 			delete(d.messages, s.hash([]byte("2")))
 			d.subscriptions["b"].dangling = 2
 		}
-		s.restore(logged, c.intact, c.intact == 0, store)
+		s.restore(logged, c.intact, c.intact == 0, false, store)
 		said, lost := fmt.Sprint(store.Warnings), name == "in a missing file"
 		if strings.Contains(said, "no file has") != lost || strings.Contains(said, "only in the journal") == lost {
 			t.Errorf("%s: warnings %s", name, said)
