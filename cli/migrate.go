@@ -330,9 +330,9 @@ func (m *migration) printResult(out io.Writer, p *migrate.Plan, took time.Durati
 	case filtered && len(p.Queues)+len(p.Subscriptions)+result.Moved == 0:
 		fmt.Fprintln(out, paint.colour(yellow, "no queue or durable subscription of the source broker matches the patterns"))
 	case filtered:
-		fmt.Fprintln(out, paint.colour(green, "the source broker delivers no more messages that match the patterns; other destinations were not checked"))
+		fmt.Fprintln(out, paint.colour(green, "the source broker has no messages left that match the patterns; other destinations were not checked"))
 	default:
-		fmt.Fprintln(out, paint.colour(green, "the source broker delivers no more messages"))
+		fmt.Fprintln(out, paint.colour(green, "the source broker has no messages left to deliver"))
 	}
 	return failure
 }
