@@ -103,6 +103,7 @@ type table struct {
 	foreign     bool                              // the target broker is not Quorate
 
 	foreignSource bool // the source broker is not Quorate
+	noDurables    bool // the source broker has rejectDurableConsumers
 }
 
 // nameable reports whether a single name means the same destination at the source.
@@ -319,7 +320,7 @@ func (t *table) isExclusive(info *wire.ConsumerInfo, dest wire.Destination) bool
 }
 
 func (t *table) needsDurable(info *wire.ConsumerInfo, dest wire.Destination) bool {
-	return isDurable(info) || t.forced(dest) || t.virtual[*info.ConsumerID] != ""
+	return !t.noDurables && (isDurable(info) || t.forced(dest) || t.virtual[*info.ConsumerID] != "")
 }
 
 // shares reports whether a consumer may join an existing demand. Topic consumers share wherever they can,

@@ -229,7 +229,15 @@ func (f *flow) noteVirtual(info *wire.ConsumerInfo) {
 	if isDurable(info) { // ActiveMQ copies the names of the subscription behind a composite topic
 		info.ClientID = virtualClient + info.Destination.Name
 		f.warnOfVirtualDurable(info.Destination)
-	} else if t := &f.mu.demands; t.reachable(info.BrokerPath) {
+		return
+	}
+	t := &f.mu.demands
+	if t.virtual[*info.ConsumerID] != "" { // the path of another bridge's subscription may have changed
+		if t.remove(*info.ConsumerID); contains(info.BrokerPath, vanished.Value) {
+			t.recount(info.Destination.Name, false)
+		}
+	}
+	if t.reachable(info.BrokerPath) {
 		t.virtual[*info.ConsumerID] = info.Destination.Name
 	}
 }

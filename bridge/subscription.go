@@ -2,12 +2,14 @@ package bridge
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -289,6 +291,13 @@ func (f *flow) onSubscribed(d *demand, err error) {
 	}
 	if d.phase = open; err != nil {
 		f.markClosed(d)
+		if d.durable() && !d.exists && !isWitness(&d.info) && rejectsDurables(err) {
+			f.warnOnce("A bridge subscribes non-durably, so durable subscribers and virtual topics miss the messages of an outage", "the sending broker has rejectDurableConsumers")
+			f.mu.demands.noDurables = true
+			f.mu.demands.evict(d)
+			f.applyChanges()
+			return
+		}
 		if d.durable() && !d.exists && !isWitness(&d.info) && f.mu.restored && isQuorate(f.from) && f.mu.demands.rename(d) {
 			f.mu.demands.touch(d)
 			f.applyChanges()
@@ -312,6 +321,12 @@ func (f *flow) onSubscribed(d *demand, err error) {
 	}
 	f.mu.demands.invalidate(d)
 	f.applyChanges()
+}
+
+// rejectsDurables compares the whole text of a refusal, because other refusals quote names that clients choose.
+func rejectsDurables(err error) bool {
+	refused, ok := errors.AsType[*peer.Refused](err)
+	return ok && strings.TrimPrefix(refused.Message, "subscribe: ") == "Durable Consumers are not allowed"
 }
 
 // readableProperty precedes a topic pattern in a request, and the pattern, a comma and one readable part in each reply.

@@ -254,3 +254,49 @@ func TestSecondCopyBehindACompositeTopicIsFlagged(t *testing.T) {
 		t.Error("the second copy lacks the redelivered flag")
 	}
 }
+
+func TestSourceWithoutDurableSubscriptionsStillForwards(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.source, l.target = startWith(t, broker.Config{Name: "near", NoDurables: true}, 0), startComposite(t, "far")
+		sub := l.target.resume("ann", "out")
+		l.up(virtualDemand)
+		for _, topic := range []string{"in", "out"} {
+			l.source.awaitConsumers("topic://"+topic, 1)
+			l.source.sendNames(topic)
+			l.target.receive(sub, topic)
+		}
+	})
+}
+
+func TestCyclicRulesDoNotKeepVirtualDemand(t *testing.T) {
+	t.Parallel()
+	node := func(name, from, to string) *testBroker {
+		return startWith(t, broker.Config{Name: name, Virtual: broker.Virtual{ConsumerDemand: true, Composites: []broker.Composite{
+			{Destination: topics(from)[0], Forward: []broker.Forward{{Destination: topics(to)[0]}}},
+		}}}, 0)
+	}
+	ring := []*testBroker{node("a", "x", "y"), node("b", "y", "z"), node("c", "z", "x")}
+	ring[2].subscribe("ann", "x", wire.ConsumerInfo{})
+	for i, b := range ring {
+		b.connect(ring[(i+1)%3], virtualDemand, twoHops)
+	}
+	ring[0].awaitBridgeTopics("x", "y", "z")
+	ring[2].unsubscribe("ann", "ann")
+	for _, b := range ring {
+		b.awaitBridgeTopics()
+	}
+}
+
+func TestVanishedVirtualConsumerLeavesOrphans(t *testing.T) {
+	f := newFlow(&Near{}, &Terms{ConsumerTTL: -1}, true)
+	f.mu.demands = newTable(f.terms, "near", "far", func(*wire.ConsumerInfo, message.Destination) bool { return true })
+	in := wire.Destination{Kind: wire.TypeTopic, Name: "in"}
+	for _, last := range []*wire.BrokerID{unknownBroker, vanished} {
+		info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "v"}, Destination: &in, BrokerPath: []*wire.BrokerID{last}}
+		f.noteVirtual(info)
+		f.mu.demands.add(info)
+		if got := f.orphaned(f.mu.demands.byName[in][0], "in"); got != (last == vanished) {
+			t.Errorf("with the path %s, orphaned is %v", last.Value, got)
+		}
+	}
+}

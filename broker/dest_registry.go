@@ -139,7 +139,9 @@ func (r *master) addDurable(id store.QueueID, name string, sub *store.Subscripti
 		b.charge = reg.resources.force(durableCharge("", sub, sel))
 	}
 	reg.subs[subscriber{sub.Client, sub.Name}] = b
-	r.advisor.enqueueVirtual(&Event{Kind: DestinationAdded, Destination: b.dest, Durable: sub})
+	if !b.ofBridge() { // its consumer announces the demand
+		r.advisor.enqueueVirtual(&Event{Kind: DestinationAdded, Destination: b.dest, Durable: sub})
+	}
 	reg.clients[sub.Client] = append(reg.clients[sub.Client], b)
 	b.wildcard = wildcard.IsPattern(sub.Topic) || b.dest.Composite()
 	if topics := r.withAlias(sub.Topic); topics != sub.Topic {

@@ -190,10 +190,17 @@ func (r *master) virtualEvents(rules *ruleSet, e *Event, reader *principal) (eve
 		}
 		source = virtualConsumer{id: s.ID(), via: cmp.Or(s.spec.Via, s.conn.info.Via)}
 		filter = s.spec.Queues
+		if e.Kind == ConsumerAdded && s.spec.Group == "" && strings.HasPrefix(s.spec.DurableName, bridgePrefix) { // only the consumer has the whole path
+			stored := store.Subscription{Client: s.conn.info.ClientID, Name: s.spec.DurableName, Topic: e.Destination.TopicNames()}
+			events = r.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: e.Destination, Durable: &stored}, nil)
+			for _, o := range events {
+				o.virtual.via = source.via
+			}
+		}
 	case DestinationAdded, DestinationRemoved, SubscriptionRemoved:
 		switch s := e.Durable; {
 		case s != nil:
-			source = virtualConsumer{id: r.cfg.Name + "-" + keyIn(subscriptionName(subscriber{s.Client, s.Name}), s.Topic) + ":1:1", via: bridgeTarget(s)}
+			source = virtualConsumer{id: r.cfg.Name + "-" + keyIn(s.Client, s.Name) + ":1:1", via: bridgeTarget(s)}
 		case rules.Virtual.QueueDemand && e.Destination.Kind == message.Queue:
 			source = virtualConsumer{id: r.cfg.Name + "-" + e.Destination.Name + ":1:1", queue: e.Destination.Name}
 		default:
@@ -227,7 +234,7 @@ func virtualID(d message.Destination, source string) string {
 	return "VIRTUAL-" + strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(d.String()))), 10) + "-" + source
 }
 
-// bridgeTarget returns the broker in the client id of a bridge's subscription, or "" for an application's. If the
+// bridgeTarget returns a path with the broker in the client id of a bridge's subscription, or "" for an application's. If the
 // connector's name has an underscore, the result names no broker, and only counts as a hop.
 func bridgeTarget(s *store.Subscription) string {
 	if !strings.HasPrefix(s.Name, bridgePrefix) {
@@ -235,7 +242,7 @@ func bridgeTarget(s *store.Subscription) string {
 	}
 	_, name, _ := strings.Cut(s.Client, "_")
 	name, _, _ = strings.Cut(name, "_inbound")
-	return cmp.Or(name, "?")
+	return "[" + cmp.Or(name, "?") + "]"
 }
 
 // placeholderPriority, with a broker path and a prefetch of 0, identifies the placeholder of a bridge.
@@ -320,12 +327,19 @@ func (r *master) virtualConsumersOf(rules *ruleSet) (events []Event) {
 	if !rules.Virtual.ConsumerDemand {
 		return nil
 	}
-	for _, b := range r.registry.boxes() {
-		events = append(events, r.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: b.dest, Durable: b.durable}, nil)...)
-	}
+	connected := map[string]bool{}
 	for _, c := range r.connections() {
 		for _, s := range c.subscriptions() {
-			events = append(events, s.virtualDemand(rules, c.principal.Load(), s.consumerCount())...)
+			for _, e := range s.virtualDemand(rules, c.principal.Load(), s.consumerCount()) {
+				events, connected[e.virtual.id] = append(events, e), true
+			}
+		}
+	}
+	for _, b := range r.registry.boxes() {
+		for _, e := range r.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: b.dest, Durable: b.durable}, nil) {
+			if !connected[e.virtual.id] {
+				events = append(events, e)
+			}
 		}
 	}
 	return events
