@@ -94,13 +94,13 @@ type table struct {
 
 	allExclusive func(queue string) bool // see Near.Exclusive
 
-	subscribers map[subscriber]*wire.ConsumerInfo // the durable subscribers of the target broker, served or not
-	unserved    map[wire.ConsumerID]string        // the topics of the other subscribers, if the flow is passive
-	virtual     map[wire.ConsumerID]string        // the topics of the virtual consumers, served or not
-	complete    bool                              // subscribers includes those that are offline
-	scoped      bool                              // the source always lists its subscriptions, so their names can have a scope
-	passive     bool                              // see flow.passive
-	foreign     bool                              // the target broker is not Quorate
+	subscribers map[subscriber]*wire.ConsumerInfo      // the durable subscribers of the target broker, served or not
+	unserved    map[wire.ConsumerID]string             // the topics of the other subscribers, if the flow is passive
+	virtual     map[wire.ConsumerID][]wire.Destination // the topics of the virtual consumers; ActiveMQ gives them the real consumer's ID
+	complete    bool                                   // subscribers includes those that are offline
+	scoped      bool                                   // the source always lists its subscriptions, so their names can have a scope
+	passive     bool                                   // see flow.passive
+	foreign     bool                                   // the target broker is not Quorate
 
 	foreignSource bool // the source broker is not Quorate
 	noDurables    bool // the source broker has rejectDurableConsumers
@@ -110,7 +110,7 @@ type table struct {
 func (t *table) nameable(name string) bool { return !t.foreignSource || !misread(name) }
 
 func newTable(t *Terms, name, from string, serves func(*wire.ConsumerInfo, message.Destination) bool) table {
-	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{}, virtual: map[wire.ConsumerID]string{},
+	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{}, virtual: map[wire.ConsumerID][]wire.Destination{},
 		readable: map[wire.Destination][]wire.Destination{}, subscribers: map[subscriber]*wire.ConsumerInfo{}, unserved: map[wire.ConsumerID]string{}}
 }
 
@@ -320,7 +320,7 @@ func (t *table) isExclusive(info *wire.ConsumerInfo, dest wire.Destination) bool
 }
 
 func (t *table) needsDurable(info *wire.ConsumerInfo, dest wire.Destination) bool {
-	return !t.noDurables && (isDurable(info) || t.forced(dest) || t.virtual[*info.ConsumerID] != "")
+	return !t.noDurables && (isDurable(info) || t.forced(dest) || t.isVirtual(info))
 }
 
 // shares reports whether a consumer may join an existing demand. Topic consumers share wherever they can,

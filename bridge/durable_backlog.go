@@ -148,7 +148,7 @@ func (f *flow) checkSubscriber(p *transfer, topic string) error {
 	}
 	// The list of this broker is always complete, but only the advisories show the consumers of a forceDurable or virtual topic.
 	needsAdvisories := !f.passive() && (!f.inward || f.terms.VirtualDemand || f.mu.demands.forced(wire.Destination{Kind: wire.TypeTopic, Name: topic}))
-	if !f.inward && f.mu.lists == 0 || needsAdvisories && !f.mu.informed {
+	if !f.inward && f.mu.lists == 0 || needsAdvisories && !f.isInformed() {
 		return errUninformed
 	}
 	p.undelivered = errNoSubscriber
@@ -179,9 +179,9 @@ func (t *table) hasSubscriber(d *demand, topic string) bool {
 			return true
 		}
 	}
-	for _, name := range t.virtual {
-		if wildcard.Includes(name, topic) {
-			d.subscribed = name
+	for _, all := range t.virtual {
+		if i := slices.IndexFunc(all, func(v wire.Destination) bool { return wildcard.Includes(v.Name, topic) }); i >= 0 {
+			d.subscribed = all[i].Name
 			return true
 		}
 	}

@@ -222,7 +222,7 @@ func (b *Bridge) collects(inward bool, topics []message.Destination) bool {
 			}
 		}
 	}
-	return f.mu.informed && t.complete
+	return f.isInformed() && t.complete
 }
 
 // runDrain runs the flow of a drain. It returns nil when all its subscriptions are deleted.

@@ -62,8 +62,9 @@ type flow struct {
 		unverified     map[*wire.ConsumerInfo]bool // subscribers that may have been deleted; see markUnverified
 		relisting      bool                        // verifySubscribers has requested a list
 		started        bool
-		watching       bool                                  // the target has accepted the subscription to its advisories
-		informed       bool                                  // the flow knows the target's subscribers, or needs none
+		watching       bool // the target has accepted the subscription to its advisories
+		informed       bool // the flow knows the target's subscribers, or needs none
+		replay         replay
 		byNumber       map[int64]*demand                     // by subscription number
 		temps          map[wire.Destination][]*wire.BrokerID // temporary destinations of the target, mirrored at the source, with their broker paths
 		deletedTemps   map[wire.Destination]struct{}         // temps that are deleted at the target but not yet at the source
@@ -146,6 +147,9 @@ func (f *flow) watchConsumers(lastDelay time.Duration) {
 	if f.terms.Temporary && !f.drains {
 		topics += "," + advisories + "TempQueue," + advisories + "TempTopic"
 	}
+	f.mu.Lock()
+	f.mu.replay.running = f.terms.VirtualDemand || len(f.terms.ForceDurable) > 0
+	f.mu.Unlock()
 	_ = f.to.Send(&wire.ConsumerInfo{ConsumerID: f.to.Consumer(advisoryConsumer), Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topics}, PrefetchSize: advisoryPrefetch, DispatchAsync: true}, func(err error) {
 		defer f.releaseObsolete()
 		f.mu.Lock()
@@ -159,8 +163,11 @@ func (f *flow) watchConsumers(lastDelay time.Duration) {
 			if strings.HasPrefix(f.mu.problem, refusal) {
 				f.mu.problem = ""
 			}
-			f.relistAt(f.to)
+			if f.relistAt(f.to); f.mu.replay.running {
+				f.awaitReplay()
+			}
 		} else if delay := nextDelay(lastDelay); f.to.Err() == nil {
+			f.mu.replay.running = false
 			f.reportProblemLocked(refusal + err.Error())
 			time.AfterFunc(delay, func() { f.watchConsumers(delay) })
 		}
@@ -217,36 +224,12 @@ func (f *flow) handleTarget(c wire.Data) {
 	f.applyAdvisory(d.Message.DataStructure)
 }
 
-// noteVirtual records and adjusts a consumer of a virtual destination. That of a topic needs a durable subscription, because it
-// stands for queues and durable subscriptions.
-func (f *flow) noteVirtual(info *wire.ConsumerInfo) {
-	if info.ConsumerID == nil || info.Destination == nil || info.Destination.Kind != wire.TypeTopic {
-		return
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	info.Priority = 0    // ActiveMQ copies that of a placeholder, whose virtual topics need a subscription
-	if isDurable(info) { // ActiveMQ copies the names of the subscription behind a composite topic
-		info.ClientID = virtualClient + info.Destination.Name
-		f.warnOfVirtualDurable(info.Destination)
-		return
-	}
-	t := &f.mu.demands
-	if t.virtual[*info.ConsumerID] != "" { // the path of another bridge's subscription may have changed
-		if t.remove(*info.ConsumerID); contains(info.BrokerPath, vanished.Value) {
-			t.recount(info.Destination.Name, false)
-		}
-	}
-	if t.reachable(info.BrokerPath) {
-		t.virtual[*info.ConsumerID] = info.Destination.Name
-	}
-}
-
 // applyAdvisory updates the demands from an advisory of the target broker.
 func (f *flow) applyAdvisory(data wire.Data) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.noteReplyAddress(data)
+	f.mu.replay.note(data)
 	switch info := data.(type) {
 	case *wire.ConsumerInfo:
 		f.mu.demands.add(info)

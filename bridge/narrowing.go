@@ -118,11 +118,24 @@ func (t *Terms) includesAll(topic string) bool {
 
 // keeps reports whether t forwards all the messages of a topic that old has forwarded.
 func (t *Terms) keeps(old *Terms, topic string) bool {
-	return t.reachesLike(old) && t.includesAll(topic) && (t.coversOutages(topic) || !old.coversOutages(topic)) &&
+	return t.reachesLike(old) && t.includesAll(topic) && t.keepsDemand(old, topic) && (t.coversOutages(topic) || !old.coversOutages(topic)) &&
 		!slices.ContainsFunc(topicNames(t.Excluded), func(pattern string) bool {
 			return wildcard.Overlap(pattern, topic) && !slices.Contains(topicNames(old.Excluded), pattern) &&
 				!old.excludes(message.Destination{Kind: message.Topic, Name: wildcard.Intersect(topic, pattern)})
 		})
+}
+
+// keepsDemand reports whether t collects a topic wherever old did so without a durable subscriber of that topic.
+func (t *Terms) keepsDemand(old *Terms, topic string) bool {
+	lost := func(part string) bool { return old.alwaysCollects(part) && !t.alwaysCollects(part) }
+	return t.alwaysCollects(topic) ||
+		(t.VirtualDemand || !old.VirtualDemand) && !slices.ContainsFunc(withIntersections([]string{topic}, topicNames(old.Static)), lost)
+}
+
+// alwaysCollects reports whether the connector has a durable subscription to a topic even without a consumer.
+func (t *Terms) alwaysCollects(topic string) bool {
+	return (&table{terms: t}).forced(wire.Destination{Kind: wire.TypeTopic, Name: topic}) &&
+		slices.ContainsFunc(topicNames(t.Static), func(pattern string) bool { return wildcard.Covers(pattern, topic) })
 }
 
 // coversOutages reports whether the connector serves the durable subscribers of a topic with a durable subscription.

@@ -55,6 +55,11 @@ func TestCutOff(t *testing.T) {
 	check("static", "t.>", to("a"), to("a", static))
 	check("static and durable", "", to("a"), to("a", static, func(t *Terms) { t.ForceDurable = t.Static }))
 	check("no longer static", "", to("a", static), to("a"))
+	always := func(t *Terms) { t.Static, t.ForceDurable = topics("t.>"), topics("t.>") }
+	check("no virtual demand", "t.>", to("a", virtualDemand), to("a"))
+	check("no inward virtual demand", "> local other t.>", to("a", duplex, virtualDemand), to("a", duplex))
+	check("static instead of virtual demand", "", to("a", virtualDemand), to("a", always))
+	check("dynamic instead of static", "t.>", to("a", always), to("a", always, func(t *Terms) { t.Included, t.Static = t.Static, nil }))
 	check("duplex", "other", to("a", duplex), to("a", duplex, exclude("other")))
 	check("no longer duplex", "local other t.>", to("a", duplex), to("a"))
 	check("forceDurable", "f", to("a", duplex, forced), to("a", duplex, forced, hops(1)))

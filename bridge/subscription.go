@@ -291,10 +291,12 @@ func (f *flow) onSubscribed(d *demand, err error) {
 	}
 	if d.phase = open; err != nil {
 		f.markClosed(d)
-		if d.durable() && !d.exists && !isWitness(&d.info) && rejectsDurables(err) {
+		if d.durable() && !isWitness(&d.info) && rejectsDurables(err) {
 			f.warnOnce("A bridge subscribes non-durably, so durable subscribers and virtual topics miss the messages of an outage", "the sending broker has rejectDurableConsumers")
 			f.mu.demands.noDurables = true
-			f.mu.demands.evict(d)
+			if f.mu.demands.evict(d); d.exists {
+				f.pause(d, fmt.Errorf("the subscription %s grows until you turn off rejectDurableConsumers or delete it: %w", d.info.SubscriptionName, err))
+			}
 			f.applyChanges()
 			return
 		}

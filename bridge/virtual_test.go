@@ -5,7 +5,10 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
@@ -298,5 +301,46 @@ func TestVanishedVirtualConsumerLeavesOrphans(t *testing.T) {
 		if got := f.orphaned(f.mu.demands.byName[in][0], "in"); got != (last == vanished) {
 			t.Errorf("with the path %s, orphaned is %v", last.Value, got)
 		}
+	}
+}
+
+func TestRestoredSubscriptionWaitsForALongReplay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var opened atomic.Bool
+		f := fakeActiveMQ(t, func(c wire.Data) {
+			if info, ok := c.(*wire.ConsumerInfo); ok && isDurable(info) {
+				opened.Store(true)
+			}
+		})
+		f.to, f.terms.VirtualDemand, f.dedup, f.near.claims = f.from, true, new(dedup), newClaims()
+		f.mu.Lock()
+		f.awaitConsumers(f.mu.demands.restore(&wire.ConsumerInfo{SubscriptionName: "NC-DS_near_t", Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "t"}}))
+		f.mu.Unlock()
+		f.watchConsumers(0)
+		for _, churn := range []bool{false, true} {
+			for range 6 * consumerWait / probeInterval {
+				time.Sleep(probeInterval * 3 / 7) // simulated time
+				if f.applyAdvisory(&wire.ConsumerInfo{}); churn {
+					f.applyAdvisory(&wire.RemoveInfo{})
+				}
+			}
+			if opened.Load() != churn {
+				t.Errorf("the replay has ended: %v, but the subscription is read: %v", churn, !churn)
+			}
+		}
+	})
+}
+
+func TestActiveMQsVirtualConsumerLeavesTheRealOneUnchanged(t *testing.T) {
+	f := newFlow(&Near{}, &Terms{ConsumerTTL: 1}, false)
+	f.mu.demands = newTable(f.terms, "near", "near", func(*wire.ConsumerInfo, message.Destination) bool { return true })
+	f.mu.demands.foreign = true
+	id, target := &wire.ConsumerID{ConnectionID: "shared"}, protocolDestination(queue("q"))
+	virtual := &wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "in"}}
+	f.noteVirtual(virtual)
+	f.mu.demands.add(&wire.ConsumerInfo{ConsumerID: id, Destination: &target})
+	f.noteVirtual(virtual)
+	if d := f.mu.demands.byName[target][0]; d.durable() || !d.wanted() {
+		t.Errorf("the queue's demand is durable: %v, and wanted: %v", d.durable(), d.wanted())
 	}
 }

@@ -217,9 +217,8 @@ func (r *master) virtualEvents(rules *ruleSet, e *Event, reader *principal) (eve
 			(reader == nil || reader.guard.Check(reader.user, access.Read, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name}) == nil)
 	}
 	for _, d := range rules.virtualSources(e.Destination, takes) {
-		// A remote queue keeps its messages for an offline subscriber. Demand for a subscription's own topic could circle for ever.
-		if e.Durable != nil && (d.Kind != message.Topic || wildcard.Covers(e.Durable.Topic, d.Name)) {
-			continue
+		if e.Durable != nil && d.Kind != message.Topic {
+			continue // the remote queue keeps its messages for an offline subscriber
 		}
 		v := source
 		v.placeholder = d.Kind == message.Queue && e.Consumer != nil && e.Consumer.spec.isPlaceholder()

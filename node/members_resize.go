@@ -162,13 +162,15 @@ func (n *Node) memberNotes(st *replica.Status) []string {
 // it must not choose the stores to discard. "cluster status --complete" looks for the words "has the
 // store of another cluster".
 func (n *Node) otherClusterNotes(st *replica.Status) (notes []string) {
+	undecided := false // a recovery has already chosen between a cluster and its kin
 	for _, s := range st.Strangers {
 		if !rejoined(st, s.Seat, s.Address) && !n.unrelated(s) {
 			notes = append(notes, fmt.Sprintf("%s at %s has the store of another cluster", s.Seat, s.Address))
+			undecided = undecided || !s.Kin
 		}
 	}
-	if notes == nil {
-		return nil
+	if !undecided {
+		return notes
 	}
 	return append(notes, "each cluster may have messages that the other lacks: compare their queues, and keep one cluster. "+
 		"Stop the nodes of the unwanted cluster, move their store directories away, and see quorate store salvage --help")

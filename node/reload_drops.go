@@ -30,9 +30,10 @@ type dropSettings struct {
 
 // retentionSettings holds the settings that only a restart changes.
 type retentionSettings struct {
-	IdleDurables, BinTime time.Duration
-	BinLimit              int64
-	Scheduler             bool
+	IdleDurables, BinTime       time.Duration
+	BinLimit                    int64
+	Scheduler, NoDurables       bool
+	ConsumerDemand, QueueDemand bool
 }
 
 type connectorRoute struct {
@@ -43,7 +44,8 @@ type connectorRoute struct {
 func (r *running) dropSettings() *dropSettings {
 	m, u := &r.cfg.Messaging, &r.cfg.Usage
 	binLimit := cmp.Or(u.BinLimit, cmp.Or(u.Store, math.MaxInt64)/10)
-	out := &dropSettings{Policies: r.messaging.Policies, Retention: &retentionSettings{m.IdleDurables, u.BinTime, binLimit, m.Scheduler}}
+	out := &dropSettings{Policies: r.messaging.Policies, Retention: &retentionSettings{m.IdleDurables, u.BinTime, binLimit,
+		m.Scheduler, r.messaging.NoDurables, m.Virtual.ConsumerDemand, m.Virtual.ConsumerDemand && m.Virtual.QueueDemand}}
 	out.Routes = r.cfg.Fingerprints()["virtual destinations"]
 	for _, network := range r.cfg.Networks {
 		c := connectorRoute{Terms: *bridgeTerms(&network)}
@@ -169,6 +171,13 @@ func retentionDrops(st *store.Store, old, next *retentionSettings, now time.Time
 	}
 	if t := next.IdleDurables; len(backlogs) > 0 && t > 0 && (old.IdleDurables <= 0 || t < old.IdleDurables) {
 		lines = append(lines, fmt.Sprintf("offlineDurableSubscriberTimeout would destroy the pending messages of these subscriptions after %s offline: %s", t, firstNames(backlogs)))
+	}
+	if next.NoDurables && !old.NoDurables && slices.ContainsFunc(st.Queues(), func(q store.QueueInfo) bool { return isClientSubscription(q.Subscription) }) {
+		lines = append(lines, "with rejectDurableConsumers, the existing durable subscriptions would collect messages that nobody can read")
+	}
+	if old.ConsumerDemand && !next.ConsumerDemand || old.QueueDemand && !next.QueueDemand {
+		lines = append(lines, "without useVirtualDestSubs or useVirtualDestSubsOnCreation, virtual topics can miss a backlog at another broker, "+
+			"so first check that the NC-DS_ subscriptions there are empty")
 	}
 	var early uint64
 	var size int64

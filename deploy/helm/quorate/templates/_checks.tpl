@@ -111,7 +111,7 @@ restriction with its own. The argument is the list of the release's values and t
 {{- if eq $config "/conf/activemq.xml" }}
 {{- if or .users .usersSecret }}{{ $found = append $found "users" }}{{ end }}
 {{- $xml := regexReplaceAll "(?s)<!--.*?-->" (.broker | default "") "" }}
-{{- $found = concat $found (regexFindAll `AuthenticationPlugin|[aA]uthorizationPlugin|tempDestinationAuthorizationEntry|sslContext|crlPath|needClientAuth|allowedOrigins|enabledProtocols|enabledCipherSuites|populateJMSXUserID|rejectDurableConsumers` $xml -1) }}
+{{- $found = concat $found (regexFindAll `AuthenticationPlugin|[aA]uthorizationPlugin|tempDestinationAuthorizationEntry|sslContext|crlPath|needClientAuth|allowedOrigins|enabledProtocols|enabledCipherSuites|populateJMSXUserID|rejectDurableConsumers|max\w+PerUser` $xml -1) }}
 {{- else if $config }}{{ $found = append $found "env.QUORATE_CONFIG" }}
 {{- end }}
 {{- range $name, $value := (.service | default dict).annotations }}
