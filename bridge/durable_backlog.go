@@ -148,7 +148,7 @@ func (f *flow) checkSubscriber(p *transfer, topic string) error {
 	}
 	// The list of this broker is always complete, but only the advisories show the consumers of a forceDurable or virtual topic.
 	needsAdvisories := !f.passive() && (!f.inward || f.terms.VirtualDemand || f.mu.demands.forced(wire.Destination{Kind: wire.TypeTopic, Name: topic}))
-	if !f.inward && f.mu.lists == 0 || needsAdvisories && !f.isInformed() {
+	if !f.inward && f.mu.lists == 0 || needsAdvisories && !f.mu.informed || f.mu.replay.running {
 		return errUninformed
 	}
 	p.undelivered = errNoSubscriber

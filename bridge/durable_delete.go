@@ -65,15 +65,13 @@ func (f *flow) update(d *demand, change func()) {
 	}
 }
 
-// awaitConsumers keeps a restored subscription unread for consumerWait and the replay, or until a consumer joins it. A consumer of
+// awaitConsumers keeps a restored subscription unread for consumerWait, or until a consumer joins it. A consumer of
 // only a part does not suffice while the rest would be dead-lettered. mu is held.
 func (f *flow) awaitConsumers(d *demand) {
 	d.awaiting = true
 	f.later(consumerWait, d, func() {
 		t, topic := &f.mu.demands, d.info.Destination.Name
-		if f.mu.replay.running {
-			f.awaitConsumers(d)
-		} else if d.awaiting = false; t.forcesPartOf(*d.info.Destination) && len(d.consumers()) == 0 && !t.hasUnserved(topic) && !t.subscribesToPartOf(topic) && !f.orphaned(d, topic) {
+		if d.awaiting = false; t.forcesPartOf(*d.info.Destination) && len(d.consumers()) == 0 && !t.hasUnserved(topic) && !t.subscribesToPartOf(topic) && !f.orphaned(d, topic) {
 			f.near.Logger.Warn("A bridge knows no subscriber of a forceDurable topic: it forwards any backlog now, and later subscribers miss it",
 				"connector", f.terms.Name, "broker", f.to.Broker().BrokerName, "topic", topic)
 		}

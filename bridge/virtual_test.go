@@ -304,17 +304,20 @@ func TestVanishedVirtualConsumerLeavesOrphans(t *testing.T) {
 	}
 }
 
-func TestRestoredSubscriptionWaitsForALongReplay(t *testing.T) {
+func TestRestoredSubscriptionOutlastsALongReplay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var opened atomic.Bool
+		var opened, probed atomic.Bool
 		f := fakeActiveMQ(t, func(c wire.Data) {
 			if info, ok := c.(*wire.ConsumerInfo); ok && isDurable(info) {
 				opened.Store(true)
+			} else if _, ok := c.(*wire.MessagePull); ok {
+				probed.Store(true)
 			}
 		})
 		f.to, f.terms.VirtualDemand, f.dedup, f.near.claims = f.from, true, new(dedup), newClaims()
 		f.mu.Lock()
 		f.awaitConsumers(f.mu.demands.restore(&wire.ConsumerInfo{SubscriptionName: "NC-DS_near_t", Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "t"}}))
+		f.mu.demands.markComplete()
 		f.mu.Unlock()
 		f.watchConsumers(0)
 		for _, churn := range []bool{false, true} {
@@ -324,8 +327,8 @@ func TestRestoredSubscriptionWaitsForALongReplay(t *testing.T) {
 					f.applyAdvisory(&wire.RemoveInfo{})
 				}
 			}
-			if opened.Load() != churn {
-				t.Errorf("the replay has ended: %v, but the subscription is read: %v", churn, !churn)
+			if !opened.Load() || probed.Load() != churn {
+				t.Errorf("the replay has ended: %v, the subscription is read: %v, and probed: %v", churn, opened.Load(), probed.Load())
 			}
 		}
 	})

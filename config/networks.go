@@ -482,7 +482,9 @@ func parseComposite(text string) (composite, error) {
 // networks completes the network connectors with settings from the rest of the file.
 func (l *loader) networks() {
 	cfg := l.target.cfg
-	if v := &cfg.Messaging.Virtual; v.ConsumerDemand && !v.QueueDemand {
+	if v := &cfg.Messaging.Virtual; v.ConsumerDemand && !cfg.Messaging.Advisories {
+		l.warn("messaging.useVirtualDestSubs", `without advisories, every target misses remote messages: remove advisorySupport="false"`)
+	} else if v.ConsumerDemand && !v.QueueDemand {
 		l.warn("messaging.useVirtualDestSubs", `as in ActiveMQ, a target without a consumer misses remote messages, even those that a bridge has yet to forward: set useVirtualDestSubsOnCreation="true"`)
 	}
 	if len(cfg.Networks) == 0 {

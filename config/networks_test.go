@@ -202,7 +202,8 @@ func TestMinusOneDisablesTheInactivityTimeoutOfABridge(t *testing.T) {
 }
 
 func TestVirtualDemandThatEndsWithItsConsumerIsReported(t *testing.T) {
-	for attributes, want := range map[string]bool{"": false, `useVirtualDestSubs="true"`: true, `useVirtualDestSubs="true" useVirtualDestSubsOnCreation="true"`: false} {
+	for attributes, want := range map[string]bool{"": false, `useVirtualDestSubs="true"`: true, `useVirtualDestSubs="true" useVirtualDestSubsOnCreation="true"`: false,
+		`useVirtualDestSubs="true" useVirtualDestSubsOnCreation="true" advisorySupport="false"`: true} {
 		if _, report := reportOf(t, "<broker "+attributes+"/>"); strings.Contains(report, "misses remote messages") != want {
 			t.Errorf("%s: want a warning: %v\n%s", attributes, want, report)
 		}

@@ -44,8 +44,9 @@ type connectorRoute struct {
 func (r *running) dropSettings() *dropSettings {
 	m, u := &r.cfg.Messaging, &r.cfg.Usage
 	binLimit := cmp.Or(u.BinLimit, cmp.Or(u.Store, math.MaxInt64)/10)
+	demand := m.Virtual.ConsumerDemand && m.Advisories
 	out := &dropSettings{Policies: r.messaging.Policies, Retention: &retentionSettings{m.IdleDurables, u.BinTime, binLimit,
-		m.Scheduler, r.messaging.NoDurables, m.Virtual.ConsumerDemand, m.Virtual.ConsumerDemand && m.Virtual.QueueDemand}}
+		m.Scheduler, r.messaging.NoDurables, demand, demand && m.Virtual.QueueDemand}}
 	out.Routes = r.cfg.Fingerprints()["virtual destinations"]
 	for _, network := range r.cfg.Networks {
 		c := connectorRoute{Terms: *bridgeTerms(&network)}
@@ -176,7 +177,7 @@ func retentionDrops(st *store.Store, old, next *retentionSettings, now time.Time
 		lines = append(lines, "with rejectDurableConsumers, the existing durable subscriptions would collect messages that nobody can read")
 	}
 	if old.ConsumerDemand && !next.ConsumerDemand || old.QueueDemand && !next.QueueDemand {
-		lines = append(lines, "without useVirtualDestSubs or useVirtualDestSubsOnCreation, virtual topics can miss a backlog at another broker, "+
+		lines = append(lines, "without advisorySupport, useVirtualDestSubs or useVirtualDestSubsOnCreation, virtual topics can miss a backlog at another broker, "+
 			"so first check that the NC-DS_ subscriptions there are empty")
 	}
 	var early uint64
