@@ -171,3 +171,13 @@ func TestKahaDBFlagsARestoredMessage(t *testing.T) {
 		}
 	}
 }
+
+// A migration has emptied the store in use.
+func TestObsoleteStoreNextToAnEmptyOne(t *testing.T) {
+	data, _ := oldstore.Unpack(t, stoppedKahaDB)
+	dir := filepath.Join(data, "leveldb")
+	check(t, os.Mkdir(dir, 0o755))
+	check(t, os.WriteFile(filepath.Join(dir, "store-version.txt"), []byte("activemq_leveldb_store:1"), 0o644))
+	check(t, os.WriteFile(filepath.Join(dir, "0000000000000000.log"), nil, 0o644))
+	refused(t, "several stores", data)
+}

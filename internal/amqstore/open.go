@@ -180,25 +180,27 @@ func isReplica(dir string) bool {
 	return err == nil
 }
 
-// checkUnambiguous returns an error if several unrelated stores in dir have messages. A broker uses
-// only one store, so the other stores are backups or leftovers of an earlier configuration, and
-// their messages may already have been consumed.
+// checkUnambiguous returns an error if dir has several unrelated stores, and any of them has messages. A broker uses
+// only one store, which a migration may have emptied. The others are backups or leftovers of an earlier
+// configuration, and their messages may already have been consumed.
 func checkUnambiguous(dir string, stores []*content.Store) error {
-	var filled []string
-	replicas := 0
+	var names []string
+	replicas, messages := 0, 0
 	for _, s := range stores {
-		if s.Messages() > len(s.Jobs) {
-			filled = append(filled, fmt.Sprintf("%s (%s, %d messages)", s.Dir, s.Format, s.Messages()))
-			if s.Lineage != nil && isReplica(s.Dir) {
-				replicas++
-			}
+		sharesDir := slices.ContainsFunc(stores, func(other *content.Store) bool { return other != s && other.Dir == s.Dir })
+		if s.Format == "scheduler" || sharesDir && len(s.Backlogs)+len(s.Branches) == 0 { // such as the txStore of a former mKahaDB
+			continue
+		}
+		names, messages = append(names, fmt.Sprintf("%s (%s, %d messages)", s.Dir, s.Format, s.Messages())), messages+s.Messages()
+		if s.Lineage != nil && isReplica(s.Dir) {
+			replicas++
 		}
 	}
-	if len(filled) < 2 || replicas == len(filled) {
+	if len(names) < 2 || messages == 0 || replicas == len(names) {
 		return nil
 	}
-	return fmt.Errorf("%s has several stores with messages: %s. Name the store that activemq.xml configures, and the scheduler directory if there is one. "+
-		"If two stores share a directory, move the files of the unused store away", dir, strings.Join(filled, ", "))
+	return fmt.Errorf("%s has several stores: %s. Name the store that activemq.xml configures, and the scheduler directory if there is one. "+
+		"If two stores share a directory, move the files of the unused store away", dir, strings.Join(names, ", "))
 }
 
 // warnSchedulers warns about scheduler stores that are next to the given stores but are not

@@ -205,7 +205,7 @@ func TestLayouts(t *testing.T) {
 
 	other, _ := oldstore.Unpack(t, stoppedKahaDB)
 	check(t, os.Rename(store, filepath.Join(other, "leveldb")))
-	if _, err := read(t, amqstore.Options{}, other); err == nil || !strings.Contains(err.Error(), "several stores with messages") {
+	if _, err := read(t, amqstore.Options{}, other); err == nil || !strings.Contains(err.Error(), "several stores") {
 		t.Errorf("two stores in one data directory: %v", err)
 	}
 

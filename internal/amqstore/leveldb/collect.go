@@ -147,6 +147,10 @@ func (c *collector) backlog(key int64, s *subscription) *content.Backlog {
 		ref := entries[seq]
 		ref.Part = c.parts[s.topic]
 		if seq > s.acked && !c.held[[2]int64{key, ref.Position}] {
+			// An acknowledged message is only flagged, because the rollback of a prepared branch moves the position back too.
+			if _, open := s.history.open[seq]; !open && seq <= s.history.highest {
+				ref.Redeliveries = max(ref.Redeliveries, 1)
+			}
 			b.Messages = append(b.Messages, ref)
 			if s.history.hasAck(seq) {
 				relisted = append(relisted, ref)

@@ -15,14 +15,20 @@ import (
 // does not match the selector, moves that position past the pending messages, and ActiveMQ then deletes them
 // from the index. The log still has each message and each acknowledgement.
 type ackHistory struct {
-	open     map[int64]content.Ref // unacknowledged messages, by sequence number
-	replaced map[int64]*reuse      // the open numbers that were used again after a restart
-	created  bool                  // the next position is the initial one
-	covered  int64                 // number of sequence numbers that precede the subscription or occur in the log
-	last     int64                 // the last position in the log
-	lastGap  int64                 // state.gapEnd at that record
-	from, to int64                 // the latest run of consecutive sequence numbers in the log
+	open            map[int64]content.Ref // unacknowledged messages, by sequence number
+	replaced        map[int64]*reuse      // the open numbers that were used again after a restart
+	created         bool                  // the next position is the initial one
+	covered         int64                 // number of sequence numbers that precede the subscription or occur in the log
+	last            int64                 // the last position in the log
+	lastGap         int64                 // state.gapEnd at that record
+	from, to        int64                 // the latest run of consecutive sequence numbers in the log
+	highest         int64                 // the highest acknowledged number in the log
+	acks            []span                // the acknowledged numbers since lastGap
+	first, firstGap int64                 // the lowest number among the messages since the gap that ends at firstGap
 }
+
+// A span is a range of sequence numbers that includes both ends.
+type span struct{ from, to int64 }
 
 // A reuse holds the earlier messages of a sequence number. An acknowledgement names only the number, so all
 // its messages stay pending until the log has an acknowledgement for each.
@@ -43,13 +49,22 @@ func (s *state) follow(kind byte, f *content.Fields) {
 		c.sends++
 		for sub := range s.subscribers[key] {
 			if sub.topic == key && !sub.removed {
-				sub.history.add(int64(binary.BigEndian.Uint64(entry)), content.Ref{Position: f[3].Int})
+				h, seq := &sub.history, int64(binary.BigEndian.Uint64(entry))
+				h.add(seq, content.Ref{Position: f[3].Int})
+				if h.firstGap != s.gapEnd || seq < h.first {
+					h.first, h.firstGap = seq, s.gapEnd
+				}
 			}
 		}
 	case string(entry) == "p" && c.topic != 0:
 		h, seq := &c.history, f[3].Int
+		if h.lastGap != s.gapEnd {
+			h.acks = nil
+		}
 		if h.created {
 			h.begin(seq, s.collections[c.topic], c.selects)
+		} else if seq > 0 {
+			h.noteAck(seq)
 		}
 		h.acknowledge(seq)
 		h.last, h.lastGap = seq, s.gapEnd
@@ -98,6 +113,30 @@ func (h *ackHistory) acknowledge(seq int64) {
 	delete(h.replaced, seq)
 }
 
+func (h *ackHistory) noteAck(seq int64) {
+	h.highest = max(h.highest, seq)
+	if n := len(h.acks); n > 0 && h.acks[n-1].to+1 == seq {
+		h.acks[n-1].to = seq
+	} else {
+		h.acks = append(h.acks, span{seq, seq})
+	}
+}
+
+// hasHole reports whether the latest acknowledgements pass over an unexplained number below limit.
+func (h *ackHistory) hasHole(explained func(seq int64) bool, limit int64) bool {
+	slices.SortFunc(h.acks, func(a, b span) int { return cmp.Compare(a.from, b.from) })
+	var end int64
+	for i, s := range h.acks {
+		for seq := end + 1; i > 0 && seq < min(s.from, limit); seq++ {
+			if !explained(seq) {
+				return true
+			}
+		}
+		end = max(end, s.to)
+	}
+	return false
+}
+
 // hasAck reports whether the log has both the message and its acknowledgement.
 func (h *ackHistory) hasAck(seq int64) bool {
 	_, open := h.open[seq]
@@ -116,7 +155,7 @@ func (s *state) noteGap(end int64) {
 func (s *state) noteDamage(end int64) {
 	s.gapEnd = end
 	for _, c := range s.collections {
-		c.history.lastGap = end // the rest of the file is already applied
+		c.history.lastGap, c.history.acks = end, nil // the rest of the file is already applied
 	}
 }
 
@@ -143,10 +182,28 @@ func (c *collector) skipped(key int64, s *subscription) content.Skipped {
 			found.Messages = append(found.Messages, ref)
 		}
 	}
-	if s.Selector == "" { // where the log is missing, ActiveMQ's position decides
+	if c.skipsIntoGap(key, s) {
+		found.Incomplete = true
+	} else if s.Selector == "" { // where the log is missing, ActiveMQ's position decides
 		found.BeforeGap, found.Incomplete = nil, false
 	}
 	return found
+}
+
+// skipsIntoGap reports whether the log shows that a subscription has passed over a message that the import cannot recover.
+func (c *collector) skipsIntoGap(key int64, s *subscription) bool {
+	h, limit := &s.history, s.history.highest
+	if c.state.gapEnd == 0 || h.last != s.acked { // a deleted file has later acknowledgements
+		return false
+	}
+	if h.firstGap == c.state.gapEnd {
+		limit = h.first // the log has all later messages
+	}
+	return h.hasHole(func(seq int64) bool {
+		indexed, listed := c.state.collections[s.topic].entries[seq]
+		logged, open := h.open[seq]
+		return listed && (seq > s.acked || c.held[[2]int64{key, indexed.Position}]) || open && logged.Position >= h.lastGap
+	}, limit)
 }
 
 // replacedAfter returns the replaced messages of a subscription from a log position on, unless a branch holds them.

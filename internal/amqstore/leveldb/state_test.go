@@ -437,3 +437,38 @@ func TestSequenceNumberThatIsUsedAgain(t *testing.T) {
 		}
 	}
 }
+
+// A deleted file had the messages 1 to 6 of a subscription without a selector.
+func TestAcknowledgementsThatPassOverADeletedMessage(t *testing.T) {
+	const gap = -1
+	for _, c := range []struct {
+		acks []int
+		lost bool
+	}{{[]int{3, 6}, true}, {[]int{3, 6, 2, 5}, true}, {[]int{4, 5, 6}, false}, {[]int{3, 6, 2, 5, 1, 4}, false}, {[]int{1, gap, 5, 6}, false}, {[]int{6, 9}, false}} {
+		o := &opener{Store: &content.Store{}, state: newState()}
+		o.apply("", 0, false, []record{{kindAddCollection, proto(1, typeTopic, "topic://t")}, {kindAddCollection, proto(2, typeSubscription, string(proto(1, "client", "name")))}})
+		o.state.noteGap(700)
+		o.apply("", 0, false, []record{{kindAddEntry, proto(1, long(7), 700, 50)}})
+		for _, seq := range c.acks {
+			if seq == gap {
+				o.state.noteGap(900)
+			} else {
+				o.apply("", 0, false, []record{{kindUpdateEntry, proto(2, "p", seq)}})
+			}
+		}
+		if o.collect(); o.Backlogs[0].Skipped[0].Incomplete != c.lost {
+			t.Errorf("%+v: got %+v", c, o.Backlogs[0].Skipped)
+		}
+	}
+}
+
+func TestRelistedMessageIsFlagged(t *testing.T) {
+	add := func(seq int) record { return record{kindAddEntry, proto(1, long(seq), 100*seq, 50)} }
+	ack := func(seq int) record { return record{kindUpdateEntry, proto(2, "p", seq)} }
+	o := &opener{Store: &content.Store{}, state: newState()}
+	o.apply("", 0, false, []record{{kindAddCollection, proto(1, typeTopic, "topic://t")},
+		{kindAddCollection, proto(2, typeSubscription, string(proto(1, "client", "name")))}, ack(0), add(1), add(2), add(3), add(4), ack(3), ack(1)})
+	if o.collect(); fmt.Sprint(o.Backlogs[0].Messages) != "[{200 1 0} {300 1 1} {400 1 0}]" {
+		t.Errorf("got %v, want a flag only at 300", o.Backlogs[0].Messages)
+	}
+}
