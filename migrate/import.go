@@ -281,6 +281,7 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 		return nil, err
 	}
 	s := &Subscription{Client: t.Client, Name: t.Name, Topic: t.Topic, Selector: t.Selector, NoLocal: t.NoLocal}
+	bridged := im.mayHaveBridgedCopies(s)
 	w, err := im.openAtQuorate(ctx, conn, *s)
 	if err != nil {
 		return nil, err
@@ -289,7 +290,7 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 		im.warnOfNoLocal(s)
 	}
 	// Copies in several backlogs of a bridge get different identities, so its target cannot drop a duplicate.
-	w.resent, w.keepsPath = s.isBridge(), s.isBridge()
+	w.resent, w.keepsPath = bridged || s.isBridge(), s.isBridge()
 	return w, nil
 }
 

@@ -221,6 +221,11 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 	switch empty := len(b.Messages) == 0; {
 	case empty && ofMigration:
 		return nil
+	case empty && im.leadsHere(b):
+		im.warnOnce("the empty subscriptions of a bridge to this broker are not imported")
+		return nil
+	case im.leadsHere(b) && !im.options.Merge:
+		return errUnforwarded
 	case ofMigration && !im.options.Merge && im.store.Format != "Quorate": // a salvage returns the records to their own cluster
 		return &peer.Refused{Message: "a migration to this ActiveMQ was interrupted, so its last batch may also be at the broker that it came from: " +
 			"check that broker, and pass --merge to import this queue as it is"}

@@ -301,3 +301,27 @@ func TestBranchesPrecedeApplications(t *testing.T) {
 		})
 	}
 }
+
+func TestImportOfABridgeToTheTarget(t *testing.T) {
+	t.Parallel()
+	for client, kept := range map[string]int{"NC_new_inbound_old": 0, "n_new_inbound": 0, "NC_hub_inbound_new": 1, "NC_new_inbound_new": 1} {
+		for n := range 2 {
+			to := start(t, broker.Config{Name: "new"})
+			to.pending("c", "s", "t")
+			s := &content.Store{Reader: listStore{text(topic("t"), "1")}, Backlogs: []*content.Backlog{
+				{Target: content.Target{Client: client, Name: "NC-DS_new_t", Topic: "t"}, Messages: make([]content.Ref, n)},
+				{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}}}}}
+			results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{s}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			all, err := (&Options{From: to.Broker}).listDurables(testContext(t), &brokerState{})
+			if err != nil || len(all) != 1+kept || results[0].Complete() != (n <= kept) {
+				t.Errorf("%s: %+v, subscriptions %v, %v", client, results[0], all, err)
+			}
+			if got := to.consumeAll(to.client("c"), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"}); len(got) != 1 || got[0].RedeliveryCounter == 0 {
+				t.Errorf("%s: got %v, want one flagged message", client, got)
+			}
+		}
+	}
+}

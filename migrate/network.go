@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -67,6 +69,36 @@ func (m *mover) detectBridge(target *brokerState) {
 		m.bridged = true
 		m.opt.warn("a bridge may deliver the messages of durable subscriptions too, so they can arrive twice, and only the moved copy has the redelivered flag: exclude their topics from the bridges of the new broker")
 	}
+}
+
+var errUnforwarded = &peer.Refused{Message: "a bridge has not forwarded these messages to this broker's subscribers: " +
+	"run ActiveMQ with a bridge for only this topic until they have arrived, and import again. " +
+	"Alternatively, pass --merge, consume this subscription yourself, and delete it"}
+
+// leadsHere reports whether b belongs to a bridge from ActiveMQ to the new broker, where no bridge would consume it.
+// The client id is CONNECTOR_TO_inbound_FROM, or CONNECTOR_TO_inbound for a duplex connector of Quorate. A broker
+// with the name FROM replaces ActiveMQ, and takes over its bridges.
+func (im *importer) leadsHere(b *content.Backlog) bool {
+	name := im.to.Broker().BrokerName
+	_, from, found := strings.Cut(b.Client, "_"+name+"_inbound")
+	if !found || !ofBridge(b) || im.store.Format == "Quorate" {
+		return false
+	}
+	if from == "" {
+		return strings.HasPrefix(b.Name, "NC-DS_"+name+"_")
+	}
+	return from != "_"+name
+}
+
+func ofBridge(b *content.Backlog) bool { return (&Subscription{Name: b.Name}).isBridge() }
+
+// mayHaveBridgedCopies reports whether s exists at both brokers, and a network may have delivered its messages at both.
+func (im *importer) mayHaveBridgedCopies(s *Subscription) bool {
+	if im.store.Format == "Quorate" || im.counterpart(s) == nil {
+		return false
+	}
+	return slices.ContainsFunc(im.store.Backlogs, ofBridge) || im.state != nil && im.state.hasBridge() ||
+		slices.ContainsFunc(slices.Collect(maps.Values(im.defined)), (*Subscription).isBridge)
 }
 
 // matches reports whether the elements of a name match those of a wildcard pattern.
