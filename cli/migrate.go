@@ -41,7 +41,8 @@ the source broker at URL to a target broker. Applications can use both brokers m
 docs/migrating.md for the precautions. After any interruption, run the same command again to continue.
 The command ends when the source broker delivers no more messages. The exit status is 1 if some
 messages could not be moved. ActiveMQ can hide messages despite status 0: after the last run,
-stop it and run 'quorate import' on its data directory.
+stop it and run 'quorate import' on its data directory. If ActiveMQ uses LevelDB and has durable
+subscriptions, use only 'quorate import'.
 
 The source broker needs no changes, but its OpenWire port must be reachable and advisories
 must be enabled (the default). The user needs all permissions on the destinations to move, on

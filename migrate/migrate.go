@@ -95,6 +95,8 @@ type mover struct {
 	warned  []string // the texts that warnOnce has printed
 	bridged bool     // see detectBridge
 
+	disordered []string // the places that checkStoreOrder has refused
+
 	batchLimit int // see batch.limit; retrySmaller lowers it
 	lastBatch  int // the number of messages in the batch that was sent last
 }
@@ -151,6 +153,9 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 	if !conn.isQuorate() {
 		o.warn("ActiveMQ may not list all its queues and messages: 'quorate import --dry-run' counts them once it is stopped")
 	}
+	if conn.mayUseLevelDB() && len(p.allSubscriptions) > 0 {
+		o.warn(levelDBAdvice)
+	}
 	if slices.ContainsFunc(p.Queues, func(q Queue) bool { return isConsumerQueue(q.Name) }) {
 		o.warn(selectorAdvice + "; ActiveMQ's selector cache can gain or lose selectors of a wildcard queue")
 	}
@@ -195,6 +200,7 @@ const importAdvice = "ActiveMQ can hide messages from this command: after the la
 // Run moves messages in passes until a pass finds none, and returns a plan whose Left field lists
 // everything that was not moved. After an error, another call of Run continues the migration.
 // ActiveMQ can hide messages, which Left does not list, so a migration from ActiveMQ must end with [Import].
+// A LevelDB store with durable subscriptions must only be imported; [Survey] warns if the broker may have one.
 func Run(ctx context.Context, o Options) (_ *Plan, err error) {
 	ctx = o.withWaitReporter(ctx)
 	opened := false // only a run that has reached both brokers can have prepared a batch

@@ -34,6 +34,9 @@ func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, e
 // no other consumer during the move. After an interruption, a record of the message ids is enough
 // to determine which messages have arrived.
 func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
+	if slices.Contains(m.disordered, s.place()) {
+		return errStoreOrder
+	}
 	from, to, err := m.connectBoth(ctx, s)
 	if err != nil {
 		return err
@@ -58,7 +61,9 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 		return errors.Join(err, w.close(ctx))
 	}
 	r.batchLimit, w.resent = m.batchLimit, m.bridged
-	err = m.drain(ctx, s, r, w)
+	if err = m.drain(ctx, s, r, w); errors.Is(err, errStoreOrder) {
+		m.disordered = append(m.disordered, s.place())
+	}
 	return errors.Join(err, r.close(ctx), w.close(ctx))
 }
 
@@ -244,8 +249,12 @@ func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writ
 	if !r.conn.isQuorate() {
 		guard = &replayGuard{records: m.records, restored: arrived, seen: map[string]bool{}}
 	}
-	for {
-		b, err := r.nextBatch(ctx)
+	next := r.nextBatch
+	if r.conn.mayUseLevelDB() && len(left) == 0 {
+		next = r.checkStoreOrder
+	}
+	for ; ; next = r.nextBatch {
+		b, err := next(ctx)
 		if err != nil {
 			return err
 		}
