@@ -32,7 +32,7 @@ type durableState struct {
 	stale   bool             // review must run before the fields below are used
 	needed  bool             // if false, the subscription is drained and deleted
 	covers  bool             // the subscription makes those of narrower topics unnecessary
-	masks   bool             // the source lacks the subscription, and its subscriber is a bridge that may also serve narrower topics
+	masks   bool             // the source lacks the subscription, and its subscriber is a bridge or rule that may also serve narrower topics
 	dormant bool             // dynamicOnly or adopted: the subscription is not read until a subscriber connects
 	path    []*wire.BrokerID // the brokers beyond the target that lead to the consumers
 
@@ -272,16 +272,16 @@ func (t *table) review(d *demand) {
 			t.invalidate(w)
 		}
 	}
-	covers, masks := exact && d.exists, exact && !d.exists && d.hasDistantSubscriber()
+	covers, masks := exact && d.exists, exact && !d.exists && t.hasHiddenSubscribers(d)
 	if covers != d.covers || masks != d.masks {
 		d.covers, d.masks = covers, masks
 		t.invalidateNarrower(d)
 	}
 }
 
-func (d *demand) hasDistantSubscriber() bool {
-	for s := range d.durables {
-		if isBridgeSubscription(s.name) {
+func (t *table) hasHiddenSubscribers(d *demand) bool {
+	for p := range d.allMembers() {
+		if isBridgeSubscription(p.info.SubscriptionName) || t.isVirtual(p.info) {
 			return true
 		}
 	}

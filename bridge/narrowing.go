@@ -66,7 +66,7 @@ func successors(far Far, inward bool, next []Connector) (heirs []*Terms) {
 }
 
 // passesOn reports whether the successors of t relay a topic as t does. Unless t keeps the topic, the first of them to
-// connect may relay it alone, so none may have a lower TTL.
+// connect may relay it alone, so none may have a lower TTL or less demand.
 func (t *Terms) passesOn(topic string, heirs []*Terms) bool {
 	kept, shorter := false, false
 	for _, h := range heirs {
@@ -74,7 +74,7 @@ func (t *Terms) passesOn(topic string, heirs []*Terms) bool {
 			if kept = true; h.Name == t.Name {
 				return true
 			}
-		} else if !h.reachesLike(t) && h.forwardsPartOf(message.Destination{Kind: message.Topic, Name: topic}, false) {
+		} else if (!h.reachesLike(t) || !h.keepsDemand(t, topic)) && h.forwardsPartOf(message.Destination{Kind: message.Topic, Name: topic}, false) {
 			shorter = true
 		}
 	}

@@ -57,6 +57,7 @@ func TestCutOff(t *testing.T) {
 	check("no longer static", "", to("a", static), to("a"))
 	always := func(t *Terms) { t.Static, t.ForceDurable = topics("t.>"), topics("t.>") }
 	check("no virtual demand", "t.>", to("a", virtualDemand), to("a"))
+	check("virtual demand at a sibling", "t.>", to("a", virtualDemand), to("a"), to("a", renamed, virtualDemand))
 	check("no inward virtual demand", "> local other t.>", to("a", duplex, virtualDemand), to("a", duplex))
 	check("static instead of virtual demand", "", to("a", virtualDemand), to("a", always))
 	check("dynamic instead of static", "t.>", to("a", always), to("a", always, func(t *Terms) { t.Included, t.Static = t.Static, nil }))

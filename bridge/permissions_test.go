@@ -608,3 +608,15 @@ func TestListedTopicWithTrailingSpace(t *testing.T) {
 		l.source.expectDeadLetters(Durable{}, "m")
 	})
 }
+
+func TestVirtualTopicGetsTheReadablePartOfItsPattern(t *testing.T) {
+	t.Parallel()
+	forEachGuarded(t, "", "VirtualTopic.T", func(t *testing.T, l guardedLink) {
+		l.target = startVirtual(t, false)
+		sub := l.subscribe("ann", "/queue/Consumer.A.VirtualTopic.T", "")
+		l.up(asNet, virtualDemand)
+		l.source.awaitBridgeTopics("VirtualTopic.T")
+		l.source.send(l.source.app(""), "/topic/VirtualTopic.T", "m")
+		l.target.receive(sub, "m")
+	})
+}
