@@ -43,23 +43,15 @@ func (b *batch) full() bool {
 	return len(b.messages) >= maxPrefetch/2 || b.bytes >= cmp.Or(b.limit, batchBytes)
 }
 
-func (r *consumer) newBatch() *batch {
+// nextBatch returns the next batch of messages for the consumer, which must have acknowledged all
+// earlier messages. An empty batch means that the broker has no message for the consumer.
+func (r *consumer) nextBatch(ctx context.Context) (*batch, error) {
 	b := &batch{limit: r.batchLimit}
 	if !r.conn.isQuorate() { // the other half arrives while the batch moves
 		b.limit = min(cmp.Or(b.limit, batchBytes), heldBytes/2)
 	}
-	return b
-}
-
-// nextBatch returns the next batch of messages for the consumer, which must have acknowledged all
-// earlier messages. An empty batch means that the broker has no message for the consumer.
-func (r *consumer) nextBatch(ctx context.Context) (*batch, error) {
-	return r.fillBatch(ctx, r.newBatch())
-}
-
-// fillBatch is nextBatch for a batch that may have its first message.
-func (r *consumer) fillBatch(ctx context.Context, b *batch) (*batch, error) {
-	for before := 0; ; before = len(b.messages) {
+	for {
+		before := len(b.messages)
 		for !b.full() {
 			d := r.poll()
 			if d == nil {

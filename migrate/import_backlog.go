@@ -226,6 +226,8 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		return nil
 	case im.leadsHere(b) && !im.options.Merge:
 		return errUnforwarded
+	case ofBridge(b) && im.store.Format != "Quorate":
+		im.warnOnce("the subscriptions of client id %s belong to a bridge: delete them unless a network connector forwards their topics, or they grow", b.Client)
 	case ofMigration && !im.options.Merge && im.store.Format != "Quorate": // a salvage returns the records to their own cluster
 		return &peer.Refused{Message: "a migration to this ActiveMQ was interrupted, so its last batch may also be at the broker that it came from: " +
 			"check that broker, and pass --merge to import this queue as it is"}

@@ -304,7 +304,7 @@ func TestBranchesPrecedeApplications(t *testing.T) {
 
 func TestImportOfABridgeToTheTarget(t *testing.T) {
 	t.Parallel()
-	for client, kept := range map[string]int{"NC_new_inbound_old": 0, "n_new_inbound": 0, "NC_hub_inbound_new": 1, "NC_new_inbound_new": 1} {
+	for client, kept := range map[string]int{"NC_new_inbound_old": 0, "n_new_inbound": 0, "NC_hub_inbound_new": 1, "NC_new_inbound_new": 0} {
 		for n := range 2 {
 			to := start(t, broker.Config{Name: "new"})
 			to.pending("c", "s", "t")
@@ -322,6 +322,21 @@ func TestImportOfABridgeToTheTarget(t *testing.T) {
 			if got := to.consumeAll(to.client("c"), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"}); len(got) != 1 || got[0].RedeliveryCounter == 0 {
 				t.Errorf("%s: got %v, want one flagged message", client, got)
 			}
+		}
+	}
+}
+
+func TestSurveyWarnsOfLevelDB(t *testing.T) {
+	t.Parallel()
+	from := start(t, broker.Config{})
+	for _, subscribed := range []bool{false, true} {
+		if subscribed {
+			from.pending("c", "s", "t")
+		}
+		said := ""
+		o := Options{Say: func(text string) { said += text }, From: from.editReplies(func(d wire.Data) []wire.Data { return []wire.Data{d} })}
+		if _, err := Survey(testContext(t), o); err != nil || strings.Contains(said, levelDBAdvice) != subscribed {
+			t.Errorf("subscribed %v: the survey has printed %q: %v", subscribed, said, err)
 		}
 	}
 }

@@ -95,8 +95,6 @@ type mover struct {
 	warned  []string // the texts that warnOnce has printed
 	bridged bool     // see detectBridge
 
-	disordered []string // the places that checkStoreOrder has refused
-
 	batchLimit int // see batch.limit; retrySmaller lowers it
 	lastBatch  int // the number of messages in the batch that was sent last
 }
@@ -193,6 +191,11 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 	}
 	return p, (&mover{plan: p}).recordRefusal("an unknown place", o.checkMemory(ctx, conn)) // an error would prevent the move, which frees the memory
 }
+
+// levelDBAdvice is only a warning, because OpenWire does not name the store. LevelDB keeps one position for each subscription,
+// and deletes the log files of skipped messages as soon as no other message needs them.
+const levelDBAdvice = "if this ActiveMQ uses LevelDB, do not migrate: moving even a queue can make it delete pending messages of durable subscriptions. " +
+	"Use 'quorate import' instead, as docs/importing.md describes"
 
 // importAdvice ends every run from an ActiveMQ, because no OpenWire request proves that it is empty.
 const importAdvice = "ActiveMQ can hide messages from this command: after the last run, stop ActiveMQ and run 'quorate import' on its data directory before you discard its files"

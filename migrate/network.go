@@ -76,18 +76,14 @@ var errUnforwarded = &peer.Refused{Message: "a bridge has not forwarded these me
 	"Alternatively, pass --merge, consume this subscription yourself, and delete it"}
 
 // leadsHere reports whether b belongs to a bridge from ActiveMQ to the new broker, where no bridge would consume it.
-// The client id is CONNECTOR_TO_inbound_FROM, or CONNECTOR_TO_inbound for a duplex connector of Quorate. A broker
-// with the name FROM replaces ActiveMQ, and takes over its bridges.
+// The client id is CONNECTOR_TO_inbound_FROM, or CONNECTOR_TO_inbound for a duplex connector of Quorate.
 func (im *importer) leadsHere(b *content.Backlog) bool {
 	name := im.to.Broker().BrokerName
 	_, from, found := strings.Cut(b.Client, "_"+name+"_inbound")
 	if !found || !ofBridge(b) || im.store.Format == "Quorate" {
 		return false
 	}
-	if from == "" {
-		return strings.HasPrefix(b.Name, "NC-DS_"+name+"_")
-	}
-	return from != "_"+name
+	return from != "" || strings.HasPrefix(b.Name, "NC-DS_"+name+"_")
 }
 
 func ofBridge(b *content.Backlog) bool { return (&Subscription{Name: b.Name}).isBridge() }

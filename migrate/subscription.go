@@ -34,9 +34,6 @@ func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, e
 // no other consumer during the move. After an interruption, a record of the message ids is enough
 // to determine which messages have arrived.
 func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
-	if slices.Contains(m.disordered, s.place()) {
-		return errStoreOrder
-	}
 	from, to, err := m.connectBoth(ctx, s)
 	if err != nil {
 		return err
@@ -61,9 +58,7 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 		return errors.Join(err, w.close(ctx))
 	}
 	r.batchLimit, w.resent = m.batchLimit, m.bridged
-	if err = m.drain(ctx, s, r, w); errors.Is(err, errStoreOrder) {
-		m.disordered = append(m.disordered, s.place())
-	}
+	err = m.drain(ctx, s, r, w)
 	return errors.Join(err, r.close(ctx), w.close(ctx))
 }
 
@@ -249,12 +244,8 @@ func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writ
 	if !r.conn.isQuorate() {
 		guard = &replayGuard{records: m.records, restored: arrived, seen: map[string]bool{}}
 	}
-	next := r.nextBatch
-	if r.conn.mayUseLevelDB() && len(left) == 0 {
-		next = r.checkStoreOrder
-	}
-	for ; ; next = r.nextBatch {
-		b, err := next(ctx)
+	for {
+		b, err := r.nextBatch(ctx)
 		if err != nil {
 			return err
 		}

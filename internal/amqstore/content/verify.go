@@ -100,7 +100,12 @@ func (v *verifier) verifyBacklog(b *Backlog, doubtful bool) {
 		}
 		older := wanted(s.BeforeGap)
 		if !doubtful {
-			v.store.LeaveOut(b.String(), len(older), "they were either consumed or skipped by LevelDB, and ActiveMQ has deleted the log files that recorded which. Pass --doubtful to import them")
+			const why = "they were either consumed or skipped by LevelDB, and ActiveMQ has deleted the log files that recorded which. Pass --doubtful to import them"
+			if b.Selector != "" || s.Incomplete {
+				v.store.LeaveOut(b.String(), len(older), why)
+			} else if len(older) > 0 { // most stores have such consumed messages
+				v.store.Warn("%s: %d messages are left out: %s if the subscription has had expired or prioritized messages", b, len(older), why)
+			}
 			v.explained, older = v.explained+len(older), nil
 		}
 		found = join([]*Backlog{found, {Messages: append(older, wanted(s.Messages)...)}})

@@ -18,18 +18,23 @@ func TestSkippedMessageBeforeADeletedLog(t *testing.T) {
 	older, newer := Ref{Position: 1}, Ref{Position: 3}
 	for name, c := range map[string]struct {
 		gap                Skipped
+		selector           string
 		doubtful, unproven bool
 		want               []Ref
 	}{
-		"default":             {want: []Ref{newer}, unproven: true},
+		"default":             {want: []Ref{newer}},
+		"selector":            {selector: "JMSPriority = 0", want: []Ref{newer}, unproven: true},
 		"doubtful":            {doubtful: true, want: []Ref{older, newer}},
 		"messages in the gap": {gap: Skipped{Incomplete: true}, doubtful: true, want: []Ref{older, newer}, unproven: true},
 	} {
 		c.gap.BeforeGap, c.gap.Messages = []Ref{older}, []Ref{newer}
-		b := &Backlog{Skipped: []Skipped{c.gap}}
+		b := &Backlog{Target: Target{Selector: c.selector}, Skipped: []Skipped{c.gap}}
 		s := &Store{Reader: emptyMessages{}, Backlogs: []*Backlog{b}}
 		if err := s.Verify(t.Context(), true, c.doubtful); err != nil || !slices.Equal(b.Messages, c.want) || len(s.Unproven) > 0 != c.unproven {
 			t.Errorf("%s: messages %v, unproven %q, error %v", name, b.Messages, s.Unproven, err)
+		}
+		if said := strings.Join(s.Warnings, "\n"); strings.Contains(said, "--doubtful") == c.doubtful {
+			t.Errorf("%s: the warnings are %q", name, said)
 		}
 	}
 }

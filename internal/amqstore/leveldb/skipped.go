@@ -185,7 +185,7 @@ func (c *collector) skipped(key int64, s *subscription) content.Skipped {
 	if c.skipsIntoGap(key, s) {
 		found.Incomplete = true
 	} else if s.Selector == "" { // where the log is missing, ActiveMQ's position decides
-		found.BeforeGap, found.Incomplete = nil, false
+		found.Incomplete = false
 	}
 	return found
 }
