@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// returnsEmpty empties ZooKeeper under sessions that would last an hour.
+// returnsEmpty empties ZooKeeper under sessions that the members would not abandon within waitTimeout.
 func returnsEmpty(t *testing.T, e testEnsemble) {
-	members := startCluster(t, e, func(c *Config) { c.SessionTimeout = time.Hour })
+	members := startCluster(t, e, func(c *Config) { c.SessionTimeout = waitTimeout / (abandonAfterTimeouts - 1) })
 	c := observer(t, e)
 	for range 100 { // more transactions than the empty server will reach
 		if _, err := c.Set(e.path, nil, -1); err != nil {

@@ -245,8 +245,7 @@ func (s *session) open(e *ensemble, network, address string) (net.Conn, error) {
 		return nil, net.ErrClosed
 	}
 	s.mu.tcp = c
-	limit := min(max(e.timeout, time.Second), connectTimeout) // a starting server can leave a request unanswered
-	return &checkedConn{Conn: c, contact: &e.contact, limit: limit, failed: func(err error) { s.failed(address, err) }}, nil
+	return &checkedConn{Conn: c, contact: &e.contact, limit: max(e.timeout, time.Second), failed: func(err error) { s.failed(address, err) }}, nil
 }
 
 // debugLogger logs the client library's messages at debug level.
