@@ -332,8 +332,14 @@ func (t *table) evict(d *demand) {
 // demand has only consumers of its whole destination; see split.
 func (t *table) awaitsSuccessor(d *demand) bool {
 	return t.findOverlapping(*d.info.Destination, func(s *demand) bool {
-		return s.wanted() && !s.exists && s.phase != open && (!s.refused || d.includes(*s.info.Destination))
+		return s.wanted() && !s.exists && s.phase != open && (!s.refused || d.includes(*s.info.Destination) || t.dependsOn(s, d))
 	}) != nil
+}
+
+// dependsOn reports whether only d collects a part of the refused demand s, whose hidden subscribers may need it.
+func (t *table) dependsOn(s, d *demand) bool {
+	part := wire.Destination{Kind: wire.TypeTopic, Name: wildcard.Intersect(s.info.Destination.Name, d.info.Destination.Name)}
+	return t.hasHiddenSubscribers(s) && !slices.ContainsFunc(t.covering(part), func(o *demand) bool { return o != d && o.covers })
 }
 
 // allMembers returns the consumers and the durable subscribers of a demand.

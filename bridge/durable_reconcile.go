@@ -110,6 +110,7 @@ func (f *flow) forgetDeleted(stored []*wire.ConsumerInfo) {
 			d.exists, d.restored = false, false
 			t.invalidate(d)
 			t.split(d)
+			f.askReadable(d)
 		}
 	}
 }

@@ -319,7 +319,8 @@ func (f *flow) onSubscribed(d *demand, err error) {
 		f.askReadable(d)
 		next = f.near.claims.release(f, d.has) // another connector may have the permission
 	} else if d.refused && hasWildcardChar(d.info.Destination.Name) {
-		f.relistAt(f.from) // an operator may have deleted the subscription
+		f.relistAt(f.from)      // an operator may have deleted the subscription
+		d.delay = minRetryDelay // nothing would then collect its readable parts during a long backoff
 	}
 	f.mu.demands.invalidate(d)
 	f.applyChanges()

@@ -56,7 +56,10 @@ func (r *replay) note(advisory wire.Data) {
 	}
 }
 
-// awaitReplay ends the replay once the target answers a request after a period without growth. No broker marks the end,
+// ordinaryGrowth is the growth in one probeInterval that applications may cause. A replay exceeds it above about 5 KB/s.
+const ordinaryGrowth = 10
+
+// awaitReplay ends the replay once the target answers a request after a period of ordinary growth. No broker marks the end,
 // and silence alone could be a stalled network. mu is held.
 func (f *flow) awaitReplay() {
 	f.mu.replay.growth = 0
@@ -65,7 +68,7 @@ func (f *flow) awaitReplay() {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			if r := &f.mu.replay; f.to.Err() == nil {
-				if r.running = r.running && r.growth > 0; r.running {
+				if r.running = r.running && r.growth > ordinaryGrowth; r.running {
 					f.awaitReplay()
 				}
 			}

@@ -321,8 +321,8 @@ func TestRestoredSubscriptionOutlastsALongReplay(t *testing.T) {
 		f.mu.Unlock()
 		f.watchConsumers(0)
 		for _, churn := range []bool{false, true} {
-			for range 6 * consumerWait / probeInterval {
-				time.Sleep(probeInterval * 3 / 7) // simulated time
+			for range 60 * consumerWait / probeInterval {
+				time.Sleep(probeInterval * 3 / 70) // simulated time
 				if f.applyAdvisory(&wire.ConsumerInfo{}); churn {
 					f.applyAdvisory(&wire.RemoveInfo{})
 				}
@@ -345,5 +345,22 @@ func TestActiveMQsVirtualConsumerLeavesTheRealOneUnchanged(t *testing.T) {
 	f.noteVirtual(virtual)
 	if d := f.mu.demands.byName[target][0]; d.durable() || !d.wanted() {
 		t.Errorf("the queue's demand is durable: %v, and wanted: %v", d.durable(), d.wanted())
+	}
+}
+
+func TestSubscriptionOutlastsARefusedOverlappingRule(t *testing.T) {
+	table := newTable(&Terms{ConsumerTTL: 1}, "near", "near", func(*wire.ConsumerInfo, message.Destination) bool { return true })
+	topic := func(name string) *wire.Destination { return &wire.Destination{Kind: wire.TypeTopic, Name: name} }
+	stored := func(name string) *demand {
+		return table.restore(&wire.ConsumerInfo{Destination: topic(name), SubscriptionName: "NC-DS_near_" + name})
+	}
+	old, rule := stored("v.>"), &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "v"}, Destination: topic("*.x")}
+	table.virtual[*rule.ConsumerID] = []wire.Destination{*rule.Destination}
+	table.add(rule)
+	if table.byName[*rule.Destination][0].refused = true; !table.awaitsSuccessor(old) {
+		t.Error("the only subscription for v.x can be deleted")
+	}
+	if stored("v.x").covers = true; table.awaitsSuccessor(old) {
+		t.Error("the subscription stays although v.x has its own")
 	}
 }
