@@ -263,6 +263,9 @@ func (im *importer) closeClients() {
 
 // openTarget creates a queue or subscription, and returns a writer that sends only to it.
 func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, error) {
+	if im.leadsHere(t) && !im.options.Merge {
+		return nil, errUnforwarded
+	}
 	if t.Queue != "" {
 		if isList(t.Queue) {
 			return nil, errListQueue

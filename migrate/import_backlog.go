@@ -221,11 +221,9 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 	switch empty := len(b.Messages) == 0; {
 	case empty && ofMigration:
 		return nil
-	case empty && im.leadsHere(b):
+	case empty && im.leadsHere(b.Target):
 		im.warnOnce("the empty subscriptions of a bridge to this broker are not imported")
 		return nil
-	case im.leadsHere(b) && !im.options.Merge:
-		return errUnforwarded
 	case ofBridge(b) && im.store.Format != "Quorate":
 		im.warnOnce("the subscriptions of client id %s belong to a bridge: delete them unless a network connector forwards their topics, or they grow", b.Client)
 	case ofMigration && !im.options.Merge && im.store.Format != "Quorate": // a salvage returns the records to their own cluster

@@ -304,7 +304,7 @@ func TestBranchesPrecedeApplications(t *testing.T) {
 
 func TestImportOfABridgeToTheTarget(t *testing.T) {
 	t.Parallel()
-	for client, kept := range map[string]int{"NC_new_inbound_old": 0, "n_new_inbound": 0, "NC_hub_inbound_new": 1, "NC_new_inbound_new": 0} {
+	for client, kept := range map[string]int{"NC_new_inbound_old": 0, "n_new_inbound": 0, "NC_hub_inbound_new": 1, "NC_new_inbound_new": 1, "NC_dr_new_inbound_old": 1} {
 		for n := range 2 {
 			to := start(t, broker.Config{Name: "new"})
 			to.pending("c", "s", "t")

@@ -72,18 +72,22 @@ func (m *mover) detectBridge(target *brokerState) {
 }
 
 var errUnforwarded = &peer.Refused{Message: "a bridge has not forwarded these messages to this broker's subscribers: " +
-	"run ActiveMQ with a bridge for only this topic until they have arrived, and import again. " +
+	"run ActiveMQ with a bridge for only this topic until they are committed and have arrived, and import again. " +
 	"Alternatively, pass --merge, consume this subscription yourself, and delete it"}
 
-// leadsHere reports whether b belongs to a bridge from ActiveMQ to the new broker, where no bridge would consume it.
-// The client id is CONNECTOR_TO_inbound_FROM, or CONNECTOR_TO_inbound for a duplex connector of Quorate.
-func (im *importer) leadsHere(b *content.Backlog) bool {
+// leadsHere reports whether t certainly belongs to a bridge from ActiveMQ to the new broker, where no bridge would consume it.
+// The client id is CONNECTOR_TO_inbound_FROM, or CONNECTOR_TO_inbound for a duplex connector of Quorate. Each name can contain
+// underscores. A broker with the name FROM replaces ActiveMQ, and takes over its bridges.
+func (im *importer) leadsHere(t content.Target) bool {
 	name := im.to.Broker().BrokerName
-	_, from, found := strings.Cut(b.Client, "_"+name+"_inbound")
-	if !found || !ofBridge(b) || im.store.Format == "Quorate" {
+	connector, from, found := strings.Cut(t.Client, "_"+name+"_inbound")
+	if !found || !(&Subscription{Name: t.Name}).isBridge() || im.store.Format == "Quorate" {
 		return false
 	}
-	return from != "" || strings.HasPrefix(b.Name, "NC-DS_"+name+"_")
+	if from == "" {
+		return strings.HasPrefix(t.Name, "NC-DS_"+name+"_")
+	}
+	return from != "_"+name && !strings.Contains(connector, "_")
 }
 
 func ofBridge(b *content.Backlog) bool { return (&Subscription{Name: b.Name}).isBridge() }

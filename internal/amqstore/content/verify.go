@@ -104,7 +104,8 @@ func (v *verifier) verifyBacklog(b *Backlog, doubtful bool) {
 			if b.Selector != "" || s.Incomplete {
 				v.store.LeaveOut(b.String(), len(older), why)
 			} else if len(older) > 0 { // most stores have such consumed messages
-				v.store.Warn("%s: %d messages are left out: %s if the subscription has had expired or prioritized messages", b, len(older), why)
+				v.store.Warn("%s: %d messages are left out: %s if the subscription has had expired or prioritized messages. "+
+					"That flag applies to all subscriptions, and can add messages from before their creation", b, len(older), why)
 			}
 			v.explained, older = v.explained+len(older), nil
 		}
