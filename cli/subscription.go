@@ -49,7 +49,8 @@ func subscriptionMessagesCommand() *cobra.Command {
 func subscriptionCreateCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "create CLIENT NAME TOPIC", Short: "Create a durable subscription before its client connects", Args: cobra.ExactArgs(3),
-		Long: "Creates a durable subscription, so that the broker keeps messages for a client from now on.\nThe client uses the subscription when it subscribes with this client ID and name.",
+		Long: "Creates a durable subscription, so that the broker keeps messages for a client from now on.\nThe client uses the subscription when it subscribes with this client ID, name, topic and selector.\n" +
+			"For a STOMP client, begin the selector with convert_string_expressions:.",
 	}
 	s := socketsOf(c)
 	selector := c.Flags().String("selector", "", "keep only messages that match this selector, such as \"color = 'red'\"")
