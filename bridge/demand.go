@@ -224,16 +224,16 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 	}
 }
 
-// standsForParts reports whether a consumer's topic pattern may represent narrower consumers. Another bridge announces
+// representsParts reports whether a consumer's topic pattern may represent narrower consumers. Another bridge announces
 // only its widest subscription, and a virtual consumer has the pattern of its rule.
-func (t *table) standsForParts(info *wire.ConsumerInfo) bool {
+func (t *table) representsParts(info *wire.ConsumerInfo) bool {
 	return len(info.BrokerPath) > 0 || t.isVirtual(info)
 }
 
-// withReadable returns dest, and its readable parts if the consumer standsForParts.
+// withReadable returns dest, and its readable parts if the consumer representsParts.
 func (t *table) withReadable(info *wire.ConsumerInfo, dest wire.Destination) []wire.Destination {
 	all := []wire.Destination{dest}
-	if t.standsForParts(info) {
+	if t.representsParts(info) {
 		all = append(all, t.readable[dest]...)
 	}
 	return all
@@ -249,7 +249,7 @@ func (t *table) addReadable(pattern, name string) {
 	t.readable[whole] = append(t.readable[whole], part)
 	for _, d := range slices.Clone(t.byName[whole]) {
 		for _, p := range slices.Collect(d.allMembers()) {
-			if d.collectsNothing() && p.named && t.standsForParts(p.info) {
+			if d.collectsNothing() && p.named && t.representsParts(p.info) {
 				t.assign(p.info, part)
 			}
 		}

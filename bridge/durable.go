@@ -329,7 +329,7 @@ func (t *table) evict(d *demand) {
 }
 
 // awaitsSuccessor reports whether a consumer may still depend on d, because its own demand has no subscription yet. A refused
-// demand has only consumers of its whole destination; see split.
+// demand has only consumers of its whole destination (see split), but those can hide narrower ones.
 func (t *table) awaitsSuccessor(d *demand) bool {
 	return t.findOverlapping(*d.info.Destination, func(s *demand) bool {
 		return s.wanted() && !s.exists && s.phase != open && (!s.refused || d.includes(*s.info.Destination) || t.dependsOn(s, d))

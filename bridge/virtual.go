@@ -8,7 +8,7 @@ import (
 )
 
 // noteVirtual records and adjusts a consumer of a virtual destination. That of a topic needs a durable subscription, because it
-// stands for queues and durable subscriptions.
+// represents queues and durable subscriptions.
 func (f *flow) noteVirtual(info *wire.ConsumerInfo) {
 	if info.ConsumerID == nil || info.Destination == nil || info.Destination.Kind != wire.TypeTopic {
 		return

@@ -138,7 +138,7 @@ rejectDurableConsumers="${reject:false}" useVirtualDestSubs="true" useVirtualDes
 	}
 	must(t, "queue", "purge", "q", "--data", data)
 	for flag, want := range map[string]string{"-Didle=60000": "c:s", "-Dkeep=0": "12 messages in the bin", "-Dlimit=1mb": "12 messages in the bin", "-Djobs=false": "scheduled messages",
-		"-Dreject=true": "nobody can read", "-Ddemand=false": "can miss a backlog", "-Dadvise=false": "can miss a backlog"} {
+		"-Dreject=true": "no client can read", "-Ddemand=false": "can miss a backlog", "-Dadvise=false": "can miss a backlog"} {
 		if _, text, code := quorate(t, "restart", "--data", data, flag); code != 1 || !strings.Contains(text, want) {
 			t.Errorf("restart %s: status %d: %s", flag, code, text)
 		}

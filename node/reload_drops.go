@@ -174,7 +174,7 @@ func retentionDrops(st *store.Store, old, next *retentionSettings, now time.Time
 		lines = append(lines, fmt.Sprintf("offlineDurableSubscriberTimeout would destroy the pending messages of these subscriptions after %s offline: %s", t, firstNames(backlogs)))
 	}
 	if next.NoDurables && !old.NoDurables && slices.ContainsFunc(st.Queues(), func(q store.QueueInfo) bool { return isClientSubscription(q.Subscription) }) {
-		lines = append(lines, "with rejectDurableConsumers, the existing durable subscriptions would collect messages that nobody can read")
+		lines = append(lines, "with rejectDurableConsumers, the existing durable subscriptions would collect messages that no client can read")
 	}
 	if old.ConsumerDemand && !next.ConsumerDemand || old.QueueDemand && !next.QueueDemand {
 		lines = append(lines, "without advisorySupport, useVirtualDestSubs or useVirtualDestSubsOnCreation, virtual topics can miss a backlog at another broker, "+
