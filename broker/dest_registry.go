@@ -139,7 +139,7 @@ func (r *master) addDurable(id store.QueueID, name string, sub *store.Subscripti
 		b.charge = reg.resources.force(durableCharge("", sub, sel))
 	}
 	reg.subs[subscriber{sub.Client, sub.Name}] = b
-	if !b.ofBridge() { // its consumer announces the demand
+	if !b.ofBridge() { // a bridge's consumer announces the demand, with its path
 		r.advisor.enqueueVirtual(&Event{Kind: DestinationAdded, Destination: b.dest, Durable: sub})
 	}
 	reg.clients[sub.Client] = append(reg.clients[sub.Client], b)

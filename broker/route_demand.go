@@ -191,7 +191,7 @@ func (r *master) virtualEvents(rules *ruleSet, e *Event, reader *principal) (eve
 		source = virtualConsumer{id: s.ID(), via: cmp.Or(s.spec.Via, s.conn.info.Via)}
 		filter = s.spec.Queues
 		if e.Kind == ConsumerAdded && s.spec.Group == "" && strings.HasPrefix(s.spec.DurableName, bridgePrefix) { // only the consumer has the whole path
-			stored := store.Subscription{Client: s.conn.info.ClientID, Name: s.spec.DurableName, Topic: e.Destination.TopicNames()}
+			stored := store.Subscription{Client: s.conn.info.ClientID, Name: s.spec.DurableName}
 			events = r.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: e.Destination, Durable: &stored}, nil)
 			for _, o := range events {
 				o.virtual.via = source.via

@@ -162,7 +162,7 @@ func (n *Node) memberNotes(st *replica.Status) []string {
 // it must not choose the stores to discard. "cluster status --complete" looks for the words "has the
 // store of another cluster".
 func (n *Node) otherClusterNotes(st *replica.Status) (notes []string) {
-	undecided := false // a recovery has already chosen between a cluster and its kin
+	undecided := false // a recovery has already chosen between clusters with a common history
 	for _, s := range st.Strangers {
 		if !rejoined(st, s.Seat, s.Address) && !n.unrelated(s) {
 			notes = append(notes, fmt.Sprintf("%s at %s has the store of another cluster", s.Seat, s.Address))
