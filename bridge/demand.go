@@ -90,7 +90,7 @@ type table struct {
 	patterns []*demand // demands with wildcards, which are also in byName
 	changed  []*demand
 	joined   []joinedQueue                           // see createQueue
-	readable map[wire.Destination][]wire.Destination // for a refused topic pattern, the parts that the source has permitted
+	parts    map[wire.Destination][]wire.Destination // for a refused topic pattern, the parts that the source permits or already stores
 
 	allExclusive func(queue string) bool // see Near.Exclusive
 
@@ -111,7 +111,7 @@ func (t *table) nameable(name string) bool { return !t.foreignSource || !misread
 
 func newTable(t *Terms, name, from string, serves func(*wire.ConsumerInfo, message.Destination) bool) table {
 	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{}, virtual: map[wire.ConsumerID][]wire.Destination{},
-		readable: map[wire.Destination][]wire.Destination{}, subscribers: map[subscriber]*wire.ConsumerInfo{}, unserved: map[wire.ConsumerID]string{}}
+		parts: map[wire.Destination][]wire.Destination{}, subscribers: map[subscriber]*wire.ConsumerInfo{}, unserved: map[wire.ConsumerID]string{}}
 }
 
 // reachable reports whether demand with the given broker path may propagate: the path is within
@@ -214,7 +214,7 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 				d.Name, _, _ = strings.Cut(d.Name, "?")
 			}
 			for _, part := range t.forwardedParts(d) {
-				for _, dest := range t.withReadable(info, protocolDestination(part)) {
+				for _, dest := range t.withParts(info, protocolDestination(part)) {
 					if t.nameable(dest.Name) && !yield(dest) {
 						return
 					}
@@ -230,23 +230,23 @@ func (t *table) representsParts(info *wire.ConsumerInfo) bool {
 	return len(info.BrokerPath) > 0 || t.isVirtual(info)
 }
 
-// withReadable returns dest, and its readable parts if the consumer representsParts.
-func (t *table) withReadable(info *wire.ConsumerInfo, dest wire.Destination) []wire.Destination {
+// withParts returns dest, and its recorded parts if the consumer representsParts.
+func (t *table) withParts(info *wire.ConsumerInfo, dest wire.Destination) []wire.Destination {
 	all := []wire.Destination{dest}
 	if t.representsParts(info) {
-		all = append(all, t.readable[dest]...)
+		all = append(all, t.parts[dest]...)
 	}
 	return all
 }
 
-// addReadable records that the source permits a part of a topic pattern that it has refused.
-func (t *table) addReadable(pattern, name string) {
+// addPart records that the source permits or stores a part of a topic pattern that it has refused.
+func (t *table) addPart(pattern, name string) {
 	whole, part := wire.Destination{Kind: wire.TypeTopic, Name: pattern}, wire.Destination{Kind: wire.TypeTopic, Name: name}
 	if len(t.byName[whole]) == 0 || part == whole || !wildcard.Covers(pattern, name) || strings.HasPrefix(name, advisories) ||
-		!t.terms.permits(destination(&part)) || slices.Contains(t.readable[whole], part) {
+		!t.terms.permits(destination(&part)) || slices.Contains(t.parts[whole], part) {
 		return
 	}
-	t.readable[whole] = append(t.readable[whole], part)
+	t.parts[whole] = append(t.parts[whole], part)
 	for _, d := range slices.Clone(t.byName[whole]) {
 		for _, p := range slices.Collect(d.allMembers()) {
 			if d.collectsNothing() && p.named && t.representsParts(p.info) {

@@ -32,7 +32,6 @@ type durableState struct {
 	stale   bool             // review must run before the fields below are used
 	needed  bool             // if false, the subscription is drained and deleted
 	covers  bool             // the subscription makes those of narrower topics unnecessary
-	masks   bool             // the source lacks the subscription, and its subscriber is a bridge or rule that may also serve narrower topics
 	dormant bool             // dynamicOnly or adopted: the subscription is not read until a subscriber connects
 	path    []*wire.BrokerID // the brokers beyond the target that lead to the consumers
 
@@ -249,6 +248,7 @@ func (t *table) review(d *demand) {
 		t.reviewWitness(d)
 		return
 	}
+	t.addStoredParts(d)
 	exact, connected := false, false
 	var paths [][]*wire.BrokerID
 	for p := range d.allMembers() {
@@ -261,8 +261,8 @@ func (t *table) review(d *demand) {
 		d.path = mergePaths(paths)
 	}
 	d.stale = false
-	d.needed = (exact && !d.superseded || d.exists && !d.replaced && t.masked(d)) && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
-	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected && !t.masked(d) ||
+	d.needed = exact && !d.superseded && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
+	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected ||
 		d.adopted && !t.passive && !d.unlisted && !d.replaced && !d.wanted() && !t.covered(d)
 	if d.needed {
 		d.probing, d.idle, d.replaced, d.drained = false, false, false, false
@@ -272,25 +272,38 @@ func (t *table) review(d *demand) {
 			t.invalidate(w)
 		}
 	}
-	covers, masks := exact && d.exists, exact && !d.exists && t.hasHiddenSubscribers(d)
-	if covers != d.covers || masks != d.masks {
-		d.covers, d.masks = covers, masks
+	if covers := exact && d.exists; covers != d.covers {
+		d.covers = covers
 		t.invalidateNarrower(d)
+	}
+}
+
+// addStoredParts lets the subscribers that a refused pattern hides join the stored subscriptions that overlap it. d is
+// either of the two.
+func (t *table) addStoredParts(d *demand) {
+	refused, stored := t.patterns, []*demand{d}
+	if d.collectsNothing() {
+		refused, stored = stored, t.overlapping(*d.info.Destination)
+	}
+	for _, r := range refused {
+		if !r.collectsNothing() || !r.durable() || !t.hasHiddenSubscribers(r) {
+			continue
+		}
+		for _, s := range stored {
+			if pattern, topic := r.info.Destination.Name, s.info.Destination.Name; s.exists && !s.misnamed && wildcard.Overlap(pattern, topic) {
+				t.addPart(pattern, wildcard.Intersect(pattern, topic))
+			}
+		}
 	}
 }
 
 func (t *table) hasHiddenSubscribers(d *demand) bool {
 	for p := range d.allMembers() {
-		if isBridgeSubscription(p.info.SubscriptionName) || t.isVirtual(p.info) {
+		if t.representsParts(p.info) {
 			return true
 		}
 	}
 	return false
-}
-
-// masked reports whether a subscription may still have distant subscribers, although the target announces only a wider one.
-func (t *table) masked(d *demand) bool {
-	return slices.ContainsFunc(t.covering(*d.info.Destination), func(w *demand) bool { return w.masks && w != d })
 }
 
 // covered reports whether a wider durable subscription stores all messages of a demand.
@@ -329,17 +342,11 @@ func (t *table) evict(d *demand) {
 }
 
 // awaitsSuccessor reports whether a consumer may still depend on d, because its own demand has no subscription yet. A refused
-// demand has only consumers of its whole destination (see split), but those can hide narrower ones.
+// demand has only consumers of its whole destination; see split and addStoredParts.
 func (t *table) awaitsSuccessor(d *demand) bool {
 	return t.findOverlapping(*d.info.Destination, func(s *demand) bool {
-		return s.wanted() && !s.exists && s.phase != open && (!s.refused || d.includes(*s.info.Destination) || t.dependsOn(s, d))
+		return s.wanted() && !s.exists && s.phase != open && (!s.refused || d.includes(*s.info.Destination))
 	}) != nil
-}
-
-// dependsOn reports whether only d collects a part of the refused demand s, whose hidden subscribers may need it.
-func (t *table) dependsOn(s, d *demand) bool {
-	part := wire.Destination{Kind: wire.TypeTopic, Name: wildcard.Intersect(s.info.Destination.Name, d.info.Destination.Name)}
-	return t.hasHiddenSubscribers(s) && !slices.ContainsFunc(t.covering(part), func(o *demand) bool { return o != d && o.covers })
 }
 
 // allMembers returns the consumers and the durable subscribers of a demand.

@@ -349,7 +349,7 @@ func (f *flow) onReadable(info *wire.BrokerInfo) {
 	defer f.mu.Unlock()
 	if reply, ok := strings.CutPrefix(info.NetworkProperties, readableProperty); ok && f.mu.started {
 		pattern, part, _ := strings.Cut(reply, ",")
-		f.mu.demands.addReadable(pattern, part)
+		f.mu.demands.addPart(pattern, part)
 		f.applyChanges()
 	}
 }

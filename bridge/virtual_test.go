@@ -348,19 +348,35 @@ func TestActiveMQsVirtualConsumerLeavesTheRealOneUnchanged(t *testing.T) {
 	}
 }
 
-func TestSubscriptionOutlastsARefusedOverlappingRule(t *testing.T) {
-	table := newTable(&Terms{ConsumerTTL: 1}, "near", "near", func(*wire.ConsumerInfo, message.Destination) bool { return true })
+func TestRefusedRuleJoinsStoredSubscriptions(t *testing.T) {
+	terms := &Terms{ConsumerTTL: 2, Excluded: []message.Destination{message.Topics("excluded.x")}}
+	table := newTable(terms, "near", "near", func(*wire.ConsumerInfo, message.Destination) bool { return true })
 	topic := func(name string) *wire.Destination { return &wire.Destination{Kind: wire.TypeTopic, Name: name} }
 	stored := func(name string) *demand {
 		return table.restore(&wire.ConsumerInfo{Destination: topic(name), SubscriptionName: "NC-DS_near_" + name})
 	}
-	old, rule := stored("v.>"), &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "v"}, Destination: topic("*.x")}
+	wide, shared, excluded, outdated := stored("v.>"), stored("shared.>"), stored("excluded.x"), stored("outdated.x")
+	outdated.superseded = true
+	table.markComplete()
+	table.add(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "far"}, Destination: topic("shared.>"), SubscriptionName: "s", BrokerPath: []*wire.BrokerID{unknownBroker}})
+	rule := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "v"}, Destination: topic("*.x")}
 	table.virtual[*rule.ConsumerID] = []wire.Destination{*rule.Destination}
 	table.add(rule)
-	if table.byName[*rule.Destination][0].refused = true; !table.awaitsSuccessor(old) {
+	refused := table.byName[*rule.Destination][0]
+	refused.refused = true
+	table.review(refused)
+	later := stored("later.x")
+	for _, d := range []*demand{wide, shared, excluded, outdated, later} {
+		if table.review(d); d.needed != (d == shared || d == later) || d.has(rule) == (d == excluded) || len(d.path) != 0 || table.awaitsSuccessor(d) {
+			t.Errorf("%s: needed %v, serves the rule %v, path %v, waits %v", d.info.Destination.Name, d.needed, d.has(rule), d.path, table.awaitsSuccessor(d))
+		}
+	}
+	table.evict(wide)
+	successor := table.byName[*topic("v.x")][0]
+	if successor.refused = true; !table.awaitsSuccessor(wide) {
 		t.Error("the only subscription for v.x can be deleted")
 	}
-	if stored("v.x").covers = true; table.awaitsSuccessor(old) {
+	if successor.exists = true; table.awaitsSuccessor(wide) {
 		t.Error("the subscription stays although v.x has its own")
 	}
 }
