@@ -88,16 +88,8 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	forward := forwardTo(r, op, box.dest, to)
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		on, err := forward(ctx, m)
-		return on, cmp.Or(err, checkNotOnlyBridged(op, on))
+		return on, cmp.Or(err, checkKept(op, on))
 	}})
-}
-
-// checkNotOnlyBridged refuses a message that only bridges would store.
-func checkNotOnlyBridged(op string, on *outgoing) error {
-	if !onlyBridges(on.boxes) {
-		return nil
-	}
-	return errorf(KindInvalidDestination, op, "only bridges subscribe durably to %s, so the message might reach no subscriber: copy it, and remove it once the copy has arrived", on.msg.Destination)
 }
 
 // readdressed returns m as an operator moves or copies it. A dead letter keeps its origin in another dead letter queue.
@@ -162,7 +154,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			if back.boxes = []*mailbox{sub}; sub.subscribesToAny(m.Original) {
 				back.msg = withReached(back.msg)
 			}
-			return back, checkVerified(op, m, true)
+			return back, cmp.Or(checkVerified(op, m, true), r.checkNotEnding(op, sub.durable, sub))
 		}
 		if !unrouted && !m.Original.Kind.IsTopic() && r.isTarget(m.Original) {
 			rt, err := r.plannedRoute(m.Original)
@@ -192,7 +184,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		if len(back.boxes) == 0 {
 			return nil, nil
 		}
-		return back, checkNotOnlyBridged(op, back)
+		return back, checkKept(op, back)
 	}})
 }
 

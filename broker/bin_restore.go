@@ -100,8 +100,8 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 	if box == nil && r.conflictingDurable(&want) != nil {
 		return nil, errorf(KindInUse, op, "a shared and an unshared subscription cannot both have the name %q: delete the other one first", want.Name)
 	}
-	if isNonDurableShared(&want) && (box == nil || box.stats.consumers.Load() == 0) { // sharedCleanupLoop would destroy the messages
-		return nil, errorf(KindInUse, op, "the shared subscription %q is not durable: start one of its consumers first", want.Name)
+	if err := r.checkNotEnding(op, &want, box); err != nil {
+		return nil, err
 	}
 	if box == nil && ReviewOf(ctx).DryRun {
 		return r.standIn(message.Topics(want.Topic), &want), nil

@@ -602,7 +602,10 @@ func (g *dlqTarget) topics() []*topic {
 
 // hasSubscriber reports whether a connected subscriber selects the dead letter. A bridge does not count, because it may skip the letter.
 func (b *dlqMove) hasSubscriber() bool {
-	return slices.ContainsFunc(b.to.topics(), func(t *topic) bool {
+	connected := func(box *mailbox) bool {
+		return box.durable != nil && box.stats.consumers.Load() > 0 && !box.ofBridge() && !box.hides(b.letter)
+	}
+	return slices.ContainsFunc(b.to.boxes, connected) || slices.ContainsFunc(b.to.topics(), func(t *topic) bool {
 		return slices.ContainsFunc(t.listeners(), func(l *source) bool { return l.sub.spec.Via == "" && selects(l.sub.selector, b.letter) })
 	})
 }

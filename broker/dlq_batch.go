@@ -97,8 +97,10 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 			}
 		}
 	}
-	if b.bulk == nil && b.letter != nil && onlyBridges(b.to.boxes) { // a dead letter has a new identity, so its way can begin here
-		b.letter = b.letter.Without(message.BrokerPath)
+	if b.bulk == nil && b.letter != nil && noneKeeps(b.to.boxes, b.letter) {
+		if onlyBridges(b.to.boxes) { // a dead letter has a new identity, so its way can begin here
+			b.letter = b.letter.Without(message.BrokerPath)
+		}
 		if b.bin == 0 && s.r.cfg.Bin.Keep > 0 && !b.entry.Volatile && !b.hasSubscriber() {
 			s.moveToBin(b)
 			return

@@ -546,7 +546,7 @@ func (o *occurrence) routesLetter(letter *message.Message) bool {
 	if slices.ContainsFunc(r.rules().Virtual.Composites, func(c Composite) bool { return c.covers(letter.Destination) && slices.ContainsFunc(parts, c.covers) }) {
 		return false
 	}
-	return r.route(r.ctx, createDLQOp, &trial, o.s.c) == nil && trial.stored > 0 && !onlyBridges(trial.boxes[:trial.stored])
+	return r.route(r.ctx, createDLQOp, &trial, o.s.c) == nil && trial.stored > 0 && !noneKeeps(trial.boxes[:trial.stored], trial.msg)
 }
 
 // admit routes a message and reserves its in-flight bytes and its space, which may block.

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
@@ -254,6 +255,45 @@ func TestAbandonedSessionEndsWithItsMessages(t *testing.T) {
 			if synctest.Wait(); !strings.Contains(logged.String(), "subscription_expired") {
 				c.t.Errorf("the log lacks the reason: %s", logged)
 			}
+		})
+	}
+}
+
+func TestMoveNeedsALastingSubscription(t *testing.T) {
+	for _, c := range []struct {
+		filter, topic   string
+		expiry          uint32
+		connected, kept bool
+	}{
+		{"t", "t", 60, false, true},
+		{"t", "t", 1, true, true},
+		{"t", "t", 1, false, false},
+		{"$share/g/t", "t", 60, false, true},
+		{"$share/g/t", "t", 1, false, false},
+		{"$share/g/t", "t", 0, true, false},
+		{"$t/#", "$t.x", 60, false, true},
+		{"#", "$t.x", 60, false, false},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			solo.Test(t, func(t *testing.T) {
+				n, address := serve(t, broker.Config{}, Options{})
+				device, _ := login(t, address, "device", mqtt5(c.expiry))
+				if device.subscribe(1, c.filter); !c.connected {
+					device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
+					device.wantEnd()
+				}
+				sender, err := n.Broker.Connect(broker.ConnInfo{}, noOutlet{})
+				if err == nil {
+					err = sender.Send(&message.Message{ID: "ID:a:1:1:1", Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true, Format: message.Bytes}, nil, nil)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				pass(2 * time.Second)
+				if moved, err := n.Broker.Move(t.Context(), "q", broker.Selection{}, message.Topics(c.topic)); (moved.Done == 1) != c.kept || moved.Done+moved.Left != 1 {
+					t.Errorf("Move = %+v, %v", moved, err)
+				}
+			})
 		})
 	}
 }
