@@ -29,7 +29,10 @@ a member of the cluster, and accepts no clients until --undo or a restart.
 
 Each client gets up to two seconds to acknowledge its messages. Open transactions are rolled
 back. Only ActiveMQ's client with failover keeps its temporary destinations and non-durable
-subscriptions. A drained node can still become master.`,
+subscriptions. A drained node can still become master.
+
+If the drain discards messages, the command prints their number and fails. The node is drained
+all the same.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	s := socketsOf(c)
@@ -52,60 +55,76 @@ subscriptions. A drained node can still become master.`,
 		}
 		member := append(args, answers[0].Node)[0]
 		if *undo {
-			err = undoDrain(ctx, responders[0], member)
-		} else {
-			i := max(slices.IndexFunc(answers, func(st console.Status) bool { return st.Node == member }), 0) // only the member reports its transfer
-			err = drainNode(ctx, responders[i], member, answers[i].LastTransfer)
-		}
-		switch {
-		case err != nil:
-			return err
-		case *undo:
+			if err := undoDrain(ctx, responders[0], member); err != nil {
+				return err
+			}
 			return printResult(c, "%s accepts clients", member)
 		}
-		return printResult(c, "%s is drained: it has no clients, and its client ports are closed", member)
+		i := max(slices.IndexFunc(answers, func(st console.Status) bool { return st.Node == member }), 0) // only the member reports its transfer
+		result, err := drainNode(ctx, responders[i], member, &answers[i])
+		if err != nil {
+			return err
+		}
+		return printResult(c, "%s", result)
 	}
 	return c
 }
 
-// drainNode drains a member. earlier is the last transfer that node has reported before.
-func drainNode(ctx context.Context, node *console.Client, member string, earlier *console.Handover) error {
+// drainNode drains a member, and fails if that discards messages. before is the status of node before the request.
+func drainNode(ctx context.Context, node *console.Client, member string, before *console.Status) (result string, err error) {
 	if err := node.Ask(ctx, http.MethodPost, "/api/v1/cluster/drain", api.Drain{Node: member}, nil); err != nil {
-		return err
+		return "", err
 	}
-	if err := awaitEdge(ctx, node, member, console.EdgeDrained); err != nil {
-		return err
+	st, err := awaitEdge(ctx, node, member, console.EdgeDrained)
+	if err != nil {
+		return "", err
 	}
-	st, err := node.Status(ctx)
-	if h := st.LastTransfer; err == nil && st.Node == member && h != nil && h.Discarded > 0 && (earlier == nil || !h.At.Equal(earlier.At)) {
-		return fmt.Errorf("%s is drained, but its transfer of leadership has discarded %d messages: %s", member, h.Discarded, h.Reason)
+	lost, h := int64(drainLoss(&st, member)), st.LastTransfer
+	transferred := st.Node == member && h != nil && (before.LastTransfer == nil || !h.At.Equal(before.LastTransfer.At))
+	switch {
+	case transferred && h.Discarded >= max(lost, 1): // release 0.3 reports only this loss
+		return "", fmt.Errorf("%s is drained, but its transfer of leadership has discarded %d messages: %s", member, h.Discarded, h.Reason)
+	case lost == 0:
+		return member + " is drained: it has no clients, and its client ports are closed", nil
+	case drainLoss(before, member) > 0:
+		return fmt.Sprintf("%s is drained already: the earlier drain has discarded %s", member, plural(int(lost), "message")), nil
 	}
-	return err
+	return "", fmt.Errorf("%s is drained, but the drain has discarded %s: see the log of that node", member, plural(int(lost), "message"))
+}
+
+func drainLoss(st *console.Status, member string) uint64 {
+	for _, m := range st.Members {
+		if m.Seat == member {
+			return m.DrainDiscarded
+		}
+	}
+	return 0
 }
 
 func undoDrain(ctx context.Context, node *console.Client, member string) error {
 	if err := node.Ask(ctx, http.MethodDelete, "/api/v1/cluster/drain?node="+url.QueryEscape(member), nil, nil); err != nil {
 		return err
 	}
-	return awaitEdge(ctx, node, member, console.EdgeAccepting)
+	_, err := awaitEdge(ctx, node, member, console.EdgeAccepting)
+	return err
 }
 
 // awaitEdge polls a node until it shows the wanted state for a member.
-func awaitEdge(ctx context.Context, node *console.Client, member string, want console.EdgeState) error {
+func awaitEdge(ctx context.Context, node *console.Client, member string, want console.EdgeState) (console.Status, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	state := "unknown"
 	for {
 		st, err := node.Status(ctx)
 		if err != nil && ctx.Err() == nil {
-			return err
+			return st, err
 		}
 		if i := slices.IndexFunc(st.Members, func(m console.Member) bool { return m.Seat == member }); i >= 0 {
 			switch m := st.Members[i]; {
 			case m.Edge == want:
-				return nil
+				return st, nil
 			case !m.Up:
-				return errors.New(member + " is down or unreachable")
+				return st, errors.New(member + " is down or unreachable")
 			default:
 				state = clientsCell(m)
 			}
@@ -113,7 +132,7 @@ func awaitEdge(ctx context.Context, node *console.Client, member string, want co
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%s has received the request, but is not %s yet (clients: %s): see quorate cluster status", member, want, state)
+			return st, fmt.Errorf("%s has received the request, but is not %s yet (clients: %s): see quorate cluster status", member, want, state)
 		}
 	}
 }

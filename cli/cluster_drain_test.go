@@ -37,9 +37,10 @@ func TestClusterStatusShowsClients(t *testing.T) {
 	}
 }
 
-func TestDrainReportsTheLossOfItsTransfer(t *testing.T) {
+func TestDrainReportsItsLoss(t *testing.T) {
 	loss := &console.Handover{At: time.Unix(2, 0), Discarded: 20}
-	st := console.Status{Node: "a", Members: []console.Member{{Seat: "a", Up: true, Edge: console.EdgeDrained}}, LastTransfer: loss}
+	st := console.Status{Node: "a", Members: []console.Member{{Seat: "a", Up: true, Edge: console.EdgeDrained},
+		{Seat: "b", Up: true, Edge: console.EdgeDrained, DrainDiscarded: 3}, {Seat: "c", Up: true, Edge: console.EdgeDrained}}, LastTransfer: loss}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(st) }))
 	defer server.Close()
 	node := console.NewClient("")
@@ -47,9 +48,18 @@ func TestDrainReportsTheLossOfItsTransfer(t *testing.T) {
 		return net.Dial("tcp", server.Listener.Addr().String())
 	}}
 	for _, earlier := range []*console.Handover{nil, {At: time.Unix(1, 0)}, loss} {
-		err := drainNode(t.Context(), node, "a", earlier)
+		_, err := drainNode(t.Context(), node, "a", &console.Status{LastTransfer: earlier})
 		if (err == nil) != (earlier == loss) || err != nil && !strings.Contains(err.Error(), "discarded 20") {
 			t.Errorf("after the transfer %+v: %v", earlier, err)
 		}
+	}
+	if _, err := drainNode(t.Context(), node, "b", new(console.Status)); err == nil || !strings.Contains(err.Error(), "discarded 3") {
+		t.Errorf("through another node: %v", err)
+	}
+	if result, err := drainNode(t.Context(), node, "b", &st); err != nil || !strings.Contains(result, "discarded 3") {
+		t.Errorf("a repeated drain: %q, %v", result, err)
+	}
+	if _, err := drainNode(t.Context(), node, "c", new(console.Status)); err != nil {
+		t.Errorf("without a loss: %v", err)
 	}
 }

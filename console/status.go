@@ -115,8 +115,9 @@ type Member struct {
 	Flush int64 `json:"flushMicros,omitempty"` // usual duration of the member's last log writes
 	Slow  bool  `json:"slow,omitempty"`        // the member's disk is much slower than the others
 
-	Edge        EdgeState `json:"edge,omitempty"`        // with clients="all": whether the member accepts clients
-	Connections int       `json:"connections,omitempty"` // client connections on the member's ports, if the member reports them
+	Edge           EdgeState `json:"edge,omitempty"`           // with clients="all": whether the member accepts clients
+	Connections    int       `json:"connections,omitempty"`    // client connections on the member's ports, if the member reports them
+	DrainDiscarded uint64    `json:"drainDiscarded,omitempty"` // with EdgeDrained: messages that the drain and its transfer have discarded
 
 	Version    string `json:"version,omitempty"`    // empty if the member is unreachable, or runs 0.3 or earlier
 	ClientURLs string `json:"clientUrls,omitempty"` // of the member's connectors, open or not, separated by spaces

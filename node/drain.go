@@ -133,33 +133,34 @@ func (e *edge) checkBacklog(ctx context.Context) error {
 	return nil
 }
 
-// watchDiscarded precedes the drain of a stop. Its result adds the messages that the drain has discarded to the stop's report.
-func (e *edge) watchDiscarded() (record func()) {
-	e.relay.ResetDiscarded()
-	earlier := e.n.lastTransfer.Load()
-	return func() {
-		var report console.Handover
-		if last := e.n.lastTransfer.Load(); last != earlier {
-			report = *last
-		}
-		if n := e.addDiscarded(&report); n > 0 {
-			report.At = e.n.env.Now()
-			e.n.lastTransfer.Store(&report)
-			e.n.log.Warn("The drain has discarded messages", "discarded", n, "reason", whyDrainDiscards)
-		}
+// drainReport returns the report of the drain's transfer, plus the messages that its disconnects have discarded. mu is held.
+func (e *edge) drainReport() (report console.Handover) {
+	if last := e.n.lastTransfer.Load(); last != e.mu.beforeDrain {
+		report = *last
+	}
+	e.addDiscarded(&report)
+	return report
+}
+
+// recordStopLoss adds the messages that the drain of a stop has discarded to the stop's report.
+func (e *edge) recordStopLoss() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if report := e.drainReport(); report.Discarded > 0 {
+		report.At = e.n.env.Now()
+		e.n.lastTransfer.Store(&report)
+		e.mu.beforeDrain = &report // the ports may still be open, and their closing must not count the loss twice
 	}
 }
 
 const whyDrainDiscards = "the disconnected clients cannot resume a temporary queue or subscription"
 
-// addDiscarded adds the messages that the drain of a stop has discarded to a report, and returns their number.
-func (e *edge) addDiscarded(report *console.Handover) int64 {
-	n := e.relay.Discarded()
-	if n > 0 {
+// addDiscarded adds the messages that the disconnects of a drain have discarded to a report.
+func (e *edge) addDiscarded(report *console.Handover) {
+	if n := e.relay.Discarded(); n > 0 {
 		report.Discarded += n
 		report.Reason = strings.TrimPrefix(report.Reason+"; "+whyDrainDiscards, "; ")
 	}
-	return n
 }
 
 func (e *edge) countCheck(n int) {

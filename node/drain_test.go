@@ -243,3 +243,44 @@ func TestBacklogOfDrainedClients(t *testing.T) {
 		})
 	}
 }
+
+// Every node shows the loss of a drain. Neither the next drain nor a stop reports it again.
+func TestDrainPublishesItsLoss(t *testing.T) {
+	t.Parallel()
+	all := startEdges(t, nil, "all", "all", "all")
+	m, other := all[1], all[2]
+	other.expectElections(0)
+	for _, unacknowledged := range []uint64{3, 0, 2} {
+		if err := m.Drain(t.Context(), "", true); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range all {
+			n.await("all nodes accept clients", func(st console.Status) bool {
+				return !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Edge != console.EdgeAccepting })
+			})
+		}
+		conn := dialTCP(t, m.address)
+		l := &stompLine{t, conn, frame.NewReader(conn)}
+		l.write("CONNECT\naccept-version:1.2\nhost:x\nlogin:ann\npasscode:secret\n\n")
+		l.read()
+		l.write("SUBSCRIBE\nid:1\ndestination:/topic/t\nack:client\n\n")
+		for range unacknowledged {
+			l.write("SEND\ndestination:/topic/t\n\n")
+			l.read()
+		}
+		if err := other.Drain(t.Context(), m.name, false); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range all {
+			st := n.await("the node is drained", func(st console.Status) bool { return edgeOf(st, m.name) == console.EdgeDrained })
+			if !slices.ContainsFunc(st.Members, func(o console.Member) bool { return o.Seat == m.name && o.DrainDiscarded == unacknowledged }) {
+				t.Errorf("%s shows %+v, want %d discarded messages", n.name, st.Members, unacknowledged)
+			}
+		}
+	}
+	m.Stop()
+	<-m.Done()
+	if h := m.lastTransfer.Load(); h != nil && h.Discarded > 0 {
+		t.Errorf("the stop reported %+v", h)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/replica"
 )
 
@@ -38,6 +39,9 @@ type edge struct {
 		open       bool       // ports is not nil
 		draining   bool       // a drain or a stop was requested
 		checks     int        // drain requests that are being checked; see confirmStaying
+
+		beforeDrain *console.Handover // the last transfer before the drain
+		discarded   int64             // the loss of the finished drain
 	}
 }
 
@@ -270,7 +274,15 @@ func (e *edge) setPorts(ports *connectorSet) {
 	e.ports = ports
 	e.mu.Lock()
 	e.mu.open = ports != nil
+	var loss console.Handover
+	if e.mu.draining && !e.mu.open { // the first report of the drained node must have the count
+		loss = e.drainReport()
+	}
+	e.mu.discarded = loss.Discarded
 	e.mu.Unlock()
+	if loss.Discarded > 0 {
+		e.n.log.Warn("The drain has discarded messages", "discarded", loss.Discarded, "reason", loss.Reason)
+	}
 	e.n.reportEdge()
 }
 

@@ -49,6 +49,13 @@ func (e *edge) isDraining() bool {
 func (e *edge) setDraining(on bool) {
 	e.mu.Lock()
 	changed := e.mu.draining != on
+	if changed {
+		e.mu.discarded = 0
+	}
+	if changed || !e.mu.open { // otherwise the request continues a running drain, and its count
+		e.relay.ResetDiscarded()
+		e.mu.beforeDrain = e.n.lastTransfer.Load()
+	}
 	e.mu.draining = on
 	e.mu.Unlock()
 	if changed && !on {
@@ -61,7 +68,7 @@ func (e *edge) setDraining(on bool) {
 // drainForStop drains the node before it stops. The role loop keeps running meanwhile.
 func (e *edge) drainForStop(ctx context.Context) {
 	n := e.n
-	defer e.watchDiscarded()()
+	defer e.recordStopLoss()
 	n.setStopping()
 	e.setDraining(true)
 	if e.ports == nil {

@@ -26,7 +26,7 @@ func (n *Node) edgeReport() replica.Edge {
 	if e := n.edge.Load(); e != nil {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		r.Runs, r.Admitted, r.Draining = true, e.mu.open, e.mu.draining
+		r.Runs, r.Admitted, r.Draining, r.Discarded = true, e.mu.open, e.mu.draining, uint64(e.mu.discarded)
 	}
 	return r
 }
@@ -83,7 +83,7 @@ func (n *Node) addEdges(s *console.Status, st *replica.Status) {
 			}
 			r = st.Peers[j].Edge
 		}
-		m.Edge, m.Connections = edgeState(r), int(r.Connections)
+		m.Edge, m.Connections, m.DrainDiscarded = edgeState(r), int(r.Connections), r.Discarded
 	}
 	if s.Edge != console.EdgeClosed || !s.Ready {
 		return

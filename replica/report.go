@@ -106,7 +106,7 @@ func (r *report) encode() []byte {
 		b = binary.AppendUvarint(b, v)
 	}
 	b = appendBool(b, r.Unrepaired)
-	for _, v := range [...]uint64{r.Lost.Term, uint64(r.Lost.Index), uint64(r.Flush), uint64(r.RoundTrip), uint64(r.Sent), uint64(r.Echo)} {
+	for _, v := range [...]uint64{r.Lost.Term, uint64(r.Lost.Index), uint64(r.Flush), uint64(r.RoundTrip), uint64(r.Sent), uint64(r.Echo), r.Edge.Discarded} {
 		b = binary.AppendUvarint(b, v)
 	}
 	return b
@@ -169,6 +169,9 @@ func decodeReport(p []byte) (report, error) {
 	}
 	if len(d.B) > 0 {
 		r.Sent, r.Echo = time.Duration(d.Uvarint()), time.Duration(d.Uvarint())
+	}
+	if len(d.B) > 0 {
+		r.Edge.Discarded = d.Uvarint()
 	}
 	if d.Bad {
 		return report{}, errReport
