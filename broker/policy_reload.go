@@ -412,7 +412,7 @@ func (ps *Policies) any(f func(*Policy) bool) bool {
 }
 
 // ReloadDrops describes the pending messages that would be dropped if next replaced the policies in
-// effect, one line for each mailbox.
+// effect, one line for each mailbox. The sends of prepared XA branches count as pending.
 func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
 	r := b.current()
 	if r == nil {
@@ -420,7 +420,8 @@ func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
 	}
 	var lines []string
 	for _, box := range r.registry.boxes() {
-		lines = appendDrops(lines, box, box.volume(), box.policy(), &r.rules().Policies, &next)
+		prepared := box.intake.prepared.Load().orZero() // first, so that a concurrent commit cannot hide them
+		lines = appendDrops(lines, box, prepared.plus(box.volume()), box.policy(), &r.rules().Policies, &next)
 	}
 	found := make(chan []string, len(r.shards))
 	for _, s := range r.shards {

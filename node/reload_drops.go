@@ -132,8 +132,8 @@ func (n *Node) drops(next *dropSettings) []string {
 	var others []string
 	old := n.running.Load().dropSettings()
 	if st := n.reload.store.Load(); st != nil {
-		queues = st.Queues()
-		others = retentionDrops(st, old.Retention, next.Retention, n.env.Now())
+		queues = queuesAfterCommits(st)
+		others = retentionDrops(st, queues, old.Retention, next.Retention, n.env.Now())
 		rerouted := next.Routes != "" && next.Routes != old.Routes
 		if (rerouted || !old.Policies.DiscardsAs(&next.Policies, queues)) && n.waitsForSpace(st, queues, &old.Policies) {
 			others = append(others, "dead letters or scheduled messages may be waiting for space in a full queue, and the changed routes, dead letter "+
@@ -149,6 +149,25 @@ func (n *Node) drops(next *dropSettings) []string {
 	return append(broker.StoredDrops(queues, old.Policies, next.Policies), others...)
 }
 
+// queuesAfterCommits returns the queues, and counts the sends of prepared XA branches as pending. No limit can refuse their commit.
+func queuesAfterCommits(st *store.Store) []store.QueueInfo {
+	messages, bytes := map[store.QueueID]uint64{}, map[store.QueueID]uint64{}
+	for _, b := range st.Branches() { // first, so that a concurrent commit cannot hide its sends
+		for _, t := range st.Touches(b.Xid) {
+			for _, to := range t.Targets {
+				messages[to.Queue]++
+				bytes[to.Queue] += uint64(len(t.Header) + t.BodySize)
+			}
+		}
+	}
+	queues := st.Queues()
+	for i := range queues {
+		q := &queues[i]
+		q.Depth, q.Bytes = q.Depth+messages[q.ID], q.Bytes+bytes[q.ID]
+	}
+	return queues
+}
+
 // waitsForSpace reports whether stored messages may be waiting for a full queue. Their final destination depends on
 // too many rules to predict.
 func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies *broker.Policies) bool {
@@ -160,12 +179,12 @@ func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies
 }
 
 // retentionDrops describes the stored messages that next would delete sooner than old, or never deliver.
-func retentionDrops(st *store.Store, old, next *retentionSettings, now time.Time) (lines []string) {
+func retentionDrops(st *store.Store, queues []store.QueueInfo, old, next *retentionSettings, now time.Time) (lines []string) {
 	if next == nil || *next == *old {
 		return nil
 	}
 	var backlogs []string
-	for _, q := range st.Queues() {
+	for _, q := range queues {
 		if q.Depth > 0 && isClientSubscription(q.Subscription) { // the restart disconnects the active ones too
 			backlogs = append(backlogs, q.Subscription.Client+":"+q.Subscription.Name)
 		}
@@ -173,7 +192,7 @@ func retentionDrops(st *store.Store, old, next *retentionSettings, now time.Time
 	if t := next.IdleDurables; len(backlogs) > 0 && t > 0 && (old.IdleDurables <= 0 || t < old.IdleDurables) {
 		lines = append(lines, fmt.Sprintf("offlineDurableSubscriberTimeout would destroy the pending messages of these subscriptions after %s offline: %s", t, firstNames(backlogs)))
 	}
-	if next.NoDurables && !old.NoDurables && slices.ContainsFunc(st.Queues(), func(q store.QueueInfo) bool { return isClientSubscription(q.Subscription) }) {
+	if next.NoDurables && !old.NoDurables && slices.ContainsFunc(queues, func(q store.QueueInfo) bool { return isClientSubscription(q.Subscription) }) {
 		lines = append(lines, "with rejectDurableConsumers, the existing durable subscriptions would collect messages that no client can read")
 	}
 	if old.ConsumerDemand && !next.ConsumerDemand || old.QueueDemand && !next.QueueDemand {

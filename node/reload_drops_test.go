@@ -2,9 +2,12 @@ package node
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
 
@@ -33,4 +36,41 @@ func FuzzDropSettings(f *testing.F) {
 			t.Errorf("unchanged policies drop messages: %q", lines)
 		}
 	})
+}
+
+func TestDropsCountPreparedSends(t *testing.T) {
+	t.Parallel()
+	all := startEdges(t, nil, "all", "all", "all")
+	all[0].expectElections(0)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	b, err := all[0].masterBroker()
+	must(err)
+	c, err := b.Connect(broker.ConnInfo{Trusted: true}, idleOutlet{})
+	must(err)
+	defer c.Close()
+	xid, done := store.Xid{Format: 1, Global: "g"}, make(chan error, 1)
+	tx, err := c.Branch(xid, false)
+	must(err)
+	for _, in := range []*broker.Tx{nil, tx, tx} {
+		m := &message.Message{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true, Body: make([]byte, 1000)}
+		must(c.Send(m, in, func(err error) { done <- err }))
+		must(<-done)
+	}
+	c.Prepare(xid, func(_ bool, err error) { done <- err })
+	must(<-done)
+	for _, m := range all {
+		m.await("the branch is prepared", func(console.Status) bool { return len(m.store.Branches()) == 1 })
+		for want, p := range map[string]broker.Policy{"1 of 3": {QueueMessages: 2}, "the oldest of 3": {QueueBytes: 2500}, "": {QueueMessages: 3}} {
+			p.Overflow = broker.OverflowDropOldest
+			got := strings.Join(m.drops(&dropSettings{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}), "\n")
+			if !strings.Contains(got, want) || want == "" && got != "" {
+				t.Errorf("%s: got %q, want %q", m.name, got, want)
+			}
+		}
+	}
 }
