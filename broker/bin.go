@@ -48,14 +48,24 @@ func userOf(ctx context.Context) string {
 	return name[:min(len(name), store.MaxName)]
 }
 
-// InBin returns the entries of the bin, the oldest first. Later removals go to new entries, so that
-// deleting an entry does not destroy more than the caller has seen.
+// InBin returns the entries of the bin, the oldest first. Later removals go to new entries, and Forget
+// refuses an entry that a running removal has enlarged since the last call. Deleting an entry
+// therefore does not destroy more than the caller has seen.
 func (b *Broker) InBin() []Discard {
 	r := b.current()
 	if r == nil {
 		return nil
 	}
-	var all []Discard
+	all := r.binEntries()
+	listed := make(map[uint64]uint64, len(all))
+	for _, d := range all {
+		listed[d.ID] = d.Messages
+	}
+	r.removalBins.listed.Store(&listed)
+	return all
+}
+
+func (r *master) binEntries() (all []Discard) {
 	limit, newer := r.configuredBinLimit(), int64(0)
 	entries := r.cfg.Store.InBin()
 	if len(entries) < maxBinEntries/10 { // frequent listings must not push old entries out of the bin
@@ -79,7 +89,11 @@ func (b *Broker) InBin() []Discard {
 
 // Discarded returns the bin entry with the given id, and reports whether it exists.
 func (b *Broker) Discarded(id uint64) (Discard, bool) {
-	for _, d := range b.InBin() { // the expiry depends on the newer entries
+	r := b.current()
+	if r == nil {
+		return Discard{}, false
+	}
+	for _, d := range r.binEntries() { // the expiry depends on the newer entries
 		if d.ID == id {
 			return d, true
 		}
@@ -99,7 +113,7 @@ func discardOf(q *store.QueueInfo, keep time.Duration) Discard {
 	return d
 }
 
-// Forget permanently deletes an entry of the bin.
+// Forget permanently deletes an entry of the bin. It refuses an entry that is being filled or restored, or has grown since InBin.
 func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	const op = "forget"
 	r, q, err := b.lookupBinEntry(op, id)
@@ -107,9 +121,15 @@ func (b *Broker) Forget(ctx context.Context, id uint64) error {
 		return err
 	}
 	if !r.removalBins.closeIdle(q.ID) {
-		return errorf(KindInUse, op, "a running request is still adding messages to entry %d: list the bin again after it has ended", id)
+		return errorf(KindInUse, op, "a running request is still filling or restoring entry %d: list the bin again after it has ended", id)
 	}
-	if err := ReviewOf(ctx).proceed(int64(q.Depth), true); err != nil {
+	now, _ := r.cfg.Store.Discarded(q.ID) // a removal may have ended since the lookup
+	if listed := r.removalBins.listed.Load(); listed != nil {
+		if seen, ok := (*listed)[id]; ok && now.Depth > seen {
+			return errorf(KindInUse, op, "entry %d has grown from %d to %d messages since it was listed: list the bin again", id, seen, now.Depth)
+		}
+	}
+	if err := ReviewOf(ctx).proceed(int64(now.Depth), true); err != nil {
 		return err
 	}
 	var batch store.Batch
@@ -134,10 +154,11 @@ func (b *Broker) lookupBinEntry(op string, id uint64) (*master, *store.QueueInfo
 // blocks for as long as there is no quorum.
 type removalBins struct {
 	sync.Mutex
-	all     map[removalKey]*removalBin
-	filling []store.QueueID // the entry of each running removal
+	all  map[removalKey]*removalBin
+	busy []store.QueueID // the entry of each running removal or restore
 
-	arriving atomic.Int64 // bytes that running requests are moving to the bin
+	listed   atomic.Pointer[map[uint64]uint64] // the messages of each entry in the last listing
+	arriving atomic.Int64                      // bytes that running requests are moving to the bin
 }
 
 type removalKey struct {
@@ -245,25 +266,32 @@ func (p *removalBins) join(key removalKey, entry *removalBin) bool {
 	if p.all[key] != entry {
 		return false
 	}
-	p.filling = append(p.filling, entry.id)
+	p.busy = append(p.busy, entry.id)
 	return true
 }
 
-// release ends a removal. It ignores the id 0.
+// hold makes Broker.Forget refuse an entry until release.
+func (p *removalBins) hold(id store.QueueID) {
+	p.Lock()
+	defer p.Unlock()
+	p.busy = append(p.busy, id)
+}
+
+// release ends a removal or restore. It ignores the id 0.
 func (p *removalBins) release(id store.QueueID) {
 	p.Lock()
 	defer p.Unlock()
-	if i := slices.Index(p.filling, id); i >= 0 {
-		p.filling = slices.Delete(p.filling, i, i+1)
+	if i := slices.Index(p.busy, id); i >= 0 {
+		p.busy = slices.Delete(p.busy, i, i+1)
 	}
 }
 
-// closeIdle keeps later removals out of an entry, and reports whether no removal is still using it.
+// closeIdle keeps later removals out of an entry, and reports whether no removal or restore is still using it.
 func (p *removalBins) closeIdle(id store.QueueID) bool {
 	p.Lock()
 	defer p.Unlock()
 	maps.DeleteFunc(p.all, func(_ removalKey, entry *removalBin) bool { return entry.id == id })
-	return !slices.Contains(p.filling, id)
+	return !slices.Contains(p.busy, id)
 }
 
 func (p *removalBins) forget(key removalKey, entry *removalBin) {
@@ -279,7 +307,7 @@ func (p *removalBins) complete(key removalKey, entry *removalBin, id store.Queue
 	p.Lock()
 	defer p.Unlock()
 	if id != 0 {
-		entry.id, p.filling = id, append(p.filling, id)
+		entry.id, p.busy = id, append(p.busy, id)
 	} else if p.all[key] == entry {
 		delete(p.all, key)
 	}

@@ -25,6 +25,8 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 	if err != nil {
 		return Change{}, err
 	}
+	r.removalBins.hold(q.ID)
+	defer r.removalBins.release(q.ID)
 	if q.Name == removedJobs && q.Subscription == nil {
 		c, err := r.restoreJobs(ctx, op, q)
 		return c, cmp.Or(err, r.checkRestored(op, q, c))

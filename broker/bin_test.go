@@ -554,3 +554,46 @@ func TestJobRestoreReportsADeletedEntry(t *testing.T) {
 		wantKind(t, err, KindNotFound)
 	})
 }
+
+func TestEntryThatHasGrownNeedsAnotherListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		r.connect("").sends(queueNamed("q"), 1, 3)
+		r.must(errorOf(r.b.Remove(t.Context(), "q", Selection{ID: "ID:1"})))
+		resume, removed := r.log.pause(), make(chan error)
+		go func() { removed <- errorOf(r.b.Remove(t.Context(), "q", Selection{})) }()
+		synctest.Wait()
+		id := r.b.InBin()[0].ID
+		resume()
+		r.must(<-removed)
+		r.b.Discarded(id) // the API's lookup is no listing
+		wantKind(t, r.b.Forget(t.Context(), id), KindInUse)
+		r.must(r.b.Forget(t.Context(), r.b.InBin()[0].ID))
+	})
+}
+
+func TestEntryOfARunningRestoreIsNotDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		for _, body := range []string{"1", "2", "3"} {
+			r.connect("").send(delayed(queueNamed("q"), body, 60_000), nil)
+			jobs, err := r.b.Jobs(store.JobPos{}, 1)
+			r.must(err)
+			r.must(r.b.RemoveJob(t.Context(), jobs[0].ID))
+		}
+		id, dry := r.b.InBin()[0].ID, WithReview(t.Context(), &Review{DryRun: true})
+		for _, err := range []error{errorOf(r.b.RestoreFromBin(dry, id)), r.b.Forget(dry, id)} {
+			if !errors.Is(err, ErrDryRun) { // a restore that has ended holds nothing
+				t.Fatal(err)
+			}
+		}
+		resume, restored, deleted := r.log.pause(), make(chan error, 1), make(chan error, 1)
+		go func() { restored <- errorOf(r.b.RestoreFromBin(t.Context(), id)) }()
+		synctest.Wait()
+		go func() { deleted <- r.b.Forget(t.Context(), id) }()
+		synctest.Wait()
+		resume()
+		r.must(<-restored)
+		wantKind(t, <-deleted, KindInUse)
+	})
+}

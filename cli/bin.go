@@ -65,7 +65,11 @@ repeated and creates no duplicates.`,
 }
 
 func binDeleteCommand() *cobra.Command {
-	c := &cobra.Command{Use: "delete ID", Short: "Permanently delete an entry of the bin", Args: cobra.ExactArgs(1)}
+	c := &cobra.Command{
+		Use: "delete ID", Short: "Permanently delete an entry of the bin", Args: cobra.ExactArgs(1),
+		Long: `Destroys the entry that 'quorate bin list' shows as ID. The command is refused while the entry
+is being filled or restored, and if the entry has grown since the bin was last listed.`,
+	}
 	s := reviewOf(c, false)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return s.run(c, http.MethodDelete, []string{"bin", args[0]}, nil, nil, nil, func() error {
