@@ -383,6 +383,8 @@ func clip(s string) string { return strings.ToValidUTF8(s[:min(len(s), 2*maxLogg
 //
 // If the sender has not logged in at the broker, the property appears once, as bytes that begin with
 // one of the prefixes below. Earlier versions treat that as no owner.
+//
+// markImported inserts an int64 as the second value. Earlier versions ignore it, because they take the record from the last value.
 const propOwner = "quorate-scheduled-by"
 
 const (

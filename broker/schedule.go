@@ -72,10 +72,31 @@ func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localCo
 	if err := from.createScheduled(ctx, s.msg); err != nil {
 		return err
 	}
-	if s.msg = from.withOwner(s.msg); s.retain {
+	if s.msg = from.withOwner(s.msg); from.isPermittedMigration() {
+		r.markImported(s.msg, *plan)
+	}
+	if s.retain {
 		s.msg = s.msg.With(propRetain, true)
 	}
 	return nil
+}
+
+// A migration, import or salvage brings jobs, but not the cached selectors that would route them.
+const (
+	// anySelector marks an occurrence for which the selector cache may be incomplete. The bit is never stored.
+	anySelector message.Blank = 1 << 6
+	// endlessImportGrace limits anySelector for an endless job, whose unwanted copies would fill the queues.
+	endlessImportGrace = 24 * time.Hour
+)
+
+// markImported adds to the result of withOwner the last due time that gets anySelector.
+func (r *master) markImported(m *message.Message, plan schedule.Plan) {
+	until := int64(math.MaxInt64)
+	if now := r.cfg.Now(); plan.Cron != "" || plan.Repeat < 0 {
+		until = addMillis(plan.First(now.UnixMilli(), now.Location()), endlessImportGrace.Milliseconds())
+	}
+	first := slices.IndexFunc(m.Properties, func(p message.Property) bool { return p.Name == propOwner })
+	m.Properties = slices.Insert(m.Properties, first+1, message.Property{Name: propOwner, Value: until})
 }
 
 // checkNames returns an error if d contains an invalid name, so that a
@@ -190,7 +211,11 @@ func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Pla
 	c.Properties = make([]message.Property, 0, len(m.Properties)+1)
 	for _, p := range m.Properties {
 		switch p.Name {
-		case propDelay, propPeriod, propRepeat, propCron, propOwner:
+		case propDelay, propPeriod, propRepeat, propCron:
+		case propOwner:
+			if until, imported := p.Value.(int64); imported && j.Due <= until {
+				c.Blank |= anySelector
+			}
 		default:
 			c.Properties = append(c.Properties, p)
 		}

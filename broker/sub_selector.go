@@ -321,11 +321,12 @@ func (c *selectorCache) condition(box *mailbox) condition {
 			return true
 		}
 		kept := q.kept.Load()
-		if kept == nil { // a migration, import or salvage brings scheduled messages, but not the cache that would route them
-			_, scheduled := m.Property(propJob)
-			return scheduled && from == c.r.scheduler.c && c.r.cfg.SelectorCache.Enabled
+		if from == c.r.scheduler.c && c.r.cfg.SelectorCache.Enabled {
+			if _, scheduled := m.Property(propJob); scheduled && (kept == nil || m.Blank&anySelector != 0) { // release 0.3 has not marked its imports
+				return true
+			}
 		}
-		return slices.ContainsFunc(*kept, func(sel *selector.Selector) bool { return selects(sel, m) })
+		return kept != nil && slices.ContainsFunc(*kept, func(sel *selector.Selector) bool { return selects(sel, m) })
 	}
 }
 

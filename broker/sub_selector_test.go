@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/message"
 )
 
@@ -103,8 +105,11 @@ func TestSelectorsDoNotSeeVeryLongTexts(t *testing.T) {
 
 const cachedQueue = "Consumer.A.VirtualTopic.orders"
 
-func cacheRig(t *testing.T, cache SelectorCache) *rig {
+func cacheRig(t *testing.T, cache SelectorCache, more ...func(*Config)) *rig {
 	return newRig(t, func(c *Config) {
+		for _, change := range more {
+			change(c)
+		}
 		v := DefaultVirtualTopic()
 		v.SelectorAware = true
 		c.Virtual.Topics, c.SelectorCache = []VirtualTopic{v}, cache
@@ -348,6 +353,55 @@ func TestScheduledMessageIsKeptUntilASelectorIsKnown(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestImportedJobNeedsNoCachedSelector(t *testing.T) {
+	for name, tc := range map[string]struct {
+		conn   string
+		cache  bool
+		repeat int32
+		want   uint64
+	}{
+		"once":        {migrationConnPrefix, true, 0, 1},
+		"finite":      {migrationConnPrefix, true, 2, 3},
+		"endless":     {migrationConnPrefix, true, -1, 2},
+		"no cache":    {migrationConnPrefix, false, 0, 0},
+		"application": {"ID:app", true, 0, 0},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			const period = 20 * time.Hour
+			var skipped atomic.Int64
+			r := cacheRig(t, SelectorCache{Enabled: tc.cache}, func(c *Config) {
+				c.Now = func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
+			})
+			r.visit(cachedQueue, "region = 'eu'")
+			c := r.connect("")
+			var err error
+			c.c, err = r.b.Connect(ConnInfo{ID: tc.conn}, &client{t: t, closed: make(chan error, 1)})
+			r.must(err)
+			job := persistent(topicNamed("VirtualTopic.orders"), "job").With(propPeriod, period.Milliseconds()).With(propRepeat, tc.repeat)
+			c.send(job.With(propOwner, int64(1<<62)), nil) // a sender cannot mark its job
+			r.failover()
+			for range 3 {
+				skipped.Add(int64(period))
+				advance(2 * jobWait)
+			}
+			if got := r.depth(queueNamed(cachedQueue)); got != tc.want {
+				t.Errorf("the queue has %d messages, want %d", got, tc.want)
+			}
+		})
+	}
+}
+
+func TestImportedJobKeepsItsOwner(t *testing.T) {
+	m := &message.Message{Properties: []message.Property{{Name: propOwner, Value: "name"}, {Name: propOwner, Value: "record"}}}
+	simulate(t, "login", func(t *testing.T) {
+		r := cacheRig(t, SelectorCache{}).connect("a").subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"}).storedMailbox().shard.r
+		r.markImported(m, schedule.Plan{})
+		if name, record := jobOwner(m); name != "name" || record != "record" {
+			t.Errorf("the owner is %q with the record %q", name, record)
+		}
+	})
 }
 
 const (
