@@ -138,8 +138,9 @@ func (c *committedHistory) last() Position {
 func (n *Node) History() []byte { return n.history.get().append(nil) }
 
 // Conflicts reports whether a log of committed entries contradicts the result of Node.History. common is
-// the last entry that both are known to share. An empty history contradicts nothing.
-func Conflicts(log *wal.Log, encoded []byte) (common wal.Index, conflict bool) {
+// the last entry that both are known to share. An empty history contradicts nothing. earlier is a
+// result of Node.History that describes the entries before the log, or is empty.
+func Conflicts(log *wal.Log, earlier, encoded []byte) (common wal.Index, conflict bool) {
 	h := historyOf(log, log.LastIndex())
 	for k, s := range h {
 		for i := s.last; i >= s.first && h[k].nonce == 0; i-- {
@@ -151,6 +152,10 @@ func Conflicts(log *wal.Log, encoded []byte) (common wal.Index, conflict bool) {
 				h[k].nonce, _, _ = eachBatch(es[0].Data, func(int, []byte) {}) // 0 for an empty entry
 			}
 		}
+	}
+	for _, s := range readHistory(&varint.Reader{B: earlier}) {
+		s.last = min(s.last, log.FirstIndex()-1)
+		h.add(s)
 	}
 	return h.compare(readHistory(&varint.Reader{B: encoded}))
 }

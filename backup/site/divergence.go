@@ -3,10 +3,14 @@ package site
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/quorate/quorate/backup"
+	"github.com/quorate/quorate/internal/atomicfile"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/wal"
 )
@@ -67,8 +71,50 @@ func (f *Follower) compareLast(ctx context.Context, l *Leader) error {
 	case !same:
 		return backup.ErrCut
 	}
+	if f.log.LastIndex() < f.log.FirstIndex() && f.checkpointHistory() != nil { // sameEntry had only a term to compare
+		if err := f.compareHistory(ctx, l); err != nil {
+			return err
+		}
+	}
 	f.compared = l
 	return nil
+}
+
+// compareHistory checks a checkpoint of l without transferring it, because only a checkpoint has the history.
+func (f *Follower) compareHistory(ctx context.Context, l *Leader) error {
+	if f.diverged != nil {
+		return f.diverged
+	}
+	shot, err := l.Begin(ctx)
+	if err != nil {
+		return fmt.Errorf("compare the history: %w", err)
+	}
+	return errors.Join(f.checkCheckpoint(&shot), l.End(ctx, shot.ID))
+}
+
+// historyFile holds the cluster, position and history of the last accepted checkpoint, as a backup.Shot.
+const historyFile = "HISTORY"
+
+func (f *Follower) recordHistory(shot *backup.Shot) error {
+	text, err := json.Marshal(backup.Shot{Cluster: shot.Cluster, Position: shot.Position, History: shot.History})
+	if err != nil {
+		return err
+	}
+	return atomicfile.Replace(f.cfg.FS, f.cfg.Dir, historyFile, text, vfs.DiskWriteCategory("site"))
+}
+
+// checkpointHistory returns the history of the entries before the log, or nil if it is unknown.
+func (f *Follower) checkpointHistory() []byte {
+	file, err := f.cfg.FS.Open(f.path(historyFile))
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	var shot backup.Shot
+	if json.NewDecoder(file).Decode(&shot) != nil || shot.Cluster != f.primary || shot.Position+1 < f.log.FirstIndex() {
+		return nil
+	}
+	return shot.History
 }
 
 // A checkedSource refuses a checkpoint that lacks entries of the follower. The checks of the log do not
@@ -83,7 +129,10 @@ func (s checkedSource) Begin(ctx context.Context) (backup.Shot, error) {
 	if err != nil {
 		return shot, err
 	}
-	if err := s.f.checkCheckpoint(&shot); err != nil {
+	if err = s.f.checkCheckpoint(&shot); err == nil {
+		err = s.f.recordHistory(&shot)
+	}
+	if err != nil {
 		return shot, errors.Join(err, s.End(ctx, shot.ID))
 	}
 	return shot, nil
@@ -99,7 +148,7 @@ func (f *Follower) checkCheckpoint(shot *backup.Shot) error {
 		_, err := f.nextFormer()
 		return err
 	}
-	if common, conflict := replica.Conflicts(f.log, shot.History); conflict { // the history outlasts the entries
+	if common, conflict := replica.Conflicts(f.log, f.checkpointHistory(), shot.History); conflict { // the history outlasts the entries
 		return f.diverge(common)
 	}
 	if own := f.log.LastIndex(); shot.Position < own {

@@ -424,7 +424,7 @@ func (f *Follower) read(ctx context.Context, l *Leader) (backup.Part, error) {
 	if err = cut; err == nil {
 		err = part.Follows(own, at, term)
 	}
-	if err == nil && f.compared != l {
+	if err == nil && f.compared != l && (!part.Stale || len(part.Entries) > 0) {
 		err = f.compareLast(ctx, l)
 	}
 	if part.Stale && (err != nil || len(part.Entries) == 0) {
@@ -503,7 +503,7 @@ func (f *Follower) fetchCheckpoint(ctx context.Context, l *Leader, reason string
 		err = ErrRepaired
 	}
 	if err == nil {
-		f.dropped = 0
+		f.dropped, f.compared = 0, l
 		err = f.open()
 	}
 	if err != nil {

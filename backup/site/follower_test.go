@@ -37,8 +37,9 @@ func TestMain(m *testing.M) {
 type testLink struct {
 	backup.Source
 	broken, cut, isolated atomic.Bool
-	breakOnCheckpoint     atomic.Bool // the link breaks when the next checkpoint starts
-	checkpoints           atomic.Int32
+	breakOnCheckpoint     atomic.Bool  // the link breaks when the next checkpoint starts
+	checkpoints           atomic.Int32 // those whose transfer has started
+	unread                atomic.Bool
 	last                  func() wal.Index
 }
 
@@ -48,7 +49,7 @@ func (l *testLink) Begin(ctx context.Context) (backup.Shot, error) {
 	if l.broken.Load() {
 		return backup.Shot{}, errBroken
 	}
-	l.checkpoints.Add(1)
+	l.unread.Store(true)
 	l.cut.Store(false)
 	if l.breakOnCheckpoint.Load() {
 		l.broken.Store(true)
@@ -59,6 +60,9 @@ func (l *testLink) Begin(ctx context.Context) (backup.Shot, error) {
 func (l *testLink) Read(ctx context.Context, shot, file string) (io.ReadCloser, error) {
 	if l.broken.Load() {
 		return nil, errBroken
+	}
+	if l.unread.Swap(false) {
+		l.checkpoints.Add(1)
 	}
 	return l.Source.Read(ctx, shot, file)
 }
@@ -342,6 +346,47 @@ func followReverted(t *testing.T, repeatTerm bool) {
 		}
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+// A standby site that has only a checkpoint has no entry to compare.
+func TestRevertedBeforeFirstEntry(t *testing.T) {
+	for _, sent := range []int{0, 10} { // in the repeated term
+		disk := vfs.NewCrashableMem()
+		h := lone.Start(t, disk)
+		h.Send(10)
+		common, _ := h.Digest()
+		snapshot := disk.CrashClone(vfs.CrashCloneCfg{})
+		h.Send(10 - sent)
+		h.Stop()
+		if h = lone.Start(t, disk); sent > 0 {
+			h.Send(sent)
+		}
+		fs := vfs.NewCrashableMem()
+		step := func(fs vfs.FS, l *testLink) error {
+			f, err := Open(Config{FS: fs, Dir: lone.Dir, Store: store.Options{FS: fs}, Log: wal.Options{FS: fs, SegmentSize: 64 << 10}, Now: time.Now, Logger: slog.New(slog.DiscardHandler)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, err = f.step(t.Context(), &Leader{Source: l})
+			return errors.Join(err, f.Close())
+		}
+		if err := step(fs, linkTo(h)); err != nil {
+			t.Fatal(err)
+		}
+		for _, next := range []*vfs.MemFS{disk, snapshot} {
+			h.Stop()
+			h = lone.Start(t, next)
+			h.Send(200)
+			for _, truncated := range []bool{false, true} {
+				l := linkTo(h)
+				l.cut.Store(truncated)
+				err := step(fs.CrashClone(vfs.CrashCloneCfg{}), l)
+				if next == disk && err != nil || next == snapshot && !strings.Contains(fmt.Sprint(err), fmt.Sprintf("--after %d,", common)) {
+					t.Errorf("sent=%d reverted=%v truncated=%v: %v; the common entry is %d", sent, next == snapshot, truncated, err, common)
+				}
+			}
 		}
 	}
 }

@@ -141,7 +141,7 @@ func (f *Follower) Promote() (s Succession, err error) {
 	if err != nil {
 		return s, fmt.Errorf("this node remains a standby, because it could not start as a member (%w): start it and wait for the repair, promote another standby node, or restore a backup", err)
 	}
-	if err := f.cfg.FS.RemoveAll(f.path(primaryFile)); err != nil {
+	if err := errors.Join(f.cfg.FS.RemoveAll(f.path(primaryFile)), f.cfg.FS.RemoveAll(f.path(historyFile))); err != nil {
 		return s, err
 	}
 	text, err := json.Marshal(s)
