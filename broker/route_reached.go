@@ -82,7 +82,9 @@ func recordedFor(boxes []*mailbox, m *message.Message, topics []topicTarget) *me
 // forReplay returns m as its topics publish it. A buffered message needs all of them, for subscribers that come later.
 func forReplay(m *message.Message, topics []topicTarget) *message.Message {
 	if len(topics) > 1 && slices.ContainsFunc(topics, func(t topicTarget) bool { return t.topic.retroactive.Load() != nil }) {
-		return recordedFor(nil, m, topics)
+		if m = recordedFor(nil, m, topics); reachedOnlyNamed(m) { // each topic replaces the destination with its own name
+			return m.With(reached.Property, strings.Join(namedTopics(m), ","))
+		}
 	}
 	return m
 }
@@ -118,7 +120,7 @@ func (b *dlqMove) topicTargets() (topics []topicTarget) {
 }
 
 // replayed returns a retained or buffered message with a record for the subscription. A bridge gets one copy
-// for the message's topic and the topics to which that one has forwarded it.
+// for all recorded topics.
 func (b *mailbox) replayed(m *message.Message) *message.Message {
 	if b.durable == nil {
 		return m

@@ -230,6 +230,35 @@ func TestBridgeReplaysAllForwardedTopics(t *testing.T) {
 	})
 }
 
+func TestBridgeReplaysAllListedTopics(t *testing.T) {
+	for _, retain := range []bool{false, true} {
+		for _, sent := range []string{"t.a,t.b", "x,t.a,t.b,queue://q", "x,in"} {
+			for _, subscribed := range []string{"t.>", "t.a,t.b"} {
+				simulate(t, fmt.Sprint(sent, retain, subscribed), func(t *testing.T) {
+					ps := Policies{Default: &Entry{Policy: DefaultPolicy()}}
+					if !retain {
+						ps.Default.Policy.Recovery = RecoverLast
+					}
+					a := newRig(t, func(c *Config) { c.Virtual, c.Policies = forwardingTopic("in", "t.a,t.b"), ps }).connect("a")
+					a.send(persistent(topicNamed(sent), "1").With(propRetain, retain), nil)
+					a.subscribe(Spec{Destination: topicNamed(subscribed), DurableName: bridgePrefix + "s", Retroactive: true})
+					a.expectAt(t, topicNamed("t.a,t.b"))
+				})
+			}
+		}
+	}
+}
+
+func TestBridgeReplayOmitsAClearedTopic(t *testing.T) {
+	simulate(t, "retained", func(t *testing.T) {
+		a := newRig(t, func(*Config) {}).connect("a")
+		a.send(persistent(topicNamed("t.a,t.b,t.c"), "1").With(propRetain, true), nil)
+		a.send(persistent(topicNamed("t.b"), "").With(propRetain, true), nil)
+		a.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: bridgePrefix + "s", Retroactive: true})
+		a.expectAt(t, topicNamed("t.a,t.c"))
+	})
+}
+
 func TestBackfillDoesNotTrustTheSentTopic(t *testing.T) {
 	simulate(t, "removed rule", func(t *testing.T) {
 		r := newRig(t, func(c *Config) {

@@ -131,7 +131,7 @@ func (p *retainedReplay) replayStored(topic string) error {
 	if err != nil || m == nil || p.last.Less(at) {
 		return err
 	}
-	if m = p.selected(topic, m); m == nil {
+	if m = p.selected(topic, m, at); m == nil {
 		return nil
 	}
 	bytes, err := p.admit(m)
@@ -158,7 +158,7 @@ func (p *retainedReplay) catchUp(then func() error) error {
 		return p.err
 	}
 	for _, k := range p.missed {
-		if m := p.selected(k.topic, k.msg); m != nil && p.wants(k.topic) && !p.sub.leaveToBuffer(k.topic, m) {
+		if m := p.selected(k.topic, k.msg, store.Pos{}); m != nil && p.wants(k.topic) && !p.sub.leaveToBuffer(k.topic, m) {
 			p.deliver(m, 0)
 		}
 	}
@@ -174,20 +174,23 @@ func (p *retainedReplay) wants(topic string) bool {
 }
 
 // selected returns the retained message of a topic as the subscription receives it, or nil if it does not.
-func (p *retainedReplay) selected(topic string, m *message.Message) *message.Message {
+// at is its position, or zero if it was published during the replay.
+func (p *retainedReplay) selected(topic string, m *message.Message, at store.Pos) *message.Message {
 	s, r := p.sub, p.sub.conn.r
 	if s.spec.NoLocal && s.conn.sameClient(r.senderOf(m)) {
 		return nil
 	}
 	stored := m
-	if m = withoutRecordedTopics(m); p.fill != nil && m.Destination == message.Topics(topic) {
-		m = withReached(m, retainingTopics(stored)...)
-	}
+	m = withoutRecordedTopics(m)
 	if m = r.publishedIn(message.Destination{Kind: message.Topic, Name: topic}, m).With(propRetained, true); !selects(s.selector, m) {
 		return nil
 	}
 	if p.fill != nil { // a later backfill recognizes the copy by this record, because applications can forward propRetained
 		m = m.With(propRetain, recordedPrefix+topic)
+		if _, copied := p.fill.keys[keyDigest(m)]; !copied && p.fill.box.ofBridge() {
+			replaced := func(name string) bool { return at != store.Pos{} && r.retained.position(name) != at }
+			m = withReached(m, slices.DeleteFunc(retainingTopics(stored), replaced)...)
+		}
 	}
 	if m.Native != nil { // propRetained has replaced propRetain, so the number of properties would show no change
 		native := *m.Native
