@@ -178,26 +178,56 @@ func (im *importer) prepareBranch(ctx context.Context, b *content.Branch, resent
 	return err
 }
 
+// replay imports the acknowledged messages last, because a rollback does not remove them. Every target has then
+// accepted its messages, so that a refusal leaves none at the broker.
 func (w *branchReplay) replay(ctx context.Context, b *content.Branch) error {
 	var targets []content.Target
 	acknowledged := map[content.Target][]content.Ref{}
 	for _, op := range b.Acks {
+		if err := w.tryImport(ctx, op); err != nil {
+			return err
+		}
 		if acknowledged[op.Target] == nil {
 			targets = append(targets, op.Target)
 		}
 		acknowledged[op.Target] = append(acknowledged[op.Target], op.Message)
-	}
-	for _, t := range targets {
-		if err := w.acknowledge(ctx, t, acknowledged[t]); err != nil {
-			return err
-		}
 	}
 	for _, op := range b.Sends {
 		if err := w.send(ctx, op); err != nil {
 			return err
 		}
 	}
+	for _, t := range targets {
+		if err := w.acknowledge(ctx, t, acknowledged[t]); err != nil {
+			return err
+		}
+	}
 	return nil
+}
+
+// tryImport sends an acknowledged message in a transaction, and rolls it back.
+func (w *branchReplay) tryImport(ctx context.Context, op content.Operation) error {
+	to, err := w.writer(ctx, op.Target)
+	if err != nil {
+		return err
+	}
+	m, err := w.store.Read(op.Message)
+	if err != nil || w.ledger.has(content.KeyOf(op.Target, m)) {
+		return err
+	}
+	if m, err = to.convert(&wire.MessageDispatch{Message: m}); err != nil {
+		return &peer.Refused{Message: err.Error()}
+	}
+	tx := to.conn.newTransaction()
+	if err := to.conn.step(ctx, tx, wire.Begin); err != nil {
+		return err
+	}
+	to.renewIdentity(m) // the real send must not look like a duplicate
+	m.TransactionID, m.Expiration = tx, 0
+	if err = to.conn.Ask(ctx, m); errors.Is(err, wire.ErrTooBig) {
+		err = &peer.Refused{Message: fmt.Sprintf("message %s %v", m.MessageID, errTooLong)}
+	}
+	return errors.Join(err, to.conn.step(ctx, tx, wire.Rollback))
 }
 
 // writer returns the writer for a queue or subscription, and opens it if necessary. The writer's

@@ -340,3 +340,27 @@ func TestSurveyWarnsOfLevelDB(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedBranchImportsNothing(t *testing.T) {
+	t.Parallel()
+	received := content.Operation{Target: content.Target{Queue: "in"}}
+	for name, refused := range map[string]content.Operation{
+		"bridge":    {Target: content.Target{Client: "NC_new_inbound_old", Name: "NC-DS_old_t", Topic: "t"}},
+		"redefined": {Target: content.Target{Client: "c", Name: "s", Topic: "t"}},
+		"too large": {Target: content.Target{Queue: "out"}, Message: content.Ref{Position: 1}},
+	} {
+		for _, b := range []*content.Branch{
+			{Acks: []content.Operation{received}, Sends: []content.Operation{refused}},
+			{Acks: []content.Operation{received, refused}},
+		} {
+			to := start(t, broker.Config{Name: "new", Limits: broker.Limits{MessageSize: 50_000}})
+			to.pending("c", "s", "other")
+			b.ID = wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g"}
+			s := &content.Store{Reader: listStore{text(queue("in"), "0"), text(queue("out"), strings.Repeat("x", 100_000))}, Branches: []*content.Branch{b}}
+			results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{s}})
+			if got := to.drain("in"); err != nil || results[0].Complete() || len(got) > 0 {
+				t.Errorf("%s, %d sends: the queue has %q; %+v, %v", name, len(b.Sends), got, results[0], err)
+			}
+		}
+	}
+}
