@@ -261,11 +261,20 @@ func (im *importer) closeClients() {
 	}
 }
 
-// openTarget creates a queue or subscription, and returns a writer that sends only to it.
+// openTarget is createTarget for a target with messages. It refuses one that may have no consumer at this broker.
 func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, error) {
-	if im.leadsHere(t) && !im.options.Merge {
+	switch possibly, certainly := im.leadsHere(t); {
+	case im.options.Merge:
+	case certainly:
 		return nil, errUnforwarded
+	case possibly:
+		return nil, errMaybeUnforwarded
 	}
+	return im.createTarget(ctx, t)
+}
+
+// createTarget creates a queue or subscription, and returns a writer that sends only to it.
+func (im *importer) createTarget(ctx context.Context, t content.Target) (*writer, error) {
 	if t.Queue != "" {
 		if isList(t.Queue) {
 			return nil, errListQueue

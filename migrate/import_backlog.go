@@ -218,14 +218,15 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		}
 	}
 	ofMigration := b.Queue == Records || b.Queue == Waiting
+	_, leadsHere := im.leadsHere(b.Target)
 	switch empty := len(b.Messages) == 0; {
 	case empty && ofMigration:
 		return nil
-	case empty && im.leadsHere(b.Target):
+	case empty && leadsHere:
 		im.warnOnce("the empty subscriptions of a bridge to this broker are not imported")
 		return nil
 	case ofBridge(b) && im.store.Format != "Quorate":
-		im.warnOnce("the subscriptions of client id %s belong to a bridge: delete them unless a network connector forwards their topics, or they grow", b.Client)
+		im.warnOnce("the subscriptions of client id %s belong to a bridge: unless a network connector forwards their topics, they grow, so consume and delete them", b.Client)
 	case ofMigration && !im.options.Merge && im.store.Format != "Quorate": // a salvage returns the records to their own cluster
 		return &peer.Refused{Message: "a migration to this ActiveMQ was interrupted, so its last batch may also be at the broker that it came from: " +
 			"check that broker, and pass --merge to import this queue as it is"}
@@ -233,7 +234,11 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 	if err := im.adoptSubscription(ctx, b); err != nil {
 		return err
 	}
-	s := &batchSender{im: im, result: r, open: func() (*writer, error) { return im.openTarget(ctx, b.Target) }}
+	open := im.openTarget
+	if len(b.Messages) == 0 {
+		open = im.createTarget
+	}
+	s := &batchSender{im: im, result: r, open: func() (*writer, error) { return open(ctx, b.Target) }}
 	defer func() {
 		if s.writer != nil {
 			err = errors.Join(err, s.writer.close(ctx))

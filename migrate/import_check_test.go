@@ -304,7 +304,8 @@ func TestBranchesPrecedeApplications(t *testing.T) {
 
 func TestImportOfABridgeToTheTarget(t *testing.T) {
 	t.Parallel()
-	for client, kept := range map[string]int{"NC_new_inbound_old": 0, "n_new_inbound": 0, "NC_hub_inbound_new": 1, "NC_new_inbound_new": 1, "NC_dr_new_inbound_old": 1} {
+	// kept is the number of imported bridge subscriptions, without and with a backlog.
+	for client, kept := range map[string][2]int{"NC_new_inbound_old": {0, 0}, "n_new_inbound": {0, 0}, "NC_hub_inbound_new": {1, 1}, "NC_new_inbound_new": {1, 0}, "NC_dr_new_inbound_old": {1, 0}} {
 		for n := range 2 {
 			to := start(t, broker.Config{Name: "new"})
 			to.pending("c", "s", "t")
@@ -316,11 +317,14 @@ func TestImportOfABridgeToTheTarget(t *testing.T) {
 				t.Fatal(err)
 			}
 			all, err := (&Options{From: to.Broker}).listDurables(testContext(t), &brokerState{})
-			if err != nil || len(all) != 1+kept || results[0].Complete() != (n <= kept) {
+			if err != nil || len(all) != 1+kept[n] || results[0].Complete() != (n <= kept[n]) {
 				t.Errorf("%s: %+v, subscriptions %v, %v", client, results[0], all, err)
 			}
 			if got := to.consumeAll(to.client("c"), &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "s"}); len(got) != 1 || got[0].RedeliveryCounter == 0 {
 				t.Errorf("%s: got %v, want one flagged message", client, got)
+			}
+			if results, err = Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{s}, Merge: true}); err != nil || !results[0].Complete() {
+				t.Errorf("%s with Merge: %+v, %v", client, results, err)
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -75,19 +76,66 @@ var errUnforwarded = &peer.Refused{Message: "a bridge has not forwarded these me
 	"run ActiveMQ with a bridge for only this topic until they are committed and have arrived, and import again. " +
 	"Alternatively, pass --merge, consume this subscription yourself, and delete it"}
 
-// leadsHere reports whether t certainly belongs to a bridge from ActiveMQ to the new broker, where no bridge would consume it.
-// The client id is CONNECTOR_TO_inbound_FROM, or CONNECTOR_TO_inbound for a duplex connector of Quorate. Each name can contain
-// underscores. A broker with the name FROM replaces ActiveMQ, and takes over its bridges.
-func (im *importer) leadsHere(t content.Target) bool {
-	name := im.to.Broker().BrokerName
-	connector, from, found := strings.Cut(t.Client, "_"+name+"_inbound")
-	if !found || !(&Subscription{Name: t.Name}).isBridge() || im.store.Format == "Quorate" {
-		return false
+var errMaybeUnforwarded = &peer.Refused{Message: "the client id does not show whether this bridge leads to this broker. If it leads to another broker, pass --merge. Otherwise " +
+	errUnforwarded.Message}
+
+// A bridgeID is the parsed client id of a bridge's subscription: CONNECTOR_TO_inbound_FROM, or CONNECTOR_TO_inbound for
+// a duplex connector of the Quorate broker TO. Each name can contain underscores, and brokers can share a name.
+type bridgeID struct {
+	route     string // CONNECTOR_TO
+	from      string
+	connector string // valid if possibly is set
+
+	possibly, certainly bool // TO is the new broker
+}
+
+// parseBridge parses the client id of a bridge's subscription.
+func (m *mover) parseBridge(s *Subscription) bridgeID {
+	const inbound = "_inbound"
+	name := m.to.Broker().BrokerName
+	connector, from, found := strings.Cut(s.Client, "_"+name+inbound)
+	route := connector + "_" + name
+	if !found {
+		route, from, _ = strings.Cut(s.Client, inbound)
 	}
-	if from == "" {
-		return strings.HasPrefix(t.Name, "NC-DS_"+name+"_")
+	id := bridgeID{route: route, from: strings.TrimPrefix(from, "_"), connector: connector}
+	if from == "" { // the subscription is named after TO
+		id.certainly = found && m.to.isQuorate() && strings.HasPrefix(s.Name, bridgePrefix+name+"_")
+		id.possibly = id.certainly
+	} else { // NC_eu_prod may serve prod or eu_prod, and a broker with the name FROM may take over the bridge
+		id.possibly, id.certainly = found, found && id.from != name && !strings.Contains(connector, "_")
 	}
-	return from != "_"+name && !strings.Contains(connector, "_")
+	return id
+}
+
+// leadsHere reports whether t belongs to a bridge from ActiveMQ to the new broker, where no bridge would consume it.
+func (im *importer) leadsHere(t content.Target) (possibly, certainly bool) {
+	s := &Subscription{Client: t.Client, Name: t.Name}
+	if !s.isBridge() || im.store.Format == "Quorate" {
+		return false, false
+	}
+	id := im.parseBridge(s)
+	return id.possibly, id.certainly
+}
+
+// hasSuccessor reports whether the new broker has a subscription that replaces that of a bridge.
+func (m *mover) hasSuccessor(s *Subscription) bool {
+	route := m.parseBridge(s).route
+	for _, o := range m.defined {
+		if o.isBridge() && m.parseBridge(o).route == route && wildcard.Covers(o.Topic, s.Topic) {
+			return true
+		}
+	}
+	return false
+}
+
+// isRedirected reports whether the subscribers behind a bridge's subscription receive the messages of the new broker.
+func (m *mover) isRedirected(s *Subscription, target *brokerState) bool {
+	id := m.parseBridge(s)
+	ofConnector := func(client string) bool {
+		return strings.HasPrefix(client, id.connector+"_"+m.from.Broker().BrokerName+"_")
+	}
+	return id.certainly || m.hasSuccessor(s) || id.possibly && slices.ContainsFunc(slices.Collect(maps.Values(target.clients)), ofConnector)
 }
 
 func ofBridge(b *content.Backlog) bool { return (&Subscription{Name: b.Name}).isBridge() }

@@ -182,16 +182,3 @@ func (m *mover) findMissing(target *brokerState) {
 		}
 	}
 }
-
-// isRedirected reports whether the subscribers behind a bridge's subscription receive the messages of the new broker.
-func (m *mover) isRedirected(s *Subscription, target *brokerState) bool {
-	remote, _, _ := strings.Cut(s.Client, "_inbound") // the names of the connector and of the broker that it serves
-	for _, o := range m.defined {
-		if o.isBridge() && strings.HasPrefix(o.Client, remote+"_inbound") && wildcard.Covers(o.Topic, s.Topic) {
-			return true
-		}
-	}
-	connector, ok := strings.CutSuffix(remote, "_"+m.to.Broker().BrokerName) // NC_eu_prod may serve prod or eu_prod
-	ofConnector := func(id string) bool { return strings.HasPrefix(id, connector+"_"+m.from.Broker().BrokerName+"_") }
-	return ok && (!strings.Contains(connector, "_") || slices.ContainsFunc(slices.Collect(maps.Values(target.clients)), ofConnector))
-}

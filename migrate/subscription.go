@@ -209,8 +209,11 @@ func (m *mover) reportUndelivered(ctx context.Context) error {
 	return err
 }
 
+// bridgePrefix precedes the names of a broker and a topic in the name of a bridge's subscription.
+const bridgePrefix = "NC-DS_"
+
 // isBridge reports whether a network connector created the subscription.
-func (s *Subscription) isBridge() bool { return strings.HasPrefix(s.Name, "NC-DS_") }
+func (s *Subscription) isBridge() bool { return strings.HasPrefix(s.Name, bridgePrefix) }
 
 // connectBoth connects to both brokers with the client id of a subscription. It returns errInUse if
 // the subscription's application is connected to either broker.
