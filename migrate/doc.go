@@ -22,6 +22,16 @@
 // ActiveMQ delivers a published message to all subscriptions of its topic, and applies its virtual
 // destinations again. See subscription_merge.go, subscription_filter.go and fanout.go.
 //
+// # Recipients of later messages
+//
+// Besides the configuration, this state decides who receives a message after the move:
+//
+//   - Queues and durable subscriptions move even if they are empty.
+//   - Shared subscriptions are reported if the new broker is ActiveMQ; see movable.
+//   - The subscriptions of bridges are imported, created or reported; see moveBridges.
+//   - Cached selectors and retained messages are not listed over OpenWire, so [Survey] warns of them.
+//   - Consumers, their message groups and temporary destinations end with their connections.
+//
 // # Scheduled messages
 //
 // A scheduled message cannot be removed from a broker's scheduler in a transaction. See

@@ -95,6 +95,8 @@ type mover struct {
 	warned  []string // the texts that warnOnce has printed
 	bridged bool     // see detectBridge
 
+	successors []Subscription // see createSuccessor
+
 	batchLimit int // see batch.limit; retrySmaller lowers it
 	lastBatch  int // the number of messages in the batch that was sent last
 }
@@ -465,7 +467,10 @@ func (m *mover) pass(ctx context.Context) error {
 	if err := m.passSchedule(ctx); err != nil {
 		return err
 	}
-	return m.moveQueues(ctx, state)
+	if err := m.moveQueues(ctx, state); err != nil || m.moved > 0 {
+		return err
+	}
+	return m.moveBridges(ctx, state)
 }
 
 func (m *mover) moveQueues(ctx context.Context, state *brokerState) error {

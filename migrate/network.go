@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -168,4 +169,69 @@ func (m *mover) returned(queue *wire.Destination, b *batch) bool {
 	return slices.ContainsFunc(b.messages, func(d *wire.MessageDispatch) bool {
 		return pathContains(d.Message.BrokerPath, m.to) && m.history.moved(queue, d.Message)
 	})
+}
+
+// moveBridges creates the empty successors of the bridges' subscriptions at ActiveMQ, which would otherwise forward nothing
+// for a remote durable subscriber until that subscriber connects. It must follow the messages of their topics, which the
+// bridges have already forwarded. A new Quorate broker gets these subscriptions from its bridges or from the import.
+func (m *mover) moveBridges(ctx context.Context, target *brokerState) error {
+	const remedy = "connect that bridge to the new broker, and let its remote durable subscribers connect once"
+	for _, s := range m.plan.bridges {
+		if m.parseBridge(&s).certainly || m.hasSuccessor(&s) {
+			continue
+		}
+		switch next := m.successor(&s); {
+		case next != nil && !slices.Contains(slices.Collect(maps.Values(target.clients)), next.Client):
+			if err := m.recordRefusal(s.place(), m.createSuccessor(ctx, next)); err != nil {
+				return err
+			}
+		case m.isRedirected(&s, target):
+		case m.to.isQuorate():
+			m.warnOnce("the subscriptions of the bridge %s are not moved: before producers use their topics at the new broker, %s", s.Client, remedy)
+		default:
+			m.leave(Left{s.place(), "ActiveMQ would keep no messages for this bridge: " + remedy + ", or delete this subscription if it is obsolete. Then run this again"})
+		}
+	}
+	return nil
+}
+
+// successor returns the subscription that the bridge of s will open at an ActiveMQ that replaces the old broker, or nil
+// if it is unknown. The name lacks Quorate's additions.
+func (m *mover) successor(s *Subscription) *Subscription {
+	id, name := m.parseBridge(s), m.to.Broker().BrokerName
+	if m.to.isQuorate() || name != m.from.Broker().BrokerName || isList(s.Topic) {
+		return nil
+	}
+	known := id.from == name
+	if id.from == "" {
+		name, _, _ = strings.Cut(strings.TrimSuffix(strings.TrimPrefix(s.Name, bridgePrefix), "_"+s.Topic), "_@")
+		known = strings.HasSuffix(id.route, "_"+name)
+	}
+	next := &Subscription{Client: s.Client, Name: bridgePrefix + name + "_" + s.Topic, Topic: s.Topic}
+	if !known || m.counterpart(next) != nil { // opening another definition would discard its messages
+		return nil
+	}
+	return next
+}
+
+func (m *mover) createSuccessor(ctx context.Context, s *Subscription) error {
+	for _, other := range m.plan.Subscriptions {
+		if topicsOverlap(other.Topic, s.Topic) && slices.ContainsFunc(m.plan.Left, func(l Left) bool { return l.Place == other.place() }) {
+			return &peer.Refused{Message: "it can only move after " + other.String()}
+		}
+	}
+	conn, err := m.connectAs(ctx, &m.opt.To, s.Client)
+	if err != nil {
+		return err
+	}
+	defer conn.disconnect()
+	if err := (&stream{sub: s, to: conn, attached: map[string]bool{}}).persist(ctx, m.topics); err != nil {
+		return err
+	}
+	m.warnOnce("the new broker now has the subscriptions of the bridge %s: they grow until its network connector runs", s.Client)
+	if !slices.Contains(m.successors, *s) { // forces one more pass, for the jobs that wait for s
+		m.successors = append(m.successors, *s)
+		m.moved++
+	}
+	return nil
 }

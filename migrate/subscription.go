@@ -189,6 +189,8 @@ func (m *mover) movable() []Subscription {
 		}
 		if !s.Counted || s.Messages > 0 {
 			m.plan.Left = append(m.plan.Left, Left{s.place(), "ActiveMQ has no shared subscriptions: let its consumers empty it at the old broker"})
+		} else {
+			m.warnOnce("the empty shared subscription %s is not moved, because ActiveMQ has none: subscribe its consumers there before producers start", &s)
 		}
 		return true
 	})
