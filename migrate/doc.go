@@ -30,6 +30,7 @@
 //   - Shared subscriptions are reported if the new broker is ActiveMQ; see movable.
 //   - The subscriptions of bridges are imported, created or reported; see moveBridges.
 //   - Cached selectors and retained messages are not listed over OpenWire, so [Survey] warns of them.
+//     Scheduled messages wait for the selectors; see selectorCheck.
 //   - Consumers, their message groups and temporary destinations end with their connections.
 //
 // # Scheduled messages

@@ -73,6 +73,7 @@ type mover struct {
 	changedQoS map[[2]string]bool          // see checkQoS
 	topics     []string                    // topics of the new broker at the start of the pass
 	missing    missingRecipients
+	selectors  selectorCheck
 	prober     prober
 	plan       *Plan
 	history    history
@@ -464,6 +465,7 @@ func (m *mover) pass(ctx context.Context) error {
 	}
 	m.findMissing(state)
 	m.findTypeSelector(state)
+	m.selectors = m.newSelectorCheck(state)
 	if err := m.passSchedule(ctx); err != nil {
 		return err
 	}

@@ -152,7 +152,7 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			jobs, bytes = jobs[1:], bytes-approxSize(jobs[0].listed)
 		}
 	}
-	var cronErr error
+	var probeErr error
 	lastAwaited := 0
 	err = list(func(j *job) {
 		l := cmp.Or(m.listedJobs[j.id], new(listing))
@@ -190,22 +190,34 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			lastAwaited = l.position
 		case j.ambiguous || m.sharedIDs[j.id]:
 			m.leave(sharedJobIDs)
-		case cronErr == nil:
-			var changes bool
-			if changes, cronErr = m.changesNextRun(ctx, j, time.Now()); !changes {
+		case probeErr == nil:
+			var stays bool
+			if stays, probeErr = m.differsAtTarget(ctx, j); !stays && probeErr == nil {
 				choose(j)
-			} else if cronErr == nil {
-				m.leave(changedCronRun(j))
 			}
 		}
 	})
-	if err = cmp.Or(err, cronErr); err == nil && len(m.sharedIDs) > knownShared { // the first job with such an id may have been chosen
+	if err = cmp.Or(err, probeErr); err == nil && len(m.sharedIDs) > knownShared { // the first job with such an id may have been chosen
 		return m.chooseJobs(ctx, list)
 	}
 	if m.dueTimes != nil {
 		jobs = m.lastJobs(jobs, lastAwaited == m.lastPosition)
 	}
 	return jobs, err
+}
+
+// differsAtTarget reports whether the new broker would change the time or the recipients of a job, and adds the
+// reason to Plan.Left.
+func (m *mover) differsAtTarget(ctx context.Context, j *job) (bool, error) {
+	changes, err := m.changesNextRun(ctx, j, time.Now())
+	if err != nil {
+		return false, err
+	}
+	if changes {
+		m.leave(changedCronRun(j))
+		return true, nil
+	}
+	return m.awaitsSelectors(ctx, j)
 }
 
 // disableSchedulerRequest keeps the new broker from executing a message that a broker without a scheduler has stored.
