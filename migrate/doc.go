@@ -29,6 +29,7 @@
 //   - Queues and durable subscriptions move even if they are empty.
 //   - Shared subscriptions are reported if the new broker is ActiveMQ; see movable.
 //   - The subscriptions of bridges are imported, created or reported; see moveBridges.
+//   - A bridge that still feeds an old Quorate broker is reported; see reportIncoming.
 //   - Cached selectors and retained messages are not listed over OpenWire, so [Survey] warns of them.
 //     Scheduled messages wait for the selectors; see selectorCheck.
 //   - Consumers, their message groups and temporary destinations end with their connections.

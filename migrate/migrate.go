@@ -372,6 +372,7 @@ func (m *mover) reportRemaining(ctx context.Context) error {
 			return err
 		}
 	}
+	m.reportIncoming()
 	return m.reportUndelivered(ctx)
 }
 

@@ -63,6 +63,33 @@ func (s *brokerState) hasBridge() bool {
 	return false
 }
 
+// incomingBridges returns the sorted client ids with which connected bridges send messages to the broker.
+func (s *brokerState) incomingBridges() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Values(s.clients)), func(id string) bool {
+		return !strings.HasSuffix(id, "_outbound") && !strings.Contains(id, "_inbound_duplex_")
+	})
+}
+
+// reportIncoming reports the bridges that can add messages to Quorate after the last run, even if its applications have
+// stopped. An import collects such messages from ActiveMQ. A partial move need not be the last, so it only warns.
+func (m *mover) reportIncoming() {
+	if !m.from.isQuorate() {
+		return
+	}
+	for _, id := range m.plan.incoming {
+		why := "the bridge " + id + " can still forward messages to the old broker: remove its network connector or stop the other broker"
+		if m.opt.Takes == nil {
+			m.leave(Left{"later traffic", why + ", and run this again"})
+		} else {
+			m.warnOnce("%s before the last run", why)
+		}
+		if strings.Contains(id, "_inbound_duplex_") && !m.to.isQuorate() {
+			m.warnOnce("ActiveMQ does not take over the subscriptions that a duplex connector has at the other broker: " +
+				"stop the topic producers there first, until your durable subscribers have connected to ActiveMQ")
+		}
+	}
+}
+
 // detectBridge sets m.bridged if a network may connect the brokers, directly or through others. A subscription that exists
 // at both brokers then receives each new message at both. target is the state of the new broker.
 func (m *mover) detectBridge(target *brokerState) {

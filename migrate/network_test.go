@@ -35,3 +35,19 @@ func TestRollbackOfABridgeSubscription(t *testing.T) {
 		}
 	}
 }
+
+func TestIncomingBridgeKeepsARollbackIncomplete(t *testing.T) {
+	t.Parallel()
+	for client, want := range map[string]int{"NC_hub_outbound": 1, "NC_hub_inbound_duplex_old": 1, "NC_hub_inbound_old": 0} {
+		from, to, o := startBrokers(t)
+		o.To = to.asActiveMQ("old")
+		from.client(client)
+		if left := move(t, o).Left; len(left) != want {
+			t.Errorf("%s: left %v", client, left)
+		}
+		o.Takes = func(d string) bool { return d == "queue://q" }
+		if left := move(t, o).Left; len(left) > 0 {
+			t.Errorf("%s: a partial move has left %v", client, left)
+		}
+	}
+}

@@ -42,7 +42,8 @@ type Plan struct {
 	// find them, and it would also draw all live traffic.
 	hasTopics bool
 
-	bridged bool // a bridge is connected to the broker, or has a subscription there
+	bridged  bool     // a bridge is connected to the broker, or has a subscription there
+	incoming []string // see incomingBridges
 }
 
 // A Queue describes a queue of the old broker.
@@ -106,7 +107,7 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 	if seen.hidden && o.Takes == nil {
 		p.Left = append(p.Left, Left{"an unknown place", "the old broker has durable subscriptions, prepared transactions or scheduled messages that this user cannot see: run this as a user with all permissions, and with schedulerSupport on at the old broker"})
 	}
-	p.bridged, p.selectors = seen.hasBridge(), seen.selectors
+	p.bridged, p.incoming, p.selectors = seen.hasBridge(), seen.incomingBridges(), seen.selectors
 	for _, s := range p.allSubscriptions {
 		if p.bridged = p.bridged || s.isBridge(); !o.includes(&wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}) {
 			continue
