@@ -105,6 +105,9 @@ func (m *mover) moveBatch(ctx context.Context, r *consumer, w *writer, b *batch)
 		return err
 	}
 	m.warnOfReusedIDs()
+	if !m.to.isQuorate() && slices.ContainsFunc(b.messages, func(d *wire.MessageDispatch) bool { return !d.Message.Persistent }) {
+		m.warnOnce("%s has non-persistent messages, which ActiveMQ discards when it stops: consume them there before you restart it", destinationURI(w.queue))
+	}
 	m.lastBatch = len(b.messages)
 	place, x := destinationURI(r.info.Destination), newBranch(m.to)
 	arrived := &record{name: x.GlobalTransactionID, from: m.from.String(), place: place, messages: len(b.messages), ids: joinKeys(b.messages, messageKey)}

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -111,5 +112,17 @@ func TestRollbackSchedulesNoPendingMessage(t *testing.T) {
 	left := move(t, Options{From: from.Broker, To: to.asActiveMQ("new")}).Left
 	if queued, published := to.drain("q"), to.pending("c", "s", "t"); len(queued) != 3 || len(published) != 3 || len(to.jobs()) > 0 {
 		t.Errorf("the queue has %q, the subscription %q, and the scheduler %d jobs; left: %v", queued, published, len(to.jobs()), left)
+	}
+}
+
+func TestRollbackWarnsOfNonPersistentMessages(t *testing.T) {
+	t.Parallel()
+	from, to, o := startBrokers(t)
+	m, said := text(queue("a"), "0"), ""
+	m.Persistent = false
+	from.send(m, text(queue("b"), "1"))
+	o.To, o.Say = to.asActiveMQ("new"), func(text string) { said += text }
+	if left := move(t, o).Left; len(left) > 0 || !strings.Contains(said, "queue://a has non-persistent") || strings.Contains(said, "queue://b") {
+		t.Errorf("left %v; the warnings are %q", left, said)
 	}
 }
