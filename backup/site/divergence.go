@@ -35,6 +35,11 @@ func (f *Follower) divergence(ctx context.Context, l *Leader) error {
 			hi = mid
 		}
 	}
+	if common == 0 && f.checkpointHistory() != nil { // the histories also cover the entries before the log
+		if err := f.compareHistory(ctx, l); f.diverged != nil {
+			return err
+		}
+	}
 	return f.diverge(common)
 }
 
