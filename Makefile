@@ -191,7 +191,7 @@ test-store: ## run the large package tests and Pebble's assertions; use EFFORT (
 	QUORATE_EFFORT=$(EFFORT) $(gotest) -timeout 0 ./store -faults $(EFFORT)0
 	$(gotest) -tags invariants -timeout 60m ./store
 	QUORATE_EFFORT=$(EFFORT) $(gotest) -timeout 0 ./wal ./broker/queue ./selector ./migrate
-	QUORATE_EFFORT=1 $(gotest) -timeout 60m ./broker ./mqtt ./bridge
+	QUORATE_EFFORT=1 $(gotest) -timeout 60m ./broker ./mqtt ./openwire ./bridge
 
 SEARCH ?= 200
 test-replica: ## run each randomized replication test with SEARCH (200) seeds

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -266,6 +267,7 @@ func TestDeadLetterThatWaitsForTheBinIsPublishedOnce(t *testing.T) {
 
 // The spill returns expired messages with their bodies, so they must leave it no faster than they are logged.
 func TestExpiredBacklogStaysInTheSpill(t *testing.T) {
+	seed.SkipUnlessLong(t)
 	const n, size = 60, 1 << 20
 	for _, finder := range []string{"expiry scan", "consumer"} {
 		simulate(t, finder, func(t *testing.T) {
@@ -299,6 +301,7 @@ func TestExpiredBacklogStaysInTheSpill(t *testing.T) {
 
 // A delivered message has no body in memory, so its dead letter must read the body again.
 func TestReturnedDeadLettersAreReadNoFasterThanTheyAreLogged(t *testing.T) {
+	seed.SkipUnlessLong(t)
 	const n, size = 24, 1 << 20
 	for _, name := range []string{"persistent", "failed reads", "non-persistent", "deleted queue"} {
 		simulate(t, name, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/message"
 )
 
@@ -143,6 +144,7 @@ func TestDetachedClientKeepsALargeBacklog(t *testing.T) {
 
 // Flow control admits one send, whose copies then exceed tempUsage.
 func TestDetachedClientIsDeletedAtAnOverrun(t *testing.T) {
+	seed.SkipUnlessLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := spillRig(t, 4000, func(c *Config) {
 			c.Limits.Budget, c.Limits.Temp, c.Policies.Default.Policy.PendingLimit = budget.New(128<<20), 4<<20, -1

@@ -61,9 +61,7 @@ func TestEdgeThatGivesUpAtTheGateLeavesTheBacklogs(t *testing.T) {
 }
 
 func TestLongTransactionIsReplayedBehindASlowSend(t *testing.T) {
-	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
-	}
+	seed.SkipUnlessLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, broker.Config{})
 		k.connect(k.b, "reader").subscribe(broker.Spec{Destination: topic("t"), Pull: true})

@@ -563,9 +563,7 @@ func TestRepeatingJobForATopicLeavesSpaceForQueues(t *testing.T) {
 }
 
 func TestJobsUseTheReserveEachTimeADiskIsFull(t *testing.T) {
-	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
-	}
+	seed.SkipUnlessLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
 		free.Store(1 << 30)

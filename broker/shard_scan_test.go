@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -419,6 +420,7 @@ func (q *deepQueue) receive(t *testing.T, c *client, count int, each func(*Deliv
 // Ten consumers with different selectors cost about one pass over the queue. The simulated clock
 // keeps the time limit of a scan from changing the reads.
 func TestSelectorsShareOneScan(t *testing.T) {
+	seed.SkipUnlessLong(t)
 	synctest.Test(t, func(t *testing.T) {
 		const depth, consumers = 20000, 10
 		q := newDeepQueue(t, depth)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -23,6 +24,9 @@ func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 		"topic":               {wire.ConsumerInfo{Destination: topic, PrefetchSize: 32767}, 16384},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
+			if c.batch > 1000 {
+				seed.SkipUnlessLong(t)
+			}
 			_, address := servePrefetch(t, 2)
 			p, sender := loginAs(t, address, "c", "ActiveMQ"), login(t, address, "sender")
 			c.info.ConsumerID = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
@@ -42,6 +46,7 @@ func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 }
 
 func TestProbeOfATopicSubscriberIsLimitedInBytes(t *testing.T) {
+	seed.SkipUnlessLong(t)
 	solo.Test(t, func(t *testing.T) {
 		_, address := servePrefetch(t, 2)
 		p, sender := loginAs(t, address, "c", "ActiveMQ"), login(t, address, "sender")

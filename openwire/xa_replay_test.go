@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/feature"
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -131,6 +132,7 @@ func TestEndOfReplayReleasesResponses(t *testing.T) {
 // branches. For its whole lifetime, a client replays every branch that another of its connections
 // has completed.
 func TestManyRepeatedBranches(t *testing.T) {
+	seed.SkipUnlessLong(t)
 	solo.Test(t, func(t *testing.T) {
 		_, address := serve(t, broker.Config{}, Options{})
 		p := login(t, address, "c", failover(true))
