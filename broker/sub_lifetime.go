@@ -16,13 +16,25 @@ import (
 // noneKeeps reports whether there are targets, and each of them may discard m before a consumer gets it.
 func noneKeeps(targets []*mailbox, m *message.Message) bool {
 	return len(targets) > 0 && !slices.ContainsFunc(targets, func(b *mailbox) bool {
-		return b.durable == nil || !b.ofBridge() && !b.shard.r.isTransient(b.durable) && !b.hides(m)
+		return !b.hides(m) && (b.durable == nil || !b.ofBridge() && !b.timedOut() && !b.shard.r.isTransient(b.durable))
 	})
 }
 
-// hides reports whether a stored subscription skips m at its delivery [MQTT-4.7.2-1].
+// hides reports whether the consumer of a session's subscription or queue may skip m [MQTT-4.7.2-1].
 func (b *mailbox) hides(m *message.Message) bool {
-	return namesMQTTSubscription(b.durable.Name) && !strings.HasPrefix(b.durable.Topic, "$") && strings.HasPrefix(b.subscribedTopic(m).Name, "$")
+	const virtual = "VirtualTopic."
+	reserved := func(name string) bool { return strings.HasPrefix(strings.TrimPrefix(name, virtual), "$") }
+	if b.durable != nil {
+		return namesMQTTSubscription(b.durable.Name) && !reserved(b.durable.Topic) && reserved(b.subscribedTopic(m).Name)
+	}
+	return session.IsQueue(b.name) && !strings.Contains(b.name, virtual+"$") &&
+		(slices.ContainsFunc(b.shard.r.reachedTopics(m), reserved) || !m.Destination.Kind.IsTopic() && reserved(m.Original.Name))
+}
+
+// timedOut reports whether the next sweep deletes a durable subscription.
+func (b *mailbox) timedOut() bool {
+	r := b.shard.r
+	return r.cfg.IdleDurables > 0 && b.durable != nil && !b.active.Load() && b.lastUse.idle(r.now()-r.offlineTime(b.durable))
 }
 
 // isTransient reports whether a stored subscription is deleted soon unless it has a consumer.
@@ -50,10 +62,10 @@ func (r *master) isTransient(s *store.Subscription) bool {
 	return len(members) > 0 // a restored or imported subscription waits for its first member
 }
 
-// checkNotEnding refuses to return messages to a transient subscription without a consumer. box is nil if the subscription does not exist.
+// checkNotEnding refuses to return messages to a subscription that is about to be deleted. box is nil if it does not exist.
 func (r *master) checkNotEnding(op string, s *store.Subscription, box *mailbox) error {
-	if (box == nil || box.stats.consumers.Load() == 0) && r.isTransient(s) {
-		return errorf(KindInUse, op, "the subscription %q is not durable, or its session has expired: start one of its consumers first", s.Name)
+	if (box == nil || box.stats.consumers.Load() == 0) && r.isTransient(s) || box != nil && box.timedOut() {
+		return errorf(KindInUse, op, "the subscription %q is not durable, or has expired: start one of its consumers first", s.Name)
 	}
 	return nil
 }
@@ -63,6 +75,6 @@ func checkKept(op string, on *outgoing) error {
 	if !noneKeeps(on.boxes, on.msg) {
 		return nil
 	}
-	return errorf(KindInvalidDestination, op, "only bridges, non-durable subscribers, expired sessions or filters that skip $ subscribe to %s, "+
+	return errorf(KindInvalidDestination, op, "each subscription of %s belongs to a bridge, is not durable, has expired or skips names with $, "+
 		"so the message might reach no subscriber: copy it, and remove it once the copy has arrived", on.msg.Destination)
 }

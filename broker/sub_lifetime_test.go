@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func TestEndingSubscriptionGetsNoOnlyCopy(t *testing.T) {
@@ -42,5 +43,29 @@ func TestRetryToANonDurableSubscriptionNeedsAConsumer(t *testing.T) {
 		c.subscribe(spec)
 		r.must(errorOf(r.b.SendBack(t.Context(), sharedDLQ.Name, Selection{})))
 		c.expect("1")
+	})
+}
+
+func TestMoveToASessionQueueThatSkipsTheTopic(t *testing.T) {
+	r := newRig(t, nil)
+	r.visit("Consumer.c:AT_LEAST_ONCE.VirtualTopic.>", "")
+	r.connect("").sends(queueNamed("q"), 1, 1)
+	for want, topic := range []string{"VirtualTopic.$t", "VirtualTopic.t"} {
+		if c, err := r.b.Move(t.Context(), "q", Selection{}, topicNamed(topic)); c.Done != want {
+			t.Errorf("%s: Move = %+v, %v", topic, c, err)
+		}
+	}
+}
+
+func TestMoveToASubscriptionBeyondItsOfflineTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.IdleDurables, c.GCPeriod = time.Minute, time.Hour })
+		c := r.connect("c")
+		r.must(wait(t, c.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"}).Close))
+		c.sends(queueNamed("q"), 1, 1)
+		time.Sleep(2 * time.Minute) // simulated time
+		if change, err := r.b.Move(t.Context(), "q", Selection{}, topicNamed("t")); change.Done != 0 || change.Left != 1 {
+			t.Errorf("Move = %+v, %v", change, err)
+		}
 	})
 }
