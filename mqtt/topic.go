@@ -53,9 +53,9 @@ func topicName(name string) string {
 const dollar = "$"
 
 // hidden reports whether a topic must be withheld from a filter because the topic begins with $ and
-// the filter does not.
+// the filter does not. A filter can have the prefix that strategy.name removes from the topic.
 func hidden(filter, topic string) bool {
-	return strings.HasPrefix(topic, dollar) && !strings.HasPrefix(filter, dollar)
+	return strings.HasPrefix(topic, dollar) && !strings.HasPrefix(strings.TrimPrefix(filter, filterOf(virtualTopicPrefix)), dollar)
 }
 
 // reserved reports whether only the server may publish to a topic [MQTT-4.7.2]. The strategy or the path separator
