@@ -183,7 +183,7 @@ func (t *table) add(info *wire.ConsumerInfo) {
 		return
 	}
 	for dest := range t.destinations(info) {
-		if t.terms.DynamicOnly && isListed(info) && !t.stores(dest) && !t.storesPartOf(dest) {
+		if t.terms.DynamicOnly && isListed(info) && t.findOverlapping(dest, (*demand).durable) == nil {
 			continue // with dynamicOnly, an offline subscriber keeps an existing subscription but does not create one
 		}
 		for _, d := range t.covering(dest) { // the target announces a consumer again if its filter changes
@@ -281,16 +281,6 @@ func (t *table) forwardedParts(d message.Destination) (parts []message.Destinati
 // stores reports whether the flow has a durable subscription that covers a topic.
 func (t *table) stores(dest wire.Destination) bool {
 	return slices.ContainsFunc(t.covering(dest), (*demand).durable)
-}
-
-// storesPartOf reports whether the flow has a durable subscription within a wildcard.
-func (t *table) storesPartOf(dest wire.Destination) bool {
-	for d := range t.each() {
-		if d.durable() && wildcard.Covers(dest.Name, d.info.Destination.Name) {
-			return true
-		}
-	}
-	return false
 }
 
 // assign adds a consumer to the demands that cover it, or creates a new demand. A durable

@@ -352,6 +352,19 @@ func TestDynamicOnly(t *testing.T) {
 	})
 }
 
+func TestDynamicOnlyReplacesAnOverlappingSubscription(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.target.subscribe("ann", "*.*", wire.ConsumerInfo{})
+		l.up(func(t *Terms) { t.Included = topics("a.*") })
+		l.source.awaitBridgeTopics("a.*")
+		l.down()
+		l.up(func(t *Terms) { t.Included, t.DynamicOnly = topics("*.x"), true })
+		l.source.awaitBridgeTopics("*.x")
+		l.source.send(l.source.client(), "/topic/a.x", "m")
+		l.target.receive(l.target.resume("ann", "*.*"), "m")
+	})
+}
+
 // With forceDurable, a non-durable consumer receives the messages that were published while the
 // bridge was down. The bridge's durable subscription is deleted when the consumer closes, unless
 // the topic is statically included.
