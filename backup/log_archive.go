@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/durable"
@@ -109,10 +108,8 @@ func (t *archiver) close() error {
 	if slices.Equal(ends, c.PartEnds) {
 		return nil
 	}
-	if c.PartEnds = ends; strings.HasSuffix(c.dir, partial) { // finish writes the first manifest
-		return nil
-	}
-	return c.writeManifest(t.r.fs)
+	c.PartEnds = ends
+	return t.saveManifest()
 }
 
 // rotate starts the next part if the current part is full.
@@ -237,14 +234,14 @@ func (t *archiver) pull(ctx context.Context, upTo wal.Index) (end bool, err erro
 	if err != nil {
 		return false, fmt.Errorf("read the node's log: %w", err)
 	}
-	term, err := t.log.Term(from - 1)
+	node, err := fetchHistory(ctx, t.src)
 	if err == nil {
-		err = part.Follows(t.copy.Cluster, from-1, term) // a backup of a stopped node may have entries that were never committed
+		err = t.checkFollows(&part, node)
 	}
 	if err != nil {
 		return false, err
 	}
-	if !slices.Equal(t.copy.Recipients, t.o.recipients()) { // after Follows, so that new keys do not hide a lagging node
+	if !slices.Equal(t.copy.Recipients, t.o.recipients()) { // after checkFollows, so that new keys do not hide a lagging node
 		return false, errOtherKeys
 	}
 	if upTo > 0 && from > upTo {
@@ -257,6 +254,9 @@ func (t *archiver) pull(ctx context.Context, upTo wal.Index) (end bool, err erro
 	if len(es) > 0 {
 		last := es[len(es)-1]
 		if es, err = t.copy.encryptEntries(es); err != nil {
+			return false, err
+		}
+		if err := t.recordHistory(node.History); err != nil {
 			return false, err
 		}
 		if err := t.log.Append(&wal.State{Term: last.Term, Commit: last.Index}, es); err != nil {

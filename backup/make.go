@@ -83,7 +83,7 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 			return made, fmt.Errorf("%s has version %s, which cannot verify an encrypted backup: upgrade the node first", s.Node, s.Version)
 		}
 	}
-	if m.required, err = r.requiredEnd(s.Cluster); err != nil {
+	if m.required, err = r.requiredEnd(&s); err != nil {
 		return made, err
 	}
 	if len(all) > 0 {
@@ -116,17 +116,22 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 	return made, nil
 }
 
-// requiredEnd returns the entry that a new backup of cluster must reach, because a restore selects the latest backup.
-// Damaged backups count too, if their manifest is readable.
-func (r *Repository) requiredEnd(cluster string) (logEnd, error) {
+// requiredEnd returns the entry that a new backup of s must reach, because a restore selects the latest backup.
+// It refuses a second history of a cluster. Damaged backups count too, if their manifest is readable.
+func (r *Repository) requiredEnd(s *Shot) (logEnd, error) {
 	all, err := loadCopies(r.fs, r.dir, func(*Copy) error { return nil })
 	if err != nil && !errors.Is(err, ErrDamaged) {
 		return logEnd{}, err
 	}
 	for _, c := range slices.Backward(all) {
-		if c.Cluster == cluster {
+		if c.conflicts(s) {
+			return logEnd{}, divergedSource(c)
+		}
+	}
+	for _, c := range slices.Backward(all) {
+		if c.Cluster == s.Cluster {
 			return r.endOf(c)
-		} else if DescendsFrom(c.Cluster, cluster) {
+		} else if DescendsFrom(c.Cluster, s.Cluster) {
 			return logEnd{}, fmt.Errorf("the backup %s belongs to a cluster that has replaced this node's cluster: back up a node of that cluster, or use another directory. If that cluster is a test restore, move its backups away", c.dir)
 		}
 	}
@@ -138,7 +143,7 @@ func outdatedSource(cause error) error {
 }
 
 func newManifest(s Shot, keys recipients) Manifest {
-	s.ID, s.Verifiable, s.History = "", false, nil
+	s.ID, s.Verifiable = "", false
 	for i, f := range s.Files {
 		s.Files[i] = File{Name: f.Name, Size: f.Size, Origin: keys.origin(f.Origin)}
 	}

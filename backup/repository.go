@@ -45,7 +45,7 @@ type Repository struct {
 	justMade     string        // the backup that Make has verified since the last pruning
 }
 
-// A Manifest describes a backup. Only PartEnds changes after the backup is complete.
+// A Manifest describes a backup. Only PartEnds and History change after the backup is complete.
 type Manifest struct {
 	Format int `json:"format"`
 	Shot
@@ -361,7 +361,8 @@ func (r *Repository) remove(name string) error {
 //
 // Prune removes a backup only if a later backup is intact and comes from the same cluster or a
 // descendant. The cluster may have lost its disks, in which case the later backups come from a new,
-// empty cluster and lack its messages. Nor does an earlier state of the same cluster replace a backup.
+// empty cluster and lack its messages. Nor does an earlier state or another history of the same cluster
+// replace a backup.
 func (r *Repository) Prune(keep int) (removed []string, err error) {
 	return r.prune(context.Background(), keep, true)
 }
@@ -380,7 +381,7 @@ func (r *Repository) prune(ctx context.Context, keep int, byDescendants bool) (r
 			return false
 		}
 		for _, later := range slices.Backward(all[i+1:]) {
-			if !DescendsFrom(later.Cluster, all[i].Cluster) || !byDescendants && later.Cluster != all[i].Cluster {
+			if !DescendsFrom(later.Cluster, all[i].Cluster) || !byDescendants && later.Cluster != all[i].Cluster || later.conflicts(&all[i].Shot) {
 				continue
 			}
 			if _, checked := intact[later.Name]; !checked {

@@ -38,7 +38,7 @@ type Shot struct {
 	Files    []File    `json:"files"`
 
 	Verifiable bool   `json:"verifiable,omitempty"` // the node is a Verifier
-	History    []byte `json:"history,omitempty"`    // see replica.Node.History; not kept in a backup
+	History    []byte `json:"history,omitempty"`    // see replica.Node.History; in a backup, it also covers the archived log
 }
 
 // A File describes one file of a checkpoint.
@@ -67,7 +67,8 @@ type Part struct {
 
 // Follows returns nil if p continues the log of cluster after the entry with index at and the given
 // term. It returns ErrBehind if the node has not reached that entry, and ErrCut if the histories
-// differ. The cluster is compared too, because two histories may have the same terms.
+// differ. The cluster is compared too, because two histories may have the same terms. Follows does not
+// notice a term that one cluster has repeated: replica.Conflicts does.
 func (p *Part) Follows(cluster string, at wal.Index, term uint64) error {
 	switch {
 	case p.Cluster != cluster:

@@ -204,11 +204,15 @@ func (k *Keeper) Begin(ctx context.Context) (Shot, error) {
 		delete(k.checkpoints, id)
 		return Shot{}, errors.Join(err, k.cfg.FS.RemoveAll(s.dir))
 	}
-	made.ID, made.Verifiable = id, true
-	if log, ok := k.cfg.Log.(interface{ History() []byte }); ok {
-		made.History = log.History()
-	}
+	made.ID, made.Verifiable, made.History = id, true, k.history()
 	return made, nil
+}
+
+func (k *Keeper) history() []byte {
+	if log, ok := k.cfg.Log.(interface{ History() []byte }); ok {
+		return log.History()
+	}
+	return nil
 }
 
 func (k *Keeper) make(ctx context.Context, s *checkpoint) (Shot, error) {
@@ -335,6 +339,9 @@ func (k *Keeper) Log(_ context.Context, from wal.Index, name string) (Part, erro
 	}
 	if err != nil {
 		return Part{}, err
+	}
+	if from == historyIndex {
+		es = []wal.Entry{{Index: from, Data: k.history()}}
 	}
 	p := Part{Cluster: k.cfg.About().Cluster, Stale: stale, Entries: es, Before: before, Last: last, Time: k.cfg.Now()}
 	k.mu.Lock()

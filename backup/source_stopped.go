@@ -72,8 +72,9 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 		return nil, err
 	}
 	about := Shot{Node: identity.Seat, Cluster: hex.EncodeToString(identity.Cluster[:]), Version: version}
+	log := stoppedLog{Offline{s.log}, replica.StoredHistory(disk, dir, s.log)}
 	s.Keeper = NewKeeper(KeeperConfig{
-		FS: disk, Dir: disk.PathJoin(s.tmp, "shots"), State: s.state, Log: stoppedLog{Offline{s.log}}, About: func() Shot { return about },
+		FS: disk, Dir: disk.PathJoin(s.tmp, "shots"), State: s.state, Log: log, About: func() Shot { return about },
 		Near: func() bool { return true }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 	})
 	return s, nil
@@ -116,7 +117,10 @@ func (s *Stopped) Close() error {
 }
 
 // stoppedLog implements Log for a stopped node.
-type stoppedLog struct{ Offline }
+type stoppedLog struct {
+	Offline
+	history []byte // omits uncommitted entries, which a later master may replace
+}
 
 func (l stoppedLog) Committed(from wal.Index, maxBytes int) (es []wal.Entry, last wal.Index, err error) {
 	if last = l.LastIndex(); from <= last {
@@ -126,6 +130,7 @@ func (l stoppedLog) Committed(from wal.Index, maxBytes int) (es []wal.Entry, las
 }
 
 func (l stoppedLog) TermOf(i wal.Index) (uint64, error) { return l.Term(i) }
+func (l stoppedLog) History() []byte                    { return l.history }
 func (stoppedLog) KeepLog(wal.Index)                    {}
 
 // cloneDir copies a directory recursively. Immutable files are hard-linked if possible.

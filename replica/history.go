@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/quorate/quorate/varint"
@@ -137,10 +138,36 @@ func (c *committedHistory) last() Position {
 // History returns an encoded record of the leaders that wrote the committed entries, for Conflicts.
 func (n *Node) History() []byte { return n.history.get().append(nil) }
 
+// StoredHistory is Node.History for the stopped store in dir. log is its log, or a copy of it.
+func StoredHistory(fs vfs.FS, dir string, log *wal.Log) []byte {
+	n := &Node{cfg: Config{Dir: dir}, fs: fs}
+	m, _ := n.readWatermark() // without it, only the log counts
+	h := n.readHistory(log, m)
+	for _, s := range leadersOf(log) {
+		s.last = min(s.last, max(log.State().Commit, m.Applied.Index))
+		h.add(s)
+	}
+	return h.append(nil)
+}
+
 // Conflicts reports whether a log of committed entries contradicts the result of Node.History. common is
 // the last entry that both are known to share. An empty history contradicts nothing. earlier is a
-// result of Node.History that describes the entries before the log, or is empty.
+// result of Node.History that describes the entries before the log, or is empty. If log is nil, all
+// of earlier is compared.
 func Conflicts(log *wal.Log, earlier, encoded []byte) (common wal.Index, conflict bool) {
+	h, end := history(nil), noIndex
+	if log != nil {
+		h, end = leadersOf(log), log.FirstIndex()-1
+	}
+	for _, s := range readHistory(&varint.Reader{B: earlier}) {
+		s.last = min(s.last, end)
+		h.add(s)
+	}
+	return h.compare(readHistory(&varint.Reader{B: encoded}))
+}
+
+// leadersOf returns the history of a whole log, with the nonces that its entries contain.
+func leadersOf(log *wal.Log) history {
 	h := historyOf(log, log.LastIndex())
 	for k, s := range h {
 		for i := s.last; i >= s.first && h[k].nonce == 0; i-- {
@@ -153,11 +180,7 @@ func Conflicts(log *wal.Log, earlier, encoded []byte) (common wal.Index, conflic
 			}
 		}
 	}
-	for _, s := range readHistory(&varint.Reader{B: earlier}) {
-		s.last = min(s.last, log.FirstIndex()-1)
-		h.add(s)
-	}
-	return h.compare(readHistory(&varint.Reader{B: encoded}))
+	return h
 }
 
 // readHistory returns the committed history of a store from its files.
