@@ -99,7 +99,7 @@ func (f *Follower) recordedPrimary() string {
 // repair replaces the damaged data, if l has the current data of the same cluster.
 func (f *Follower) repair(ctx context.Context, l *Leader) error {
 	if f.log != nil { // the node may have diverged
-		if _, err := f.read(ctx, l); err != nil && !errors.Is(err, backup.ErrCut) {
+		if _, err := f.read(ctx, l); err != nil && !needsCheckpoint(err) {
 			return err
 		}
 	}

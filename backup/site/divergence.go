@@ -3,9 +3,12 @@ package site
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -35,7 +38,7 @@ func (f *Follower) divergence(ctx context.Context, l *Leader) error {
 			hi = mid
 		}
 	}
-	if common == 0 && f.checkpointHistory() != nil { // the histories also cover the entries before the log
+	if history, _ := f.checkpointHistory(); common == 0 && history != nil { // the histories also cover the entries before the log
 		if err := f.compareHistory(ctx, l); f.diverged != nil {
 			return err
 		}
@@ -76,8 +79,12 @@ func (f *Follower) compareLast(ctx context.Context, l *Leader) error {
 	case !same:
 		return backup.ErrCut
 	}
-	if f.log.LastIndex() < f.log.FirstIndex() && f.checkpointHistory() != nil { // sameEntry had only a term to compare
-		if err := f.compareHistory(ctx, l); err != nil {
+	if f.log.LastIndex() < f.log.FirstIndex() { // sameEntry had only a term to compare
+		history, err := f.checkpointHistory()
+		if history != nil {
+			err = f.compareHistory(ctx, l)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -97,29 +104,50 @@ func (f *Follower) compareHistory(ctx context.Context, l *Leader) error {
 	return errors.Join(f.checkCheckpoint(&shot), l.End(ctx, shot.ID))
 }
 
-// historyFile holds the cluster, position and history of the last accepted checkpoint, as a backup.Shot.
+// historyFile holds the cluster, position and history of the last installed checkpoint, as a backup.Shot
+// in JSON, followed by its SHA-256 checksum.
 const historyFile = "HISTORY"
+
+var errHistory = errors.New("the file " + historyFile + " is damaged")
+
+// needsCheckpoint reports whether err means that the log cannot be continued.
+func needsCheckpoint(err error) bool {
+	return errors.Is(err, backup.ErrCut) || errors.Is(err, errHistory)
+}
 
 func (f *Follower) recordHistory(shot *backup.Shot) error {
 	text, err := json.Marshal(backup.Shot{Cluster: shot.Cluster, Position: shot.Position, History: shot.History})
 	if err != nil {
 		return err
 	}
-	return atomicfile.Replace(f.cfg.FS, f.cfg.Dir, historyFile, text, vfs.DiskWriteCategory("site"))
+	sum := sha256.Sum256(text)
+	return atomicfile.Replace(f.cfg.FS, f.cfg.Dir, historyFile, append(text, sum[:]...), vfs.DiskWriteCategory("site"))
 }
 
 // checkpointHistory returns the history of the entries before the log, or nil if it is unknown.
-func (f *Follower) checkpointHistory() []byte {
+// Every error is an errHistory.
+func (f *Follower) checkpointHistory() ([]byte, error) {
 	file, err := f.cfg.FS.Open(f.path(historyFile))
+	if errors.Is(err, fs.ErrNotExist) { // release 0.3 has installed the checkpoint
+		return nil, nil
+	}
 	if err != nil {
-		return nil
+		return nil, fmt.Errorf("%w: %w", errHistory, err)
 	}
 	defer file.Close()
-	var shot backup.Shot
-	if json.NewDecoder(file).Decode(&shot) != nil || shot.Cluster != f.primary || shot.Position+1 < f.log.FirstIndex() {
-		return nil
+	b, err := io.ReadAll(file)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errHistory, err)
 	}
-	return shot.History
+	var shot backup.Shot
+	end := len(b) - sha256.Size
+	if end < 0 || sha256.Sum256(b[:end]) != [sha256.Size]byte(b[end:]) || json.Unmarshal(b[:end], &shot) != nil {
+		return nil, errHistory
+	}
+	if shot.Cluster != f.primary || shot.Position+1 < f.log.FirstIndex() {
+		return nil, nil
+	}
+	return shot.History, nil
 }
 
 // A checkedSource refuses a checkpoint that lacks entries of the follower. The checks of the log do not
@@ -134,16 +162,15 @@ func (s checkedSource) Begin(ctx context.Context) (backup.Shot, error) {
 	if err != nil {
 		return shot, err
 	}
-	if err = s.f.checkCheckpoint(&shot); err == nil {
-		err = s.f.recordHistory(&shot)
-	}
-	if err != nil {
+	if err := s.f.checkCheckpoint(&shot); err != nil {
 		return shot, errors.Join(err, s.End(ctx, shot.ID))
 	}
 	return shot, nil
 }
 
+// checkCheckpoint returns an error if shot must not be installed, and sets f.covered.
 func (f *Follower) checkCheckpoint(shot *backup.Shot) error {
+	f.covered = false
 	switch {
 	case f.primary == "":
 		return nil
@@ -153,11 +180,15 @@ func (f *Follower) checkCheckpoint(shot *backup.Shot) error {
 		_, err := f.nextFormer()
 		return err
 	}
-	if common, conflict := replica.Conflicts(f.log, f.checkpointHistory(), shot.History); conflict { // the history outlasts the entries
+	history, err := f.checkpointHistory()
+	if common, conflict := replica.Conflicts(f.log, history, shot.History); conflict { // the history outlasts the entries
 		return f.diverge(common)
 	}
 	if own := f.log.LastIndex(); shot.Position < own {
 		return fmt.Errorf("%w: its checkpoint is at entry %d, but this node has entry %d", backup.ErrBehind, shot.Position, own)
 	}
-	return nil
+	if f.covered = err == nil; !f.covered {
+		_, err = f.nextFormer()
+	}
+	return err
 }

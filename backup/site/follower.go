@@ -79,6 +79,7 @@ type Follower struct {
 	mayHavePartial bool            // arrivingDir may contain a partial checkpoint
 	diverged       error           // once set, no checkpoint replaces the data
 	compared       *Leader         // the node that has had this node's last entry, unless a request has failed since
+	covered        bool            // the last checked checkpoint includes this node's data
 	failedFetches  int             // consecutive failed checkpoint transfers; each one costs the leader work
 	warned         map[string]bool // leaders whose current problem has been logged
 
@@ -161,7 +162,7 @@ func (f *Follower) installPending() error {
 func (f *Follower) install(c *backup.Copy) error {
 	disk := f.cfg.FS
 	dir := disk.PathJoin(f.path(arrivingDir), c.Name)
-	if f.log != nil && f.primary == c.Cluster { // only an open log was checked for a divergence, and Replace deletes it first
+	if f.covered { // the check cannot be repeated after a crash, because Replace deletes the log first
 		if err := atomicfile.Replace(disk, dir, comparedFile, nil, vfs.DiskWriteCategory("site")); err != nil {
 			return err
 		}
@@ -173,6 +174,9 @@ func (f *Follower) install(c *backup.Copy) error {
 		if err := f.keepFormer(); err != nil {
 			return fmt.Errorf("keep the former data: %w", err)
 		}
+	}
+	if err := f.recordHistory(&c.Shot); err != nil { // no earlier, because it could hide the damage of the former file
+		return err
 	}
 	if err := disk.RemoveAll(f.path(replica.WatermarkFile)); err != nil {
 		return err
@@ -355,7 +359,7 @@ func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
 	}
 	asked := f.cfg.Now()
 	part, err := f.next(ctx, l)
-	if errors.Is(err, backup.ErrCut) {
+	if needsCheckpoint(err) {
 		return false, f.fetchCheckpoint(ctx, l, err.Error())
 	}
 	if err != nil {

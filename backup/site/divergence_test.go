@@ -1,0 +1,78 @@
+package site
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/testkit/lone"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
+)
+
+// Data with a damaged history cannot be compared, so it is neither continued nor deleted. Release 0.3
+// writes no history.
+func TestDamagedHistory(t *testing.T) {
+	for _, damage := range []string{"emptied", "changed", "absent"} {
+		for _, truncated := range []bool{false, true} {
+			t.Run(fmt.Sprint(damage, " truncated=", truncated), func(t *testing.T) {
+				must := func(err error) {
+					t.Helper()
+					if err != nil {
+						t.Fatal(err)
+					}
+				}
+				h, fs := lone.Start(t, vfs.NewMem()), vfs.NewMem()
+				open := func(dir string) *Follower {
+					f, err := Open(Config{FS: fs, Dir: dir, Store: store.Options{FS: fs}, Log: wal.Options{FS: fs, SegmentSize: 64 << 10}, Now: time.Now, Logger: slog.New(slog.DiscardHandler)})
+					must(err)
+					return f
+				}
+				step := func(interrupted bool) error {
+					f, l := open(lone.Dir), linkTo(h)
+					l.cut.Store(truncated)
+					l.breakOnCheckpoint.Store(interrupted)
+					_, err := f.step(t.Context(), &Leader{Source: l})
+					must(errors.Join(f.CanPromote(), f.Close()))
+					return err
+				}
+				h.Send(10)
+				must(step(false))
+
+				path, former := fs.PathJoin(lone.Dir, historyFile), uint64(10)
+				switch damage {
+				case "emptied":
+					file, err := fs.Create(path, "")
+					must(err)
+					must(file.Close())
+				case "changed":
+					file, err := fs.OpenReadWrite(path, "")
+					must(err)
+					_, err = file.WriteAt([]byte("x"), 40) // in the cluster ID, so the JSON stays valid
+					must(errors.Join(err, file.Close()))
+				case "absent":
+					must(fs.Remove(path))
+					former = 0
+				}
+				h.Send(10)
+				if err := step(true); !errors.Is(err, errBroken) {
+					must(err)
+				}
+				must(step(false))
+				h.Send(10)
+				must(step(false))
+				for dir, want := range map[string]uint64{"": 30, "/former-1": former, "/former-2": 0} {
+					f := open(lone.Dir + dir)
+					if got := f.Status().Messages; got != want {
+						t.Errorf("%s has %d messages, want %d", f.cfg.Dir, got, want)
+					}
+					must(f.Close())
+				}
+			})
+		}
+	}
+}
