@@ -207,7 +207,11 @@ func (a *advisor) replay(s *Subscription) {
 		to := advisoryTopic(&e)
 		for _, p := range patterns {
 			if Match(p.Name, to.Name) && s.conn.may(access.Read, to) == nil {
-				box.shard.inbox.post(event{kind: evPublish, sources: s.currentSources(), msg: a.message(&e, to)})
+				m := a.message(&e, to)
+				if e.Kind == DestinationAdded && e.Destination.Kind == message.Queue && s.conn.migrates() {
+					(*properties)(&m.Properties).text("cachedSelectors", a.r.retained.selectors.describe(e.Destination, s.conn))
+				}
+				box.shard.inbox.post(event{kind: evPublish, sources: s.currentSources(), msg: m})
 				return
 			}
 		}

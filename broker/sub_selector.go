@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"regexp"
@@ -11,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/reached"
@@ -554,6 +557,39 @@ func hasLikeWildcard(text string) bool {
 
 // matchAllSelector is how operators see the selector of a consumer that has none, as in ActiveMQ.
 const matchAllSelector = "TRUE"
+
+// describe returns the selectors of a queue as a JSON array for a migration, or "" if no job depends on them. The array is
+// empty if the queue receives jobs without a known selector; see condition. matchAllSelector stands for selectors that
+// are not loaded yet, or that the consumer advisories would not show to the reader.
+func (c *selectorCache) describe(d message.Destination, reader *localConn) string {
+	box, err := c.r.lookupQueue("list cached selectors", d.Name)
+	if err != nil || !c.tracks(box) {
+		return ""
+	}
+	const hidden = `["` + matchAllSelector + `"]`
+	select {
+	case <-c.loaded:
+	default:
+		return hidden
+	}
+	if reader.may(access.Read, advisoryTopic(&Event{Kind: ConsumerAdded, Destination: d})) != nil {
+		return hidden
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	texts := []string{}
+	if q := c.queues[box.id]; q != nil {
+		for text := range q.byText {
+			texts = append(texts, cmp.Or(withoutHopFilters(text), matchAllSelector))
+		}
+	}
+	if len(texts) == 0 && !c.r.cfg.SelectorCache.Enabled {
+		return ""
+	}
+	slices.Sort(texts)
+	list, _ := json.Marshal(slices.Compact(texts)) // strings cannot fail
+	return string(list)
+}
 
 // CachedSelectors returns, in sorted order, the selectors for which a queue of a selector-aware
 // virtual topic receives messages even without a consumer.

@@ -28,10 +28,10 @@
 //
 //   - Queues and durable subscriptions move even if they are empty.
 //   - Shared subscriptions are reported if the new broker is ActiveMQ; see movable.
-//   - The subscriptions of bridges are imported, created or reported; see moveBridges.
+//   - The subscriptions of bridges are imported or reported; see reportBridges.
 //   - A bridge that still feeds an old Quorate broker is reported; see reportIncoming.
-//   - Cached selectors and retained messages are not listed over OpenWire, so [Survey] warns of them.
-//     Scheduled messages wait for the selectors; see selectorCheck.
+//   - Cached selectors and retained messages do not move, so [Survey] warns of them.
+//     Scheduled messages wait for the selectors that Quorate lists, which 0.3 does not; see findUnselected.
 //   - Consumers, their message groups and temporary destinations end with their connections.
 //
 // # Scheduled messages

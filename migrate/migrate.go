@@ -73,7 +73,7 @@ type mover struct {
 	changedQoS map[[2]string]bool          // see checkQoS
 	topics     []string                    // topics of the new broker at the start of the pass
 	missing    missingRecipients
-	selectors  selectorCheck
+	unselected map[string]string // see findUnselected
 	prober     prober
 	plan       *Plan
 	history    history
@@ -95,8 +95,6 @@ type mover struct {
 
 	warned  []string // the texts that warnOnce has printed
 	bridged bool     // see detectBridge
-
-	successors []Subscription // see createSuccessor
 
 	batchLimit int // see batch.limit; retrySmaller lowers it
 	lastBatch  int // the number of messages in the batch that was sent last
@@ -372,6 +370,9 @@ func (m *mover) reportRemaining(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := m.recordRefusal("the topics of a bridge", m.attachAll(ctx, m.spanningBridges(), m.plan.topics)); err != nil {
+		return err
+	}
 	m.reportIncoming()
 	return m.reportUndelivered(ctx)
 }
@@ -466,14 +467,12 @@ func (m *mover) pass(ctx context.Context) error {
 	}
 	m.findMissing(state)
 	m.findTypeSelector(state)
-	m.selectors = m.newSelectorCheck(state)
+	m.findUnselected(state)
+	m.reportBridges(state)
 	if err := m.passSchedule(ctx); err != nil {
 		return err
 	}
-	if err := m.moveQueues(ctx, state); err != nil || m.moved > 0 {
-		return err
-	}
-	return m.moveBridges(ctx, state)
+	return m.moveQueues(ctx, state)
 }
 
 func (m *mover) moveQueues(ctx context.Context, state *brokerState) error {

@@ -291,7 +291,7 @@ func TestSurveyWarnsOfRetainedMessages(t *testing.T) {
 }
 
 func TestSubscriptionMovedBesideABridgeIsFlagged(t *testing.T) {
-	for clientID, flagged := range map[string]bool{"NC_old_outbound": true, "NC_hub_outbound": true, "application": false, "NC_hub_inbound_old": true, "source_outbound": true} {
+	for clientID, flagged := range map[string]bool{"NC_old_outbound": true, "NC_hub_outbound": true, "billing_outbound": false, "NC_hub_inbound_old": true, "source_outbound": true} {
 		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new"})
 		read := func(at *testBroker) []*wire.MessageDispatch {
 			app := at.client("app")
@@ -303,7 +303,9 @@ func TestSubscriptionMovedBesideABridgeIsFlagged(t *testing.T) {
 		if strings.Contains(clientID, "_inbound") { // a bridge that is down
 			from.pending(clientID, "NC-DS_old_t", "t")
 		} else if clientID == "source_outbound" {
-			from.client(clientID)
+			from.bridge(clientID)
+		} else if flagged {
+			to.bridge(clientID)
 		} else {
 			to.client(clientID)
 		}

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -54,18 +53,18 @@ func (m *mover) forwardedBack(state *brokerState, queue string) bool {
 }
 
 // hasBridge reports whether a bridge is connected to the broker.
-func (s *brokerState) hasBridge() bool {
-	for _, id := range s.clients {
-		if strings.Contains(id, "_inbound") || strings.HasSuffix(id, "_outbound") {
-			return true
-		}
-	}
-	return false
+func (s *brokerState) hasBridge() bool { return len(s.bridgeClients) > 0 }
+
+// announcesBridge reports whether a connection advisory is that of a bridge. Only Quorate's advisories have an event,
+// and name the remote broker. At ActiveMQ, the client id must decide.
+func announcesBridge(m *wire.Message, client string) bool {
+	return (strings.Contains(client, "_inbound") || strings.HasSuffix(client, "_outbound")) &&
+		(propertyOf(m, "event") == nil || propertyOf(m, "brokerPath") != nil)
 }
 
 // incomingBridges returns the sorted client ids with which connected bridges send messages to the broker.
 func (s *brokerState) incomingBridges() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Values(s.clients)), func(id string) bool {
+	return slices.DeleteFunc(slices.Sorted(slices.Values(s.bridgeClients)), func(id string) bool {
 		return !strings.HasSuffix(id, "_outbound") && !strings.Contains(id, "_inbound_duplex_")
 	})
 }
@@ -198,67 +197,19 @@ func (m *mover) returned(queue *wire.Destination, b *batch) bool {
 	})
 }
 
-// moveBridges creates the empty successors of the bridges' subscriptions at ActiveMQ, which would otherwise forward nothing
-// for a remote durable subscriber until that subscriber connects. It must follow the messages of their topics, which the
-// bridges have already forwarded. A new Quorate broker gets these subscriptions from its bridges or from the import.
-func (m *mover) moveBridges(ctx context.Context, target *brokerState) error {
-	const remedy = "connect that bridge to the new broker, and let its remote durable subscribers connect once"
+// reportBridges reports the subscriptions of bridges that have no successor. Only a bridge can create one, because its
+// name and its topics depend on the connector and on the remote demand. The import also brings them to Quorate.
+func (m *mover) reportBridges(target *brokerState) {
+	const remedy = "connect that bridge to the new broker instead, and let its remote durable subscribers connect once"
 	for _, s := range m.plan.bridges {
-		if m.parseBridge(&s).certainly || m.hasSuccessor(&s) {
-			continue
-		}
-		switch next := m.successor(&s); {
-		case next != nil && !slices.Contains(slices.Collect(maps.Values(target.clients)), next.Client):
-			if err := m.recordRefusal(s.place(), m.createSuccessor(ctx, next)); err != nil {
-				return err
-			}
+		switch {
 		case m.isRedirected(&s, target):
 		case m.to.isQuorate():
 			m.warnOnce("the subscriptions of the bridge %s are not moved: before producers use their topics at the new broker, %s", s.Client, remedy)
 		default:
-			m.leave(Left{s.place(), "ActiveMQ would keep no messages for this bridge: " + remedy + ", or delete this subscription if it is obsolete. Then run this again"})
+			m.leave(Left{s.place(), "ActiveMQ would keep no messages for this bridge: " + remedy + ". A temporary ActiveMQ needs the network connector too. " +
+				"If the subscription is obsolete or serves useVirtualDestSubs, let the old broker forward its scheduled messages, remove the connector, " +
+				"use 'quorate subscription delete', and start producers only after ActiveMQ's bridge. Then run this again"})
 		}
 	}
-	return nil
-}
-
-// successor returns the subscription that the bridge of s will open at an ActiveMQ that replaces the old broker, or nil
-// if it is unknown. The name lacks Quorate's additions.
-func (m *mover) successor(s *Subscription) *Subscription {
-	id, name := m.parseBridge(s), m.to.Broker().BrokerName
-	if m.to.isQuorate() || name != m.from.Broker().BrokerName || isList(s.Topic) {
-		return nil
-	}
-	known := id.from == name
-	if id.from == "" {
-		name, _, _ = strings.Cut(strings.TrimSuffix(strings.TrimPrefix(s.Name, bridgePrefix), "_"+s.Topic), "_@")
-		known = strings.HasSuffix(id.route, "_"+name)
-	}
-	next := &Subscription{Client: s.Client, Name: bridgePrefix + name + "_" + s.Topic, Topic: s.Topic}
-	if !known || m.counterpart(next) != nil { // opening another definition would discard its messages
-		return nil
-	}
-	return next
-}
-
-func (m *mover) createSuccessor(ctx context.Context, s *Subscription) error {
-	for _, other := range m.plan.Subscriptions {
-		if topicsOverlap(other.Topic, s.Topic) && slices.ContainsFunc(m.plan.Left, func(l Left) bool { return l.Place == other.place() }) {
-			return &peer.Refused{Message: "it can only move after " + other.String()}
-		}
-	}
-	conn, err := m.connectAs(ctx, &m.opt.To, s.Client)
-	if err != nil {
-		return err
-	}
-	defer conn.disconnect()
-	if err := (&stream{sub: s, to: conn, attached: map[string]bool{}}).persist(ctx, m.topics); err != nil {
-		return err
-	}
-	m.warnOnce("the new broker now has the subscriptions of the bridge %s: they grow until its network connector runs", s.Client)
-	if !slices.Contains(m.successors, *s) { // forces one more pass, for the jobs that wait for s
-		m.successors = append(m.successors, *s)
-		m.moved++
-	}
-	return nil
 }

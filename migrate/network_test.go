@@ -4,35 +4,40 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
-func TestRollbackOfABridgeSubscription(t *testing.T) {
+// bridge logs in as the bridge of another broker.
+func (s *testBroker) bridge(client string) {
+	s.t.Helper()
+	conn, err := s.connect(testContext(s.t), peer.Options{Login: wire.ConnectionInfo{ClientID: client},
+		Broker: &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: "hub"}, BrokerName: "hub", NetworkConnection: true}})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(conn.disconnect)
+}
+
+func TestRollbackWaitsForTheSubscriptionOfABridge(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		target, client, name string
-		created              string
-		left                 int // the subscription and the job
-	}{
-		{"old", "NC_hub_inbound_old", "NC-DS_old_t", "NC-DS_old_t", 0},
-		{"old", "NC_hub_inbound_old", "NC-DS_old_@c4d3657542ff9331_@h2_t", "NC-DS_old_t", 0},
-		{"old", "NC_eu_hub_inbound", "NC-DS_eu_hub_@c4d36575_t", "NC-DS_eu_hub_t", 0},
-		{"old", "NC_old_inbound_old", "NC-DS_old_t", "NC-DS_old_t", 0},
-		{"old", "NC_hub_inbound_former", "NC-DS_former_t", "", 2},
-		{"new", "NC_hub_inbound_old", "NC-DS_old_t", "", 2},
-		{"new", "NC_new_inbound_old", "NC-DS_old_t", "", 0},
-	} {
-		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: c.target})
-		from.pending("c", "s", "t")
-		from.send(text(topic("t"), "forwarded"), scheduledOrder(topic("t")))
-		from.pending(c.client, c.name, "t")
-		if left := move(t, Options{From: from.Broker, To: to.asActiveMQ(c.target)}).Left; len(left) != c.left {
-			t.Errorf("%+v: left %v", c, left)
-		}
-		if to.send(text(topic("t"), "later")); c.created != "" {
-			to.expectPending(c.client, c.created, "t", "later")
-		} else {
-			to.expectPending(c.client, c.name, "t")
-		}
+	const client, name = "NC_hub_inbound_old", "NC-DS_old_t.>"
+	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "old"})
+	o := Options{From: from.Broker, To: to.asActiveMQ("old")}
+	from.pending(client, name, "t.>")
+	from.send(text(topic("t.b"), "forwarded"))
+	from.pending(client, name, "t.>")
+	from.send(scheduledOrder(topic("t.a")))
+	if left := move(t, o).Left; len(left) != 2 || len(from.jobs()) != 1 {
+		t.Fatalf("left %v, want the subscription and the job", left)
+	}
+	to.pending(client, name, "t.>")
+	to.bridge(client)
+	if left := move(t, o).Left; len(left) > 0 || len(to.jobs()) != 1 {
+		t.Errorf("with a successor: left %v", left)
+	}
+	if state, err := to.client("").readAdvisories(testContext(t)); err != nil || !state.destinations[*topic("t.a")] || !state.destinations[*topic("t.b")] {
+		t.Errorf("the topics of the bridge were not created: %v", err)
 	}
 }
 
@@ -41,7 +46,8 @@ func TestIncomingBridgeKeepsARollbackIncomplete(t *testing.T) {
 	for client, want := range map[string]int{"NC_hub_outbound": 1, "NC_hub_inbound_duplex_old": 1, "NC_hub_inbound_old": 0} {
 		from, to, o := startBrokers(t)
 		o.To = to.asActiveMQ("old")
-		from.client(client)
+		from.bridge(client)
+		from.client("billing_outbound")
 		if left := move(t, o).Left; len(left) != want {
 			t.Errorf("%s: left %v", client, left)
 		}

@@ -130,9 +130,9 @@ func (a *brokerState) topics() (names []string) {
 	return names
 }
 
-// attachJobs attaches the moved subscriptions to the topics that the jobs will reach at ActiveMQ.
+// attachJobs attaches the moved subscriptions, and those of bridges, to the topics that the jobs will reach at ActiveMQ.
 func (m *mover) attachJobs(ctx context.Context, jobs []*job) error {
-	var all []*Subscription
+	all := m.spanningBridges()
 	for _, s := range m.plan.allSubscriptions {
 		if k := m.counterpart(&s); k != nil && k.spansTopics() && !k.isBridge() {
 			all = append(all, k)
@@ -142,11 +142,26 @@ func (m *mover) attachJobs(ctx context.Context, jobs []*job) error {
 		return nil
 	}
 	topics, err := m.topicsOfJobs(ctx, jobs)
-	topics = slices.DeleteFunc(topics, func(name string) bool {
+	if err != nil {
+		return err
+	}
+	return m.attachAll(ctx, all, topics)
+}
+
+// spanningBridges returns the subscriptions of ActiveMQ's bridges that have a wildcard or a list.
+func (m *mover) spanningBridges() []*Subscription {
+	return slices.DeleteFunc(slices.Collect(maps.Values(m.defined)), func(s *Subscription) bool {
+		return m.to.isQuorate() || !s.isBridge() || !s.spansTopics()
+	})
+}
+
+// attachAll attaches subscriptions of the new broker to those of the topics that they match.
+func (m *mover) attachAll(ctx context.Context, all []*Subscription, topics []string) error {
+	topics = slices.DeleteFunc(slices.Clone(topics), func(name string) bool {
 		return !slices.ContainsFunc(all, func(s *Subscription) bool { return topicsOverlap(s.Topic, name) })
 	})
-	if err != nil || len(topics) == 0 {
-		return err
+	if len(topics) == 0 {
+		return nil
 	}
 	if err := m.to.createTopics(ctx, topics); err != nil {
 		return err
@@ -157,7 +172,8 @@ func (m *mover) attachJobs(ctx context.Context, jobs []*job) error {
 	}
 	target := &Options{From: m.opt.To}
 	for _, s := range all {
-		if state.durables[[2]string{s.Client, s.Name}] || !slices.ContainsFunc(topics, func(name string) bool { return topicsOverlap(s.Topic, name) }) {
+		open := state.durables[[2]string{s.Client, s.Name}] || slices.Contains(state.bridgeClients, s.Client)
+		if open || !slices.ContainsFunc(topics, func(name string) bool { return topicsOverlap(s.Topic, name) }) {
 			continue
 		}
 		conn, err := m.connectAs(ctx, &m.opt.To, s.Client)

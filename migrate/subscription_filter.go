@@ -67,6 +67,11 @@ func selectorValue(m *wire.Message, name string) any {
 		}
 		return nil
 	}
+	return propertyOf(m, name)
+}
+
+// propertyOf returns the value of a property, or nil.
+func propertyOf(m *wire.Message, name string) any {
 	properties, _, _ := wire.DecodeProperties(m.Properties) // the error is ignored, so damaged properties count as unset
 	if i := slices.IndexFunc(properties, func(p wire.Property) bool { return p.Name == name }); i >= 0 {
 		return properties[i].Value

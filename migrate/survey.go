@@ -31,7 +31,8 @@ type Plan struct {
 	allSubscriptions []Subscription
 	allQueues        []string
 
-	selectors []string // of the connected consumers
+	selectors []string          // of the connected consumers
+	cached    map[string]string // see brokerState.cached
 
 	// unmarked means that an earlier Quorate release may have moved messages to this broker. That
 	// release did not tag the identities of moved messages. Any message may therefore have come
@@ -41,6 +42,7 @@ type Plan struct {
 	// hasTopics means that the broker may have retained messages. Only a subscription to all topics could
 	// find them, and it would also draw all live traffic.
 	hasTopics bool
+	topics    []string // the included ones, without wildcards and lists
 
 	bridged  bool     // a bridge is connected to the broker, or has a subscription there
 	incoming []string // see incomingBridges
@@ -107,7 +109,7 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 	if seen.hidden && o.Takes == nil {
 		p.Left = append(p.Left, Left{"an unknown place", "the old broker has durable subscriptions, prepared transactions or scheduled messages that this user cannot see: run this as a user with all permissions, and with schedulerSupport on at the old broker"})
 	}
-	p.bridged, p.incoming, p.selectors = seen.hasBridge(), seen.incomingBridges(), seen.selectors
+	p.bridged, p.incoming, p.selectors, p.cached = seen.hasBridge(), seen.incomingBridges(), seen.selectors, seen.cached
 	for _, s := range p.allSubscriptions {
 		if p.bridged = p.bridged || s.isBridge(); !o.includes(&wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}) {
 			continue
@@ -122,6 +124,7 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 			p.Subscriptions = append(p.Subscriptions, s)
 		}
 	}
+	p.topics = slices.DeleteFunc(seen.topics(), func(name string) bool { return !o.includes(&wire.Destination{Kind: wire.TypeTopic, Name: name}) })
 	for d := range seen.destinations {
 		switch {
 		case d.Kind == wire.TypeTempQueue:
@@ -182,10 +185,15 @@ type brokerState struct {
 	selectors    []string             // of the consumers
 	hidden       bool                 // listDurables has found that a subscription, a prepared transaction or a job is hidden
 	changedQoS   map[[2]string]bool   // filled by listDurables unless it is nil; see checkQoS
+
+	bridgeClients []string            // the client ids of the connected bridges
+	selecting     map[string][]string // by queue: the selectors of its consumers
+	cached        map[string]string   // by selectorAware queue of Quorate: its selectors as a JSON array, which is empty if they are unknown
 }
 
 func newBrokerState() *brokerState {
-	return &brokerState{destinations: map[wire.Destination]bool{}, consumers: map[wire.Destination]int{}, durables: map[[2]string]bool{}, clients: map[string]string{}}
+	return &brokerState{destinations: map[wire.Destination]bool{}, consumers: map[wire.Destination]int{}, durables: map[[2]string]bool{}, clients: map[string]string{},
+		selecting: map[string][]string{}, cached: map[string]string{}}
 }
 
 func (a *brokerState) hasQueue(name string) bool {
@@ -242,10 +250,16 @@ func (a *brokerState) apply(m *wire.Message) (added wire.Destination) {
 		if d.ConnectionID != nil {
 			a.clients[d.ConnectionID.Value] = d.ClientID
 		}
+		if announcesBridge(m, d.ClientID) {
+			a.bridgeClients = append(a.bridgeClients, d.ClientID)
+		}
 	case *wire.DestinationInfo:
 		if d.Destination != nil && d.OperationType == wire.AddDestination {
 			added = *d.Destination
 			a.destinations[added] = true
+			if list, ok := propertyOf(m, "cachedSelectors").(string); ok {
+				a.cached[added.Name] = list
+			}
 		}
 	case *wire.ConsumerInfo:
 		if d.ConsumerID != nil && strings.HasPrefix(d.ConsumerID.ConnectionID, connectionIDPrefix) {
@@ -256,6 +270,11 @@ func (a *brokerState) apply(m *wire.Message) (added wire.Destination) {
 		}
 		if d.Destination != nil {
 			a.consumers[*d.Destination]++
+			if d.Destination.Kind == wire.TypeQueue && !d.Browser {
+				for _, q := range members(message.Queue, d.Destination.Name) {
+					a.selecting[q] = append(a.selecting[q], cmp.Or(strings.TrimSpace(d.Selector), selectAll))
+				}
+			}
 			if d.NetworkSubscription && d.Destination.Kind == wire.TypeQueue {
 				a.bridges = append(a.bridges, d)
 			}

@@ -357,7 +357,7 @@ func TestBystanderWithSchemesInItsList(t *testing.T) {
 
 func TestConsumerWithSchemesInItsList(t *testing.T) {
 	m := &mover{from: start(t, broker.Config{Name: "old"}).client("")}
-	state := &brokerState{consumers: map[wire.Destination]int{}}
+	state := newBrokerState()
 	for _, list := range []*wire.Destination{queue("a,queue://b"), topic("a,topic://b")} {
 		state.apply(&wire.Message{DataStructure: &wire.ConsumerInfo{Destination: list, NetworkSubscription: true, BrokerPath: m.from.brokerPath()}})
 		if !state.hasConsumers(wire.Destination{Kind: list.Kind, Name: "b"}) {
