@@ -214,7 +214,8 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 				d.Name, _, _ = strings.Cut(d.Name, "?")
 			}
 			for _, part := range t.forwardedParts(d) {
-				for _, dest := range t.withParts(info, protocolDestination(part)) {
+				whole := protocolDestination(part)
+				for _, dest := range append([]wire.Destination{whole}, t.parts[whole]...) {
 					if t.nameable(dest.Name) && !yield(dest) {
 						return
 					}
@@ -222,21 +223,6 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 			}
 		}
 	}
-}
-
-// representsParts reports whether a consumer's topic pattern may represent narrower consumers. Another bridge announces
-// only its widest subscription, and a virtual consumer has the pattern of its rule.
-func (t *table) representsParts(info *wire.ConsumerInfo) bool {
-	return len(info.BrokerPath) > 0 || t.isVirtual(info)
-}
-
-// withParts returns dest, and its recorded parts if the consumer representsParts.
-func (t *table) withParts(info *wire.ConsumerInfo, dest wire.Destination) []wire.Destination {
-	all := []wire.Destination{dest}
-	if t.representsParts(info) {
-		all = append(all, t.parts[dest]...)
-	}
-	return all
 }
 
 // addPart records that the source permits or stores a part of a topic pattern that it has refused.
@@ -249,7 +235,7 @@ func (t *table) addPart(pattern, name string) {
 	t.parts[whole] = append(t.parts[whole], part)
 	for _, d := range slices.Clone(t.byName[whole]) {
 		for _, p := range slices.Collect(d.allMembers()) {
-			if d.collectsNothing() && p.named && t.representsParts(p.info) {
+			if d.collectsNothing() && p.named {
 				t.assign(p.info, part)
 			}
 		}

@@ -278,7 +278,7 @@ func (t *table) review(d *demand) {
 	}
 }
 
-// addStoredParts lets the subscribers that a refused pattern hides join the stored subscriptions that overlap it. d is
+// addStoredParts lets the subscribers of a refused pattern join the stored subscriptions that overlap it. d is
 // either of the two.
 func (t *table) addStoredParts(d *demand) {
 	refused, stored := t.patterns, []*demand{d}
@@ -286,7 +286,7 @@ func (t *table) addStoredParts(d *demand) {
 		refused, stored = stored, t.overlapping(*d.info.Destination)
 	}
 	for _, r := range refused {
-		if !r.collectsNothing() || !r.durable() || !t.hasHiddenSubscribers(r) {
+		if !r.collectsNothing() || !r.durable() || !r.wanted() {
 			continue
 		}
 		for _, s := range stored {
@@ -295,15 +295,6 @@ func (t *table) addStoredParts(d *demand) {
 			}
 		}
 	}
-}
-
-func (t *table) hasHiddenSubscribers(d *demand) bool {
-	for p := range d.allMembers() {
-		if t.representsParts(p.info) {
-			return true
-		}
-	}
-	return false
 }
 
 // covered reports whether a wider durable subscription stores all messages of a demand.
