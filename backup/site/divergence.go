@@ -181,13 +181,15 @@ func (f *Follower) checkCheckpoint(shot *backup.Shot) error {
 		return err
 	}
 	history, err := f.checkpointHistory()
-	if common, conflict := replica.Conflicts(f.log, history, shot.History); conflict { // the history outlasts the entries
+	common, conflict := replica.Conflicts(f.log, history, shot.History) // the history outlasts the entries
+	if conflict {
 		return f.diverge(common)
 	}
 	if own := f.log.LastIndex(); shot.Position < own {
 		return fmt.Errorf("%w: its checkpoint is at entry %d, but this node has entry %d", backup.ErrBehind, shot.Position, own)
 	}
-	if f.covered = err == nil; !f.covered {
+	// A history with a gap proves nothing. Release 0.3 sends none.
+	if f.covered = err == nil && (len(shot.History) == 0 || common >= f.log.LastIndex()); !f.covered {
 		_, err = f.nextFormer()
 	}
 	return err

@@ -76,3 +76,22 @@ func TestDamagedHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckpointWithAGapInItsHistoryCoversNothing(t *testing.T) {
+	h := lone.Start(t, vfs.NewMem())
+	h.Send(10)
+	s := follow(t, vfs.NewMem(), linkTo(h))
+	s.until("the checkpoint", func(st Status) bool { return st.Position > 0 })
+	s.stop()
+	shot, err := linkTo(h).Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.checkCheckpoint(&shot); err != nil || !s.covered {
+		t.Errorf("complete history: %v, covered %v", err, s.covered)
+	}
+	shot.History = []byte{1, 99, 0, 100, 100} // only the entry 100 of term 99
+	if err := s.checkCheckpoint(&shot); err != nil || s.covered {
+		t.Errorf("history with a gap: %v, covered %v", err, s.covered)
+	}
+}
