@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/quorate/quorate/internal/reached"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
 )
@@ -490,6 +492,10 @@ func (r *master) addressed(d message.Destination, m *message.Message, client boo
 	}
 	last := leg{from: sent}
 	if i := slices.IndexFunc(rt.indirect[d], func(l leg) bool { return l.takes(m) }); i >= 0 {
+		visible := func(l leg) bool { return !reached.Reserved(cmp.Or(l.named, l.from).Name) && l.takes(m) }
+		if session.IsQueue(d.Name) {
+			i = max(i, slices.IndexFunc(rt.indirect[d], visible))
+		}
 		last = rt.indirect[d][i]
 	} else if m.Original.IsZero() {
 		return m, false

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -22,13 +23,11 @@ func noneKeeps(targets []*mailbox, m *message.Message) bool {
 
 // hides reports whether the consumer of a session's subscription or queue may skip m [MQTT-4.7.2-1].
 func (b *mailbox) hides(m *message.Message) bool {
-	const virtual = "VirtualTopic."
-	reserved := func(name string) bool { return strings.HasPrefix(strings.TrimPrefix(name, virtual), "$") }
 	if b.durable != nil {
-		return namesMQTTSubscription(b.durable.Name) && !reserved(b.durable.Topic) && reserved(b.subscribedTopic(m).Name)
+		return namesMQTTSubscription(b.durable.Name) && !reached.Reserved(b.durable.Topic) && reached.Reserved(b.subscribedTopic(m).Name)
 	}
-	return session.IsQueue(b.name) && !strings.Contains(b.name, virtual+"$") &&
-		(slices.ContainsFunc(b.shard.r.reachedTopics(m), reserved) || !m.Destination.Kind.IsTopic() && reserved(m.Original.Name))
+	return session.IsQueue(b.name) && !strings.Contains(b.name, "VirtualTopic.$") &&
+		(slices.ContainsFunc(b.shard.r.reachedTopics(m), reached.Reserved) || !m.Destination.Kind.IsTopic() && reached.Reserved(m.Original.Name))
 }
 
 // timedOut reports whether the next sweep deletes a durable subscription.

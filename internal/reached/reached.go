@@ -23,15 +23,23 @@ func Topics(value string) []string {
 
 // Delivered returns the topics that a delivery reports, out of those that match a durable subscription. A bridge
 // forwards a single message for all of them. Other subscribers get one, preferably the topic that the sender has named.
-// A name that begins with $ comes last, because wildcards may hide it [MQTT-4.7.2-1].
+// A Reserved name comes last.
 func Delivered(names []string, sent string, bridge bool) []string {
 	if bridge || len(names) < 2 {
 		return names
 	}
-	ordinary := func(name string) bool { return !strings.HasPrefix(name, "$") }
+	ordinary := func(name string) bool { return !Reserved(name) }
+	if !slices.ContainsFunc(names, ordinary) { // only a subscriber of virtual topics removes their prefix
+		ordinary = func(name string) bool { return !strings.HasPrefix(name, "$") }
+	}
 	i := slices.IndexFunc(names, ordinary)
 	if k := slices.Index(names, sent); k >= 0 && (i < 0 || ordinary(sent)) {
 		i = k
 	}
 	return names[max(i, 0):][:1]
+}
+
+// Reserved reports whether wildcards may hide a topic, because a subscriber sees $ at its start [MQTT-4.7.2-1].
+func Reserved(name string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(name, "VirtualTopic."), "$")
 }
