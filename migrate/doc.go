@@ -31,7 +31,7 @@
 //   - The subscriptions of bridges are imported or reported; see reportBridges.
 //   - A bridge that still feeds an old Quorate broker is reported; see reportIncoming.
 //   - Cached selectors and retained messages do not move, so [Survey] warns of them.
-//     Scheduled messages wait for the selectors that Quorate lists, which 0.3 does not; see findUnselected.
+//     Scheduled messages wait for consumers at ActiveMQ; see awaitsSelectors.
 //   - Consumers, their message groups and temporary destinations end with their connections.
 //
 // # Scheduled messages

@@ -73,7 +73,7 @@ type mover struct {
 	changedQoS map[[2]string]bool          // see checkQoS
 	topics     []string                    // topics of the new broker at the start of the pass
 	missing    missingRecipients
-	unselected map[string]string // see findUnselected
+	selecting  map[string][]string // brokerState.selecting of the new broker
 	prober     prober
 	plan       *Plan
 	history    history
@@ -467,7 +467,7 @@ func (m *mover) pass(ctx context.Context) error {
 	}
 	m.findMissing(state)
 	m.findTypeSelector(state)
-	m.findUnselected(state)
+	m.selecting = state.selecting
 	m.reportBridges(state)
 	if err := m.passSchedule(ctx); err != nil {
 		return err

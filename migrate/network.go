@@ -145,15 +145,22 @@ func (im *importer) leadsHere(t content.Target) (possibly, certainly bool) {
 	return id.possibly, id.certainly
 }
 
-// hasSuccessor reports whether the new broker has a subscription that replaces that of a bridge.
+// hasSuccessor reports whether the new broker has subscriptions that replace that of a bridge.
 func (m *mover) hasSuccessor(s *Subscription) bool {
 	route := m.parseBridge(s).route
+	var covered []string
 	for _, o := range m.defined {
-		if o.isBridge() && m.parseBridge(o).route == route && wildcard.Covers(o.Topic, s.Topic) {
-			return true
+		if o.isBridge() && m.parseBridge(o).route == route {
+			covered = append(covered, members(message.Topic, o.Topic)...)
 		}
 	}
-	return false
+	topics := members(message.Topic, s.Topic)
+	for _, topic := range topics {
+		if !slices.ContainsFunc(covered, func(pattern string) bool { return wildcard.Covers(pattern, topic) }) {
+			return false
+		}
+	}
+	return len(topics) > 0
 }
 
 // isRedirected reports whether the subscribers behind a bridge's subscription receive the messages of the new broker.

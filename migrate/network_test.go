@@ -57,3 +57,18 @@ func TestIncomingBridgeKeepsARollbackIncomplete(t *testing.T) {
 		}
 	}
 }
+
+func TestSuccessorOfABridgeMayHaveAList(t *testing.T) {
+	t.Parallel()
+	const client = "NC_hub_inbound_old"
+	for name, stay := range map[string]int{"t.b": 0, "t.b,topic://t.a": 0, "t.b,topic://t.c": 1} {
+		from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "old"})
+		from.pending(client, "NC-DS_old_1", name)
+		from.send(scheduledOrder(topic("t.b")))
+		to.pending(client, "NC-DS_old_2", "t.a,topic://t.b")
+		to.bridge(client)
+		if left := move(t, Options{From: from.Broker, To: to.asActiveMQ("old")}).Left; len(from.jobs()) != stay {
+			t.Errorf("%s: want %d jobs to stay; left %v", name, stay, left)
+		}
+	}
+}

@@ -132,7 +132,7 @@ func isConsumerQueue(name string) bool {
 
 // mayConsume reports whether a queue may be the consumer queue of a virtual topic, with any prefix and postfix.
 func mayConsume(queue, topic string) bool {
-	for _, rest, more := strings.Cut(queue, "."); more; _, rest, more = strings.Cut(rest, ".") {
+	for rest, more := queue, true; more; _, rest, more = strings.Cut(rest, ".") {
 		if strings.HasPrefix(rest, topic) || wildcard.Overlap(rest, topic) {
 			return true
 		}

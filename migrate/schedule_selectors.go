@@ -6,44 +6,70 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
+
+	"github.com/quorate/quorate/selector"
 )
 
 // selectAll stands for the selector of a consumer that has none.
 const selectAll = "TRUE"
 
-// findUnselected finds the queues that could miss a job at ActiveMQ, and a remedy for each. A selectorAware virtual topic
+// missingSelectors returns why a queue could miss any job at ActiveMQ, with a remedy, or "". A selectorAware virtual topic
 // skips a queue without a matching selector. ActiveMQ does not show its cache, so only a connected consumer is proof.
-func (m *mover) findUnselected(target *brokerState) {
-	m.unselected = map[string]string{}
-	for q, list := range m.plan.cached {
-		connected := target.selecting[activeMQName(q)]
-		if m.to.isQuorate() || slices.Contains(connected, selectAll) {
-			continue
-		}
-		var missing []string
-		if json.Unmarshal([]byte(list), &missing) != nil {
-			missing = []string{selectAll}
-		}
-		if missing = slices.DeleteFunc(missing, func(s string) bool { return slices.Contains(connected, s) }); len(missing) > 0 {
-			m.unselected[q] = fmt.Sprintf("ActiveMQ has no consumer for its selectors %q: run this again while those consumers are connected there. "+
-				"'quorate queue drop-selector' deletes an obsolete selector", missing)
-		} else if len(connected) == 0 {
-			m.unselected[q] = "its selectors are unknown: run this again while all its consumers are connected to ActiveMQ, or delete the queue if it is obsolete"
-		}
+func (m *mover) missingSelectors(q string) string {
+	connected := m.selecting[activeMQName(q)]
+	if slices.Contains(connected, selectAll) {
+		return ""
 	}
+	var missing []string
+	if list, ok := m.plan.cached[q]; ok && json.Unmarshal([]byte(list), &missing) != nil {
+		missing = []string{selectAll}
+	}
+	if missing = slices.DeleteFunc(missing, func(s string) bool { return slices.Contains(connected, s) }); len(missing) > 0 {
+		return fmt.Sprintf("ActiveMQ has no consumer for its selectors %q: run this again while all its consumers, not only those, are connected there. "+
+			"'quorate queue drop-selector' deletes an obsolete selector", missing)
+	}
+	if len(connected) == 0 {
+		return "its selectors are unknown: run this again while all its consumers are connected to ActiveMQ, or delete the queue if it is obsolete"
+	}
+	return ""
 }
 
-// awaitsSelectors reports whether a job must stay, and adds the reason to Plan.Left.
+// awaitsSelectors reports whether a job must stay, and adds the reason to Plan.Left. Quorate's cache can lack the
+// selector for an imported job, so some connected consumer must also select the job.
 func (m *mover) awaitsSelectors(ctx context.Context, j *job) (waits bool, err error) {
-	if len(m.unselected) == 0 {
+	queues, kind := slices.Collect(maps.Keys(m.plan.cached)), "selectorAware"
+	if len(m.plan.allQueues) > 0 && !j.typeKnown && m.from.isQuorate() { // release 0.3 reports neither types nor selectors
+		queues, kind = slices.Clone(m.plan.allQueues), "possibly selectorAware"
+	}
+	if len(queues) == 0 || m.to.isQuorate() {
 		return false, nil
 	}
 	topics, err := m.topicsOfJobs(ctx, []*job{j})
-	for _, q := range slices.Sorted(maps.Keys(m.unselected)) {
-		if slices.ContainsFunc(topics, func(topic string) bool { return mayConsume(q, topic) }) {
+	queues = slices.DeleteFunc(queues, func(q string) bool {
+		return !slices.ContainsFunc(topics, func(topic string) bool { return mayConsume(q, topic) })
+	})
+	if err != nil || len(queues) == 0 {
+		return false, err
+	}
+	slices.Sort(queues)
+	var connected []string
+	for _, q := range queues {
+		connected = append(connected, m.selecting[activeMQName(q)]...)
+		if why := m.missingSelectors(q); why != "" {
 			waits = true
-			m.leave(Left{"scheduled messages", "some could miss the selectorAware queue://" + q + ", because " + m.unselected[q]})
+			m.leave(Left{"scheduled messages", "some could miss the " + kind + " queue://" + q + ", because " + why})
 		}
 	}
-	return waits, err
+	w, err := j.message(time.Now())
+	selects := func(text string) bool {
+		s, err := selector.Parse(text)
+		return err == nil && s.Match(func(name string) any { return selectorValue(w, name) })
+	}
+	if waits || err != nil || slices.ContainsFunc(connected, selects) {
+		return waits, err
+	}
+	m.leave(Left{"scheduled messages", fmt.Sprintf("some match no consumer of the %s queues %q at ActiveMQ: "+
+		"run this again while all their consumers are connected there, or let the old broker deliver those messages first", kind, queues)})
+	return true, nil
 }

@@ -23,7 +23,9 @@ func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
 		{cached: []string{x, y}, connected: []string{""}},
 		{cached: []string{""}, connected: []string{x}, reason: "TRUE"},
 		{reason: "unknown"},
-		{connected: []string{x}},
+		{connected: []string{y}},
+		{connected: []string{x}, reason: "match no consumer"},
+		{cached: []string{x}, connected: []string{x}, reason: "match no consumer"},
 	} {
 		cfg := broker.Config{Name: "old", SelectorCache: broker.SelectorCache{Enabled: true}}
 		cfg.Virtual.Topics = []broker.VirtualTopic{{Name: "orders", Prefix: "Group.*.", SelectorAware: !c.plain}}
@@ -43,6 +45,36 @@ func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
 		left, stay := move(t, Options{From: from.Broker, To: to.asActiveMQ("new")}).Left, min(len(c.reason), 1)
 		if len(left) != stay || len(from.jobs()) != stay || !strings.Contains(fmt.Sprint(left), c.reason) {
 			t.Errorf("%+v: %d jobs stay; left %v", c, len(from.jobs()), left)
+		}
+	}
+}
+
+func TestJobOfRelease03WaitsForConsumers(t *testing.T) {
+	t.Parallel()
+	from, to, o := startBrokers(t)
+	to.Broker = to.asActiveMQ("new")
+	from.send(text(topic("orders"), "no type", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
+	m := &mover{opt: &o, from: from.client(""), to: to.client(""), plan: &Plan{allQueues: []string{"A.orders", "other"}}}
+	var j *job
+	if err := m.from.eachJob(testContext(t), func(listed *job) { j = listed }); err != nil {
+		t.Fatal(err)
+	}
+	check := func(name string, want bool) {
+		if waits, err := m.awaitsSelectors(testContext(t), j); waits != want || err != nil {
+			t.Errorf("%s: waits is %v; %v", name, waits, err)
+		}
+	}
+	check("current release", false)
+	j.typeKnown = false
+	check("0.3", true)
+	m.selecting = map[string][]string{"A.orders": {selectAll}}
+	check("0.3 with a consumer", false)
+}
+
+func TestConsumerQueueNeedsNoPrefix(t *testing.T) {
+	for q, want := range map[string]bool{"orders.eu.A": true, "A.orders.eu": true, "orders.us.A": false} {
+		if got := mayConsume(q, "orders.eu"); got != want {
+			t.Errorf("%s: got %v", q, got)
 		}
 	}
 }
