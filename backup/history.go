@@ -38,6 +38,11 @@ func (s *Shot) conflicts(other *Shot) bool {
 	return conflict
 }
 
+// mayDifferFrom is like conflicts, but also counts a gap in the history of s.
+func (s *Shot) mayDifferFrom(earlier *Shot) bool {
+	return s.conflicts(earlier) || s.Cluster == earlier.Cluster && replica.HasGap(nil, earlier.History, s.History)
+}
+
 // divergedSource returns the error for a node whose history conflicts with c.
 func divergedSource(c *Copy) error {
 	return fmt.Errorf("%w from the backup %s, as after a return to a disk snapshot. That backup may have confirmed messages that the node lacks: "+

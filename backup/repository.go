@@ -381,7 +381,7 @@ func (r *Repository) prune(ctx context.Context, keep int, byDescendants bool) (r
 			return false
 		}
 		for _, later := range slices.Backward(all[i+1:]) {
-			if !DescendsFrom(later.Cluster, all[i].Cluster) || !byDescendants && later.Cluster != all[i].Cluster || later.conflicts(&all[i].Shot) {
+			if !DescendsFrom(later.Cluster, all[i].Cluster) || !byDescendants && later.Cluster != all[i].Cluster || later.mayDifferFrom(&all[i].Shot) {
 				continue
 			}
 			if _, checked := intact[later.Name]; !checked {

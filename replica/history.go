@@ -155,6 +155,24 @@ func StoredHistory(fs vfs.FS, dir string, log *wal.Log) []byte {
 // result of Node.History that describes the entries before the log, or is empty. If log is nil, all
 // of earlier is compared.
 func Conflicts(log *wal.Log, earlier, encoded []byte) (common wal.Index, conflict bool) {
+	return joined(log, earlier).compare(readHistory(&varint.Reader{B: encoded}))
+}
+
+// HasGap reports whether encoded lacks the leader of the last entry, so that Conflicts proves nothing. The
+// arguments are those of Conflicts. An empty history, as from release 0.3, has no gap.
+func HasGap(log *wal.Log, earlier, encoded []byte) bool {
+	h := joined(log, earlier)
+	if len(h) == 0 || len(encoded) == 0 {
+		return false
+	}
+	last := h[len(h)-1]
+	return !slices.ContainsFunc(readHistory(&varint.Reader{B: encoded}), func(s span) bool {
+		return s.term == last.term && (last.nonce != 0 && s.nonce == last.nonce || last.nonce == 0 && s.first <= last.last)
+	})
+}
+
+// joined returns the history of a log, which may be nil, and of the entries before it.
+func joined(log *wal.Log, earlier []byte) history {
 	h, end := history(nil), noIndex
 	if log != nil {
 		h, end = leadersOf(log), log.FirstIndex()-1
@@ -163,7 +181,7 @@ func Conflicts(log *wal.Log, earlier, encoded []byte) (common wal.Index, conflic
 		s.last = min(s.last, end)
 		h.add(s)
 	}
-	return h.compare(readHistory(&varint.Reader{B: encoded}))
+	return h
 }
 
 // leadersOf returns the history of a whole log, with the nonces that its entries contain.

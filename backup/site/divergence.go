@@ -181,15 +181,13 @@ func (f *Follower) checkCheckpoint(shot *backup.Shot) error {
 		return err
 	}
 	history, err := f.checkpointHistory()
-	common, conflict := replica.Conflicts(f.log, history, shot.History) // the history outlasts the entries
-	if conflict {
+	if common, conflict := replica.Conflicts(f.log, history, shot.History); conflict { // the history outlasts the entries
 		return f.diverge(common)
 	}
 	if own := f.log.LastIndex(); shot.Position < own {
 		return fmt.Errorf("%w: its checkpoint is at entry %d, but this node has entry %d", backup.ErrBehind, shot.Position, own)
 	}
-	// A history with a gap proves nothing. Release 0.3 sends none.
-	if f.covered = err == nil && (len(shot.History) == 0 || common >= f.log.LastIndex()); !f.covered {
+	if f.covered = err == nil && !replica.HasGap(f.log, history, shot.History); !f.covered {
 		_, err = f.nextFormer()
 	}
 	return err
