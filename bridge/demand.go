@@ -242,11 +242,11 @@ func (t *table) addPart(pattern, name string) {
 	}
 }
 
-// forwardedParts returns d if the connector forwards it, and otherwise the parts of a topic's wildcard that the lists include.
+// forwardedParts returns d and its forcedParts if the connector forwards it, and otherwise the parts of a topic's wildcard that the lists include.
 // A bridge announces only its widest subscription, so a distant broker may have subscribers of those parts.
 func (t *table) forwardedParts(d message.Destination) (parts []message.Destination) {
 	if d.Name != "" && t.terms.permits(d) {
-		return []message.Destination{d}
+		return append([]message.Destination{d}, t.forcedParts(d)...)
 	}
 	if d.Kind != message.Topic || !wildcard.IsPattern(d.Name) {
 		return nil

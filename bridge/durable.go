@@ -93,6 +93,19 @@ func (t *table) forcesPartOf(dest wire.Destination) bool {
 	})
 }
 
+// forcedParts returns the parts of a topic pattern that need their own subscriptions, because only they have forceDurable.
+func (t *table) forcedParts(d message.Destination) (parts []message.Destination) {
+	if d.Kind != message.Topic || !wildcard.IsPattern(d.Name) || t.forced(protocolDestination(d)) {
+		return nil
+	}
+	for _, name := range withIntersections([]string{d.Name}, topicNames(t.terms.ForceDurable)) {
+		if part := (message.Destination{Kind: d.Kind, Name: name}); t.forced(protocolDestination(part)) && t.terms.permits(part) {
+			parts = append(parts, part)
+		}
+	}
+	return parts
+}
+
 // restore adds the demand for a subscription that the source broker already stores. The demand keeps the stored topic,
 // selector and noLocal, because a broker discards the backlog of a subscription that is opened with other values.
 // It returns nil if the table already has the subscription, or if that is a witness.

@@ -365,6 +365,18 @@ func TestDynamicOnlyReplacesAnOverlappingSubscription(t *testing.T) {
 	})
 }
 
+func TestForceDurableUnderAWiderConsumer(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		forced := func(t *Terms) { t.Included, t.ForceDurable = topics("a.x", "a.>"), topics("a.x") }
+		sub := l.target.consume(l.target.client(), client.Spec{Destination: "/topic/a.>"})
+		l.up(forced)
+		l.source.awaitBridgeTopics("a.x")
+		l.down()
+		l.outage("a.x", numbers(1, 5), forced)
+		l.target.receive(sub, numbers(1, 5)...)
+	})
+}
+
 // With forceDurable, a non-durable consumer receives the messages that were published while the
 // bridge was down. The bridge's durable subscription is deleted when the consumer closes, unless
 // the topic is statically included.
