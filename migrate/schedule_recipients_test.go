@@ -113,3 +113,12 @@ func TestJobStaysIfActiveMQWouldNotSelectIt(t *testing.T) {
 		}
 	}
 }
+
+func TestTopicJobsWaitForHiddenSubscriptions(t *testing.T) {
+	for _, hidden := range []bool{false, true} {
+		m := &mover{plan: &Plan{hidden: hidden}}
+		if m.findMissing(newBrokerState()); m.missing.mayReceive(topic("t")) != hidden {
+			t.Errorf("hidden=%v: the job waits: %v", hidden, !hidden)
+		}
+	}
+}

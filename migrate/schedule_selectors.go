@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/selector"
@@ -62,14 +63,22 @@ func (m *mover) awaitsSelectors(ctx context.Context, j *job) (waits bool, err er
 		}
 	}
 	w, err := j.message(time.Now())
+	delivered := func(name string) any {
+		if name == propJob {
+			return j.id
+		} else if strings.HasPrefix(name, propScheduled) {
+			return nil
+		}
+		return selectorValue(w, name)
+	}
 	selects := func(text string) bool {
 		s, err := selector.Parse(text)
-		return err == nil && s.Match(func(name string) any { return selectorValue(w, name) })
+		return err == nil && s.Match(delivered)
 	}
 	if waits || err != nil || slices.ContainsFunc(connected, selects) {
 		return waits, err
 	}
 	m.leave(Left{"scheduled messages", fmt.Sprintf("some match no consumer of the %s queues %q at ActiveMQ: "+
-		"run this again while all their consumers are connected there, or let the old broker deliver those messages first", kind, queues)})
+		"run this again while all their consumers are connected there, let the old broker deliver them first, or resend them there and use 'quorate job remove'", kind, queues)})
 	return true, nil
 }

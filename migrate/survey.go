@@ -30,6 +30,7 @@ type Plan struct {
 	// All subscriptions and queues of the old broker, including the excluded ones.
 	allSubscriptions []Subscription
 	allQueues        []string
+	hidden           bool // see brokerState.hidden
 
 	selectors []string          // of the connected consumers
 	cached    map[string]string // see brokerState.cached
@@ -106,7 +107,7 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 	if p.allSubscriptions, err = (&Options{From: o.From}).listDurables(ctx, seen); err != nil {
 		return nil, err
 	}
-	if seen.hidden && o.Takes == nil {
+	if p.hidden = seen.hidden; p.hidden && o.Takes == nil {
 		p.Left = append(p.Left, Left{"an unknown place", "the old broker has durable subscriptions, prepared transactions or scheduled messages that this user cannot see: run this as a user with all permissions, and with schedulerSupport on at the old broker"})
 	}
 	p.bridged, p.incoming, p.selectors, p.cached = seen.hasBridge(), seen.incomingBridges(), seen.selectors, seen.cached
