@@ -181,7 +181,7 @@ func TestExpectedEdges(t *testing.T) {
 	holding := replica.Edge{Runs: true, Admitted: true}
 	st := &replica.Status{Seat: "own", Peers: []replica.PeerStatus{
 		{Seat: "holding", Up: true, Edge: holding},
-		{Seat: "silent", Up: true, Heard: liveness.Timeout(edgeSilence), Edge: holding},
+		{Seat: "silent", Up: true, Heard: liveness.Timeout(edgeExpiry), Edge: holding},
 		{Seat: "down", Edge: holding},
 		{Seat: "closed", Up: true, Edge: replica.Edge{Runs: true}},
 		{Seat: "earlier version", Up: true},
@@ -258,4 +258,12 @@ func TestEdgeAwaitsTheSuccessorOfATransfer(t *testing.T) {
 	}
 	proceed()
 	eventually(t, "the transfer has ended", func() bool { return !e.relay.InTransfer() })
+}
+
+// An edge may write for one second after its last ping. Its messages must not be delivered elsewhere until then.
+func TestNewMasterWaitsForTheLeaseOfAPausedEdge(t *testing.T) {
+	paused := replica.PeerStatus{Seat: "paused", Up: true, Heard: liveness.Timeout(time.Second), Edge: replica.Edge{Runs: true, Admitted: true}}
+	if got := expectedEdges(&replica.Status{Peers: []replica.PeerStatus{paused}}, false); len(got) != 1 {
+		t.Errorf("the master waits for %q", got)
+	}
 }

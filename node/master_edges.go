@@ -20,8 +20,10 @@ import (
 const (
 	// streamRelay is the kind of the stream from an edge to the master.
 	streamRelay = "relay"
-	// edgeSilence is the time without a frame after which a new master does not wait for a peer's
-	// edge.
+	// edgeExpiry is the time without a frame after which a new master does not wait for a peer's edge. It is the
+	// edge's lease plus the time between two reports, so a paused edge can no longer write an old delivery.
+	edgeExpiry = 1100 * time.Millisecond
+	// edgeSilence is the time without a frame after which a transfer expects to lose a peer's edge.
 	edgeSilence = 500 * time.Millisecond
 	// catchUpTimeout limits awaitCatchUp, during which no client is served.
 	catchUpTimeout = 20 * time.Second
@@ -70,7 +72,7 @@ func expectedEdges(st *replica.Status, own bool) (members []string) {
 		members = append(members, st.Seat)
 	}
 	for _, p := range st.Peers {
-		if p.Up && p.Heard < liveness.Timeout(edgeSilence) && p.Edge.Admitted {
+		if p.Up && p.Heard < liveness.Timeout(edgeExpiry) && p.Edge.Admitted {
 			members = append(members, p.Seat)
 		}
 	}
