@@ -559,7 +559,7 @@ func hasLikeWildcard(text string) bool {
 const matchAllSelector = "TRUE"
 
 // describe returns the selectors of a queue as a JSON array for a migration, or "" if no job depends on them. The array is
-// empty if the queue receives jobs without a known selector; see condition. matchAllSelector stands for selectors that
+// empty if the queue receives jobs without a known selector; see condition. matchAllSelector replaces selectors that
 // are not loaded yet, or that the consumer advisories would not show to the reader.
 func (c *selectorCache) describe(d message.Destination, reader *localConn) string {
 	box, err := c.r.lookupQueue("list cached selectors", d.Name)

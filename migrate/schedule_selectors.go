@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// selectAll stands for the selector of a consumer that has none.
+// selectAll represents the selector of a consumer that has none.
 const selectAll = "TRUE"
 
 // missingSelectors returns why a queue could miss any job at ActiveMQ, with a remedy, or "". A selectorAware virtual topic
