@@ -267,7 +267,9 @@ func TestDeadLetterThatWaitsForTheBinIsPublishedOnce(t *testing.T) {
 
 // The spill returns expired messages with their bodies, so they must leave it no faster than they are logged.
 func TestExpiredBacklogStaysInTheSpill(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	const n, size = 60, 1 << 20
 	for _, finder := range []string{"expiry scan", "consumer"} {
 		simulate(t, finder, func(t *testing.T) {
@@ -301,7 +303,9 @@ func TestExpiredBacklogStaysInTheSpill(t *testing.T) {
 
 // A delivered message has no body in memory, so its dead letter must read the body again.
 func TestReturnedDeadLettersAreReadNoFasterThanTheyAreLogged(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	const n, size = 24, 1 << 20
 	for _, name := range []string{"persistent", "failed reads", "non-persistent", "deleted queue"} {
 		simulate(t, name, func(t *testing.T) {

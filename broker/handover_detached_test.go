@@ -144,7 +144,9 @@ func TestDetachedClientKeepsALargeBacklog(t *testing.T) {
 
 // Flow control admits one send, whose copies then exceed tempUsage.
 func TestDetachedClientIsDeletedAtAnOverrun(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := spillRig(t, 4000, func(c *Config) {
 			c.Limits.Budget, c.Limits.Temp, c.Policies.Default.Policy.PendingLimit = budget.New(128<<20), 4<<20, -1

@@ -61,7 +61,9 @@ func TestEdgeThatGivesUpAtTheGateLeavesTheBacklogs(t *testing.T) {
 }
 
 func TestLongTransactionIsReplayedBehindASlowSend(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, broker.Config{})
 		k.connect(k.b, "reader").subscribe(broker.Spec{Destination: topic("t"), Pull: true})

@@ -563,7 +563,9 @@ func TestRepeatingJobForATopicLeavesSpaceForQueues(t *testing.T) {
 }
 
 func TestJobsUseTheReserveEachTimeADiskIsFull(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
 		free.Store(1 << 30)

@@ -420,7 +420,9 @@ func (q *deepQueue) receive(t *testing.T, c *client, count int, each func(*Deliv
 // Ten consumers with different selectors cost about one pass over the queue. The simulated clock
 // keeps the time limit of a scan from changing the reads.
 func TestSelectorsShareOneScan(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		const depth, consumers = 20000, 10
 		q := newDeepQueue(t, depth)

@@ -684,7 +684,9 @@ func TestUnloggedAcknowledgementsAreBounded(t *testing.T) {
 
 // A consumer fails on one message again and again while the log stands still.
 func TestUnloggedDeliveryCountsAreBounded(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	simulate(t, "failed", func(t *testing.T) {
 		r, q := newRig(t, withPolicy(func(p *Policy) { p.MaxRedeliveries = -1 })), queueNamed("q")
 		c := r.connect("")
@@ -708,7 +710,9 @@ func TestUnloggedDeliveryCountsAreBounded(t *testing.T) {
 
 // The acknowledgements of non-persistent messages wait behind a logged request of their connection.
 func TestAcknowledgementsBehindTheLogAreBounded(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	simulate(t, "topic", func(t *testing.T) {
 		const total = maxUnlogged + 1000
 		r, q, topic := newRig(t, nil), queueNamed("q"), topicNamed("t")

@@ -528,7 +528,9 @@ func TestUnreadableNotesStopOnlyTheQueuesThatNeedThem(t *testing.T) {
 
 // A master can fail before it has removed the empty messages of several large transactions.
 func TestMoreClearedTopicsThanABatchHolds(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		box, err := r.b.current().retained.mailbox(t.Context(), "test")

@@ -382,7 +382,9 @@ func TestCleanTakeoverDuringSubscribe(t *testing.T) {
 
 // The subscriptions and exchanges of a session can outnumber the operations of one log entry.
 func TestCleanStartEndsAHugeSession(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		n, address := serve(t, broker.Config{}, Options{})
 		asClient(t.Context(), n.Broker, Options{}.withDefaults(), "a", asOwner, func(c *connection) {

@@ -24,8 +24,8 @@ func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 		"topic":               {wire.ConsumerInfo{Destination: topic, PrefetchSize: 32767}, 16384},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
-			if c.batch > 1000 {
-				seed.SkipUnlessLong(t)
+			if c.batch > 1000 && !seed.Long() {
+				t.Skip("make test-store runs this large test")
 			}
 			_, address := servePrefetch(t, 2)
 			p, sender := loginAs(t, address, "c", "ActiveMQ"), login(t, address, "sender")
@@ -46,7 +46,9 @@ func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 }
 
 func TestProbeOfATopicSubscriberIsLimitedInBytes(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	solo.Test(t, func(t *testing.T) {
 		_, address := servePrefetch(t, 2)
 		p, sender := loginAs(t, address, "c", "ActiveMQ"), login(t, address, "sender")

@@ -132,7 +132,9 @@ func TestEndOfReplayReleasesResponses(t *testing.T) {
 // branches. For its whole lifetime, a client replays every branch that another of its connections
 // has completed.
 func TestManyRepeatedBranches(t *testing.T) {
-	seed.SkipUnlessLong(t)
+	if !seed.Long() {
+		t.Skip("make test-store runs this large test")
+	}
 	solo.Test(t, func(t *testing.T) {
 		_, address := serve(t, broker.Config{}, Options{})
 		p := login(t, address, "c", failover(true))

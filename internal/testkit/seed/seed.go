@@ -32,14 +32,6 @@ func Of(t testing.TB) uint64 {
 // Long reports whether QUORATE_EFFORT is set, as in the long suites.
 func Long() bool { return os.Getenv(effort) != "" }
 
-// SkipUnlessLong skips a test whose volume is too large for make test.
-func SkipUnlessLong(t testing.TB) {
-	t.Helper()
-	if !Long() {
-		t.Skip("make test-store runs this large test")
-	}
-}
-
 // Each calls f with runs consecutive seeds, starting at Of(t), and stops at the first failure. Each
 // call is a subtest named QUORATE_SEED=n. All randomness in f must derive from n, so that setting
 // QUORATE_SEED=n reproduces a failure in the first subtest. QUORATE_EFFORT=k multiplies the number
