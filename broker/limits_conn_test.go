@@ -69,6 +69,23 @@ func TestRefusedReplacementKeepsDurableSubscription(t *testing.T) {
 	}
 }
 
+func TestBridgeWidensASubscriptionAtTheLimit(t *testing.T) {
+	for key, quotas := range map[string]limits.Quotas{
+		"maxDurableSubscriptions": {Durables: 1},
+		"maxSubscriptionsPerUser": {UserSubscriptions: limits.PerUser{Default: 1}},
+	} {
+		r, _ := limitedRig(t, quotas)
+		bridge := r.connectAs(ConnInfo{User: "bridge", ClientID: "NC_b", Via: "b"})
+		to := func(topic string) Spec {
+			return Spec{Destination: topicNamed(topic), DurableName: bridgePrefix + topic}
+		}
+		bridge.subscribe(to("orders.eu"))
+		wantLimit(t, bridge.trySubscribe(to("prices.>")), key)
+		bridge.subscribe(to("orders.*"))
+		wantLimit(t, bridge.trySubscribe(to("orders.>")), key)
+	}
+}
+
 // browseScheduled schedules a message to a queue and asks for the scheduled messages.
 func (o *client) browseScheduled(queue string, replyTo message.Destination) error {
 	o.t.Helper()

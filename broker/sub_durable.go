@@ -126,7 +126,7 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 		reg.mu.RUnlock()
 		switch {
 		case box == nil:
-			if err := s.admitDurable(&want, &held, &charge{}); err != nil {
+			if err := s.admitDurable(&want, &held, c.chargeWidenedBy(&want)); err != nil {
 				return nil, err
 			}
 			taken := held
@@ -161,6 +161,22 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			}
 		}
 	}
+}
+
+// chargeWidenedBy returns the charge of a bridge's subscription that want includes, or the zero charge. A bridge deletes
+// the narrower subscription only after it has the wider one, so it may exceed a limit by one subscription.
+func (c *localConn) chargeWidenedBy(want *store.Subscription) *charge {
+	reg := &c.r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if c.info.Via != "" {
+		for _, box := range reg.clients[want.Client] {
+			if box.ofBridge() && wildcard.Includes(want.Topic, box.durable.Topic) {
+				return &box.charge
+			}
+		}
+	}
+	return &charge{}
 }
 
 // admitDurable checks the permissions and limits for a new durable subscription, and stores its
