@@ -123,7 +123,7 @@ func (m *mover) checkJobSelectors(ctx context.Context, jobs []*job) error {
 	return nil
 }
 
-const selectorAdvice = "if a virtual topic is selectorAware, connect its consumers to the new broker after this run and before its producers"
+const selectorAdvice = "if a virtual topic is selectorAware, connect its consumers to the new broker before its producers, but after this run unless scheduled messages wait for them"
 
 // isConsumerQueue reports whether a queue has the usual name for a consumer of some virtual topic.
 func isConsumerQueue(name string) bool {
