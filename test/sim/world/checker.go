@@ -13,8 +13,9 @@ type checker struct {
 	w         *World
 	chain     []uint64 // running checksum up to each entry, from entry 1, as first applied by any node
 	digests   map[uint64]string
-	digestAt  uint64 // an additional entry at which the stores are compared
-	confirmed uint64 // number of confirmed client operations
+	digestAt  uint64    // an additional entry at which the stores are compared
+	changedAt wal.Index // the last applied change of the membership
+	confirmed uint64    // number of confirmed client operations
 }
 
 // violation logs a violated invariant and ends the run.

@@ -239,7 +239,10 @@ func (h *host) scrubbed() bool {
 // replaceCluster recovers a new cluster from the best store, and lets the former majority return. It must
 // not elect a master, neither beside the recovered node nor after that node is gone.
 func (w *World) replaceCluster() {
-	if !w.flushStores() { // a recovery ignores the membership changes in the log
+	// A recovery ignores the membership changes in the log, so every store must have flushed the last one.
+	changed := w.checker.changedAt
+	lags := func(h *host) bool { return !h.up() || h.process.node.Status().Applied < changed }
+	if slices.ContainsFunc(w.hosts, lags) || !w.flushStores() || w.checker.changedAt != changed {
 		return
 	}
 	var best *host

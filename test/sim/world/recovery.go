@@ -114,7 +114,7 @@ func (w *World) converged() bool {
 	}
 	at, _, _ := m.store.Applied()
 	for _, h := range w.hosts {
-		if !h.up() || h.process.node.Status().LastIndex != at {
+		if !h.up() || h.process.stopping || h.process.node.Status().LastIndex != at {
 			return false
 		}
 		if i, _, _ := h.process.store.Applied(); i != at {

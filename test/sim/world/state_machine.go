@@ -40,6 +40,9 @@ func (m *checkedStore) Settle(index wal.Index, term uint64, membership []byte) {
 		return
 	}
 	m.checker.checkApplied(m.l.h, index, m.sum)
+	if membership != nil {
+		m.checker.changedAt = max(m.checker.changedAt, index)
+	}
 	m.l.h.durableIndex = max(m.l.h.durableIndex, m.Low())
 	if d := m.l.h.w.digestInterval; d > 0 && uint64(index)%d == 0 || uint64(index) == m.checker.digestAt {
 		m.checker.checkDigest(m.l)
