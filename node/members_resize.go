@@ -110,7 +110,7 @@ func whyChosen(st *replica.Status) string {
 			"Stop all but one of them, move their store directories away, and start them again", strings.Join(waiting, " and "))
 	case len(former) > 0:
 		return fmt.Sprintf("an operator made this node continue alone, but nodes of the former cluster are still running: %s. "+
-			"If they have a master, nothing was lost: stop this node, and restore its former store or empty its store directory. Otherwise stop them, and this node accepts clients", strings.Join(former, " and "))
+			"If they have a master, stop this node and move its store directory away: it may have messages that they lack, which quorate store salvage reads. Otherwise stop them, and this node accepts clients", strings.Join(former, " and "))
 	case len(other) > 0:
 		return fmt.Sprintf("an operator made this node continue alone, but %s started empty and bootstrapped another cluster, which does not have its messages. "+
 			"Stop them, and this node accepts clients. Then move their store directories away and start them again", strings.Join(other, " and "))

@@ -119,7 +119,7 @@ func TestLogOfRestoredNodeIsStale(t *testing.T) {
 // After a data loss, nodes that started empty may have elected a master. In that case the advice
 // from whyChosen must not claim that nothing was lost.
 func TestWhyChosen(t *testing.T) {
-	for kin, want := range map[bool]string{true: "nothing was lost", false: "does not have its messages"} {
+	for kin, want := range map[bool]string{true: "may have messages that they lack", false: "does not have its messages"} {
 		if got := whyChosen(&replica.Status{Strangers: []replica.Stranger{{Seat: "b", Kin: kin}}}); !strings.Contains(got, want) {
 			t.Errorf("Kin = %v: got %s", kin, got)
 		}
