@@ -191,6 +191,7 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 		"Java's ZooKeeper roots":        {java: "-Dzookeeper.ssl.trustStore.location=own.ts", inside: cluster(`zkSecure="true"`), refusal: "JAVA_TOOL_OPTIONS"},
 		"Java's TLS versions":           {java: "-Djdk.tls.client.protocols=TLSv1.3", inside: tlsBridge, holds: loads},
 
+		"MQTT system topic":        {inside: `<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations><virtualTopic name="$SYS.>"/></virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>`, holds: loads},
 		"invalid origins":          {inside: port(`uri="ws://localhost:1?allowedOrigins=$SHOP"`), refusal: "not replaced"},
 		"client auth as attribute": {inside: port(`uri="ssl://localhost:1" needClientAuth="true"`), refusal: "security setting"},
 		"yes in a flag":            {stomp: "stomp+ssl://localhost:1?needClientAuth=yes", refusal: "option needClientAuth"},

@@ -31,6 +31,9 @@ var (
 		"`[^`]+`" + `|@[A-Za-z_][A-Za-z0-9_.-]*@|__[A-Z][A-Z0-9_]*__|<%[^%]*%>)`)
 )
 
+// systemTopic matches the name of an MQTT system topic, which resembles a shell's placeholder.
+var systemTopic = regexp.MustCompile(`(^|,)\s*\$SYS\b`)
+
 // checkValue runs before a key is set. It rejects a value that probably differs from what its
 // author intended.
 func checkValue(k *Key, value string) error {
@@ -46,6 +49,8 @@ func checkValue(k *Key, value string) error {
 		return errExpression
 	case k.Type == "path", k.Name == "forward.selector", k.Name == "messaging.dropOnly":
 		return nil // cleanPath checks paths
+	case k.Type == "pattern" && systemTopic.MatchString(value):
+		return checkLiteral(value, false)
 	}
 	return checkLiteral(value, k.Type != "text" || strings.HasPrefix(k.Name, "broker.") || strings.HasPrefix(k.Name, "store."))
 }
