@@ -243,7 +243,7 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		if s.writer != nil {
 			err = errors.Join(err, s.writer.close(ctx))
 		}
-		if err != nil && b.Queue != "" && !isConsumerQueue(b.Queue) {
+		if err != nil && b.Queue != "" && !isConsumerQueue(b.Queue) && (s.writer != nil || im.options.Merge) { // any queue may be a consumer queue
 			im.missing.queues = append(im.missing.queues, b.Queue)
 		} else if err != nil && !(im.options.Merge && errors.Is(err, errRedefined)) {
 			im.missing.unplanned = true // its refusal may be permanent
@@ -317,6 +317,13 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 			uses[stored.ID]++
 		}
 	}
+	var selectors []string
+	for _, store := range im.options.Stores {
+		for _, b := range store.Backlogs {
+			selectors = append(selectors, b.Selector)
+		}
+	}
+	replaced := readsReplacedHeader(selectors)
 	var now time.Time
 	for _, stored := range im.store.Jobs {
 		if len(s.keys) == 0 {
@@ -329,6 +336,8 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 		rescheduled, err := reschedule(*m, stored, now)
 		if err == nil && im.missing.mayReceive(rescheduled.Destination) {
 			err = errors.New("a durable subscription or consumer queue that may receive it is not imported yet; if no routing rule leads there, --merge imports the scheduled messages of queues")
+		} else if err == nil && replaced != "" && !im.options.Merge {
+			err = errors.New(replaced + ": if that subscription does not need the scheduled messages, pass --merge")
 		}
 		if err != nil {
 			s.refuse(m, err)

@@ -250,6 +250,25 @@ func TestSalvagedJobWaitsOnlyForAChangedSubscription(t *testing.T) {
 	}
 }
 
+func TestImportedJobWaitsIfItCouldMissARecipient(t *testing.T) {
+	for name, target := range map[string]content.Target{
+		"selector of the user": {Client: "c", Name: "s", Topic: "t", Selector: "JMSXUserID = 'ann'"},
+		"selector of the mode": {Client: "c", Name: "s", Topic: "t", Selector: "JMSDeliveryMode = 'NON_PERSISTENT'"},
+	} {
+		to := start(t, broker.Config{})
+		stores := []*content.Store{{Backlogs: []*content.Backlog{{Target: target}}}, {Reader: listStore{text(queue("q"), "0")}, Jobs: []content.Job{{ID: "j"}}}}
+		for _, merge := range []bool{false, true} {
+			all, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: stores, Merge: merge})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if all[1].Complete() != merge {
+				t.Errorf("%s, merge %v: %+v", name, merge, all[1])
+			}
+		}
+	}
+}
+
 // A migration consumes without a selector, and an import selects the messages of an XA branch.
 func TestSelectorCacheIgnoresTheCommands(t *testing.T) {
 	const name, own = "Consumer.A.VirtualTopic.t", "region = 'eu'"

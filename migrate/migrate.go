@@ -90,8 +90,9 @@ type mover struct {
 
 	cronTimes map[cronQuery]int64 // see nextCron
 
-	typeSelector string // see findTypeSelector
-	binRefusal   string // see isBinRefusal; the remaining jobs then stay for the rest of the run
+	typeSelector   string // see findHeaderSelectors
+	replacedHeader string // see readsReplacedHeader
+	binRefusal     string // see isBinRefusal; the remaining jobs then stay for the rest of the run
 
 	warned  []string // the texts that warnOnce has printed
 	bridged bool     // see detectBridge
@@ -466,7 +467,7 @@ func (m *mover) pass(ctx context.Context) error {
 		}
 	}
 	m.findMissing(state)
-	m.findTypeSelector(state)
+	m.findHeaderSelectors(state)
 	m.selecting = state.selecting
 	m.reportBridges(state)
 	if err := m.passSchedule(ctx); err != nil {

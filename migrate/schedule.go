@@ -171,7 +171,9 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			m.leave(Left{"scheduled messages", "the old broker cannot keep copies in its bin: fix the cause, or set binTime to 0 there to move them without copies, and run this again (" + m.binRefusal + ")"})
 		case m.needsType(j):
 			m.leave(m.untypedJobs())
-		case m.missing.mayReceive(j.listed.OriginalDestination) || m.missing.unplanned && m.feedsMissing(ctx, j):
+		case m.replacedHeader != "":
+			m.leave(Left{"scheduled messages", m.replacedHeader + ": let the old broker deliver them, or resend them at the new broker and delete them at the old one"})
+		case m.missing.mayReceive(j.listed.OriginalDestination) || (m.missing.unplanned || len(m.missing.queues) > 0) && m.feedsMissing(ctx, j):
 			m.leave(m.missing.left())
 		case hasWildcardTopic(j.listed.OriginalDestination) && !m.to.isQuorate():
 			m.leave(wildcardJobs)

@@ -66,8 +66,8 @@ func (r *missingRecipients) left() Left {
 	return Left{"scheduled messages", "some may be for durable subscriptions or consumer queues that are not at the new broker: move " + cmp.Or(r.example, "those") + ", and run this again"}
 }
 
-// findTypeSelector looks for a selector that reads JMSType among the consumers and subscriptions of both brokers.
-func (m *mover) findTypeSelector(target *brokerState) {
+// findHeaderSelectors looks for selectors that read JMSType or a replaced header among the consumers and subscriptions of both brokers.
+func (m *mover) findHeaderSelectors(target *brokerState) {
 	all := slices.Concat(m.plan.selectors, target.selectors)
 	for _, s := range m.plan.allSubscriptions {
 		all = append(all, s.Selector)
@@ -78,6 +78,20 @@ func (m *mover) findTypeSelector(target *brokerState) {
 	if i := slices.IndexFunc(all, func(s string) bool { return strings.Contains(s, "JMSType") }); i >= 0 {
 		m.typeSelector = all[i]
 	}
+	m.replacedHeader = readsReplacedHeader(all)
+}
+
+// readsReplacedHeader returns why one of the selectors could reject a job after its move, or "". A moved job is
+// persistent, and belongs to the user of the command.
+func readsReplacedHeader(selectors []string) string {
+	for _, s := range selectors {
+		for _, header := range []string{"JMSXUserID", "JMSDeliveryMode"} {
+			if strings.Contains(s, header) {
+				return fmt.Sprintf("a move can change %s, which the selector %q reads", header, s)
+			}
+		}
+	}
+	return ""
 }
 
 // needsType reports whether a job would lose a JMSType that a selector reads. The destination of the job does not

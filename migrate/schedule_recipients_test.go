@@ -77,10 +77,12 @@ func TestJobOfUnknownTypeStaysForASelector(t *testing.T) {
 		"subscription":   {"JMSType = 'order'", newBrokerState(), false, 0},
 		"consumer":       {"", consumed, false, 0},
 		"other selector": {"k = 1", newBrokerState(), false, 1},
+		"user":           {"JMSXUserID = 'ann'", newBrokerState(), true, 0},
+		"delivery mode":  {"JMSDeliveryMode = 'NON_PERSISTENT'", newBrokerState(), true, 0},
 		"known type":     {"JMSType = 'order'", consumed, true, 1},
 	} {
 		m := &mover{opt: &o, from: from.client(""), plan: &Plan{allSubscriptions: []Subscription{{Topic: "t", Selector: c.selector}}}}
-		m.findTypeSelector(c.target)
+		m.findHeaderSelectors(c.target)
 		jobs, err := m.chooseJobs(ctx, func(f func(*job)) error {
 			f(&job{delay: 3_600_000, typeKnown: c.typeKnown, listed: &wire.Message{OriginalDestination: queue("q")}})
 			return nil
