@@ -156,7 +156,9 @@ func (t *table) static(index int, d message.Destination) {
 	switch {
 	case !t.terms.permits(d):
 	case isTopic(dest):
-		t.assign(info, dest)
+		for _, part := range t.forwardedParts(d) {
+			t.assign(info, protocolDestination(part))
+		}
 	case !slices.ContainsFunc(t.byName[dest], func(d *demand) bool { return d.static }):
 		t.new(info, dest, false).static = true
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
@@ -73,14 +74,20 @@ func subscriberOf(info *wire.ConsumerInfo) subscriber {
 }
 
 // forced reports whether forceDurable applies to a destination. As in ActiveMQ, the first matching entry of
-// dynamicallyIncludedDestinations decides, and then the first one of staticallyIncludedDestinations.
+// dynamicallyIncludedDestinations decides, and then the first one of staticallyIncludedDestinations. An entry
+// without the option does not decide for a wider pattern, as "a.*" would for "a.>".
 func (t *table) forced(dest wire.Destination) bool {
 	if len(t.terms.ForceDurable) == 0 || dest.Kind != wire.TypeTopic || strings.HasPrefix(dest.Name, advisories) {
 		return false
 	}
 	for _, list := range [][]message.Destination{t.terms.Included, t.terms.Static} {
-		if i := firstMatch(list, destination(&dest)); i >= 0 {
-			return slices.Contains(t.terms.ForceDurable, list[i])
+		for _, entry := range list {
+			if entry.Kind != message.Topic || !broker.Match(entry.Name, dest.Name) {
+				continue
+			}
+			if forced := slices.Contains(t.terms.ForceDurable, entry); forced || !wildcard.IsPattern(dest.Name) || wildcard.Includes(entry.Name, dest.Name) {
+				return forced
+			}
 		}
 	}
 	return false

@@ -366,15 +366,31 @@ func TestDynamicOnlyReplacesAnOverlappingSubscription(t *testing.T) {
 }
 
 func TestForceDurableUnderAWiderConsumer(t *testing.T) {
-	forEachDirection(t, func(t *testing.T, l link) {
-		forced := func(t *Terms) { t.Included, t.ForceDurable = topics("a.x", "a.>"), topics("a.x") }
-		sub := l.target.consume(l.target.client(), client.Spec{Destination: "/topic/a.>"})
-		l.up(forced)
-		l.source.awaitBridgeTopics("a.x")
-		l.down()
-		l.outage("a.x", numbers(1, 5), forced)
-		l.target.receive(sub, numbers(1, 5)...)
-	})
+	for name, tc := range map[string]struct {
+		included []string
+		forced   string
+		static   bool
+	}{
+		"narrower inclusion":      {included: []string{"a.x.y", "a.>"}, forced: "a.x.y"},
+		"behind another wildcard": {included: []string{"a.*", "a.>"}, forced: "a.>"},
+		"static wildcard":         {included: []string{"a.x.y"}, forced: "a.x.y", static: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				forced := func(t *Terms) {
+					if t.Included, t.ForceDurable = topics(tc.included...), topics(tc.forced); tc.static {
+						t.StaticOnly, t.Static = true, topics("a.>")
+					}
+				}
+				sub := l.target.consume(l.target.client(), client.Spec{Destination: "/topic/a.>"})
+				l.up(forced)
+				l.source.awaitBridgeTopics(tc.forced)
+				l.down()
+				l.outage("a.x.y", numbers(1, 5), forced)
+				l.target.receive(sub, numbers(1, 5)...)
+			})
+		})
+	}
 }
 
 // With forceDurable, a non-durable consumer receives the messages that were published while the
