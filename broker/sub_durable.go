@@ -163,7 +163,7 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 	}
 }
 
-// chargeWidenedBy returns the charge of a bridge's subscription that want includes, or the zero charge. A bridge deletes
+// chargeWidenedBy returns the charge of a bridge's subscription that want widens, or the zero charge. A bridge deletes
 // the narrower subscription only after it has the wider one, so it may exceed a limit by one subscription.
 func (c *localConn) chargeWidenedBy(want *store.Subscription) *charge {
 	reg := &c.r.registry
@@ -171,7 +171,7 @@ func (c *localConn) chargeWidenedBy(want *store.Subscription) *charge {
 	defer reg.mu.RUnlock()
 	if c.info.Via != "" {
 		for _, box := range reg.clients[want.Client] {
-			if box.ofBridge() && wildcard.Includes(want.Topic, box.durable.Topic) {
+			if box.ofBridge() && box.durable.Topic != want.Topic && wildcard.Includes(want.Topic, box.durable.Topic) {
 				return &box.charge
 			}
 		}
