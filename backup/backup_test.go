@@ -595,6 +595,25 @@ func TestPruneAfterLoss(t *testing.T) {
 	}
 }
 
+// A cluster that continues from an earlier state lacks messages of its predecessor's last backup.
+func TestPruneAfterRecovery(t *testing.T) {
+	former, fs := start(t, vfs.NewMem()), vfs.NewMem()
+	former.Send(1)
+	r := open(t, fs)
+	c := makeCopy(t, r, former)
+	if err := c.Restore(t.Context(), fs, lone.Dir, c.Position); err != nil {
+		t.Fatal(err)
+	}
+	former.Send(5)
+	last, recovered := makeCopy(t, r, former), start(t, fs)
+	recovered.Send(20)
+	makeCopy(t, r, recovered)
+	makeCopy(t, r, recovered)
+	if removed, err := r.Prune(1); err != nil || copies(t, fs, 2)[0].Name != last.Name {
+		t.Errorf("Prune removed %v: %v", removed, err)
+	}
+}
+
 // The scheduled backup of a former node must not become the one that a restore selects. Its refusal deletes nothing.
 func TestBackupOfReplacedCluster(t *testing.T) {
 	former, fs := start(t, vfs.NewMem()), vfs.NewMem()

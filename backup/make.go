@@ -52,7 +52,7 @@ const extraSpace = 64 << 20 // for the log after the checkpoint and for file sys
 // reuses the files that were transferred.
 func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made, err error) {
 	if r.justMade = ""; o.Keep > 0 {
-		if made.Gone, err = r.prune(ctx, o.Keep, false); err != nil { // src may be the ancestor of a test restore
+		if made.Gone, err = r.prune(ctx, o.Keep); err != nil {
 			return made, err
 		}
 	}

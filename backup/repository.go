@@ -359,16 +359,14 @@ func (r *Repository) remove(name string) error {
 // Prune removes the oldest backups until keep are left, and returns the names of the removed
 // backups.
 //
-// Prune removes a backup only if a later backup is intact and comes from the same cluster or a
-// descendant. The cluster may have lost its disks, in which case the later backups come from a new,
-// empty cluster and lack its messages. Nor does an earlier state or another history of the same cluster
-// replace a backup.
+// Prune removes a backup only if a later backup is intact and comes from the same cluster. Another
+// cluster may lack its messages, even if it descends from it through a restore, a recovery or a promotion.
+// Nor does an earlier state or another history of the same cluster replace a backup.
 func (r *Repository) Prune(keep int) (removed []string, err error) {
-	return r.prune(context.Background(), keep, true)
+	return r.prune(context.Background(), keep)
 }
 
-// prune is Prune, in which a descendant's backup counts only if byDescendants is set.
-func (r *Repository) prune(ctx context.Context, keep int, byDescendants bool) (removed []string, err error) {
+func (r *Repository) prune(ctx context.Context, keep int) (removed []string, err error) {
 	all, err := r.readable()
 	if err != nil {
 		return nil, err
@@ -381,7 +379,7 @@ func (r *Repository) prune(ctx context.Context, keep int, byDescendants bool) (r
 			return false
 		}
 		for _, later := range slices.Backward(all[i+1:]) {
-			if !DescendsFrom(later.Cluster, all[i].Cluster) || !byDescendants && later.Cluster != all[i].Cluster || later.mayDifferFrom(&all[i].Shot) {
+			if later.Cluster != all[i].Cluster || later.mayDifferFrom(&all[i].Shot) {
 				continue
 			}
 			if _, checked := intact[later.Name]; !checked {
@@ -390,7 +388,7 @@ func (r *Repository) prune(ctx context.Context, keep int, byDescendants bool) (r
 			if !intact[later.Name] {
 				continue
 			}
-			if end, err := r.endOf(later); err == nil && (later.Cluster != all[i].Cluster || end.reaches(required)) {
+			if end, err := r.endOf(later); err == nil && end.reaches(required) {
 				return true
 			}
 		}
