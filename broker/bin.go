@@ -49,20 +49,51 @@ func userOf(ctx context.Context) string {
 }
 
 // InBin returns the entries of the bin, the oldest first. Later removals go to new entries, and Forget
-// refuses an entry that a running removal has enlarged since the last call. Deleting an entry
+// refuses an entry that a running removal has enlarged since any call. Deleting an entry
 // therefore does not destroy more than the caller has seen.
 func (b *Broker) InBin() []Discard {
 	r := b.current()
 	if r == nil {
 		return nil
 	}
-	all := r.binEntries()
-	listed := make(map[uint64]uint64, len(all))
+	shown := &r.removalBins.shown
+	shown.Lock() // an older listing must not drop the entries of a newer one
+	defer shown.Unlock()
+	all, earlier := r.binEntries(), shown.entries
+	shown.entries = make(map[uint64]shownCount, len(all))
 	for _, d := range all {
-		listed[d.ID] = d.Messages
+		c, ok := earlier[d.ID]
+		if !ok || d.Messages < c.listed {
+			c.listed = d.Messages
+		}
+		shown.entries[d.ID] = c
 	}
-	r.removalBins.listed.Store(&listed)
 	return all
+}
+
+// shownCounts has the numbers of messages that operators may have seen for each bin entry. A later listing
+// does not raise them, because it may come from another operator or a monitor.
+type shownCounts struct {
+	sync.Mutex
+	entries map[uint64]shownCount
+}
+
+type shownCount struct {
+	listed  uint64            // the lowest number in a listing
+	refused map[string]uint64 // by user: the number in the last refusal
+}
+
+// checkGrowth refuses an entry that has grown since a listing, unless a refusal has shown its size to the user.
+func (s *shownCounts) checkGrowth(op, user string, id, messages uint64) error {
+	s.Lock()
+	defer s.Unlock()
+	c, ok := s.entries[id]
+	if !ok || messages <= max(c.listed, c.refused[user]) {
+		return nil
+	}
+	put(&c.refused, user, messages)
+	s.entries[id] = c
+	return errorf(KindInUse, op, "entry %d has grown from %d to %d messages since a listing: repeat the request to destroy all of them", id, c.listed, messages)
 }
 
 func (r *master) binEntries() (all []Discard) {
@@ -113,7 +144,8 @@ func discardOf(q *store.QueueInfo, keep time.Duration) Discard {
 	return d
 }
 
-// Forget permanently deletes an entry of the bin. It refuses an entry that is being filled or restored, or has grown since InBin.
+// Forget permanently deletes an entry of the bin. It refuses an entry that is being filled or restored. It refuses
+// an entry that has grown since InBin once for each user.
 func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	const op = "forget"
 	r, q, err := b.lookupBinEntry(op, id)
@@ -124,10 +156,8 @@ func (b *Broker) Forget(ctx context.Context, id uint64) error {
 		return errorf(KindInUse, op, "a running request is still filling or restoring entry %d: list the bin again after it has ended", id)
 	}
 	now, _ := r.cfg.Store.Discarded(q.ID) // a removal may have ended since the lookup
-	if listed := r.removalBins.listed.Load(); listed != nil {
-		if seen, ok := (*listed)[id]; ok && now.Depth > seen {
-			return errorf(KindInUse, op, "entry %d has grown from %d to %d messages since it was listed: list the bin again", id, seen, now.Depth)
-		}
+	if err := r.removalBins.shown.checkGrowth(op, userOf(ctx), id, now.Depth); err != nil {
+		return err
 	}
 	if err := ReviewOf(ctx).proceed(int64(now.Depth), true); err != nil {
 		return err
@@ -157,8 +187,8 @@ type removalBins struct {
 	all  map[removalKey]*removalBin
 	busy []store.QueueID // the entry of each running removal or restore
 
-	listed   atomic.Pointer[map[uint64]uint64] // the messages of each entry in the last listing
-	arriving atomic.Int64                      // bytes that running requests are moving to the bin
+	shown    shownCounts
+	arriving atomic.Int64 // bytes that running requests are moving to the bin
 }
 
 type removalKey struct {

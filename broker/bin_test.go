@@ -555,7 +555,7 @@ func TestJobRestoreReportsADeletedEntry(t *testing.T) {
 	})
 }
 
-func TestEntryThatHasGrownNeedsAnotherListing(t *testing.T) {
+func TestEntryThatHasGrownIsRefusedOnceForEachUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, withBin)
 		r.connect("").sends(queueNamed("q"), 1, 3)
@@ -566,7 +566,8 @@ func TestEntryThatHasGrownNeedsAnotherListing(t *testing.T) {
 		id := r.b.InBin()[0].ID
 		resume()
 		r.must(<-removed)
-		r.b.Discarded(id) // the API's lookup is no listing
+		r.b.InBin() // for example, an open console
+		wantKind(t, r.b.Forget(WithUser(t.Context(), "other"), id), KindInUse)
 		wantKind(t, r.b.Forget(t.Context(), id), KindInUse)
 		r.must(r.b.Forget(t.Context(), r.b.InBin()[0].ID))
 	})

@@ -28,7 +28,7 @@ func (s *Session) RestoreFromBin(ctx context.Context, id string) (c broker.Chang
 
 // Forget permanently deletes an entry of the bin.
 func (s *Session) Forget(ctx context.Context, id string) error {
-	return s.changeBinEntry("empty the bin", id, func(b *broker.Broker, n uint64) error { return b.Forget(ctx, n) })
+	return s.changeBinEntry("empty the bin", id, func(b *broker.Broker, n uint64) error { return b.Forget(s.withUser(ctx), n) })
 }
 
 func (s *Session) changeBinEntry(do, id string, fn func(*broker.Broker, uint64) error) error {
