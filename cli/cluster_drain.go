@@ -32,7 +32,8 @@ back. Only ActiveMQ's client with failover keeps its temporary destinations and 
 subscriptions. A drained node can still become master.
 
 If the drain discards messages, the command prints their number and fails. The node is drained
-all the same.`,
+all the same. The command also fails after a failover or an unrelated transfer,
+whose loss it cannot count.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	s := socketsOf(c)
@@ -84,12 +85,24 @@ func drainNode(ctx context.Context, node *console.Client, member string, before 
 	switch {
 	case transferred && h.Discarded >= max(lost, 1): // release 0.3 reports only this loss
 		return "", fmt.Errorf("%s is drained, but its transfer of leadership has discarded %d messages: %s", member, h.Discarded, h.Reason)
+	case lost == 0 && masterChanged(before, &st, before.Master == member && (transferred || st.Node != member)):
+		return "", fmt.Errorf("%s is drained, but the master has failed or changed meanwhile, so the number of discarded messages is unknown: "+
+			"a failover discards non-persistent messages, and those in temporary queues and non-durable subscriptions", member)
 	case lost == 0:
 		return member + " is drained: it has no clients, and its client ports are closed", nil
 	case drainLoss(before, member) > 0:
 		return fmt.Sprintf("%s is drained already: the earlier drain has discarded %s", member, plural(int(lost), "message")), nil
 	}
 	return "", fmt.Errorf("%s is drained, but the drain has discarded %s: see the log of that node", member, plural(int(lost), "message"))
+}
+
+// masterChanged reports whether a master's term has ended during a drain, apart from the drain's own transfer.
+// Only the master can count the discarded messages.
+func masterChanged(before, after *console.Status, ownTransfer bool) bool {
+	if ownTransfer { // a node may not know the successor yet
+		return after.Term > before.Term+1 || after.Master == "" && slices.ContainsFunc(after.Members, console.Member.Missing)
+	}
+	return after.Term != before.Term || after.Master != before.Master
 }
 
 func drainLoss(st *console.Status, member string) uint64 {

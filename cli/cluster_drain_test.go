@@ -62,4 +62,22 @@ func TestDrainReportsItsLoss(t *testing.T) {
 	if _, err := drainNode(t.Context(), node, "c", new(console.Status)); err != nil {
 		t.Errorf("without a loss: %v", err)
 	}
+	for name, c := range map[string]struct {
+		member, from, to string
+		term             uint64
+		fails            bool
+	}{
+		"same master":          {"c", "b", "b", 1, false},
+		"own transfer":         {"c", "c", "b", 2, false},
+		"successor not known":  {"c", "c", "", 2, false},
+		"failover":             {"c", "b", "a", 2, true},
+		"no master yet":        {"c", "b", "", 1, true},
+		"successor has failed": {"c", "c", "a", 3, true},
+		"deposed":              {"a", "a", "b", 2, true},
+	} {
+		st.Master, st.Term = c.to, c.term
+		if _, err := drainNode(t.Context(), node, c.member, &console.Status{Master: c.from, Term: 1, LastTransfer: loss}); (err != nil) != c.fails {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 }
