@@ -192,6 +192,7 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 		"Java's TLS versions":           {java: "-Djdk.tls.client.protocols=TLSv1.3", inside: tlsBridge, holds: loads},
 
 		"MQTT system topic":        {inside: `<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations><virtualTopic name="$SYS.>"/></virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>`, holds: loads},
+		"placeholder after $SYS":   {inside: `<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations><virtualTopic name="$SYS.$SITE.>"/></virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>`, refusal: "contains $SITE"},
 		"invalid origins":          {inside: port(`uri="ws://localhost:1?allowedOrigins=$SHOP"`), refusal: "not replaced"},
 		"client auth as attribute": {inside: port(`uri="ssl://localhost:1" needClientAuth="true"`), refusal: "security setting"},
 		"yes in a flag":            {stomp: "stomp+ssl://localhost:1?needClientAuth=yes", refusal: "option needClientAuth"},

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -50,7 +51,7 @@ func checkValue(k *Key, value string) error {
 	case k.Type == "path", k.Name == "forward.selector", k.Name == "messaging.dropOnly":
 		return nil // cleanPath checks paths
 	case k.Type == "pattern" && systemTopic.MatchString(value):
-		return checkLiteral(value, false)
+		return cmp.Or(checkLiteral(value, false), checkPlaceholders(value, systemTopic.ReplaceAllString(value, "$1")))
 	}
 	return checkLiteral(value, k.Type != "text" || strings.HasPrefix(k.Name, "broker.") || strings.HasPrefix(k.Name, "store."))
 }
@@ -65,7 +66,15 @@ func checkLiteral(value string, rejectPlaceholders bool) error {
 	if first, last := ends(value); strings.ContainsRune(typographicQuotes, first) || strings.ContainsRune(typographicQuotes, last) {
 		return fmt.Errorf("%q has typographic quotation marks, which would become part of the value: remove them", clip(value))
 	}
-	if form := foreignPlaceholder.FindStringSubmatch(value); form != nil && rejectPlaceholders {
+	if rejectPlaceholders {
+		return checkPlaceholders(value, value)
+	}
+	return nil
+}
+
+// checkPlaceholders rejects the placeholders of other programs in a part of a value.
+func checkPlaceholders(value, part string) error {
+	if form := foreignPlaceholder.FindStringSubmatch(part); form != nil {
 		if strings.HasPrefix(form[1], "#{") {
 			return errExpression
 		}
