@@ -135,7 +135,7 @@ func (o *backupRun) run(ctx context.Context, c *cobra.Command, to string) (err e
 	if all, _ := backup.Copies(vfs.Default, to); len(brokersOf(all)) > 1 { // the error is ignored, because "backup check" reports damaged backups
 		fmt.Fprintf(c.ErrOrStderr(), "quorate: %s contains backups of the brokers %s: give each broker its own directory, because --keep and --log do not distinguish them\n", to, printable(strings.Join(brokersOf(all), " and ")))
 	}
-	return o.reportAndPrune(c.OutOrStdout(), r, &made)
+	return o.reportAndPrune(c.OutOrStdout(), r, to, &made)
 }
 
 // openBackup opens a backup directory. It waits up to a minute if another command is using the
@@ -158,7 +158,7 @@ func openBackup(ctx context.Context, note io.Writer, dir string) (*backup.Reposi
 }
 
 // reportAndPrune prints a summary of the new backup, and deletes old backups according to --keep.
-func (o *backupRun) reportAndPrune(out io.Writer, r *backup.Repository, made *backup.Made) error {
+func (o *backupRun) reportAndPrune(out io.Writer, r *backup.Repository, dir string, made *backup.Made) error {
 	h := made.Holds
 	fmt.Fprintf(out, "%s: %s\n", made.Name, describeCopy(made.Copy))
 	fmt.Fprintf(out, "copied %s, reused %s\n", size(made.Sent), size(made.Linked))
@@ -174,8 +174,14 @@ func (o *backupRun) reportAndPrune(out io.Writer, r *backup.Repository, made *ba
 		return nil
 	}
 	removed, err := r.Prune(o.keep)
-	printRemoved(out, removed)
-	return err
+	if printRemoved(out, removed); err != nil {
+		return err
+	}
+	all, _ := backup.Copies(vfs.Default, dir) // "backup check" reports damaged backups
+	for _, c := range all[:max(len(all)-o.keep, 0)] {
+		fmt.Fprintf(out, "kept the old backup %s, which may have messages that the later backups lack: delete it when you no longer need them\n", c.Name)
+	}
+	return nil
 }
 
 func printRemoved(out io.Writer, copies []string) {
@@ -218,7 +224,7 @@ func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (
 		}
 		s, err := backup.OpenStopped(vfs.Default, o.store, Version)
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, errors.Join(err, checkNotStandby(o.store))
 		}
 		return s, s.Close, nil
 	}

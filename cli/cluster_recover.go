@@ -109,7 +109,7 @@ func (r *recoverRun) run(dirs []string) error {
 		return nil
 	}
 	if err != nil {
-		return r.explainLock(err)
+		return errors.Join(r.explainLock(err), checkNotStandby(dirs...))
 	}
 	defer plan.Close()
 	if err = r.ctx.Err(); err == nil {

@@ -49,11 +49,20 @@ func checkAgainstLastStart(cfg *config.Config) error {
 
 // checkFollowKept returns an error if a standby node would start as a member, which sets a log without an identity aside.
 func checkFollowKept(s *config.Store) error {
-	if len(s.Follow) > 0 || !exists(filepath.Join(s.Dir, "PRIMARY")) || exists(filepath.Join(s.Dir, "IDENTITY")) {
-		return nil
+	if err := checkNotStandby(s.Dir); err != nil && len(s.Follow) == 0 {
+		return fmt.Errorf("follow is not set, but %w. To start without them, move the store away", err)
 	}
-	return fmt.Errorf("%s is the store of a standby node, but follow is not set. To serve its messages, "+
-		"start the node with follow, and run quorate site promote. To start without them, move the store away", s.Dir)
+	return nil
+}
+
+// checkNotStandby returns an error for the first directory that is the store of a standby node.
+func checkNotStandby(dirs ...string) error {
+	for _, dir := range dirs {
+		if exists(filepath.Join(dir, "PRIMARY")) && !exists(filepath.Join(dir, "IDENTITY")) {
+			return fmt.Errorf("%s is the store of a standby node. To serve its messages, start the node with follow, and run quorate site promote", dir)
+		}
+	}
+	return nil
 }
 
 // copiedSeparatorFile returns the place at which a restore or a standby node puts the separatorFile of its source.

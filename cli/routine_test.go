@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -75,8 +77,13 @@ func TestStandbyStoreNeedsFollow(t *testing.T) {
 	store := t.TempDir()
 	ca.File(t, store, "PRIMARY", nil)
 	start := []string{"start", "--dry-run", "--data", t.TempDir(), "--store", store}
-	if _, errs, code := quorate(t, start...); code != 1 || !strings.Contains(errs, "site promote") {
-		t.Errorf("exit status %d: %s", code, errs)
+	if err := os.Mkdir(filepath.Join(store, "log"), 0o750); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{start, {"cluster", "recover", store, "--yes"}, {"backup", t.TempDir(), "--store", store}} {
+		if _, errs, code := quorate(t, args...); code != 1 || !strings.Contains(errs, "site promote") {
+			t.Errorf("%v: exit status %d: %s", args, code, errs)
+		}
 	}
 	must(t, append(start, "--follow", "http://127.0.0.1:1")...)
 	ca.File(t, store, "IDENTITY", nil)
