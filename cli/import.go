@@ -61,7 +61,7 @@ LOCK, log and store belong to Quorate. Only these entries belong to ActiveMQ:
 	f.StringVar(&im.logDirectory, "log-directory", "", "directory of the log files of a LevelDB store, if ActiveMQ was configured with logDirectory")
 	f.BoolVar(&im.dryRun, "dry-run", false, "only list the contents; no broker is needed")
 	f.BoolVar(&im.salvage, "salvage", false, "import the readable messages of a damaged store")
-	f.BoolVar(&im.merge, "merge", false, "import a replica or a backup even if a newer copy of the store was imported before, the backlog of a bridge that may lead to the target, and scheduled messages beside a changed subscription")
+	f.BoolVar(&im.merge, "merge", false, "import a replica or a backup even if a newer copy of the store was imported before, the backlog of a bridge that may lead to the target, and scheduled messages that could miss a recipient")
 	f.BoolVar(&im.doubtful, "doubtful", false, "also import the messages that LevelDB has skipped or KahaDB has dropped, and that may have been consumed")
 	f.BoolVar(&im.asJSON, "json", false, "print the result as JSON, and progress to standard error")
 	f.BoolVarP(&im.from.quiet, "quiet", "q", false, "print no progress")

@@ -63,7 +63,7 @@ A later Quorate keeps a copy in its bin; restoring that copy makes both brokers 
 
 If the source is an ActiveMQ, the command sends probes to its first 10,000 topics, to find
 wildcard consumer queues that --dry-run may not list. A partial move probes only VirtualTopic.>
-and the queues of scheduled messages. The side effects of probes are listed below.
+and the routes of scheduled messages. The side effects of probes are listed below.
 
 If the target is an ActiveMQ:
   - The command detects extra copies with probes, which ActiveMQ counts as expired messages.

@@ -39,7 +39,7 @@ other store, give that entry with --after.
 	f.StringVar(&im.to.user, "to-user", "", "user name at the broker")
 	f.StringVar(&im.to.password, "to-password", "", "password at the broker")
 	f.StringVar(&im.to.tokenFile, "to-token-file", "", "`file` with an OAuth 2 token for the broker")
-	f.BoolVar(&im.merge, "merge", false, "send scheduled messages even if the cluster has another definition of a subscription, or their migration is unfinished")
+	f.BoolVar(&im.merge, "merge", false, "send scheduled messages even if they could miss a recipient, or their migration is unfinished")
 	after := f.Uint64("after", 0, "last log `entry` that the cluster has too; 0 selects all messages")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := interruptible(c.Context())

@@ -125,6 +125,28 @@ func (s *testBroker) screenMessages(screen func(*wire.Message) (class string)) B
 	})}
 }
 
+// withProbes returns an address of an imitated ActiveMQ at which a probe reaches only its own destination.
+func (s *testBroker) withProbes(b Broker) Broker {
+	return Broker{URL: proxy(&testBroker{t: s.t, Broker: b}, func(near, far net.Conn) {
+		client, server := openWireEnd(solo.Foreign(near)), openWireEnd(far)
+		var advised *wire.ConsumerID
+		go client.relay(server, func(d wire.Data) []wire.Data {
+			if c, ok := d.(*wire.ConsumerInfo); ok && strings.HasPrefix(c.Destination.Name, expiredAdvisories) {
+				advised = c.ConsumerID
+			}
+			m, ok := d.(*wire.Message)
+			if !ok || !isProbe(m) || m.Expiration != 1 {
+				return []wire.Data{d}
+			}
+			name := expiredAdvisories + map[bool]string{true: "Topic.", false: "Queue."}[isTopic(*m.Destination)] + m.Destination.Name
+			client.send(&wire.MessageDispatch{ConsumerID: advised, Message: &wire.Message{Kind: wire.TypeMessage, Destination: topic(name), DataStructure: m}})
+			client.send(&wire.Response{CorrelationID: m.CommandID})
+			return nil
+		})
+		server.relay(client, func(d wire.Data) []wire.Data { return []wire.Data{d} })
+	})}
+}
+
 func hasAction(m *wire.Message, action string) bool {
 	return *m.Destination == *schedulerTopic && strings.Contains(string(m.Properties), action)
 }

@@ -31,11 +31,10 @@
 //   - The subscriptions of bridges are imported or reported; see reportBridges.
 //   - A bridge that still feeds an old Quorate broker is reported; see reportIncoming.
 //   - Cached selectors and retained messages do not move, so [Survey] warns of them.
-//     Scheduled messages wait for consumers at ActiveMQ; see awaitsSelectors.
 //   - Consumers, their message groups and temporary destinations end with their connections.
 //
 // # Scheduled messages
 //
 // A scheduled message cannot be removed from a broker's scheduler in a transaction. See
-// schedule.go.
+// schedule.go. It stays at the old broker while it could miss a recipient at the new one; see hold.
 package migrate

@@ -155,9 +155,7 @@ func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, samp
 	if !r.addValues(sample, properties) {
 		return r, nil
 	}
-	// With a negative time to live, timeStampingBrokerPlugin changes only the timestamp.
-	reached, err := p.send(ctx, w, &wire.Message{Kind: wire.TypeMessage, Destination: &to, Timestamp: 2, Expiration: 1, BrokerPath: w.path,
-		JMSType: sample.JMSType, Priority: sample.Priority, CorrelationID: sample.CorrelationID, GroupID: sample.GroupID}, properties)
+	reached, err := p.send(ctx, w, newProbe(to, sample, w.path), properties)
 	if err != nil {
 		delete(p.routes, to)
 		return nil, fmt.Errorf("probe the route of %s: %w", destinationURI(&to), err)
@@ -169,6 +167,12 @@ func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, samp
 		}
 	}
 	return r, nil
+}
+
+// newProbe returns a probe with the headers of sample. With a negative time to live, timeStampingBrokerPlugin changes only the timestamp.
+func newProbe(to wire.Destination, sample *wire.Message, path []*wire.BrokerID) *wire.Message {
+	return &wire.Message{Kind: wire.TypeMessage, Destination: &to, Timestamp: 2, Expiration: 1, BrokerPath: path,
+		JMSType: sample.JMSType, Priority: sample.Priority, CorrelationID: sample.CorrelationID, GroupID: sample.GroupID}
 }
 
 // send sends a probe and returns the destinations that it reached.

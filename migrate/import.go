@@ -19,7 +19,7 @@ type ImportOptions struct {
 	To     Broker
 	Stores []*content.Store
 	// Merge allows the import of a replica or a backup that is older than a previously imported
-	// copy. It also releases the scheduled messages that wait for a changed subscription, or in the queue [Waiting].
+	// copy. It also releases the scheduled messages that could miss a recipient, or wait in the queue [Waiting].
 	Merge bool
 	// Progress, if set, is called after each batch with the number of messages in the batch. place
 	// names the queue, subscription or XA branch, as in [Imported]. The number is 0 when the import
@@ -124,7 +124,7 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 	if err := im.warnOfPreparedBatches(ctx); err != nil {
 		return err
 	}
-	jobsLast := func(a, b *content.Store) int { return min(len(a.Jobs), 1) - min(len(b.Jobs), 1) } // see missingRecipients
+	jobsLast := func(a, b *content.Store) int { return min(len(a.Jobs), 1) - min(len(b.Jobs), 1) } // see hold
 	for _, im.store = range slices.SortedStableFunc(slices.Values(im.options.Stores), jobsLast) {
 		if err := im.importStore(ctx); err != nil {
 			return err

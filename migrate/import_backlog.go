@@ -29,6 +29,7 @@ type batchSender struct {
 	independent bool
 	crons       map[*wire.Message]content.Job // the cron jobs of the batch
 	contents    map[*wire.Message]content.Key // the contentKey of each job of the batch
+	held        string                        // why the next job must wait, unless it was imported before
 }
 
 // add appends a message to the batch, unless the message was imported before. It sends the batch
@@ -40,6 +41,8 @@ func (s *batchSender) add(ctx context.Context, key content.Key, m *wire.Message)
 		s.result.Before++
 	case s.im.superseded:
 		s.result.Outdated++
+	case s.held != "":
+		s.refuse(m, errors.New(s.held))
 	default:
 		if repeated { // a Java client would discard a second message with the same identity
 			(&writer{conn: s.im.to}).renewIdentity(m)
@@ -243,10 +246,12 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		if s.writer != nil {
 			err = errors.Join(err, s.writer.close(ctx))
 		}
-		if err != nil && b.Queue != "" && !isConsumerQueue(b.Queue) && (s.writer != nil || im.options.Merge) { // any queue may be a consumer queue
-			im.missing.queues = append(im.missing.queues, b.Queue)
-		} else if err != nil && !(im.options.Merge && errors.Is(err, errRedefined)) {
-			im.missing.unplanned = true // its refusal may be permanent
+		if err != nil && (b.Queue == "" || s.writer == nil) && !(im.options.Merge && errors.Is(err, errRedefined)) {
+			h := hold{why: b.String() + " is not imported yet: correct its problem. If no routing rule leads there, --merge imports the scheduled messages of other queues", fedBy: isTopic}
+			if b.Queue != "" && !isConsumerQueue(b.Queue) {
+				h.fedBy = feeding(wire.Destination{Kind: wire.TypeQueue, Name: b.Queue})
+			}
+			im.holds = append(im.holds, h)
 		}
 	}()
 	if key := im.targetKey(b); !im.ledger.has(key) && !im.superseded {
@@ -296,10 +301,8 @@ func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, e
 	if im.checkDefinition(s) == nil {
 		return false, nil
 	}
-	hasJobs := func(s *content.Store) bool { return len(s.Jobs) > 0 || hasStagedJobs(s) || im.records.consumer != nil }
-	if im.warnOfDefinition(s); !im.options.Merge && slices.ContainsFunc(im.options.Stores, hasJobs) {
-		im.missing.unplanned = true
-		im.warnOnce("the scheduled messages wait for that subscription: if the broker's definition is the current one, pass --merge")
+	if im.warnOfDefinition(s); !im.options.Merge {
+		im.holds = append(im.holds, hold{why: "the broker has another definition of " + b.String() + ": if that definition is the current one, pass --merge"})
 	}
 	return true, nil
 }
@@ -310,20 +313,15 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	s := &batchSender{im: im, result: r, independent: true, open: func() (*writer, error) { return &writer{conn: im.to}, im.checkScheduler(ctx) }}
 	s.crons, s.contents = map[*wire.Message]content.Job{}, map[*wire.Message]content.Key{}
 	im.warnOfJobOwner()
-	im.missing.planned = im.missing.unplanned && !im.options.Merge // a routing rule can lead from a queue to that recipient
+	if err := im.holdForSelectors(ctx); err != nil {
+		return err
+	}
 	uses := map[string]int{}
 	if im.records.consumer != nil { // a migration was interrupted
 		for _, stored := range im.store.Jobs {
 			uses[stored.ID]++
 		}
 	}
-	var selectors []string
-	for _, store := range im.options.Stores {
-		for _, b := range store.Backlogs {
-			selectors = append(selectors, b.Selector)
-		}
-	}
-	replaced := readsReplacedHeader(selectors)
 	var now time.Time
 	for _, stored := range im.store.Jobs {
 		if len(s.keys) == 0 {
@@ -334,11 +332,6 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 			return err
 		}
 		rescheduled, err := reschedule(*m, stored, now)
-		if err == nil && im.missing.mayReceive(rescheduled.Destination) {
-			err = errors.New("a durable subscription or consumer queue that may receive it is not imported yet; if no routing rule leads there, --merge imports the scheduled messages of queues")
-		} else if err == nil && replaced != "" && !im.options.Merge {
-			err = errors.New(replaced + ": if that subscription does not need the scheduled messages, pass --merge")
-		}
 		if err != nil {
 			s.refuse(m, err)
 			continue
@@ -354,11 +347,45 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 		if im.ledger.has(s.contents[rescheduled]) || uses[stored.ID] > 1 {
 			rescheduled.RedeliveryCounter = max(rescheduled.RedeliveryCounter, 1)
 		}
+		s.held = heldBy(im.holds, &job{listed: m, typeKnown: true}, im.reach(m.Destination))
 		if err := s.add(ctx, im.ledger.jobKey(stored.ID, rescheduled.Destination, m), rescheduled); err != nil {
 			return err
 		}
 	}
 	return s.flush(ctx)
+}
+
+// reach returns the argument of heldBy. No broker shows the routes of a stored job, but with Merge the operator states that no rule matters.
+func (im *importer) reach(to *wire.Destination) func() []wire.Destination {
+	return func() []wire.Destination {
+		if !im.options.Merge || to == nil {
+			return nil
+		}
+		return partsOf(to)
+	}
+}
+
+// holdForSelectors adds the holds for the selectors of the stores and the broker, which Merge overrides.
+func (im *importer) holdForSelectors(ctx context.Context) error {
+	if im.options.Merge {
+		return nil
+	}
+	if err := im.checkScheduler(ctx); err != nil { // for askCron
+		return err
+	}
+	var stored []Subscription
+	for _, store := range im.options.Stores {
+		for _, b := range store.Backlogs {
+			stored = append(stored, Subscription{Topic: b.Topic, Selector: b.Selector})
+		}
+	}
+	if im.listDefinitions(ctx) != nil || im.state == nil {
+		im.holds = append(im.holds, hold{why: "the broker does not list its selectors: if none reads JMSXUserID or JMSDeliveryMode, which the import changes, pass --merge",
+			safe: func(j *job) bool { return j.listed.Persistent && j.listed.UserID == "" }})
+	}
+	im.holdForHeaders(cmp.Or(im.state, newBrokerState()).selectors, stored, "if that consumer does not need the scheduled messages, pass --merge")
+	im.holdForRelease03(ctx, "upgrade it, or pass --merge if it has no such topic")
+	return nil
 }
 
 // checkScheduler returns a refusal if the broker has no scheduler. Unlike connection.checkScheduler, it needs no

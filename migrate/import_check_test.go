@@ -252,17 +252,23 @@ func TestSalvagedJobWaitsOnlyForAChangedSubscription(t *testing.T) {
 
 func TestImportedJobWaitsIfItCouldMissARecipient(t *testing.T) {
 	for name, target := range map[string]content.Target{
+		"connected consumer":   {Queue: "q"},
 		"selector of the user": {Client: "c", Name: "s", Topic: "t", Selector: "JMSXUserID = 'ann'"},
 		"selector of the mode": {Client: "c", Name: "s", Topic: "t", Selector: "JMSDeliveryMode = 'NON_PERSISTENT'"},
 	} {
 		to := start(t, broker.Config{})
-		stores := []*content.Store{{Backlogs: []*content.Backlog{{Target: target}}}, {Reader: listStore{text(queue("q"), "0")}, Jobs: []content.Job{{ID: "j"}}}}
-		for _, merge := range []bool{false, true} {
+		if target.Queue != "" {
+			to.consume(target.Queue, "JMSXUserID = 'ann'")
+		}
+		m := text(queue("q"), "0")
+		m.UserID, m.Persistent = "ann", false
+		stores := []*content.Store{{Backlogs: []*content.Backlog{{Target: target}}}, {Reader: listStore{m}, Jobs: []content.Job{{ID: "j"}}}}
+		for run, merge := range []bool{false, true, false} {
 			all, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: stores, Merge: merge})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if all[1].Complete() != merge {
+			if all[1].Complete() != (run > 0) {
 				t.Errorf("%s, merge %v: %+v", name, merge, all[1])
 			}
 		}

@@ -186,10 +186,16 @@ func (im *importer) adoptStagedJobs(ctx context.Context) error {
 // checkAdoption returns an error if staged jobs must stay in their queue. ofTarget means that the stores are not those
 // of the migration's old broker, so they do not show which jobs that broker still has.
 func (im *importer) checkAdoption(ctx context.Context, jobs []*job, ofTarget bool) error {
-	incomplete := im.missing.unplanned || slices.ContainsFunc(im.results, func(r *Imported) bool { return !r.Complete() })
+	holds := im.stagedHolds()
+	for _, j := range jobs {
+		if why := heldBy(holds, j, im.reach(j.listed.OriginalDestination)); why != "" {
+			return errors.New("they wait, because " + why)
+		}
+	}
+	incomplete := slices.ContainsFunc(im.results, func(r *Imported) bool { return !r.Complete() })
 	hasScheduler := func(s *content.Store) bool { return s.Format == "scheduler" || len(s.Jobs) > 0 }
 	switch {
-	case incomplete && !im.options.Merge || slices.ContainsFunc(jobs, im.missing.awaitedBy):
+	case incomplete && !im.options.Merge:
 		return errors.New("they wait until the other problems of this import are corrected")
 	case ofTarget && !im.options.Merge:
 		return fmt.Errorf("finish it with quorate migrate from %s to this broker. If the old broker is lost or is this broker, pass --merge to schedule them with the redelivered flag", jobs[0].from)

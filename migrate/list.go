@@ -60,6 +60,17 @@ func kindOf(d *wire.Destination) message.Kind {
 	return message.Queue
 }
 
+// partsOf returns the queues and topics that d names, as ActiveMQ spells them.
+func partsOf(d *wire.Destination) (all []wire.Destination) {
+	parts, _ := message.Destination{Kind: kindOf(d), Name: d.Name}.Split() // a broker has accepted the list
+	for _, p := range parts {
+		if kind, ok := map[message.Kind]wire.Type{message.Queue: wire.TypeQueue, message.Topic: wire.TypeTopic}[p.Kind]; ok {
+			all = append(all, wire.Destination{Kind: kind, Name: activeMQName(p.Name)})
+		}
+	}
+	return all
+}
+
 // hasWildcardTopic reports whether d is a topic with a wildcard, or a list that contains one.
 func hasWildcardTopic(d *wire.Destination) bool {
 	parts, _ := message.Destination{Kind: kindOf(d), Name: d.Name}.Split() // a broker has accepted the list

@@ -72,12 +72,12 @@ type mover struct {
 	emptied    map[[2]string]bool          // durable subscriptions that need no record of an interrupted run any more
 	changedQoS map[[2]string]bool          // see checkQoS
 	topics     []string                    // topics of the new broker at the start of the pass
-	missing    missingRecipients
-	selecting  map[string][]string // brokerState.selecting of the new broker
+	holds      []hold
+	held       map[string]string // by job id; see whyHeld
 	prober     prober
 	plan       *Plan
 	history    history
-	circular   map[string]bool // queues whose messages have returned to the old broker
+	circular   map[string]bool // by visited queue: whether its messages have returned to the old broker
 	moved      int             // messages moved in this pass
 	confirmed  int             // messages that the new broker has confirmed, including those of an interrupted run
 	removed    int             // messages removed from the old broker, including those of an interrupted run
@@ -90,9 +90,7 @@ type mover struct {
 
 	cronTimes map[cronQuery]int64 // see nextCron
 
-	typeSelector   string // see findHeaderSelectors
-	replacedHeader string // see readsReplacedHeader
-	binRefusal     string // see isBinRefusal; the remaining jobs then stay for the rest of the run
+	binRefusal string // see isBinRefusal; the remaining jobs then stay for the rest of the run
 
 	warned  []string // the texts that warnOnce has printed
 	bridged bool     // see detectBridge
@@ -466,9 +464,7 @@ func (m *mover) pass(ctx context.Context) error {
 			return err
 		}
 	}
-	m.findMissing(state)
-	m.findHeaderSelectors(state)
-	m.selecting = state.selecting
+	m.findHolds(ctx, state)
 	m.reportBridges(state)
 	if err := m.passSchedule(ctx); err != nil {
 		return err
@@ -489,7 +485,10 @@ func (m *mover) moveQueues(ctx context.Context, state *brokerState) error {
 	}
 	for _, q := range queues {
 		err := errForwarded
-		if !m.circular[q.Name] && !m.forwardedBack(state, q.Name) {
+		if circular, visited := m.circular[q.Name]; !circular && !m.forwardedBack(state, q.Name) {
+			if !visited && !state.hasQueue(q.Name) && len(m.jobsLeft) > 0 {
+				m.moved++ // forces another pass for the jobs that wait for this queue
+			}
 			if err = m.createQueue(ctx, state, q.Name); err == nil {
 				err = m.retrySmaller(func() error { return m.moveQueue(ctx, q) })
 			}

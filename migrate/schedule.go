@@ -81,7 +81,7 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 	if m.removalFault != nil && err != nil {
 		m.opt.warn("some scheduled messages may remain in the queue %s of the new broker: %v", Waiting, err)
 	}
-	return cmp.Or(m.removalFault, errors.Join(err, r.close(ctx)))
+	return cmp.Or(m.removalFault, errors.Join(err, r.close(ctx), m.prober.pause(ctx)))
 }
 
 // nextJobs returns the next batch of scheduled messages that are not due soon. The jobs that are
@@ -169,14 +169,10 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			m.leave(Left{"scheduled message " + j.id, fmt.Sprintf("it is unreadable: let the old broker deliver it, or delete it there, and run this again (%v)", j.unreadable)})
 		case m.binRefusal != "":
 			m.leave(Left{"scheduled messages", "the old broker cannot keep copies in its bin: fix the cause, or set binTime to 0 there to move them without copies, and run this again (" + m.binRefusal + ")"})
-		case m.needsType(j):
-			m.leave(m.untypedJobs())
-		case m.replacedHeader != "":
-			m.leave(Left{"scheduled messages", m.replacedHeader + ": let the old broker deliver them, or resend them at the new broker and delete them at the old one"})
-		case m.missing.mayReceive(j.listed.OriginalDestination) || (m.missing.unplanned || len(m.missing.queues) > 0) && m.feedsMissing(ctx, j):
-			m.leave(m.missing.left())
 		case hasWildcardTopic(j.listed.OriginalDestination) && !m.to.isQuorate():
 			m.leave(wildcardJobs)
+		case m.whyHeld(ctx, j) != "":
+			m.leave(Left{"scheduled messages", m.whyHeld(ctx, j)})
 		case j.cron != "" && j.due != 0 && !j.searched && !portableCron.MatchString(j.cron) && !m.to.isQuorate():
 			m.leave(unportableCron(j))
 		case j.repeatsCronRun(time.Now()):
@@ -193,8 +189,10 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 		case j.ambiguous || m.sharedIDs[j.id]:
 			m.leave(sharedJobIDs)
 		case probeErr == nil:
-			var stays bool
-			if stays, probeErr = m.differsAtTarget(ctx, j); !stays && probeErr == nil {
+			var changes bool
+			if changes, probeErr = m.changesNextRun(ctx, j, time.Now()); probeErr == nil && changes {
+				m.leave(changedCronRun(j))
+			} else if probeErr == nil {
 				choose(j)
 			}
 		}
@@ -206,20 +204,6 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 		jobs = m.lastJobs(jobs, lastAwaited == m.lastPosition)
 	}
 	return jobs, err
-}
-
-// differsAtTarget reports whether the new broker would change the time or the recipients of a job, and adds the
-// reason to Plan.Left.
-func (m *mover) differsAtTarget(ctx context.Context, j *job) (bool, error) {
-	changes, err := m.changesNextRun(ctx, j, time.Now())
-	if err != nil {
-		return false, err
-	}
-	if changes {
-		m.leave(changedCronRun(j))
-		return true, nil
-	}
-	return m.awaitsSelectors(ctx, j)
 }
 
 // disableSchedulerRequest keeps the new broker from executing a message that a broker without a scheduler has stored.
@@ -288,8 +272,8 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 		return err
 	}
 	m.warnOfJobOwner()
-	if m.missing.unplanned {
-		m.warnOnce("scheduled messages move before some durable subscriptions or consumer queues: if a composite queue or a mirror leads to one of those, move it before they are due")
+	if len(m.stagedHolds()) > 0 && !m.to.isQuorate() {
+		m.warnOnce("scheduled messages move before some durable subscriptions or queues: if a routing rule that ActiveMQ still lacks leads to one of those, move it before they are due")
 	}
 	tx := m.to.newTransaction()
 	if err := m.to.step(ctx, tx, wire.Begin); err != nil {
@@ -453,9 +437,14 @@ func (seen stagedCopies) dropRepeated(jobs []*job) {
 
 // checkResumed returns a refusal if the jobs that an earlier run has staged must stay in the staging queue.
 func (m *mover) checkResumed(ctx context.Context, jobs []*job) error {
-	waits := func(j *job) bool { return m.listedJobs[j.id].index(j) < 0 && m.missing.awaitedBy(j) }
-	if slices.ContainsFunc(jobs, waits) { // takeJob leaves a listed job to the old broker
-		return &peer.Refused{Message: "they wait in the queue " + Waiting + ", because " + m.missing.left().Why}
+	holds := m.stagedHolds()
+	for _, j := range jobs {
+		if m.listedJobs[j.id].index(j) >= 0 { // takeJob leaves a listed job to the old broker
+			continue
+		}
+		if why := heldBy(holds, j, func() []wire.Destination { return m.probeReach(ctx, j) }); why != "" {
+			return &peer.Refused{Message: "they wait in the queue " + Waiting + ", because " + why}
+		}
 	}
 	if err := m.checkImportedJobs(jobs); err != nil {
 		return err

@@ -3,108 +3,225 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/selector"
 )
 
-// missingRecipients lists the durable subscriptions and queues that the new broker does not have yet. A job for a topic
-// must wait for those that may receive its message, because a topic keeps nothing for later subscribers.
-type missingRecipients struct {
-	queues []string
-	topics []string // of the subscriptions
-
-	// Composite destinations and mirrors can lead from any destination to a subscription. One that is not part of the move
-	// stops the job of a queue only if a probe reaches it, so that applications can move one at a time.
-	planned, unplanned bool   // a subscription or consumer queue is missing
-	example            string // one of them, for the report
+// A hold describes a recipient that a moved job could miss, because the new broker routes a job only when it is due.
+//
+// One rule serves migrations, rollbacks and imports: a hold stops every job, unless there is proof that the job is
+// safe or does not reach the recipient. The destination of a job is no proof, because routing rules can lead anywhere.
+type hold struct {
+	why   string                      // includes the remedy
+	fedBy func(wire.Destination) bool // whether a destination may deliver to the recipient; nil means that all may
+	safe  func(*job) bool             // whether the recipient cannot miss a job; nil if the recipient is missing
 }
 
-// mayReceive reports whether a missing recipient may be meant to receive the messages of a destination.
-// to is nil if a staged job has lost its destination.
-func (r *missingRecipients) mayReceive(to *wire.Destination) bool {
-	return r.planned || to == nil || slices.ContainsFunc(strings.Split(to.Name, ","), func(name string) bool {
-		name, isTopic := strings.CutPrefix(name, "topic://")
-		return (isTopic || to.Kind == wire.TypeTopic) && (r.unplanned || slices.ContainsFunc(r.queues, func(q string) bool { return mayConsume(q, name) }))
-	})
-}
-
-// awaitedBy reports whether a staged job must wait for a missing recipient.
-func (r *missingRecipients) awaitedBy(j *job) bool {
-	return j.listed.OriginalDestination != nil && r.mayReceive(j.listed.OriginalDestination)
-}
-
-// feedsMissing reports whether ActiveMQ routes the message of a job to a missing recipient, or the probe has failed.
-// Quorate does not report its routes, but takes them from the same configuration.
-func (m *mover) feedsMissing(ctx context.Context, j *job) bool {
-	conn := m.to
-	if conn.isQuorate() {
-		conn = m.probing
-	}
-	if conn == nil {
-		return false
-	}
-	r, err := m.prober.route(ctx, &writer{conn: conn}, *j.listed.OriginalDestination, j.listed)
-	if err != nil {
-		m.warnOnce("scheduled messages stay because a probe has failed: the user needs permission to write to their queue at ActiveMQ, and its store must not be full")
-		return true
-	}
-	return slices.ContainsFunc(slices.Collect(maps.Keys(r.copies)), func(d wire.Destination) bool {
-		return d.Kind == wire.TypeTopic && (slices.ContainsFunc(m.missing.topics, func(t string) bool { return topicsOverlap(t, d.Name) }) ||
-			slices.ContainsFunc(m.missing.queues, func(q string) bool { return mayConsume(q, d.Name) }))
-	})
-}
-
-// left describes the jobs that wait.
-func (r *missingRecipients) left() Left {
-	return Left{"scheduled messages", "some may be for durable subscriptions or consumer queues that are not at the new broker: move " + cmp.Or(r.example, "those") + ", and run this again"}
-}
-
-// findHeaderSelectors looks for selectors that read JMSType or a replaced header among the consumers and subscriptions of both brokers.
-func (m *mover) findHeaderSelectors(target *brokerState) {
-	all := slices.Concat(m.plan.selectors, target.selectors)
-	for _, s := range m.plan.allSubscriptions {
-		all = append(all, s.Selector)
-	}
-	for _, s := range m.defined {
-		all = append(all, s.Selector)
-	}
-	if i := slices.IndexFunc(all, func(s string) bool { return strings.Contains(s, "JMSType") }); i >= 0 {
-		m.typeSelector = all[i]
-	}
-	m.replacedHeader = readsReplacedHeader(all)
-}
-
-// readsReplacedHeader returns why one of the selectors could reject a job after its move, or "". A moved job is
-// persistent, and belongs to the user of the command.
-func readsReplacedHeader(selectors []string) string {
-	for _, s := range selectors {
-		for _, header := range []string{"JMSXUserID", "JMSDeliveryMode"} {
-			if strings.Contains(s, header) {
-				return fmt.Sprintf("a move can change %s, which the selector %q reads", header, s)
-			}
+// heldBy returns why a job must stay, or "". reach returns all destinations of the job, or nil if they are unknown.
+func heldBy(holds []hold, j *job, reach func() []wire.Destination) string {
+	reach = sync.OnceValue(reach)
+	for _, h := range holds {
+		if (h.safe == nil || !h.safe(j)) && (h.fedBy == nil || reach() == nil || slices.ContainsFunc(reach(), h.fedBy)) {
+			return h.why
 		}
 	}
 	return ""
 }
 
-// needsType reports whether a job would lose a JMSType that a selector reads. The destination of the job does not
-// matter, because routing rules can lead from any destination to that selector.
-func (m *mover) needsType(j *job) bool { return !j.typeKnown && m.typeSelector != "" }
+// stagedHolds returns the holds for a job that has left the old broker. The others may have no remedy any more.
+func (m *mover) stagedHolds() []hold {
+	return slices.DeleteFunc(slices.Clone(m.holds), func(h hold) bool { return h.safe != nil })
+}
 
-// untypedJobs describes the jobs that stay because of needsType.
-func (m *mover) untypedJobs() Left {
-	remedy := "stop it and run quorate import"
-	if m.from.isQuorate() {
-		remedy = "upgrade it first"
+// whyHeld is heldBy for a listed job. It keeps the result for one pass, because every batch lists all jobs.
+func (m *mover) whyHeld(ctx context.Context, j *job) string {
+	if len(m.holds) == 0 {
+		return ""
 	}
-	return Left{"scheduled messages", fmt.Sprintf("the old broker does not report their JMSType, which the selector %q reads: let that broker deliver them and run this again, or %s", m.typeSelector, remedy)}
+	why, known := m.held[j.id] // jobs that share an id never move
+	if !known {
+		why = heldBy(m.holds, j, func() []wire.Destination { return m.probeReach(ctx, j) })
+		m.held[j.id] = why
+	}
+	return why
+}
+
+// probeReach returns the destinations to which ActiveMQ routes a job, or nil. Quorate does not report its routes, but
+// takes them from the same configuration. Each job gets its own probe, because a filter can read any property.
+func (m *mover) probeReach(ctx context.Context, j *job) []wire.Destination {
+	conn, to := m.to, j.listed.OriginalDestination
+	if conn.isQuorate() {
+		conn = m.probing
+	}
+	if conn == nil || to == nil {
+		return nil
+	}
+	properties, _, _ := wire.DecodeProperties(j.listed.Properties) // readJob has reported the error
+	reached, err := m.prober.send(ctx, &writer{conn: conn}, newProbe(*to, j.listed, nil), properties)
+	if err != nil || len(reached) == 0 {
+		m.warnOnce("ActiveMQ does not show the route of some scheduled messages, so they wait for unrelated recipients too: check that the user may write to their destinations there, and that its store is not full")
+		return nil
+	}
+	return append(reached, partsOf(to)...)
+}
+
+func isTopic(d wire.Destination) bool { return d.Kind == wire.TypeTopic }
+
+// feeding returns hold.fedBy for the consumers of a destination.
+func feeding(recipient wire.Destination) func(wire.Destination) bool {
+	parts := partsOf(&recipient)
+	return func(d wire.Destination) bool {
+		return parts == nil || slices.ContainsFunc(parts, func(p wire.Destination) bool {
+			return p.Kind == d.Kind && wildcard.Overlap(p.Name, d.Name) || !isTopic(p) && isTopic(d) && mayConsume(p.Name, d.Name)
+		})
+	}
+}
+
+// findHolds compares the old broker with the state of the new one at the start of a pass.
+func (m *mover) findHolds(ctx context.Context, target *brokerState) {
+	firstPass := m.held == nil
+	m.holds, m.held = nil, map[string]string{}
+	m.holdForMissing(target, firstPass)
+	remedy := "let the old broker deliver them and run this again, or stop it and run quorate import"
+	if m.from.isQuorate() {
+		remedy = deliverOrResend
+	}
+	m.holdForHeaders(slices.Concat(m.plan.selectors, target.selectors), m.plan.allSubscriptions, remedy)
+	if m.to.isQuorate() {
+		m.holdForRelease03(ctx, "upgrade it, and run this again")
+	} else if m.from.isQuorate() {
+		for _, q := range slices.Sorted(slices.Values(m.plan.allQueues)) {
+			m.holdForConsumers(q, target.selecting[activeMQName(q)])
+		}
+	}
+}
+
+const deliverOrResend = "let the old broker deliver them ('quorate job move' changes the time) and run this again, or resend them at the new broker and use 'quorate job remove'"
+
+// holdForMissing adds a hold for each subscription and queue that the new broker lacks. No probe releases a job from
+// a recipient that is expected to arrive in this run.
+func (m *mover) holdForMissing(target *brokerState, firstPass bool) {
+	add := func(place string, expected bool, fedBy func(wire.Destination) bool) {
+		h := hold{why: "some may be for durable subscriptions or queues that are not at the new broker: move " + place + ", and run this again"}
+		if h.fedBy = fedBy; expected {
+			h.fedBy, m.holds = nil, nil // the earlier holds would only cause probes
+		}
+		m.holds = append(m.holds, h)
+	}
+	if m.plan.hidden {
+		add("them as a user with all permissions, who can see them", false, isTopic)
+	}
+	for _, s := range m.plan.allSubscriptions {
+		switch included := m.opt.includes(&wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}); {
+		case s.isBridge() && m.isRedirected(&s, target):
+		case s.isBridge():
+			add(s.place()+" (connect that bridge to the new broker, or delete its subscription)", false, isTopic)
+		case s.isShared() && !m.to.isQuorate():
+			add(s.place()+" (ActiveMQ has no shared subscriptions: let the old broker deliver the messages, or subscribe its consumers at ActiveMQ and delete it)", false, isTopic)
+		case m.counterpart(&s) == nil:
+			add(s.place(), included, isTopic)
+		case m.checkDefinition(&s) != nil:
+			add(s.place()+" (the brokers have different definitions of it: delete the outdated one)", included, isTopic)
+		}
+	}
+	for _, list := range m.plan.allQueues {
+		for _, q := range members(message.Queue, list) {
+			switch d := (wire.Destination{Kind: wire.TypeQueue, Name: q}); {
+			case target.hasQueue(q), target.hasQueue(activeMQName(q)) && !m.to.isQuorate():
+			case isConsumerQueue(q):
+				add("or create queue://"+q, m.opt.includes(&d), isTopic)
+			default:
+				add("or create queue://"+q, m.opt.includes(&d) && firstPass, feeding(d))
+			}
+		}
+	}
+}
+
+// A selection is the selector of a consumer or subscription, with its destination.
+type selection struct {
+	from wire.Destination
+	text string
+}
+
+// holdForHeaders adds a hold for each selector that reads a header which a move can change. It also checks the
+// subscriptions of the new broker.
+func (m *mover) holdForHeaders(all []selection, subscriptions []Subscription, remedy string) {
+	subscriptions = slices.Clone(subscriptions)
+	for _, s := range m.defined {
+		subscriptions = append(subscriptions, *s)
+	}
+	for _, s := range subscriptions {
+		all = append(all, selection{wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, s.Selector})
+	}
+	for _, s := range all {
+		parsed, err := selector.Parse(s.text)
+		add := func(header string, fedBy func(wire.Destination) bool, kept func(*job) bool) {
+			if slices.Contains(parsed.Identifiers(), header) || err != nil && strings.Contains(s.text, header) { // such as XPATH
+				why := fmt.Sprintf("a move can change %s, which the selector %q of %s reads: %s", header, s.text, destinationURI(&s.from), remedy)
+				m.holds = append(m.holds, hold{why, fedBy, kept})
+			}
+		}
+		add("JMSType", nil, func(j *job) bool { return j.typeKnown })                             // the probe of such a job lacks the type too
+		add("JMSDeliveryMode", feeding(s.from), func(j *job) bool { return j.listed.Persistent }) // only a store shows the mode
+		add("JMSXUserID", feeding(s.from), func(j *job) bool { return j.listed.UserID+m.opt.To.User+m.opt.To.Password == "" })
+	}
+}
+
+// holdForRelease03 adds a hold for a new broker that routes moved jobs by its own selector cache, which lacks the
+// selectors of the old broker. Every later master answers askCron.
+func (m *mover) holdForRelease03(ctx context.Context, remedy string) {
+	later := sync.OnceValue(func() bool {
+		at, err := m.askCron(ctx, m.to, cronQuery{entry: "* * * * *"})
+		return at != 0 || errors.Is(err, errNoScheduler) // checkScheduler stops the jobs
+	})
+	m.holds = append(m.holds, hold{"the new broker seems to run release 0.3, whose selectorAware virtual topics can skip a queue: " + remedy, isTopic, func(*job) bool { return later() }})
+}
+
+// selectAll represents the selector of a consumer that has none.
+const selectAll = "TRUE"
+
+// holdForConsumers adds a hold for a queue that a selectorAware virtual topic of ActiveMQ could skip. The only proof is
+// a connected consumer that selects the job: ActiveMQ does not show its cache, and Quorate delivers an imported job
+// regardless of its own.
+func (m *mover) holdForConsumers(q string, connected []string) {
+	cached, aware := m.plan.cached[q]
+	var selectors []*selector.Selector
+	for _, text := range connected {
+		if s, err := selector.Parse(text); err == nil {
+			selectors = append(selectors, s)
+		}
+	}
+	m.holds = append(m.holds, hold{
+		why: fmt.Sprintf("some match no consumer of queue://%s at ActiveMQ, so a selectorAware virtual topic would skip it (selectors at the old broker: %s): "+
+			"run this again while a consumer that selects them is connected there, delete the queue if it is obsolete, %s", q, cmp.Or(strings.Join(cached, "; "), "unknown"), deliverOrResend),
+		fedBy: func(d wire.Destination) bool { return isTopic(d) && mayConsume(q, d.Name) },
+		safe: func(j *job) bool { // release 0.3 reports neither types nor selectorAware queues
+			return !aware && j.typeKnown || slices.ContainsFunc(selectors, j.matches)
+		},
+	})
+}
+
+// matches reports whether a selector accepts the message that the moved job will deliver.
+func (j *job) matches(s *selector.Selector) bool {
+	w, err := j.message(time.Now())
+	return err == nil && s.Match(func(name string) any {
+		if name == propJob {
+			return j.id
+		} else if strings.HasPrefix(name, propScheduled) {
+			return nil
+		}
+		return selectorValue(w, name)
+	})
 }
 
 // checkJobSelectors returns a refusal if a subscription selects a job at Quorate, but would not at ActiveMQ.
@@ -152,50 +269,4 @@ func mayConsume(queue, topic string) bool {
 		}
 	}
 	return false
-}
-
-// findMissing compares the old broker with the state of the new one at the start of a pass.
-func (m *mover) findMissing(target *brokerState) {
-	m.missing = missingRecipients{}
-	if m.plan.hidden {
-		m.missing = missingRecipients{topics: []string{">"}, unplanned: true, example: "them as a user with all permissions, who can see them"}
-	}
-	add := func(d wire.Destination, place string) {
-		if m.missing.example = place; m.opt.includes(&d) {
-			m.missing.planned = true
-		} else {
-			m.missing.unplanned = true
-		}
-	}
-	for _, s := range m.plan.allSubscriptions {
-		topic := wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}
-		switch {
-		case s.isBridge() && !m.isRedirected(&s, target):
-			m.missing.unplanned, m.missing.example = true, s.place()+" (connect that bridge to the new broker, or delete its subscription)"
-		case s.isBridge():
-			continue
-		case s.isShared() && !m.to.isQuorate():
-			m.missing.unplanned, m.missing.example = true, s.place()+" (ActiveMQ has no shared subscriptions: let the old broker deliver the messages, or subscribe its consumers at ActiveMQ and delete it)"
-		case m.counterpart(&s) == nil:
-			add(topic, s.place())
-		case m.checkDefinition(&s) != nil:
-			add(topic, s.place()+" (the brokers have different definitions of it: delete the outdated one)")
-		default:
-			continue
-		}
-		m.missing.topics = append(m.missing.topics, s.Topic)
-	}
-	// ActiveMQ can report the list of a composite consumer as one queue. The new broker gets only its members.
-	for q := range strings.SplitSeq(strings.Join(m.plan.allQueues, ","), ",") {
-		q = strings.TrimPrefix(q, "queue://")
-		switch d := (wire.Destination{Kind: wire.TypeQueue, Name: q}); {
-		case target.destinations[d] || q == "" || strings.HasPrefix(q, "topic://"):
-		case target.hasQueue(activeMQName(q)) && !m.to.isQuorate():
-		case isConsumerQueue(q):
-			add(d, "queue://"+q)
-			fallthrough
-		default:
-			m.missing.queues = append(m.missing.queues, q)
-		}
-	}
 }

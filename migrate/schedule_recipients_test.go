@@ -58,37 +58,24 @@ func TestMovedJobKeepsItsTypeAndACopy(t *testing.T) {
 	}
 }
 
-func TestJobOfUnknownTypeStaysForASelector(t *testing.T) {
-	from, to, o := startBrokers(t)
-	ctx := testContext(t)
-	if _, err := to.client("").subscribe(ctx, &wire.ConsumerInfo{Destination: queue("q"), Selector: "JMSType = 'order'"}); err != nil {
-		t.Fatal(err)
-	}
-	consumed, err := to.client("").readAdvisories(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, c := range map[string]struct {
-		selector  string
-		target    *brokerState
-		typeKnown bool
-		moves     int
-	}{
-		"subscription":   {"JMSType = 'order'", newBrokerState(), false, 0},
-		"consumer":       {"", consumed, false, 0},
-		"other selector": {"k = 1", newBrokerState(), false, 1},
-		"user":           {"JMSXUserID = 'ann'", newBrokerState(), true, 0},
-		"delivery mode":  {"JMSDeliveryMode = 'NON_PERSISTENT'", newBrokerState(), true, 0},
-		"known type":     {"JMSType = 'order'", consumed, true, 1},
+// holdsJobFor reports whether a job stays that reaches only one destination.
+func (m *mover) holdsJobFor(to *wire.Destination) bool {
+	return heldBy(m.holds, &job{listed: &wire.Message{UserID: "ann"}}, func() []wire.Destination { return partsOf(to) }) != ""
+}
+
+func TestJobStaysForASelectorOfAChangedHeader(t *testing.T) {
+	for text, want := range map[string]struct{ own, other bool }{
+		"JMSType = 'order'":                  {true, true},
+		"JMSXUserID = 'ann'":                 {true, false},
+		"JMSDeliveryMode = 'NON_PERSISTENT'": {true, false},
+		"XPATH '/a' AND JMSXUserID = 'ann'":  {true, false},
+		"oldJMSType = 'JMSXUserID'":          {},
+		"":                                   {},
 	} {
-		m := &mover{opt: &o, from: from.client(""), plan: &Plan{allSubscriptions: []Subscription{{Topic: "t", Selector: c.selector}}}}
-		m.findHeaderSelectors(c.target)
-		jobs, err := m.chooseJobs(ctx, func(f func(*job)) error {
-			f(&job{delay: 3_600_000, typeKnown: c.typeKnown, listed: &wire.Message{OriginalDestination: queue("q")}})
-			return nil
-		})
-		if err != nil || len(jobs) != c.moves || len(m.plan.Left) != 1-c.moves {
-			t.Errorf("%s: %d jobs move, left %v; %v", name, len(jobs), m.plan.Left, err)
+		m := &mover{opt: &Options{}}
+		m.holdForHeaders([]selection{{*queue("a,Group.A.t"), text}}, nil, "")
+		if m.holdsJobFor(topic("t")) != want.own || m.holdsJobFor(queue("a")) != want.own || m.holdsJobFor(queue("b")) != want.other {
+			t.Errorf("%s: want %+v", text, want)
 		}
 	}
 }
@@ -97,8 +84,8 @@ func TestSharedSubscriptionIsMissingAtActiveMQ(t *testing.T) {
 	to := start(t, broker.Config{})
 	to.Broker = to.asActiveMQ("new")
 	m := &mover{opt: &Options{}, to: to.client(""), plan: &Plan{allSubscriptions: []Subscription{{Client: "$share/g", Topic: "t"}}}}
-	if m.findMissing(newBrokerState()); !m.missing.mayReceive(topic("t")) || m.missing.mayReceive(queue("q")) {
-		t.Errorf("missing: %+v", m.missing)
+	if m.holdForMissing(newBrokerState(), false); !m.holdsJobFor(topic("t")) || m.holdsJobFor(queue("q")) {
+		t.Errorf("holds: %+v", m.holds)
 	}
 }
 
@@ -119,7 +106,7 @@ func TestJobStaysIfActiveMQWouldNotSelectIt(t *testing.T) {
 func TestTopicJobsWaitForHiddenSubscriptions(t *testing.T) {
 	for _, hidden := range []bool{false, true} {
 		m := &mover{plan: &Plan{hidden: hidden}}
-		if m.findMissing(newBrokerState()); m.missing.mayReceive(topic("t")) != hidden {
+		if m.holdForMissing(newBrokerState(), false); m.holdsJobFor(topic("t")) != hidden {
 			t.Errorf("hidden=%v: the job waits: %v", hidden, !hidden)
 		}
 	}

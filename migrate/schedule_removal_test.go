@@ -59,6 +59,7 @@ func TestFailedRemovalEndsTheRun(t *testing.T) {
 	from, to, o := startBrokers(t)
 	from.sendScheduled(8)
 	from.fill(queue("other"), 1)
+	to.drain("q,other") // the jobs move first only if no queue is missing
 	jobs, removals := from.jobs(), 0
 	o.From = from.screenMessages(func(m *wire.Message) string {
 		if !hasAction(m, "REMOVE") {
@@ -89,6 +90,7 @@ func TestBlockedJobsAreListedInTwoPasses(t *testing.T) {
 	from.sendScheduled(1)
 	from.send(text(queue("x"), "later", wire.Property{Name: propDelay, Value: int64(2 * hourMillis)}))
 	o.Takes = func(d string) bool { return d != "queue://x" }
+	to.drain("q,x")      // no job waits for a missing queue
 	const want = 1 + 2*3 // revealQueues, and three lists per pass
 	lists := 0
 	o.From = from.screenMessages(func(m *wire.Message) string {

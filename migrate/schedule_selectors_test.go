@@ -2,10 +2,12 @@ package migrate
 
 import (
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -18,7 +20,8 @@ func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
 		reason            string
 	}{
 		{plain: true, cached: []string{x}},
-		{cached: []string{x, y}, connected: []string{y}, reason: x},
+		{cached: []string{x, y}, connected: []string{y}},
+		{cached: []string{x, y}, connected: []string{x}, reason: y},
 		{cached: []string{x, y}, connected: []string{x, y}},
 		{cached: []string{x, y}, connected: []string{""}},
 		{cached: []string{""}, connected: []string{x}, reason: "TRUE"},
@@ -42,7 +45,7 @@ func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
 		subscribe(from, c.cached).disconnect()
 		subscribe(to, c.connected)
 		from.send(text(queue(q), "creates the queue"), scheduledOrder(topic("orders")), scheduledOrder(topic("other")))
-		left, stay := move(t, Options{From: from.Broker, To: to.asActiveMQ("new")}).Left, min(len(c.reason), 1)
+		left, stay := move(t, Options{From: from.Broker, To: to.withProbes(to.asActiveMQ("new"))}).Left, min(len(c.reason), 1)
 		if len(left) != stay || len(from.jobs()) != stay || !strings.Contains(fmt.Sprint(left), c.reason) {
 			t.Errorf("%+v: %d jobs stay; left %v", c, len(from.jobs()), left)
 		}
@@ -52,22 +55,25 @@ func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
 func TestJobOfRelease03WaitsForConsumers(t *testing.T) {
 	t.Parallel()
 	from, to, o := startBrokers(t)
-	to.Broker = to.asActiveMQ("new")
+	to.Broker = to.withProbes(to.asActiveMQ("new"))
 	from.send(text(topic("orders"), "no type", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
+	state := newBrokerState()
+	state.destinations[*queue("A.orders")], state.destinations[*queue("other")] = true, true
 	m := &mover{opt: &o, from: from.client(""), to: to.client(""), plan: &Plan{allQueues: []string{"A.orders", "other"}}}
 	var j *job
 	if err := m.from.eachJob(testContext(t), func(listed *job) { j = listed }); err != nil {
 		t.Fatal(err)
 	}
 	check := func(name string, want bool) {
-		if waits, err := m.awaitsSelectors(testContext(t), j); waits != want || err != nil {
-			t.Errorf("%s: waits is %v; %v", name, waits, err)
+		m.findHolds(testContext(t), state)
+		if why := m.whyHeld(testContext(t), j); (why != "") != want {
+			t.Errorf("%s: the reason is %q", name, why)
 		}
 	}
 	check("current release", false)
 	j.typeKnown = false
 	check("0.3", true)
-	m.selecting = map[string][]string{"A.orders": {selectAll}}
+	state.selecting = map[string][]string{"A.orders": {selectAll}}
 	check("0.3 with a consumer", false)
 }
 
@@ -75,6 +81,79 @@ func TestConsumerQueueNeedsNoPrefix(t *testing.T) {
 	for q, want := range map[string]bool{"orders.eu.A": true, "A.orders.eu": true, "orders.us.A": false} {
 		if got := mayConsume(q, "orders.eu"); got != want {
 			t.Errorf("%s: got %v", q, got)
+		}
+	}
+}
+
+// consume connects a consumer until the end of the test.
+func (s *testBroker) consume(q, selector string) {
+	s.t.Helper()
+	if _, err := s.client("").subscribe(testContext(s.t), &wire.ConsumerInfo{Destination: queue(q), Selector: selector}); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func TestEachSelectorAwareQueueNeedsItsOwnConsumer(t *testing.T) {
+	t.Parallel()
+	cfg := broker.Config{Name: "old", SelectorCache: broker.SelectorCache{Enabled: true}}
+	cfg.Virtual.Topics = []broker.VirtualTopic{{Name: "orders", Prefix: "Group.*.", SelectorAware: true}}
+	from, to := start(t, cfg), start(t, broker.Config{Name: "new"})
+	from.send(text(queue("Group.A.orders"), "a"), text(queue("Group.B.orders"), "b"), scheduledOrder(topic("orders")))
+	to.consume("Group.A.orders", "")
+	for moved, selector := range []string{"c = 'x'", "c IS NULL"} {
+		to.consume("Group.B.orders", selector)
+		if left := move(t, Options{From: from.Broker, To: to.withProbes(to.asActiveMQ("new"))}).Left; len(to.jobs()) != moved || len(left) != 1-moved {
+			t.Errorf("%s: want %d moved jobs; left %v", selector, moved, left)
+		}
+	}
+}
+
+func TestJobWaitsForAConsumerQueueWithACustomPrefix(t *testing.T) {
+	t.Parallel()
+	for moved, name := range []string{"unknown routes", "probed routes"} {
+		from, to, o := startBrokers(t)
+		if moved > 0 {
+			o.To = to.withProbes(to.asActiveMQ("new"))
+		}
+		from.send(text(queue("Group.A.orders"), "a"), scheduledOrder(topic("orders")), scheduledOrder(queue("q")))
+		o.Takes = func(d string) bool { return d != "queue://Group.A.orders" }
+		if left := move(t, o).Left; len(to.jobs()) != moved || !strings.Contains(fmt.Sprint(left), "Group.A.orders") {
+			t.Errorf("%s: want %d moved jobs; left %v", name, moved, left)
+		}
+		to.drain("Group.A.orders")
+		if left := move(t, o).Left; len(to.jobs()) != 2 {
+			t.Errorf("%s: left %v", name, left)
+		}
+	}
+}
+
+func TestJobMovesAfterAQueueThatAppearsDuringTheRun(t *testing.T) {
+	t.Parallel()
+	from, to, o := startBrokers(t)
+	from.send(text(queue("q"), "a"), scheduledOrder(queue("q")))
+	o.Moved = func(string, int, int) { from.drain("late") }
+	if left := move(t, o).Left; len(left) > 0 || len(to.jobs()) != 1 {
+		t.Errorf("left %v", left)
+	}
+}
+
+func TestImportedJobWaitsForAMasterAfterRelease03(t *testing.T) {
+	t.Parallel()
+	to := start(t, broker.Config{})
+	old := Broker{URL: proxy(to, func(near, far net.Conn) {
+		client, server := openWireEnd(near), openWireEnd(far)
+		go client.relay(server, func(d wire.Data) []wire.Data { return []wire.Data{d} })
+		server.relay(client, func(d wire.Data) []wire.Data {
+			if r, ok := d.(*wire.ExceptionResponse); ok {
+				r.Exception.Message = cronAnswer.ReplaceAllString(r.Exception.Message, "")
+			}
+			return []wire.Data{d}
+		})
+	})}
+	stores := []*content.Store{{Reader: listStore{text(topic("t"), "0")}, Jobs: []content.Job{{ID: "j"}}}}
+	for _, merge := range []bool{false, true} {
+		if all, err := Import(testContext(t), ImportOptions{To: old, Stores: stores, Merge: merge}); err != nil || all[0].Complete() != merge {
+			t.Errorf("merge %v: %+v, %v", merge, all, err)
 		}
 	}
 }

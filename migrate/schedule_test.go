@@ -108,6 +108,7 @@ func TestRefusedJobStaysAtTheOldBrokerWithItsBatch(t *testing.T) {
 
 func TestJobsOfATopicWaitForItsRecipients(t *testing.T) {
 	from, to, o := startBrokers(t)
+	o.To = to.withProbes(to.asActiveMQ("new"))
 	app, hour := from.client("app"), wire.Property{Name: propDelay, Value: int64(3_600_000)}
 	from.texts(app, &wire.ConsumerInfo{Destination: topic("news.>"), SubscriptionName: "s"})
 	app.disconnect()
@@ -130,17 +131,10 @@ func TestJobsOfATopicWaitForItsRecipients(t *testing.T) {
 func TestJobsWaitForTheMembersOfAList(t *testing.T) {
 	m := &mover{opt: &Options{}, plan: &Plan{allQueues: []string{"queue://a,queue://Consumer.A.VirtualTopic.T"}}}
 	for _, created := range []bool{false, true} {
-		m.findMissing(&brokerState{destinations: map[wire.Destination]bool{*queue("Consumer.A.VirtualTopic.T"): created}})
-		if m.missing.mayReceive(topic("VirtualTopic.T")) == created {
-			t.Errorf("consumer queue created: %v; missing: %+v", created, m.missing)
-		}
-	}
-}
-
-func TestJobWithoutADestinationMayHaveMissingRecipients(t *testing.T) {
-	for _, missing := range []missingRecipients{{}, {unplanned: true}, {queues: []string{"Consumer.A.VirtualTopic.T"}}} {
-		if !missing.mayReceive(nil) {
-			t.Errorf("the job would move; missing: %+v", missing)
+		m.holds = nil
+		m.holdForMissing(&brokerState{destinations: map[wire.Destination]bool{*queue("Consumer.A.VirtualTopic.T"): created}}, false)
+		if m.holdsJobFor(topic("VirtualTopic.T")) == created {
+			t.Errorf("consumer queue created: %v; holds: %+v", created, m.holds)
 		}
 	}
 }

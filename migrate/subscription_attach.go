@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/wildcard"
-	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -195,15 +194,7 @@ func (m *mover) topicsOfJobs(ctx context.Context, jobs []*job) (_ []string, err 
 	defer func() { err = errors.Join(err, m.prober.pause(ctx)) }()
 	reached := newBrokerState()
 	for _, j := range jobs {
-		to := j.listed.OriginalDestination
-		parts, _ := message.Destination{Kind: kindOf(to), Name: to.Name}.Split() // a broker has accepted the list
-		for _, part := range parts {
-			d := wire.Destination{Kind: wire.TypeQueue, Name: activeMQName(part.Name)}
-			if part.Kind == message.Topic {
-				d.Kind = wire.TypeTopic
-			} else if part.Kind != message.Queue {
-				continue
-			}
+		for _, d := range partsOf(j.listed.OriginalDestination) {
 			if reached.destinations[d] = true; m.prober.enabled {
 				r, err := m.prober.route(ctx, &writer{conn: m.to}, d, j.listed)
 				if err != nil {

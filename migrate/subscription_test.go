@@ -99,7 +99,6 @@ func TestSubscriptionDeletedDuringAPass(t *testing.T) {
 	}
 }
 
-// The help of --merge promises "scheduled messages beside a changed subscription".
 func TestMergeImportsJobsBesideAChangedBacklog(t *testing.T) {
 	to := start(t, broker.Config{Name: "new"})
 	to.pending("app", "s", "news.v2")

@@ -3,6 +3,7 @@ package migrate
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -32,8 +33,8 @@ type Plan struct {
 	allQueues        []string
 	hidden           bool // see brokerState.hidden
 
-	selectors []string          // of the connected consumers
-	cached    map[string]string // see brokerState.cached
+	selectors []selection         // see brokerState.selectors
+	cached    map[string][]string // see brokerState.cached
 
 	// unmarked means that an earlier Quorate release may have moved messages to this broker. That
 	// release did not tag the identities of moved messages. Any message may therefore have come
@@ -183,18 +184,18 @@ type brokerState struct {
 	durables     map[[2]string]bool   // client id and name of the durable subscriptions that are in use
 	clients      map[string]string    // client ids by connection id, because ActiveMQ's consumer advisories omit the client id
 	bridges      []*wire.ConsumerInfo // network subscriptions of queues
-	selectors    []string             // of the consumers
+	selectors    []selection          // of the consumers, and the cached ones
 	hidden       bool                 // listDurables has found that a subscription, a prepared transaction or a job is hidden
 	changedQoS   map[[2]string]bool   // filled by listDurables unless it is nil; see checkQoS
 
 	bridgeClients []string            // the client ids of the connected bridges
 	selecting     map[string][]string // by queue: the selectors of its consumers
-	cached        map[string]string   // by selectorAware queue of Quorate: its selectors as a JSON array, which is empty if they are unknown
+	cached        map[string][]string // by selectorAware queue of Quorate: its known selectors
 }
 
 func newBrokerState() *brokerState {
 	return &brokerState{destinations: map[wire.Destination]bool{}, consumers: map[wire.Destination]int{}, durables: map[[2]string]bool{}, clients: map[string]string{},
-		selecting: map[string][]string{}, cached: map[string]string{}}
+		selecting: map[string][]string{}, cached: map[string][]string{}}
 }
 
 func (a *brokerState) hasQueue(name string) bool {
@@ -259,15 +260,20 @@ func (a *brokerState) apply(m *wire.Message) (added wire.Destination) {
 			added = *d.Destination
 			a.destinations[added] = true
 			if list, ok := propertyOf(m, "cachedSelectors").(string); ok {
-				a.cached[added.Name] = list
+				var texts []string
+				_ = json.Unmarshal([]byte(list), &texts) // the queue is selectorAware even if its selectors are unknown
+				a.cached[added.Name] = texts
+				for _, text := range texts {
+					a.selectors = append(a.selectors, selection{added, text})
+				}
 			}
 		}
 	case *wire.ConsumerInfo:
 		if d.ConsumerID != nil && strings.HasPrefix(d.ConsumerID.ConnectionID, connectionIDPrefix) {
 			break // ignore the consumer of a migration run that was just killed
 		}
-		if d.Selector != "" {
-			a.selectors = append(a.selectors, d.Selector)
+		if d.Selector != "" && d.Destination != nil {
+			a.selectors = append(a.selectors, selection{*d.Destination, d.Selector})
 		}
 		if d.Destination != nil {
 			a.consumers[*d.Destination]++

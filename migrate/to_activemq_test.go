@@ -393,6 +393,7 @@ func TestRollbackOfNoLocalWaitsForTheApplication(t *testing.T) {
 func TestRollbackKeepsJobsForWildcardTopics(t *testing.T) {
 	from, to, o := startBrokers(t)
 	o.To = to.asActiveMQ("new")
+	to.texts(to.clientWithPrefix(connectionIDPrefix, ""), &wire.ConsumerInfo{Destination: queue("q.*")}) // unlike ActiveMQ, the imitation creates this queue only for a consumer
 	for _, d := range []*wire.Destination{topic("t.*"), queue("q,topic://t.>"), topic("t.a,queue://q.*")} {
 		from.send(text(d, "1", wire.Property{Name: propDelay, Value: time.Hour.Milliseconds()}))
 	}
