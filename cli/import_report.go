@@ -73,6 +73,9 @@ func newImportReport(source *amqstore.Source, began time.Time) *importReport {
 	return r
 }
 
+// isSalvage reports whether the store is Quorate's. Its Damage also lists intact directories that were not searched.
+func (r *importReport) isSalvage() bool { return len(r.Stores) == 1 && r.Stores[0].Format == "Quorate" }
+
 // printSource prints the replicas and stores that were found, with their warnings and damage.
 func (r *importReport) printSource(out io.Writer) error {
 	var text strings.Builder
@@ -89,7 +92,11 @@ func (r *importReport) printSource(out io.Writer) error {
 		}
 	}
 	for _, d := range r.Damage {
-		fmt.Fprintln(&text, paint.colour(red, printable("damaged: "+d.Error())))
+		label := "damaged: "
+		if r.isSalvage() {
+			label = "incomplete: "
+		}
+		fmt.Fprintln(&text, paint.colour(red, printable(label+d.Error())))
 	}
 	_, err := io.WriteString(out, text.String())
 	return err
@@ -126,6 +133,8 @@ func (r *importReport) conclude(dryRun bool) {
 	case !dryRun && (incomplete > 0 || missing != 0):
 		r.Error = fmt.Sprintf("the import is incomplete: %s and %s are missing. Correct the problems above and run the command again",
 			plural(incomplete, "destination"), plural(missing, "message"))
+	case len(r.Damage) > 0 && r.isSalvage():
+		r.Error = `the list may lack messages or include consumed ones: see the lines marked "incomplete"`
 	case len(r.Damage) > 0 && dryRun:
 		r.Error = "the store is damaged, so the counts cover only its readable part"
 	case len(r.Damage) > 0:

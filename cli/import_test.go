@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/testkit/oldstore"
 )
 
@@ -68,6 +69,15 @@ func TestImportOfAPossibleSlaveRunsAndFails(t *testing.T) {
 	var r importReport
 	if err := json.Unmarshal([]byte(out), &r); err != nil || code != 1 || r.Imported != r.Messages || !strings.Contains(out, "Name all replicas") {
 		t.Errorf("status %d, %v\n%s", code, err, out)
+	}
+}
+
+func TestSalvageDoesNotCallAnUnsearchedDirectoryDamaged(t *testing.T) {
+	var out strings.Builder
+	im := &storeImport{migration: &migration{from: &traffic{}, to: &traffic{}}}
+	err := im.salvageFrom(t.Context(), &out, &content.Store{Format: "Quorate", Damage: []content.Damage{{File: "former-1", Reason: "not searched"}}}, 0)
+	if err == nil || strings.Contains(out.String()+err.Error(), "damaged") {
+		t.Errorf("%v\n%s", err, &out)
 	}
 }
 
