@@ -81,6 +81,34 @@ func TestRefusedUnsubscribeKeepsPacketIDs(t *testing.T) {
 	})
 }
 
+// An UNSUBACK of MQTT 3 has no failure code, so the client would believe that its queue has stopped collecting.
+func TestRefusedUnsubscribeIsNotConfirmed(t *testing.T) {
+	inCluster(t, "master and edge", broker.Config{}, func(c *cluster) {
+		c.virtual = true
+		for _, at := range []*solo.Edge{nil, c.a} {
+			p := c.login(at, "device", keepSession)
+			p.subscribe(1, "t")
+			other, err := c.Broker.Connect(broker.ConnInfo{}, noOutlet{})
+			if err == nil {
+				_, err = other.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Queue, Name: other.QueuesWith(queuePrefix("device"))[0]}})
+			}
+			if err != nil {
+				c.t.Fatal(err)
+			}
+			p.send(&wire.Unsubscribe{ID: 9, Filters: []string{"t"}})
+			p.wantEnd()
+			other.Close()
+
+			p = c.login(at, "device", keepSession)
+			p.send(&wire.Unsubscribe{ID: 9, Filters: []string{"t"}})
+			want[*wire.Suback](p)
+			if left := c.storedTargets(); len(left) > 0 {
+				c.t.Errorf("%q remain after the repeated UNSUBSCRIBE", left)
+			}
+		}
+	})
+}
+
 // A session that was resumed with an expiry interval of 0 stores its new subscriptions.
 func TestSessionResumedWithoutExpiryIsStored(t *testing.T) {
 	inCluster(t, "master", broker.Config{}, func(c *cluster) {

@@ -215,8 +215,9 @@ func (c *connection) deletionOf(s *subscription) (change session.Change) {
 }
 
 // unsubscribe handles an UNSUBSCRIBE packet. An unknown filter is not an error [MQTT-3.10.4-5]. A
-// subscription whose deletion is refused stays in the session without a consumer.
-func (c *connection) unsubscribe(p *wire.Unsubscribe) error {
+// subscription whose deletion is refused stays in the session without a consumer. MQTT 3 cannot report
+// that, so the connection ends, unless a permission is missing and a repetition would fail too.
+func (c *connection) unsubscribe(p *wire.Unsubscribe) (err error) {
 	for _, filter := range p.Filters {
 		if err := checkFilter(filter); err != nil {
 			return err
@@ -248,8 +249,13 @@ func (c *connection) unsubscribe(p *wire.Unsubscribe) error {
 			c.unregister(e.old, nil)
 		} else {
 			c.opt.Logger.Warn("Cannot delete the stored state of an MQTT subscription", "client", c.clientID, "filter", e.old.filter, "error", e.refusal)
+			if c.version < wire.V5 && broker.KindOf(e.refusal) != broker.KindSecurity {
+				err = e.refusal
+			}
 		}
 	}
-	c.push(item{packet: ack, answer: true})
-	return nil
+	if err == nil {
+		c.push(item{packet: ack, answer: true})
+	}
+	return err
 }
