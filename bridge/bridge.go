@@ -168,6 +168,15 @@ func (n *Network) Bridges() []State {
 type Far struct {
 	URL    string // for display
 	Target client.Target
+
+	dial func(ctx context.Context, address string) (net.Conn, error) // replaces the network in tests
+}
+
+func (f *Far) connect(ctx context.Context, address string) (net.Conn, error) {
+	if f.dial != nil {
+		return f.dial(ctx, address)
+	}
+	return client.Connect(ctx, &f.Target, address, nil)
 }
 
 // A State is the status of a bridge, as shown to operators.

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/handshake"
 	"github.com/quorate/quorate/logline"
@@ -226,7 +225,7 @@ const durableListRequest = "name=?\nconsumerTTL=2\nsyncDurableSubs=true\ndynamic
 
 // open connects a flow to the remote broker.
 func (b *Bridge) open(ctx context.Context, address string, f *flow, o peer.Options) error {
-	conn, err := client.Connect(ctx, &b.far.Target, address, nil)
+	conn, err := b.far.connect(ctx, address)
 	if err != nil {
 		return err
 	}

@@ -227,18 +227,24 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 	}
 }
 
-// addPart records that the source permits or stores a part of a topic pattern that it has refused.
+// addPart records that the source permits or stores a part of a topic pattern that it has refused. The lists apply to
+// that part as they do to a consumer.
 func (t *table) addPart(pattern, name string) {
-	whole, part := wire.Destination{Kind: wire.TypeTopic, Name: pattern}, wire.Destination{Kind: wire.TypeTopic, Name: name}
-	if len(t.byName[whole]) == 0 || part == whole || !wildcard.Covers(pattern, name) || strings.HasPrefix(name, advisories) ||
-		!t.terms.permits(destination(&part)) || slices.Contains(t.parts[whole], part) {
+	whole := wire.Destination{Kind: wire.TypeTopic, Name: pattern}
+	if len(t.byName[whole]) == 0 || name == pattern || !wildcard.Covers(pattern, name) {
 		return
 	}
-	t.parts[whole] = append(t.parts[whole], part)
-	for _, d := range slices.Clone(t.byName[whole]) {
-		for _, p := range slices.Collect(d.allMembers()) {
-			if d.collectsNothing() && p.named {
-				t.assign(p.info, part)
+	for _, forwarded := range t.forwardedParts(message.Destination{Kind: message.Topic, Name: name}) {
+		part := protocolDestination(forwarded)
+		if strings.HasPrefix(part.Name, advisories) || slices.Contains(t.parts[whole], part) {
+			continue
+		}
+		t.parts[whole] = append(t.parts[whole], part)
+		for _, d := range slices.Clone(t.byName[whole]) {
+			for _, p := range slices.Collect(d.allMembers()) {
+				if d.collectsNothing() && p.named {
+					t.assign(p.info, part)
+				}
 			}
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -122,7 +121,7 @@ func (b *Bridge) readList(ctx context.Context, address string) (*wire.BrokerSubs
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	lists := make(chan *wire.BrokerSubscriptionInfo, 1)
-	conn, err := client.Connect(ctx, &b.far.Target, address, nil)
+	conn, err := b.far.connect(ctx, address)
 	if err != nil {
 		return nil, err
 	}

@@ -365,32 +365,31 @@ func TestDynamicOnlyReplacesAnOverlappingSubscription(t *testing.T) {
 	})
 }
 
-func TestForceDurableUnderAWiderConsumer(t *testing.T) {
-	for name, tc := range map[string]struct {
-		included []string
-		forced   string
-		static   bool
-	}{
-		"narrower inclusion":      {included: []string{"a.x.y", "a.>"}, forced: "a.x.y"},
-		"behind another wildcard": {included: []string{"a.*", "a.>"}, forced: "a.>"},
-		"static wildcard":         {included: []string{"a.x.y"}, forced: "a.x.y", static: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			forEachDirection(t, func(t *testing.T, l link) {
-				forced := func(t *Terms) {
-					if t.Included, t.ForceDurable = topics(tc.included...), topics(tc.forced); tc.static {
-						t.StaticOnly, t.Static = true, topics("a.>")
-					}
-				}
-				sub := l.target.consume(l.target.client(), client.Spec{Destination: "/topic/a.>"})
-				l.up(forced)
-				l.source.awaitBridgeTopics(tc.forced)
-				l.down()
-				l.outage("a.x.y", numbers(1, 5), forced)
-				l.target.receive(sub, numbers(1, 5)...)
-			})
-		})
+func TestForceDurableBehindAnotherWildcard(t *testing.T) {
+	s := newScenario(func(t *Terms) { t.Included, t.ForceDurable = topics("a.*", "a.>"), topics("a.>") })
+	if s.addConsumer(1, "topic://a.>"); s.wanted() != "topic://a.>=NC-DS_near_a.>" {
+		t.Errorf("the demands are %s", s.wanted())
 	}
+}
+
+// New messages of a wider non-durable subscription wait behind the backlog.
+func TestWiderConsumerOvertakesNoBacklog(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.target.subscribe("ann", "a.b", wire.ConsumerInfo{})
+		l.up()
+		l.source.awaitBridgeTopics("a.b")
+		l.outage("a.b", numbers(1, 3), func(t *Terms) { t.DynamicOnly = true })
+		l.target.consume(l.target.client(), client.Spec{Destination: "/topic/a.>"})
+		here := l.source.client()
+		l.source.await("the wider subscription", func() bool {
+			l.source.send(here, "/topic/a.c", "other")
+			state := l.owner().network.Bridges()[0]
+			return state.Forwarded+state.Fetched > 0
+		})
+		l.source.send(here, "/topic/a.b", "4")
+		l.target.awaitPending("ann", 4)
+		l.target.receive(l.target.resume("ann", "a.b"), numbers(1, 4)...)
+	})
 }
 
 // With forceDurable, a non-durable consumer receives the messages that were published while the

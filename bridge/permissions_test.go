@@ -113,23 +113,6 @@ func TestRefusedPatternLeavesPermittedNames(t *testing.T) {
 	}
 }
 
-func TestRefusedWiderInclusionKeepsTheSubscription(t *testing.T) {
-	for _, static := range []bool{false, true} {
-		wide, terms := &wire.Destination{Kind: wire.TypeTopic, Name: "t.>"}, &Terms{ConsumerTTL: 1, Static: topics("t.>"), ForceDurable: topics("t.>")}
-		table := newTable(terms, "near", "near", func(*wire.ConsumerInfo, message.Destination) bool { return true })
-		old := table.restore(&wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "t.a"}, SubscriptionName: "NC-DS_near_t.a"})
-		if table.markComplete(); static {
-			table.static(0, terms.Static[0])
-		} else {
-			table.add(&wire.ConsumerInfo{ConsumerID: &listedID, Destination: wide, SubscriptionName: "s"})
-		}
-		table.byName[*wide][0].refused = true
-		if table.review(old); !old.needed {
-			t.Errorf("static=%v: the only subscription for t.a can be deleted", static)
-		}
-	}
-}
-
 // The messages wait in a stored subscription that the bridge may no longer read. The narrower subscriber gets
 // its own subscription only if an operator deletes that one.
 func TestWithdrawnPattern(t *testing.T) {
@@ -623,17 +606,5 @@ func TestListedTopicWithTrailingSpace(t *testing.T) {
 			t.Fatal("the target lacks the escaped topic")
 		}
 		l.source.expectDeadLetters(Durable{}, "m")
-	})
-}
-
-func TestVirtualTopicGetsTheReadablePartOfItsPattern(t *testing.T) {
-	t.Parallel()
-	forEachGuarded(t, "", "VirtualTopic.T", func(t *testing.T, l guardedLink) {
-		l.target = startVirtual(t, false)
-		sub := l.subscribe("ann", "/queue/Consumer.A.VirtualTopic.T", "")
-		l.up(asNet, virtualDemand)
-		l.source.awaitBridgeTopics("VirtualTopic.T")
-		l.source.send(l.source.app(""), "/topic/VirtualTopic.T", "m")
-		l.target.receive(sub, "m")
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -37,7 +36,7 @@ func (b *Bridge) dialUnaudited(address string, far peer.Options) func() (*peer.P
 	return func() (*peer.Peer, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
 		defer cancel()
-		conn, err := client.Connect(ctx, &b.far.Target, address, nil)
+		conn, err := b.far.connect(ctx, address)
 		if err != nil {
 			return nil, err
 		}
