@@ -67,7 +67,7 @@ type model struct {
 	readers    []*reader
 	dead       *reader
 	stored     []Durable
-	refused    map[Durable]bool // the bridge may be waiting to retry these
+	lagging    map[Durable]bool // other subscriptions may overtake these until the bridge has settled
 }
 
 // A reader is a subscriber at or behind the target.
@@ -108,7 +108,7 @@ func (r *reader) all() []int {
 }
 
 func newModel(t *testing.T, n uint64) *model {
-	m := &model{t: t, rand: rand.New(rand.NewPCG(n, 0)), net: memnet.New(n), granted: []string{">"}, refused: map[Durable]bool{}}
+	m := &model{t: t, rand: rand.New(rand.NewPCG(n, 0)), net: memnet.New(n), granted: []string{">"}, lagging: map[Durable]bool{}}
 	if m.virtual = m.patterns(1, 1)[0]; m.oneIn(3) {
 		m.limit = 1 + m.rand.IntN(5)
 	}
@@ -244,6 +244,9 @@ func (m *model) chooseLists() {
 		for topic := range r.served {
 			if !m.entitled(r, topic) {
 				r.served[topic], r.cutOff = false, append(r.cutOff, topic)
+				if m.restricted || m.limit > 0 { // the source may have refused the witness of the list that is now undone
+					r.owed = slices.DeleteFunc(r.owed, func(n int) bool { return m.sent[n] == topic })
+				}
 			}
 		}
 	}
@@ -301,6 +304,11 @@ func (m *model) subscribe() {
 	} else if m.oneIn(2) {
 		r.spec.DurableName = r.id
 	}
+	for _, d := range m.stored {
+		if m.linked { // a new wider subscriber can also cause a non-durable subscription
+			m.lagging[d] = true
+		}
+	}
 	m.readers = append(m.readers, r)
 	m.connect(r)
 }
@@ -350,11 +358,11 @@ func (m *model) noteSubscriptions() {
 	stored := append(m.source.durables(), slices.DeleteFunc(m.target.durables(), func(d Durable) bool { return !strings.HasPrefix(d.Client, "onward") })...)
 	for _, d := range stored {
 		if !anyCovers(m.granted, d.Topic) {
-			m.refused[d] = true
+			m.lagging[d] = true
 		}
 		if !slices.Contains(m.stored, d) {
 			m.logf("the bridge has created %s", d.Name)
-		} else if !m.refused[d] {
+		} else if !m.lagging[d] {
 			continue
 		}
 		for _, r := range m.readers {
@@ -387,7 +395,7 @@ func (m *model) settle() {
 	if time.Sleep(2 * consumerWait); m.restricted || m.limit > 0 {
 		time.Sleep(maxRetryDelay)
 	}
-	clear(m.refused)
+	clear(m.lagging)
 	m.noteSubscriptions()
 	m.logf("settled")
 	for _, r := range m.readers {
@@ -404,7 +412,7 @@ func (m *model) settle() {
 				m.t.Fatalf("lost: the source does not store %s for %s", topic, r.id)
 			}
 		}
-		if r.conn != nil && len(m.refused) == 0 {
+		if r.conn != nil && len(m.lagging) == 0 {
 			m.check(r)
 		}
 	}
