@@ -79,12 +79,13 @@ func TestChartWithSeveralClusters(t *testing.T) {
 		"usersSecret=own":                                  "client logins",
 		"env.ACTIVEMQ_CONNECTION_PASSWORD=a":               "client logins",
 		"env.ACTIVEMQ_WEB_PASSWORD=a":                      "console logins",
-		"broker=<plugins><authorizationPlugin/></plugins>": "permissions",
+		"broker=<plugins><authorizationPlugin/></plugins>": "authorizationPlugin",
 		"env.QUORATE_STORE=/data/own":                      "store directory",
 		"env.QUORATE_BIN_TIME=720h":                        "binTime",
 		"env.QUORATE_BIN_LIMIT=50gb":                       "binLimit",
 		"env.QUORATE_STORE_USAGE=500gb":                    "storeUsage",
-		"env.QUORATE_CONFIG=/data/own.xml":                 "configuration file",
+		"env.QUORATE_CONFIG=/data/own.xml":                 "env.QUORATE_CONFIG",
+		"env.ACTIVEMQ_OPTS=-Djolokia.conf=a":               "-Djolokia.conf",
 	} {
 		k.kubectl.run("delete", "configmap", "mq-quorate-orders") // permits the removal of the previous value
 		upgrade.run("--set", value)
@@ -100,6 +101,44 @@ func TestChartWithSeveralClusters(t *testing.T) {
 	single.run("env.QUORATE_STORE=/data/store")
 	single.expect(1, "store directory /data/store", "env.QUORATE_STORE=/data/own")
 	k.helm.expect(1, "would remove the running cluster", "upgrade", "single", chartDir, "--set", "clusters[0].name=a")
+}
+
+func TestChartUpgradeKeepsRestrictions(t *testing.T) {
+	tool(t, "kubernetes")
+	k := startKubernetes(t, hosts.New(t, 1).Bridge)
+	const ownFile = "env.QUORATE_CONFIG=/data/own.xml"
+	for i, c := range []struct{ before, after, lost string }{
+		{"users.ann=a", "users.ann=a," + ownFile, "client logins"},
+		{"users.ann=a," + ownFile, ownFile, "client logins"},
+		{"broker=<authorizationPlugin/>", "broker=<authorizationPlugin/>,env.QUORATE_CONFIG=", "authorizationPlugin"},
+		{"broker=<storeUsage/>", "broker=<storeUsage/>," + ownFile, "storeUsage"},
+		{"service.annotations.internal=true", "replicas=3", "service.annotations.internal"},
+		{"service.annotations.internal=true", "service.annotations.internal=false", "service.annotations.internal"},
+		{"env.QUORATE_CONSOLE=127.0.0.1:8161", "replicas=3", "env.QUORATE_CONSOLE"},
+		{"replicas=3", "env.QUORATE_SECURITY_TOKEN=", "securityToken"},
+		{"users.ann=a", "env.ACTIVEMQ_CONNECTION_PASSWORD=a,env.ACTIVEMQ_WEB_PASSWORD=a", ""},
+		{"env.ACTIVEMQ_CONNECTION_USER=a,env.ACTIVEMQ_CONNECTION_PASSWORD=a", "usersSecret=own", ""},
+		{"env.QUORATE_PLAIN_LINKS=true,env.QUORATE_CONFIG=/conf/activemq.xml", "replicas=3", ""},
+	} {
+		name := fmt.Sprint("quorate", i)
+		upgrade := k.helm.with("upgrade", "--install", name, chartDir, "--set")
+		upgrade.run(c.before)
+		check := func() {
+			if c.lost == "" {
+				upgrade.run(c.after, "--dry-run=server")
+			} else {
+				upgrade.expect(1, "("+c.lost, c.after)
+			}
+		}
+		check()
+		k.kubectl.run("annotate", "configmap", name, "quorate/restrictions-", "quorate/env-", "quorate/store-") // as in release 0.3
+		check()
+		upgrade.run(c.before)
+	}
+
+	k.helm.expect(0, "Users: ann, bob\n", "install", "mq", chartDir, "--set", "users.ann=a,users.bob=b")
+	k.kubectl.run("annotate", "service/mq-quorate", "internal=true") // Helm keeps an annotation that it did not set
+	k.helm.expect(0, "Users: ann\n", "upgrade", "mq", chartDir, "--set", "users.ann=a")
 }
 
 // TestChartGrowsVolumes runs the command that a refused upgrade prints. The release also has values
@@ -186,11 +225,11 @@ func TestChartEntryKeepsRestrictions(t *testing.T) {
 		{permissions, permissions + "<destinationPolicy/>", ""},
 		{permissions, "replicas=5", ""},
 		{"broker=<destinationPolicy/>", "broker=<destinations/>", ""},
-		{"broker=<simpleAuthenticationPlugin/>", permissions, "AuthenticationPlugin"},
-		{"users.ann=a", "env.QUORATE_CONFIG=/data/own.xml", "users"},
+		{"broker=<simpleAuthenticationPlugin/>", permissions, "client logins"},
+		{"users.ann=a", "env.QUORATE_CONFIG=/data/own.xml", "client logins"},
 		{"users.ann=a", "env.QUORATE_SECURITY_TOKEN=", "securityToken"},
-		{"env.ACTIVEMQ_CONNECTION_PASSWORD=a", "env.ACTIVEMQ_CONNECTION_PASSWORD=null", "env.ACTIVEMQ_CONNECTION_PASSWORD"},
-		{"env.ACTIVEMQ_WEB_PASSWORD=a", "env.ACTIVEMQ_WEB_PASSWORD=", "env.ACTIVEMQ_WEB_PASSWORD"},
+		{"env.ACTIVEMQ_CONNECTION_PASSWORD=a", "env.ACTIVEMQ_CONNECTION_PASSWORD=null", "client logins"},
+		{"env.ACTIVEMQ_WEB_PASSWORD=a", "env.ACTIVEMQ_WEB_PASSWORD=", "console logins"},
 		{"env.ACTIVEMQ_WEB_PASSWORD=a", "env.ACTIVEMQ_WEB_PASSWORD=b", ""},
 		{"env.ACTIVEMQ_OPTS=-Djolokia.conf=a", "env.ACTIVEMQ_OPTS=-Xmx1g", "-Djolokia.conf"},
 		{"service.annotations.source-ranges=a", "service.annotations.source-ranges=", "service.annotations"},

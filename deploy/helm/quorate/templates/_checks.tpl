@@ -57,23 +57,22 @@ quorate.checkKept refuses an upgrade that would open a cluster, hide its store o
 {{- define "quorate.checkKept" }}
 {{- $name := include "quorate.name" . }}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace $name }}
-{{- $comment := "(?s)<!--.*?-->" }}
-{{- $old := regexReplaceAll $comment (get (.data | default dict) "activemq.xml") "" }}
-{{- $old = print $old (get (.metadata.annotations | default dict) "quorate/env") }}
-{{- $new := regexReplaceAll $comment (include "quorate.config" $) "" }}
-{{- $store := get (.metadata.annotations | default dict) "quorate/store" }}
-{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}{{/* release 0.3 has no annotations; the chart itself sets /conf/activemq.xml */}}
+{{- $recorded := .metadata.annotations | default dict }}
+{{- $xml := get (.data | default dict) "activemq.xml" }}
+{{- $store := get $recorded "quorate/store" }}
 {{- $env := dict }}
-{{- range (first .spec.template.spec.containers).env }}{{ if and .value (ne .value "/conf/activemq.xml") }}{{ $old = printf "%s %s=" $old .name }}{{ $_ := set $env .name .value }}{{ end }}{{ end }}
+{{- range regexFindAll `\w+` (get $recorded "quorate/env") -1 }}{{ $_ := set $env . "unknown" }}{{ end }}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}{{/* release 0.3 has no annotations */}}
+{{- range (first .spec.template.spec.containers).env }}{{ if not .valueFrom }}{{ $_ := set $env .name (.value | default "") }}{{ end }}{{ end }}
 {{- $store = $store | default (include "quorate.store" $env) }}
 {{- end }}
-{{- $lost := list }}
+{{- $old := dict "broker" $xml "env" $env "service" (lookup "v1" "Service" $.Release.Namespace $name).metadata }}
+{{- $lost := get $recorded "quorate/restrictions" | default (include "quorate.restrictions" $old) | fromJsonArray }}
+{{- $lost = concat $lost (include "quorate.limits" $old | fromJsonArray) }}
+{{- range concat (include "quorate.restrictions" $.Values | fromJsonArray) (include "quorate.limits" $.Values | fromJsonArray) }}{{ $lost = without $lost . }}{{ end }}
 {{- if and $store (ne $store (include "quorate.store" $.Values.env)) }}{{ $lost = append $lost (print "store directory " $store) }}{{ end }}
-{{- range $what, $sign := dict "client logins" "AuthenticationPlugin| ACTIVEMQ_CONNECTION_PASSWORD=" "console logins" "AuthenticationPlugin| ACTIVEMQ_WEB_(ADMIN_)?PASSWORD=" "permissions" "authorizationPlugin" "binTime" "binTime\\s*=| QUORATE_BIN_TIME=" "binLimit" "binLimit\\s*=| QUORATE_BIN_LIMIT=" "storeUsage" "storeUsage\\b| QUORATE_STORE_USAGE=" "configuration file" " QUORATE_CONFIG=" }}
-{{- if and (regexMatch $sign $old) (not (regexMatch $sign $new)) }}{{ $lost = append $lost $what }}{{ end }}
-{{- end }}
 {{- if $lost }}
-{{- fail (printf "this upgrade would remove settings of %s (%s): pass all values again, or add --reuse-values. To remove the settings, run this command, and repeat the upgrade at once. The pods keep running.\n\nkubectl -n %s delete configmap %s\n" $name (join ", " $lost) $.Release.Namespace $name) }}
+{{- fail (printf "this upgrade would remove settings of %s (%s): pass all values again, and do not replace the configuration file with env.QUORATE_CONFIG. To remove the settings, run this command, and repeat the upgrade at once. The pods keep running.\n\nkubectl -n %s delete configmap %s\n" $name (join ", " $lost) $.Release.Namespace $name) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -91,35 +90,62 @@ restriction with its own. The argument is the list of the release's values and t
 {{- end }}
 {{- end }}
 
-{{- /* The names of the settings that restrict access, as a JSON list. The argument is a map of values. */}}
+{{- /*
+The names of the settings that restrict access, as a JSON list. The argument is a map of values. Settings that can replace each
+other share a name. The ConfigMap records the names for the next upgrade, so a later chart must keep them.
+*/}}
 {{- define "quorate.restrictions" }}
+{{- $xml := regexReplaceAll "(?s)<!--.*?-->" (.broker | default "") "" }}
 {{- $found := list }}
-{{- $config := "/conf/activemq.xml" }}
+{{- if or .users .usersSecret (contains "AuthenticationPlugin" $xml) }}{{ $found = list "client logins" "console logins" }}{{ end }}
+{{- $found = concat $found (regexFindAll `[aA]uthorizationPlugin|tempDestinationAuthorizationEntry|sslContext|crlPath|needClientAuth|allowedOrigins|enabledProtocols|enabledCipherSuites|populateJMSXUserID|rejectDurableConsumers|max\w+PerUser` $xml -1) }}
+{{- if include "quorate.replacesConfig" .env }}{{/* the other file may use the files in /conf, or ignore them */}}
+{{- $mounted := $found }}
+{{- $found = list }}
+{{- if include "quorate.text" .env.QUORATE_CONFIG | trim }}
+{{- $found = list "env.QUORATE_CONFIG" }}
+{{- range $mounted }}{{ $found = append $found (print . " in /conf") }}{{ end }}
+{{- end }}
+{{- end }}
 {{- $token := true }}
 {{- range $name, $value := .env }}
 {{- $text := include "quorate.text" $value | trim }}
 {{- if kindIs "invalid" $value }}
-{{- else if eq $name "QUORATE_CONFIG" }}{{ $config = $text }}
 {{- else if eq $name "QUORATE_SECURITY_TOKEN" }}{{ $token = $text }}
+{{- else if or (not $text) (has (print $name "=" $text) (list "QUORATE_CONSOLE=0.0.0.0:8161" "QUORATE_PLAIN_LINKS=true")) }}
 {{- else if hasSuffix "_OPTS" $name }}
 {{- $found = concat $found (regexFindAll `-D(java\.security|javax\.net\.ssl|jdk\.(tls|certpath)|jetty\.host|jolokia\.conf)[\w.]*` $text -1) }}
-{{- else if and $text (regexMatch "^ACTIVEMQ_(CONNECTION|WEB|JMX)_|^QUORATE_(CERTIFICATE_NAME|PLAIN_LINKS|CONSOLE.*|ZK_PASSWORD|ZK_SECURE|.*_PER_USER)$" $name) }}
+{{- else if eq $name "ACTIVEMQ_CONNECTION_PASSWORD" }}{{ $found = append $found "client logins" }}
+{{- else if regexMatch "^ACTIVEMQ_WEB_(ADMIN_)?PASSWORD$" $name }}{{ $found = append $found "console logins" }}
+{{- else if regexMatch "^QUORATE_(CERTIFICATE_NAME|PLAIN_LINKS|CONSOLE.*|ZK_PASSWORD|ZK_SECURE|.*_PER_USER)$" $name }}
 {{- $found = append $found (print "env." $name) }}
 {{- end }}
 {{- end }}
 {{- if $token }}{{ $found = append $found "securityToken" }}{{ end }}
-{{- if eq $config "/conf/activemq.xml" }}
-{{- if or .users .usersSecret }}{{ $found = append $found "users" }}{{ end }}
-{{- $xml := regexReplaceAll "(?s)<!--.*?-->" (.broker | default "") "" }}
-{{- $found = concat $found (regexFindAll `AuthenticationPlugin|[aA]uthorizationPlugin|tempDestinationAuthorizationEntry|sslContext|crlPath|needClientAuth|allowedOrigins|enabledProtocols|enabledCipherSuites|populateJMSXUserID|rejectDurableConsumers|max\w+PerUser` $xml -1) }}
-{{- else if $config }}{{ $found = append $found "env.QUORATE_CONFIG" }}
-{{- end }}
 {{- range $name, $value := (.service | default dict).annotations }}
-{{- if and (include "quorate.text" $value) (regexMatch "internal|source-ranges|security-groups|allowed|load-balancer-(scheme|type)" $name) }}
+{{- if and (not (has (include "quorate.text" $value) (list "" "false" "internet-facing"))) (regexMatch "internal|source-ranges|security-groups|allowed|load-balancer-(scheme|type)" $name) }}
 {{- $found = append $found (print "service.annotations." $name) }}
 {{- end }}
 {{- end }}
 {{- $found | uniq | toJson }}
+{{- end }}
+
+{{- /* The names of the limits that are set for the store and its bin, as a JSON list. The argument is a map of values. */}}
+{{- define "quorate.limits" }}
+{{- $found := list }}
+{{- if not (include "quorate.replacesConfig" .env) }}
+{{- $found = regexFindAll `\b(binTime|binLimit|storeUsage)\b` (regexReplaceAll "(?s)<!--.*?-->" (.broker | default "") "") -1 }}
+{{- end }}
+{{- range $name, $limit := dict "QUORATE_BIN_TIME" "binTime" "QUORATE_BIN_LIMIT" "binLimit" "QUORATE_STORE_USAGE" "storeUsage" }}
+{{- if include "quorate.text" (get ($.env | default dict) $name) }}{{ $found = append $found $limit }}{{ end }}
+{{- end }}
+{{- $found | uniq | toJson }}
+{{- end }}
+
+{{- /* Not empty if a node does not start from the chart's activemq.xml. The argument is a map of its environment variables. */}}
+{{- define "quorate.replacesConfig" }}
+{{- $file := (. | default dict).QUORATE_CONFIG }}
+{{- if not (or (kindIs "invalid" $file) (eq (toString $file | trim) "/conf/activemq.xml")) }}true{{ end }}
 {{- end }}
 
 {{- /* The store directory of a node. The argument is a map of its environment variables. */}}

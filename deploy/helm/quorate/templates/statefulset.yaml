@@ -26,7 +26,7 @@ spec:
       labels: {{- include "quorate.labels" . | nindent 8 }}
       annotations:
         # A changed activemq.xml restarts the pods, because a reload cannot apply every setting. Users are reloaded without a restart.
-        checksum/config: {{ include "quorate.config" . | sha256sum }}
+        checksum/config: {{ regexReplaceAll `\n *quorate/restrictions:.*` (include "quorate.config" .) "" | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- include "quorate.texts" . | nindent 8 }}
         {{- end }}
