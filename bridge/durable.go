@@ -18,8 +18,6 @@ type durableState struct {
 	warned     bool   // a dead letter has been logged
 	unproven   uint64 // skipped messages that the subscription may have owed; see countUnproven
 	subscribed string // topics for which the target has had a subscriber during this connection; see flow.orphaned
-	leads      bool   // the subscription is restored and not yet emptied for its replacement; see table.leaveToStored
-	entrusted  bool   // a non-durable subscription has left a message to this one
 
 	// Constant from the restoration on.
 	scopes     []scope // from the names of the subscription and of its witnesses
@@ -132,7 +130,7 @@ func (t *table) restore(s *wire.ConsumerInfo, witnessed ...scope) *demand {
 	d.superseded = d.adopted || t.scoped && d.anyScope(func(s scope) bool { return s != current.scope })
 	d.relisted = t.scoped && d.anyScope(func(s scope) bool { return s != scope{} && s.lists != current.lists })
 	d.unscoped = !t.scoped || stored.scope == scope{} && hasWildcardChar(s.Destination.Name)
-	d.replaced, d.leads = d.misnamed, !d.misnamed && !d.adopted && s.Selector == "" && !s.NoLocal
+	d.replaced = d.misnamed
 	return d
 }
 
@@ -271,7 +269,7 @@ func (t *table) review(d *demand) {
 		return
 	}
 	t.addStoredParts(d)
-	exact, connected := false, d.entrusted
+	exact, connected := false, false
 	var paths [][]*wire.BrokerID
 	for p := range d.allMembers() {
 		exact, connected = exact || p.exact && p.durable, connected || !isListed(p.info)
@@ -338,28 +336,12 @@ func (t *table) invalidateNarrower(wide *demand) {
 	}
 }
 
-// leaveToStored reports whether a restored subscription forwards a message that a non-durable one has delivered. The
-// non-durable copy would overtake the backlog. A source may drop non-persistent messages for a closed subscription.
-func (t *table) leaveToStored(topic wire.Destination, persistent bool) bool {
-	for _, d := range t.covering(topic) {
-		stuck := d.refused || d.unlisted && d.paused // it may wait for an operator
-		if d.leads && d.restored && !d.excluded && !stuck && (persistent || d.phase == open) {
-			if !d.entrusted {
-				d.entrusted = true
-				t.invalidate(d)
-			}
-			return true
-		}
-	}
-	return false
-}
-
 // evict moves the consumers of d, whose durable subscription is no longer needed, to other demands.
 func (t *table) evict(d *demand) {
 	all := slices.Collect(d.allMembers())
 	clear(d.members)
 	clear(d.durables)
-	d.exactCount, d.replaced, d.leads = 0, true, false
+	d.exactCount, d.replaced = 0, true
 	t.invalidate(d)
 	for _, p := range all {
 		for dest := range t.destinations(p.info) {

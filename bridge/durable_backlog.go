@@ -31,7 +31,7 @@ func (f *flow) admit(p *transfer, in *wire.MessageDispatch) (err error) {
 	d, path, all := p.demand, in.Message.BrokerPath, in.Destination.Name
 	// The source checks the path for the other subscriptions. A durable one would retain the filtered messages.
 	switch {
-	case p.stored, isBridgeAdvisory(in.Destination), d.durable() && contains(path, f.toID.Value):
+	case isBridgeAdvisory(in.Destination), d.durable() && contains(path, f.toID.Value):
 		return errNotForTarget
 	case d.durable() && !within(path, f.terms.MessageTTL):
 		if d.superseded && d.anyScope(func(s scope) bool { return within(path, s.messageTTL()) }) {

@@ -134,8 +134,7 @@ func (f *flow) onEmpty(id *wire.ConsumerID) {
 		return
 	}
 	// ActiveMQ also gives this answer if another of its threads serves the pull, so a second probe must agree.
-	// An entrusted message can also be younger than the first answer.
-	d.drained, d.idle = !d.wanted() && (d.idle || f.mu.demands.scoped && !d.entrusted), !d.wanted()
+	d.drained, d.idle = !d.wanted() && (d.idle || f.mu.demands.scoped), !d.wanted()
 	if d.drained && (d.unlisted || !d.accountedFor()) && !isWitness(&d.info) && f.mu.demands.scoped && !contains(d.path, vanished.Value) {
 		// The new path reopens the subscription, which collects the messages in flight upstream until the next probe.
 		d.drained, d.path = false, append(slices.Clone(d.path), vanished)

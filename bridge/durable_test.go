@@ -372,26 +372,6 @@ func TestForceDurableBehindAnotherWildcard(t *testing.T) {
 	}
 }
 
-// New messages of a wider non-durable subscription wait behind the backlog.
-func TestWiderConsumerOvertakesNoBacklog(t *testing.T) {
-	forEachDirection(t, func(t *testing.T, l link) {
-		l.target.subscribe("ann", "a.b", wire.ConsumerInfo{})
-		l.up()
-		l.source.awaitBridgeTopics("a.b")
-		l.outage("a.b", numbers(1, 3), func(t *Terms) { t.DynamicOnly = true })
-		l.target.consume(l.target.client(), client.Spec{Destination: "/topic/a.>"})
-		here := l.source.client()
-		l.source.await("the wider subscription", func() bool {
-			l.source.send(here, "/topic/a.c", "other")
-			state := l.owner().network.Bridges()[0]
-			return state.Forwarded+state.Fetched > 0
-		})
-		l.source.send(here, "/topic/a.b", "4")
-		l.target.awaitPending("ann", 4)
-		l.target.receive(l.target.resume("ann", "a.b"), numbers(1, 4)...)
-	})
-}
-
 // With forceDurable, a non-durable consumer receives the messages that were published while the
 // bridge was down. The bridge's durable subscription is deleted when the consumer closes, unless
 // the topic is statically included.

@@ -162,14 +162,11 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 	}
 	f.mu.inFlightTo[k]++
 	retried := d.durable() || in.Destination.Kind == wire.TypeQueue // other refused messages have no order to keep
-	stored := false
 	if sent := cmp.Or(in.Message.OriginalDestination, in.Message.Destination, in.Destination); isTopic(*in.Destination) {
 		if all := f.mu.demands.covering(*in.Destination); len(all) > 1 {
 			for _, o := range all {
 				o.overlaps = true
 			}
-			stored = !d.durable() && !d.info.Retroactive && *in.Destination == *sent && !namesSeveralTopics(sent) &&
-				f.mu.demands.leaveToStored(*sent, in.Message.Persistent)
 		}
 		toList := strings.Contains(sent.Name, ",") || strings.Contains(in.Destination.Name, ",")
 		if toList || *in.Destination != *sent && (shared || f.mayMeetOtherParts(d, *in.Destination)) {
@@ -180,7 +177,7 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 			"the queue gets each message twice if the other broker has the same virtual destination", "topic", sent.Name, "queue", in.Destination.Name)
 	}
 	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
-		hops: len(in.Message.BrokerPath), round: d.round, opened: d.opened, counted: k, stored: stored,
+		hops: len(in.Message.BrokerPath), round: d.round, opened: d.opened, counted: k,
 		follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || namesSeveralTopics(in.Destination)
 }
 
@@ -262,7 +259,6 @@ type transfer struct {
 	counted     inFlightKey
 	follows     bool        // the target must not accept the message ahead of a refused one; see wire.FollowingProducer
 	wildcard    bool        // see sentToWildcard
-	stored      bool        // see table.leaveToStored
 	admitted    bool        // this or an overlapping subscription sends the message
 	registered  bool        // tracked by the dedup
 	skipped     bool        // this subscription did not forward the message

@@ -304,11 +304,6 @@ func (m *model) subscribe() {
 	} else if m.oneIn(2) {
 		r.spec.DurableName = r.id
 	}
-	for _, d := range m.stored {
-		if m.linked { // a new wider subscriber can also cause a non-durable subscription
-			m.lagging[d] = true
-		}
-	}
 	m.readers = append(m.readers, r)
 	m.connect(r)
 }
@@ -352,8 +347,8 @@ func (m *model) publish() {
 	m.noteSubscriptions()
 }
 
-// noteSubscriptions applies the exceptions to the order: a new durable subscription of the bridge can overtake
-// the backlog of an older one, and any subscription can overtake one that the source refuses.
+// noteSubscriptions applies the exceptions to the order: a new or non-durable subscription of the bridge can overtake
+// the backlog of another one, and any subscription can overtake one that the source refuses.
 func (m *model) noteSubscriptions() {
 	stored := append(m.source.durables(), slices.DeleteFunc(m.target.durables(), func(d Durable) bool { return !strings.HasPrefix(d.Client, "onward") })...)
 	for _, d := range stored {
@@ -362,7 +357,7 @@ func (m *model) noteSubscriptions() {
 		}
 		if !slices.Contains(m.stored, d) {
 			m.logf("the bridge has created %s", d.Name)
-		} else if !m.lagging[d] {
+		} else if !m.lagging[d] && !m.overlapsLive(d.Topic) {
 			continue
 		}
 		for _, r := range m.readers {
@@ -380,6 +375,18 @@ func (m *model) noteSubscriptions() {
 		}
 	}
 	m.stored = stored
+}
+
+// overlapsLive reports whether the bridge may have a non-durable subscription to some topics of a durable one.
+func (m *model) overlapsLive(stored string) bool {
+	patterns := topicNames(m.terms.Static)
+	for _, r := range m.readers {
+		if r.spec.DurableName == "" {
+			patterns = append(patterns, r.patterns...)
+		}
+	}
+	patterns = slices.DeleteFunc(patterns, func(p string) bool { return anyCovers([]string{stored}, p) })
+	return slices.ContainsFunc(modelTopics, func(t string) bool { return anyCovers(patterns, t) && anyCovers([]string{stored}, t) })
 }
 
 // settle publishes while the bridge adapts. From then on, the subscribers are owed the topics that the bridge must collect.
