@@ -287,6 +287,79 @@ func local(m *message.Message, _ *localConn) bool {
 	return !travelled
 }
 
+// A reach lists every destination to which the rules can lead a message, whatever the filters and stages decide.
+// Unlike a route, it has patterns for consumer queues, because a migration may not have created them yet.
+type reach struct {
+	Queues, Topics []string
+	Filters        []string // the selectors on the way
+}
+
+// maxReach limits the destinations of a reach. Mirrors and virtual topics can derive names from each other without end.
+const maxReach = 10_000
+
+// reachOf returns the reach of d, which includes d.
+func (rs *ruleSet) reachOf(d message.Destination) (all reach, err error) {
+	seen := map[message.Destination]bool{}
+	var next []message.Destination
+	add := func(list message.Destination) {
+		parts, _ := list.Split() // an invalid list reaches nothing
+		for _, d := range parts {
+			if seen[d] || d.Kind.IsTemp() {
+				continue
+			}
+			if seen[d], next = true, append(next, d); d.Kind == message.Topic {
+				all.Topics = append(all.Topics, d.Name)
+			} else {
+				all.Queues = append(all.Queues, d.Name)
+			}
+		}
+	}
+	add(rs.master.dotted(d))
+	for range maxForwards {
+		level := next
+		next = nil
+		for _, from := range level {
+			if len(seen) > maxReach {
+				return reach{}, errorf(KindResourceLimit, "", "the rules lead to more than %d destinations", maxReach)
+			}
+			for _, f := range rs.forwardsOf(from) {
+				if add(f.Destination); f.Selector != "" && !slices.Contains(all.Filters, f.Selector) {
+					all.Filters = append(all.Filters, f.Selector)
+				}
+			}
+		}
+	}
+	return all, nil
+}
+
+// forwardsOf returns the targets of all rules that cover d, which may be a pattern.
+func (rs *ruleSet) forwardsOf(d message.Destination) (all []Forward) {
+	for _, c := range rs.Virtual.Composites {
+		if c.covers(d) {
+			for _, f := range c.Forward {
+				all = append(all, Forward{rs.master.dotted(f.Destination), f.Selector})
+			}
+		}
+	}
+	for _, t := range rs.Virtual.Topics {
+		if t.covers(d) {
+			all = append(all, Forward{Destination: message.Destination{Kind: message.Queue, Name: t.queuesOf(d.Name)}})
+		}
+	}
+	for _, m := range rs.Virtual.mirrors() {
+		if !m.covers(d) {
+			continue
+		}
+		topic := m.topic(d)
+		if hasWildcard(d.Name) { // an affix could disable a wildcard
+			literal := m.Prefix + d.Name[:strings.IndexAny(d.Name, "*>")]
+			topic.Name = literal[:strings.LastIndexByte(literal, '.')+1] + ">"
+		}
+		all = append(all, Forward{Destination: topic})
+	}
+	return all
+}
+
 // A Way describes one route by which the configuration of virtual destinations forwards or copies
 // messages from or to a destination.
 type Way struct {

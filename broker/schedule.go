@@ -42,7 +42,7 @@ func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localCo
 	if s.only != nil {
 		return r.route(ctx, "send", s, from)
 	}
-	plan, err := r.plan(s.msg)
+	plan, err := r.plan(s.msg, from)
 	if err != nil {
 		return err
 	}
@@ -81,9 +81,9 @@ func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localCo
 	return nil
 }
 
-// A migration, import or salvage brings jobs, but not the cached selectors that would route them.
+// A migration, import or salvage brings jobs, but not the consumers and cached selectors that would route them.
 const (
-	// anySelector marks an occurrence for which the selector cache may be incomplete. The bit is never stored.
+	// anySelector marks an occurrence for which the known selectors may be incomplete. The bit is never stored.
 	anySelector message.Blank = 1 << 6
 	// endlessImportGrace limits anySelector for an endless job, whose unwanted copies would fill the queues.
 	endlessImportGrace = 24 * time.Hour
@@ -97,6 +97,14 @@ func (r *master) markImported(m *message.Message, plan schedule.Plan) {
 	}
 	first := slices.IndexFunc(m.Properties, func(p message.Property) bool { return p.Name == propOwner })
 	m.Properties = slices.Insert(m.Properties, first+1, message.Property{Name: propOwner, Value: until})
+}
+
+// isImported reports whether the mark of markImported applies at a due time.
+func isImported(job *message.Message, due int64) bool {
+	return slices.ContainsFunc(job.Properties, func(p message.Property) bool {
+		until, ok := p.Value.(int64)
+		return ok && p.Name == propOwner && due <= until
+	})
 }
 
 // checkNames returns an error if d contains an invalid name, so that a
@@ -115,7 +123,7 @@ func checkNames(op string, d message.Destination) error {
 }
 
 // plan returns the schedule that the properties of a message request, or nil.
-func (r *master) plan(m *message.Message) (*schedule.Plan, error) {
+func (r *master) plan(m *message.Message, from *localConn) (*schedule.Plan, error) {
 	if r.cfg.NoScheduler || !slices.ContainsFunc(m.Properties, func(p message.Property) bool { return strings.HasPrefix(p.Name, propScheduled) }) {
 		return nil, nil
 	}
@@ -146,7 +154,7 @@ func (r *master) plan(m *message.Message) (*schedule.Plan, error) {
 			asked = true
 		}
 		if err != nil {
-			return nil, errorf(KindInvalidArgument, "send", "property %s: %v%s", p.Name, err, r.cronAnswer(m))
+			return nil, errorf(KindInvalidArgument, "send", "property %s: %v%s%s", p.Name, err, r.cronAnswer(m), from.reachAnswer(m))
 		}
 	}
 	if !asked {
@@ -208,14 +216,13 @@ func (s *outgoing) schedule(r *master, b *store.Batch) {
 // to live starts at now [ActiveMQ SchedulerBroker].
 func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Plan, now int64) *message.Message {
 	c := *m
+	if isImported(m, j.Due) {
+		c.Blank |= anySelector
+	}
 	c.Properties = make([]message.Property, 0, len(m.Properties)+1)
 	for _, p := range m.Properties {
 		switch p.Name {
-		case propDelay, propPeriod, propRepeat, propCron:
-		case propOwner:
-			if until, imported := p.Value.(int64); imported && j.Due <= until {
-				c.Blank |= anySelector
-			}
+		case propDelay, propPeriod, propRepeat, propCron, propOwner:
 		default:
 			c.Properties = append(c.Properties, p)
 		}

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -523,6 +524,8 @@ const (
 	propJobType = "QuorateJMSType" // the job's own type, because that of a reply is advisoryType
 	propBinTime = "QuorateBinTime" // Bin.Keep in milliseconds
 	propSeries  = "QuorateSeries"  // the number of running series of a cron job
+
+	propJobImported = "QuorateAnySelector" // see isImported
 )
 
 // propCronAfter asks for the first time of the message's cron entry after a time, in this broker's time zone. A
@@ -542,6 +545,39 @@ func (r *master) cronAnswer(m *message.Message) string {
 		return ""
 	}
 	return fmt.Sprintf("; the next cron time is %d", plan.First(after, r.cfg.Now().Location()))
+}
+
+// propReachOf asks, like propCronAfter, for the reach of a destination such as queue://a. OpenWire shortens a long
+// refusal, so each answer has only reachPage bytes of the JSON text, from propReachOffset.
+const (
+	propReachOf     = "QuorateReachOf"
+	propReachOffset = "QuorateReachOffset"
+	reachPage       = 1800
+)
+
+// reachAnswer returns the end of that refusal, or "" if m does not ask.
+func (c *localConn) reachAnswer(m *message.Message) string {
+	scheme, name, asks := strings.Cut(textProperty(m, propReachOf), "://")
+	if !asks {
+		return ""
+	}
+	d := message.Destination{Kind: message.Queue, Name: name}
+	if scheme == "topic" {
+		d.Kind = message.Topic
+	}
+	var all reach
+	err := c.mayMigrate()
+	if err == nil {
+		all, err = c.r.rules().reachOf(d)
+	}
+	if err != nil {
+		return "; the reach is unknown: " + err.Error()
+	}
+	text, _ := json.Marshal(all) // strings cannot fail
+	v, _ := m.Property(propReachOffset)
+	offset, _ := v.(int64)
+	rest := text[min(max(offset, 0), int64(len(text))):]
+	return fmt.Sprintf("; the reach continues with %x", rest[:min(len(rest), reachPage)])
 }
 
 // jobChanged is the error text by which a migration recognizes that its copy of a job is outdated.
@@ -612,7 +648,7 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 	}
 	m.Body = c.Budget().Intern(m.Body)
 	if _, moves := ask.Property(propJobMove); moves {
-		m = m.With(propJobType, m.Type).With(propBinTime, r.cfg.Bin.Keep.Milliseconds())
+		m = m.With(propJobType, m.Type).With(propBinTime, r.cfg.Bin.Keep.Milliseconds()).With(propJobImported, isImported(m, j.Due))
 		if plan.Cron != "" {
 			var series int32
 			plan.EachSeries(func(int64, int, int64) { series++ })

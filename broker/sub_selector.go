@@ -324,8 +324,8 @@ func (c *selectorCache) condition(box *mailbox) condition {
 			return true
 		}
 		kept := q.kept.Load()
-		if from == c.r.scheduler.c && c.r.cfg.SelectorCache.Enabled {
-			if _, scheduled := m.Property(propJob); scheduled && (kept == nil || m.Blank&anySelector != 0) { // release 0.3 has not marked its imports
+		if from == c.r.scheduler.c {
+			if _, scheduled := m.Property(propJob); scheduled && (m.Blank&anySelector != 0 || kept == nil && c.r.cfg.SelectorCache.Enabled) { // release 0.3 has not marked its imports
 				return true
 			}
 		}
@@ -558,8 +558,8 @@ func hasLikeWildcard(text string) bool {
 // matchAllSelector is how operators see the selector of a consumer that has none, as in ActiveMQ.
 const matchAllSelector = "TRUE"
 
-// describe returns the selectors of a queue as a JSON array for a migration, or "" if no job depends on them. The array is
-// empty if the queue receives jobs without a known selector; see condition. matchAllSelector replaces selectors that
+// describe returns the selectors of a queue as a JSON array for a migration, or "" if no job depends on them.
+// matchAllSelector stands for an empty cache, which admits every job; see condition. It also replaces selectors that
 // are not loaded yet, or that the consumer advisories would not show to the reader.
 func (c *selectorCache) describe(d message.Destination, reader *localConn) string {
 	box, err := c.r.lookupQueue("list cached selectors", d.Name)
@@ -583,8 +583,8 @@ func (c *selectorCache) describe(d message.Destination, reader *localConn) strin
 			texts = append(texts, cmp.Or(withoutHopFilters(text), matchAllSelector))
 		}
 	}
-	if len(texts) == 0 && !c.r.cfg.SelectorCache.Enabled {
-		return ""
+	if len(texts) == 0 && c.r.cfg.SelectorCache.Enabled {
+		return hidden
 	}
 	slices.Sort(texts)
 	list, _ := json.Marshal(slices.Compact(texts)) // strings cannot fail

@@ -365,7 +365,7 @@ func TestImportedJobNeedsNoCachedSelector(t *testing.T) {
 		"once":        {migrationConnPrefix, true, 0, 1},
 		"finite":      {migrationConnPrefix, true, 2, 3},
 		"endless":     {migrationConnPrefix, true, -1, 2},
-		"no cache":    {migrationConnPrefix, false, 0, 0},
+		"no cache":    {migrationConnPrefix, false, 0, 1},
 		"application": {"ID:app", true, 0, 0},
 	} {
 		simulate(t, name, func(t *testing.T) {

@@ -91,28 +91,24 @@ func (m *mover) calibrate(ctx context.Context) error {
 
 // revealQueues makes an old ActiveMQ list the consumer queues that have a wildcard, such as Consumer.A.VirtualTopic.>.
 // It creates them without an advisory, and no other consumer or browser sees their messages. A probe to a wildcard would
-// create a topic, so each known topic gets one. Only the usual names of virtual topics are probed in a partial move, and
-// after maxDead dead letters, because each topic may have its own dead letter queue.
+// create a topic, so each known topic gets one. A partial move probes only the jobTopics and the usual names of virtual
+// topics. Only those names are probed after maxDead dead letters, because each topic may have its own dead letter queue.
 func (m *mover) revealQueues(ctx context.Context) error {
 	seen, err := m.from.readAdvisories(ctx)
 	if err != nil {
 		return err
 	}
-	err = m.from.eachJob(ctx, func(j *job) { // its topic may not exist yet
-		if to := j.listed.OriginalDestination; to != nil && to.Kind == wire.TypeTopic && !hasWildcardTopic(to) {
-			seen.destinations[*to] = true
-		}
-	})
+	topics, err := m.jobTopics(ctx)
 	if _, refused := errors.AsType[*peer.Refused](err); err != nil && !refused { // moveSchedule reports a refusal
 		return err
 	}
-	var topics []string
 	for d := range seen.destinations {
 		if d.Kind == wire.TypeTopic && !isInternal(d) && !isList(d.Name) && (m.opt.Takes == nil || strings.HasPrefix(d.Name, "VirtualTopic.")) {
 			topics = append(topics, d.Name)
 		}
 	}
 	slices.Sort(topics)
+	topics = slices.Compact(topics)
 	var p prober
 	for _, name := range topics[:min(len(topics), maxRoutes)] { // each probe costs the broker an advisory topic
 		if p.dead >= maxDead && !strings.HasPrefix(name, "VirtualTopic.") {
@@ -137,6 +133,28 @@ func (m *mover) revealQueues(ctx context.Context) error {
 		m.opt.warn("the old broker turns probes into empty dead letters with the property %s, so fewer topics were probed: wildcard consumer queues of topics outside VirtualTopic.> may be missed", probeProperty)
 	}
 	return p.pause(ctx)
+}
+
+// jobTopics returns the topics that the included jobs can reach. They may not exist yet.
+func (m *mover) jobTopics(ctx context.Context) (topics []string, err error) {
+	all := map[wire.Destination]bool{}
+	err = m.from.eachJob(ctx, func(j *job) {
+		if to := j.listed.OriginalDestination; to != nil && m.opt.includes(to) {
+			all[*to] = true
+		}
+	})
+	for to := range all {
+		r, err := m.reachOf(ctx, &to)
+		if err != nil {
+			return topics, err
+		}
+		for _, d := range append(partsOf(&to), r.destinations...) {
+			if isTopic(d) && !isInternal(d) && !hasWildcardTopic(&d) {
+				topics = append(topics, d.Name)
+			}
+		}
+	}
+	return topics, err
 }
 
 // route returns the route that the new broker uses for messages to a destination. Because a

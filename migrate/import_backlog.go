@@ -247,7 +247,7 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 			err = errors.Join(err, s.writer.close(ctx))
 		}
 		if err != nil && (b.Queue == "" || s.writer == nil) && !(im.options.Merge && errors.Is(err, errRedefined)) {
-			h := hold{why: b.String() + " is not imported yet: correct its problem. If no routing rule leads there, --merge imports the scheduled messages of other queues", fedBy: isTopic}
+			h := hold{why: b.String() + " is not imported yet: correct its problem, and run this again", fedBy: isTopic}
 			if b.Queue != "" && !isConsumerQueue(b.Queue) {
 				h.fedBy = feeding(wire.Destination{Kind: wire.TypeQueue, Name: b.Queue})
 			}
@@ -313,9 +313,7 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	s := &batchSender{im: im, result: r, independent: true, open: func() (*writer, error) { return &writer{conn: im.to}, im.checkScheduler(ctx) }}
 	s.crons, s.contents = map[*wire.Message]content.Job{}, map[*wire.Message]content.Key{}
 	im.warnOfJobOwner()
-	if err := im.holdForSelectors(ctx); err != nil {
-		return err
-	}
+	im.holdForSelectors(ctx)
 	uses := map[string]int{}
 	if im.records.consumer != nil { // a migration was interrupted
 		for _, stored := range im.store.Jobs {
@@ -347,7 +345,9 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 		if im.ledger.has(s.contents[rescheduled]) || uses[stored.ID] > 1 {
 			rescheduled.RedeliveryCounter = max(rescheduled.RedeliveryCounter, 1)
 		}
-		s.held = heldBy(im.holds, &job{listed: m, typeKnown: true}, im.reach(m.Destination))
+		if s.held, err = im.whyStoredJobIsHeld(ctx, m); err != nil {
+			return err
+		}
 		if err := s.add(ctx, im.ledger.jobKey(stored.ID, rescheduled.Destination, m), rescheduled); err != nil {
 			return err
 		}
@@ -355,8 +355,21 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	return s.flush(ctx)
 }
 
-// reach returns the argument of heldBy. No broker shows the routes of a stored job, but with Merge the operator states that no rule matters.
-func (im *importer) reach(to *wire.Destination) func() []wire.Destination {
+// whyStoredJobIsHeld is heldBy for the message of a stored job.
+func (im *importer) whyStoredJobIsHeld(ctx context.Context, m *wire.Message) (string, error) {
+	r, err := im.reachOf(ctx, m.Destination)
+	if err != nil {
+		return "", err
+	}
+	j := &job{listed: m, typeKnown: true}
+	if why := r.heldBy(im.holds, j, im.assumeReach(m.Destination)); why != "" || im.options.Merge {
+		return why, nil
+	}
+	return cmp.Or(r.problem, r.heldBy(r.filters, j, nil)), nil
+}
+
+// assumeReach returns the argument of heldBy. With Merge, the operator states that no unknown rule matters.
+func (im *importer) assumeReach(to *wire.Destination) func() []wire.Destination {
 	return func() []wire.Destination {
 		if !im.options.Merge || to == nil {
 			return nil
@@ -366,12 +379,9 @@ func (im *importer) reach(to *wire.Destination) func() []wire.Destination {
 }
 
 // holdForSelectors adds the holds for the selectors of the stores and the broker, which Merge overrides.
-func (im *importer) holdForSelectors(ctx context.Context) error {
+func (im *importer) holdForSelectors(ctx context.Context) {
 	if im.options.Merge {
-		return nil
-	}
-	if err := im.checkScheduler(ctx); err != nil { // for askCron
-		return err
+		return
 	}
 	var stored []Subscription
 	for _, store := range im.options.Stores {
@@ -383,20 +393,15 @@ func (im *importer) holdForSelectors(ctx context.Context) error {
 		im.holds = append(im.holds, hold{why: "the broker does not list its selectors: if none reads JMSXUserID or JMSDeliveryMode, which the import changes, pass --merge",
 			safe: func(j *job) bool { return j.listed.Persistent && j.listed.UserID == "" }})
 	}
-	im.holdForHeaders(cmp.Or(im.state, newBrokerState()).selectors, stored, "if that consumer does not need the scheduled messages, pass --merge")
+	im.holdForHeaders(cmp.Or(im.state, newBrokerState()).selectors, stored)
 	im.holdForRelease03(ctx, "upgrade it, or pass --merge if it has no such topic")
-	return nil
 }
 
 // checkScheduler returns a refusal if the broker has no scheduler. Unlike connection.checkScheduler, it needs no
 // additional permission.
 func (im *importer) checkScheduler(ctx context.Context) error {
-	tx := im.to.newTransaction()
-	if err := im.to.step(ctx, tx, wire.Begin); err != nil {
-		return err
-	}
-	err := im.to.tryDelay(ctx, &wire.Message{Destination: ledgerQueue, Persistent: true, TransactionID: tx})
-	return errors.Join(err, im.to.step(ctx, tx, wire.Rollback))
+	_, err := im.askScheduler(ctx, im.to)
+	return err
 }
 
 // reschedule returns the message that schedules the remaining deliveries of a job. An overdue job

@@ -256,7 +256,7 @@ func TestImportedJobWaitsIfItCouldMissARecipient(t *testing.T) {
 		"selector of the user": {Client: "c", Name: "s", Topic: "t", Selector: "JMSXUserID = 'ann'"},
 		"selector of the mode": {Client: "c", Name: "s", Topic: "t", Selector: "JMSDeliveryMode = 'NON_PERSISTENT'"},
 	} {
-		to := start(t, broker.Config{})
+		to := start(t, broker.Config{Virtual: broker.Virtual{Composites: []broker.Composite{forwarding("q", "", "t")}}})
 		if target.Queue != "" {
 			to.consume(target.Queue, "JMSXUserID = 'ann'")
 		}

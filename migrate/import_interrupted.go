@@ -188,7 +188,11 @@ func (im *importer) adoptStagedJobs(ctx context.Context) error {
 func (im *importer) checkAdoption(ctx context.Context, jobs []*job, ofTarget bool) error {
 	holds := im.stagedHolds()
 	for _, j := range jobs {
-		if why := heldBy(holds, j, im.reach(j.listed.OriginalDestination)); why != "" {
+		r, err := im.reachOf(ctx, j.listed.OriginalDestination)
+		if err != nil {
+			return err
+		}
+		if why := r.heldBy(holds, j, im.assumeReach(j.listed.OriginalDestination)); why != "" {
 			return errors.New("they wait, because " + why)
 		}
 	}

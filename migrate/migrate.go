@@ -74,6 +74,7 @@ type mover struct {
 	topics     []string                    // topics of the new broker at the start of the pass
 	holds      []hold
 	held       map[string]string // by job id; see whyHeld
+	reaches    map[wire.Destination]*reach
 	prober     prober
 	plan       *Plan
 	history    history
@@ -447,14 +448,12 @@ func (m *mover) pass(ctx context.Context) error {
 		return err
 	}
 	m.busy, m.topics, m.defined = state.durables, state.topics(), map[[2]string]*Subscription{}
-	if len(m.plan.allSubscriptions) > 0 {
-		defined, err := m.targetSubscriptions(ctx)
-		if err != nil {
-			return err
-		}
-		for i, s := range defined {
-			m.defined[[2]string{s.Client, s.Name}] = &defined[i]
-		}
+	defined, unlisted := m.targetSubscriptions(ctx)
+	if unlisted != nil && len(m.plan.allSubscriptions) > 0 { // queues move without the list
+		return unlisted
+	}
+	for i, s := range defined {
+		m.defined[[2]string{s.Client, s.Name}] = &defined[i]
 	}
 	if len(m.plan.Subscriptions) > 0 {
 		m.detectBridge(state)
@@ -465,6 +464,10 @@ func (m *mover) pass(ctx context.Context) error {
 		}
 	}
 	m.findHolds(ctx, state)
+	if unlisted != nil {
+		why := fmt.Sprintf("the selectors of the new broker's subscriptions are unknown: %s (%v)", m.jobRemedy(), unlisted)
+		m.holds = append(m.holds, hold{why, isTopic, func(*job) bool { return false }})
+	}
 	m.reportBridges(state)
 	if err := m.passSchedule(ctx); err != nil {
 		return err

@@ -272,7 +272,7 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 		return err
 	}
 	m.warnOfJobOwner()
-	if len(m.stagedHolds()) > 0 && !m.to.isQuorate() {
+	if len(m.stagedHolds()) > 0 && !m.to.isQuorate() && !jobs[0].typeKnown { // the old broker reports no reach either
 		m.warnOnce("scheduled messages move before some durable subscriptions or queues: if a routing rule that ActiveMQ still lacks leads to one of those, move it before they are due")
 	}
 	tx := m.to.newTransaction()
@@ -442,7 +442,11 @@ func (m *mover) checkResumed(ctx context.Context, jobs []*job) error {
 		if m.listedJobs[j.id].index(j) >= 0 { // takeJob leaves a listed job to the old broker
 			continue
 		}
-		if why := heldBy(holds, j, func() []wire.Destination { return m.probeReach(ctx, j) }); why != "" {
+		r, err := m.reachOf(ctx, j.listed.OriginalDestination)
+		if err != nil {
+			return err
+		}
+		if why := r.heldBy(holds, j, m.guessReach(ctx, j)); why != "" {
 			return &peer.Refused{Message: "they wait in the queue " + Waiting + ", because " + why}
 		}
 	}

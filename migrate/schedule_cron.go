@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -60,23 +59,9 @@ func (m *mover) nextCron(ctx context.Context, entry string, after int64) (at int
 	return at, nil
 }
 
-// askCron returns a broker's answer to q, or 0. The answer is part of the refusal of an invalid delay, so no release
-// schedules the request.
+// askCron returns a broker's answer to q, or 0.
 func (m *mover) askCron(ctx context.Context, conn *connection, q cronQuery) (at int64, err error) {
-	if conn == nil || !conn.isQuorate() {
-		return 0, nil
-	}
-	to := ledgerQueue // an import has checked the scheduler, and needs no permission for temporary queues
-	if m.from != nil {
-		if to, err = conn.createTemp(ctx, wire.TypeTempQueue); err != nil {
-			return 0, err
-		}
-		defer func() {
-			err = errors.Join(err, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: to, OperationType: wire.RemoveDestination}))
-		}()
-	}
-	refusal, err := conn.sendInvalidDelay(ctx, &wire.Message{Destination: to, Persistent: to == ledgerQueue},
-		wire.Property{Name: propCron, Value: q.entry}, wire.Property{Name: propCronAfter, Value: q.after})
+	refusal, err := m.askScheduler(ctx, conn, wire.Property{Name: propCron, Value: q.entry}, wire.Property{Name: propCronAfter, Value: q.after})
 	if answer := cronAnswer.FindStringSubmatch(refusal); answer != nil {
 		return strconv.ParseInt(answer[1], 10, 64)
 	}

@@ -28,14 +28,17 @@ const (
 	propDue  = "QuorateDue"  // reported by Quorate: the time of the next delivery
 	propLeft = "QuorateLeft" // reported by Quorate: the number of deliveries after the next one
 
-	propMove    = "QuorateMove"    // asks Quorate after 0.3 to keep a removed job in its bin, and to report the next three
-	propType    = "QuorateJMSType" // the original JMSType
-	propBinTime = "QuorateBinTime" // binTime in milliseconds
-	propSeries  = "QuorateSeries"  // the number of running series of a cron job
+	propMove        = "QuorateMove"        // asks Quorate after 0.3 to keep a removed job in its bin, and to report the next four
+	propType        = "QuorateJMSType"     // the original JMSType
+	propBinTime     = "QuorateBinTime"     // binTime in milliseconds
+	propSeries      = "QuorateSeries"      // the number of running series of a cron job
+	propAnySelector = "QuorateAnySelector" // the job was imported, so it reaches every selectorAware queue
 
 	propOwner = "quorate-scheduled-by" // in a Quorate store, but not in the list of jobs
 
-	propCronAfter = "QuorateCronAfter" // see askCron
+	propCronAfter   = "QuorateCronAfter" // see askCron
+	propReachOf     = "QuorateReachOf"   // see askReach
+	propReachOffset = "QuorateReachOffset"
 
 	propExpiration = "QuorateExpiration" // reported by Quorate, and in the staging queue: the original expiration
 	propSent       = "QuorateSent"       // in the staging queue: the original timestamp
@@ -54,6 +57,7 @@ type job struct {
 	seriesKnown           bool
 	expiration            int64
 	typeKnown             bool            // listed has the original JMSType
+	anySelector           bool            // see propAnySelector
 	binTime               int64           // how many milliseconds the old broker keeps a copy
 	properties            []wire.Property // the application's properties
 	verbatim              string          // see wire.DecodeProperties
@@ -104,6 +108,8 @@ func readJob(m *wire.Message) (*job, error) {
 			j.held = time.UnixMilli(at)
 		case propType:
 			m.JMSType, j.typeKnown = p.Value.(string)
+		case propAnySelector:
+			j.anySelector, _ = p.Value.(bool)
 		case propBinTime:
 			j.binTime, err = parseNumber(p.Value)
 		case propSeries:

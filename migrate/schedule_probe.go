@@ -93,6 +93,28 @@ func (conn *connection) sendInvalidDelay(ctx context.Context, m *wire.Message, m
 	return "", err
 }
 
+// askScheduler returns Quorate's answer to a query, or "" for another broker. The answer is part of the refusal of an
+// invalid delay, so no release schedules the request.
+func (m *mover) askScheduler(ctx context.Context, conn *connection, query ...wire.Property) (string, error) {
+	if conn == nil || !conn.isQuorate() {
+		return "", nil
+	}
+	if m.from == nil { // an import needs no permission for temporary queues
+		tx := conn.newTransaction()
+		if err := conn.step(ctx, tx, wire.Begin); err != nil {
+			return "", err
+		}
+		refusal, err := conn.sendInvalidDelay(ctx, &wire.Message{Destination: ledgerQueue, Persistent: true, TransactionID: tx}, query...)
+		return refusal, errors.Join(err, conn.step(ctx, tx, wire.Rollback))
+	}
+	temp, err := conn.createTemp(ctx, wire.TypeTempQueue)
+	if err != nil {
+		return "", err
+	}
+	refusal, err := conn.sendInvalidDelay(ctx, &wire.Message{Destination: temp}, query...)
+	return refusal, errors.Join(err, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: temp, OperationType: wire.RemoveDestination}))
+}
+
 // tryJobs schedules the jobs at a new Quorate broker in a transaction, and rolls it back. A job that the broker refuses
 // thus stops the move before its batch has left the old broker.
 func (m *mover) tryJobs(ctx context.Context, jobs []*job) error {

@@ -27,11 +27,15 @@ type hold struct {
 	safe  func(*job) bool             // whether the recipient cannot miss a job; nil if the recipient is missing
 }
 
-// heldBy returns why a job must stay, or "". reach returns all destinations of the job, or nil if they are unknown.
-func heldBy(holds []hold, j *job, reach func() []wire.Destination) string {
-	reach = sync.OnceValue(reach)
+// heldBy returns why a job with the reach r must stay, or "". If no broker has reported the destinations, guess
+// returns them, or nil.
+func (r *reach) heldBy(holds []hold, j *job, guess func() []wire.Destination) string {
+	reached := func() []wire.Destination { return r.destinations }
+	if r.destinations == nil {
+		reached = sync.OnceValue(guess)
+	}
 	for _, h := range holds {
-		if (h.safe == nil || !h.safe(j)) && (h.fedBy == nil || reach() == nil || slices.ContainsFunc(reach(), h.fedBy)) {
+		if (h.safe == nil || !h.safe(j)) && (h.fedBy == nil || reached() == nil || slices.ContainsFunc(reached(), h.fedBy)) {
 			return h.why
 		}
 	}
@@ -45,34 +49,32 @@ func (m *mover) stagedHolds() []hold {
 
 // whyHeld is heldBy for a listed job. It keeps the result for one pass, because every batch lists all jobs.
 func (m *mover) whyHeld(ctx context.Context, j *job) string {
-	if len(m.holds) == 0 {
-		return ""
+	if why, known := m.held[j.id]; known || m.held == nil { // jobs that share an id never move
+		return why
 	}
-	why, known := m.held[j.id] // jobs that share an id never move
-	if !known {
-		why = heldBy(m.holds, j, func() []wire.Destination { return m.probeReach(ctx, j) })
-		m.held[j.id] = why
+	r, err := m.reachOf(ctx, j.listed.OriginalDestination)
+	if err != nil {
+		m.held[j.id] = err.Error() // a lost connection also fails the next request
+		return err.Error()
 	}
+	why := cmp.Or(r.heldBy(m.holds, j, m.guessReach(ctx, j)), r.heldBy(r.filters, j, nil))
+	if why == "" {
+		m.compareRules(ctx, j, r)
+		why = r.problem
+	}
+	m.held[j.id] = why
 	return why
 }
 
-// probeReach returns the destinations to which ActiveMQ routes a job, or nil. Quorate does not report its routes, but
-// takes them from the same configuration. Each job gets its own probe, because a filter can read any property.
-func (m *mover) probeReach(ctx context.Context, j *job) []wire.Destination {
-	conn, to := m.to, j.listed.OriginalDestination
-	if conn.isQuorate() {
-		conn = m.probing
+// guessReach returns the argument of heldBy. Each job gets its own probe, because a filter can read any property.
+func (m *mover) guessReach(ctx context.Context, j *job) func() []wire.Destination {
+	return func() []wire.Destination {
+		reached := m.probeJob(ctx, j)
+		if reached == nil {
+			m.warnOnce("neither broker shows the route of some scheduled messages, so they wait for unrelated recipients too: check that the user may write to their destinations at ActiveMQ, and that its store is not full")
+		}
+		return reached
 	}
-	if conn == nil || to == nil {
-		return nil
-	}
-	properties, _, _ := wire.DecodeProperties(j.listed.Properties) // readJob has reported the error
-	reached, err := m.prober.send(ctx, &writer{conn: conn}, newProbe(*to, j.listed, nil), properties)
-	if err != nil || len(reached) == 0 {
-		m.warnOnce("ActiveMQ does not show the route of some scheduled messages, so they wait for unrelated recipients too: check that the user may write to their destinations there, and that its store is not full")
-		return nil
-	}
-	return append(reached, partsOf(to)...)
 }
 
 func isTopic(d wire.Destination) bool { return d.Kind == wire.TypeTopic }
@@ -92,11 +94,7 @@ func (m *mover) findHolds(ctx context.Context, target *brokerState) {
 	firstPass := m.held == nil
 	m.holds, m.held = nil, map[string]string{}
 	m.holdForMissing(target, firstPass)
-	remedy := "let the old broker deliver them and run this again, or stop it and run quorate import"
-	if m.from.isQuorate() {
-		remedy = deliverOrResend
-	}
-	m.holdForHeaders(slices.Concat(m.plan.selectors, target.selectors), m.plan.allSubscriptions, remedy)
+	m.holdForHeaders(slices.Concat(m.plan.selectors, target.selectors), m.plan.allSubscriptions)
 	if m.to.isQuorate() {
 		m.holdForRelease03(ctx, "upgrade it, and run this again")
 	} else if m.from.isQuorate() {
@@ -106,9 +104,20 @@ func (m *mover) findHolds(ctx context.Context, target *brokerState) {
 	}
 }
 
+// jobRemedy returns the advice for jobs that cannot move unchanged.
+func (m *mover) jobRemedy() string {
+	switch {
+	case m.from == nil:
+		return "if that recipient does not need the scheduled messages, pass --merge"
+	case m.from.isQuorate():
+		return deliverOrResend
+	}
+	return "let the old broker deliver them and run this again, or stop it and run quorate import"
+}
+
 const deliverOrResend = "let the old broker deliver them ('quorate job move' changes the time) and run this again, or resend them at the new broker and use 'quorate job remove'"
 
-// holdForMissing adds a hold for each subscription and queue that the new broker lacks. No probe releases a job from
+// holdForMissing adds a hold for each subscription and queue that the new broker lacks. No reach releases a job from
 // a recipient that is expected to arrive in this run.
 func (m *mover) holdForMissing(target *brokerState, firstPass bool) {
 	add := func(place string, expected bool, fedBy func(wire.Destination) bool) {
@@ -155,26 +164,35 @@ type selection struct {
 
 // holdForHeaders adds a hold for each selector that reads a header which a move can change. It also checks the
 // subscriptions of the new broker.
-func (m *mover) holdForHeaders(all []selection, subscriptions []Subscription, remedy string) {
-	subscriptions = slices.Clone(subscriptions)
-	for _, s := range m.defined {
-		subscriptions = append(subscriptions, *s)
-	}
+func (m *mover) holdForHeaders(all []selection, subscriptions []Subscription) {
 	for _, s := range subscriptions {
 		all = append(all, selection{wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, s.Selector})
 	}
 	for _, s := range all {
-		parsed, err := selector.Parse(s.text)
-		add := func(header string, fedBy func(wire.Destination) bool, kept func(*job) bool) {
-			if slices.Contains(parsed.Identifiers(), header) || err != nil && strings.Contains(s.text, header) { // such as XPATH
-				why := fmt.Sprintf("a move can change %s, which the selector %q of %s reads: %s", header, s.text, destinationURI(&s.from), remedy)
-				m.holds = append(m.holds, hold{why, fedBy, kept})
-			}
-		}
-		add("JMSType", nil, func(j *job) bool { return j.typeKnown })                             // the probe of such a job lacks the type too
-		add("JMSDeliveryMode", feeding(s.from), func(j *job) bool { return j.listed.Persistent }) // only a store shows the mode
-		add("JMSXUserID", feeding(s.from), func(j *job) bool { return j.listed.UserID+m.opt.To.User+m.opt.To.Password == "" })
+		m.holds = append(m.holds, m.headerHolds(s.text, destinationURI(&s.from), m.jobRemedy(), feeding(s.from))...)
 	}
+	remedy := m.jobRemedy()
+	if m.from != nil { // an earlier hold applies if the old broker can deliver to the subscription
+		remedy = "only the new broker has that subscription, so resend them there before they are due, and delete them at the old broker"
+	}
+	for _, s := range m.defined {
+		m.holds = append(m.holds, m.headerHolds(s.Selector, s.place(), remedy, feeding(wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}))...)
+	}
+}
+
+// headerHolds returns the holds for one selector or filter.
+func (m *mover) headerHolds(text, owner, remedy string, fedBy func(wire.Destination) bool) (all []hold) {
+	parsed, err := selector.Parse(text)
+	add := func(header string, fedBy func(wire.Destination) bool, kept func(*job) bool) {
+		if slices.Contains(parsed.Identifiers(), header) || err != nil && strings.Contains(text, header) { // such as XPATH
+			why := fmt.Sprintf("a move can change %s, which the selector %q of %s reads: %s", header, text, owner, remedy)
+			all = append(all, hold{why, fedBy, kept})
+		}
+	}
+	add("JMSType", nil, func(j *job) bool { return j.typeKnown })                   // the probe of guessReach lacks the type too
+	add("JMSDeliveryMode", fedBy, func(j *job) bool { return j.listed.Persistent }) // only a store shows the mode
+	add("JMSXUserID", fedBy, func(j *job) bool { return j.listed.UserID+m.opt.To.User+m.opt.To.Password == "" })
+	return all
 }
 
 // holdForRelease03 adds a hold for a new broker that routes moved jobs by its own selector cache, which lacks the
@@ -190,11 +208,12 @@ func (m *mover) holdForRelease03(ctx context.Context, remedy string) {
 // selectAll represents the selector of a consumer that has none.
 const selectAll = "TRUE"
 
-// holdForConsumers adds a hold for a queue that a selectorAware virtual topic of ActiveMQ could skip. The only proof is
-// a connected consumer that selects the job: ActiveMQ does not show its cache, and Quorate delivers an imported job
-// regardless of its own.
+// holdForConsumers adds a hold for a queue that a selectorAware virtual topic of ActiveMQ could skip. ActiveMQ does not
+// show its cache, so only its connected consumers count. One of them must select the job, or they must have all
+// selectors by which Quorate would route it.
 func (m *mover) holdForConsumers(q string, connected []string) {
 	cached, aware := m.plan.cached[q]
+	covered := !slices.ContainsFunc(cached, func(text string) bool { return !slices.Contains(connected, text) })
 	var selectors []*selector.Selector
 	for _, text := range connected {
 		if s, err := selector.Parse(text); err == nil {
@@ -206,7 +225,7 @@ func (m *mover) holdForConsumers(q string, connected []string) {
 			"run this again while a consumer that selects them is connected there, delete the queue if it is obsolete, %s", q, cmp.Or(strings.Join(cached, "; "), "unknown"), deliverOrResend),
 		fedBy: func(d wire.Destination) bool { return isTopic(d) && mayConsume(q, d.Name) },
 		safe: func(j *job) bool { // release 0.3 reports neither types nor selectorAware queues
-			return !aware && j.typeKnown || slices.ContainsFunc(selectors, j.matches)
+			return j.typeKnown && (!aware || covered && !j.anySelector) || slices.ContainsFunc(selectors, j.matches)
 		},
 	})
 }

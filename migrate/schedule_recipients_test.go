@@ -60,7 +60,7 @@ func TestMovedJobKeepsItsTypeAndACopy(t *testing.T) {
 
 // holdsJobFor reports whether a job stays that reaches only one destination.
 func (m *mover) holdsJobFor(to *wire.Destination) bool {
-	return heldBy(m.holds, &job{listed: &wire.Message{UserID: "ann"}}, func() []wire.Destination { return partsOf(to) }) != ""
+	return new(reach).heldBy(m.holds, &job{listed: &wire.Message{UserID: "ann"}}, func() []wire.Destination { return partsOf(to) }) != ""
 }
 
 func TestJobStaysForASelectorOfAChangedHeader(t *testing.T) {
@@ -73,7 +73,7 @@ func TestJobStaysForASelectorOfAChangedHeader(t *testing.T) {
 		"":                                   {},
 	} {
 		m := &mover{opt: &Options{}}
-		m.holdForHeaders([]selection{{*queue("a,Group.A.t"), text}}, nil, "")
+		m.holdForHeaders([]selection{{*queue("a,Group.A.t"), text}}, nil)
 		if m.holdsJobFor(topic("t")) != want.own || m.holdsJobFor(queue("a")) != want.own || m.holdsJobFor(queue("b")) != want.other {
 			t.Errorf("%s: want %+v", text, want)
 		}

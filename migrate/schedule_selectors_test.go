@@ -15,9 +15,9 @@ func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
 	t.Parallel()
 	const q, x, y = "Group.A.orders", "c = 'x'", "c IS NULL"
 	for _, c := range []struct {
-		plain             bool
-		cached, connected []string
-		reason            string
+		plain, imported, noCache bool
+		cached, connected        []string
+		reason                   string
 	}{
 		{plain: true, cached: []string{x}},
 		{cached: []string{x, y}, connected: []string{y}},
@@ -25,12 +25,15 @@ func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
 		{cached: []string{x, y}, connected: []string{x, y}},
 		{cached: []string{x, y}, connected: []string{""}},
 		{cached: []string{""}, connected: []string{x}, reason: "TRUE"},
-		{reason: "unknown"},
+		{reason: "TRUE"},
 		{connected: []string{y}},
 		{connected: []string{x}, reason: "match no consumer"},
-		{cached: []string{x}, connected: []string{x}, reason: "match no consumer"},
+		{cached: []string{x}, connected: []string{x}},
+		{imported: true, cached: []string{x}, connected: []string{x}, reason: "match no consumer"},
+		{noCache: true},
+		{noCache: true, imported: true, reason: "unknown"},
 	} {
-		cfg := broker.Config{Name: "old", SelectorCache: broker.SelectorCache{Enabled: true}}
+		cfg := broker.Config{Name: "old", SelectorCache: broker.SelectorCache{Enabled: !c.noCache}}
 		cfg.Virtual.Topics = []broker.VirtualTopic{{Name: "orders", Prefix: "Group.*.", SelectorAware: !c.plain}}
 		from, to := start(t, cfg), start(t, broker.Config{Name: "new"})
 		subscribe := func(at *testBroker, selectors []string) *connection {
@@ -44,7 +47,11 @@ func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
 		}
 		subscribe(from, c.cached).disconnect()
 		subscribe(to, c.connected)
-		from.send(text(queue(q), "creates the queue"), scheduledOrder(topic("orders")), scheduledOrder(topic("other")))
+		sender := from.client("")
+		if c.imported {
+			sender = from.clientWithPrefix(connectionIDPrefix, "")
+		}
+		from.sendOn(sender, text(queue(q), "creates the queue"), scheduledOrder(topic("orders")), scheduledOrder(topic("other")))
 		left, stay := move(t, Options{From: from.Broker, To: to.withProbes(to.asActiveMQ("new"))}).Left, min(len(c.reason), 1)
 		if len(left) != stay || len(from.jobs()) != stay || !strings.Contains(fmt.Sprint(left), c.reason) {
 			t.Errorf("%+v: %d jobs stay; left %v", c, len(from.jobs()), left)
@@ -110,10 +117,13 @@ func TestEachSelectorAwareQueueNeedsItsOwnConsumer(t *testing.T) {
 
 func TestJobWaitsForAConsumerQueueWithACustomPrefix(t *testing.T) {
 	t.Parallel()
-	for moved, name := range []string{"unknown routes", "probed routes"} {
+	for name, moved := range map[string]int{"unknown routes": 0, "probed routes": 1, "reported routes": 1} {
 		from, to, o := startBrokers(t)
-		if moved > 0 {
-			o.To = to.withProbes(to.asActiveMQ("new"))
+		if o.To = to.asActiveMQ("new"); name == "probed routes" {
+			o.To = to.withProbes(o.To)
+		}
+		if name != "reported routes" {
+			o.From = from.withoutAnswers()
 		}
 		from.send(text(queue("Group.A.orders"), "a"), scheduledOrder(topic("orders")), scheduledOrder(queue("q")))
 		o.Takes = func(d string) bool { return d != "queue://Group.A.orders" }
@@ -140,20 +150,25 @@ func TestJobMovesAfterAQueueThatAppearsDuringTheRun(t *testing.T) {
 func TestImportedJobWaitsForAMasterAfterRelease03(t *testing.T) {
 	t.Parallel()
 	to := start(t, broker.Config{})
-	old := Broker{URL: proxy(to, func(near, far net.Conn) {
-		client, server := openWireEnd(near), openWireEnd(far)
-		go client.relay(server, func(d wire.Data) []wire.Data { return []wire.Data{d} })
-		server.relay(client, func(d wire.Data) []wire.Data {
-			if r, ok := d.(*wire.ExceptionResponse); ok {
-				r.Exception.Message = cronAnswer.ReplaceAllString(r.Exception.Message, "")
-			}
-			return []wire.Data{d}
-		})
-	})}
+	old := to.withoutAnswers()
 	stores := []*content.Store{{Reader: listStore{text(topic("t"), "0")}, Jobs: []content.Job{{ID: "j"}}}}
 	for _, merge := range []bool{false, true} {
 		if all, err := Import(testContext(t), ImportOptions{To: old, Stores: stores, Merge: merge}); err != nil || all[0].Complete() != merge {
 			t.Errorf("merge %v: %+v, %v", merge, all, err)
 		}
 	}
+}
+
+// withoutAnswers imitates release 0.3, which ignores the queries of askScheduler.
+func (s *testBroker) withoutAnswers() Broker {
+	return Broker{URL: proxy(s, func(near, far net.Conn) {
+		client, server := openWireEnd(near), openWireEnd(far)
+		go client.relay(server, func(d wire.Data) []wire.Data { return []wire.Data{d} })
+		server.relay(client, func(d wire.Data) []wire.Data {
+			if r, ok := d.(*wire.ExceptionResponse); ok {
+				r.Exception.Message, _, _ = strings.Cut(r.Exception.Message, "; the ")
+			}
+			return []wire.Data{d}
+		})
+	})}
 }
