@@ -67,6 +67,9 @@ func newImportReport(source *amqstore.Source, began time.Time) *importReport {
 		plural(subscriptions, "durable subscription"), plural(branches, "prepared XA transaction"))
 	if slices.ContainsFunc(r.Stores, func(s importedStore) bool { return s.Format == "scheduler" }) {
 		r.contents += " and " + plural(jobs, "scheduled job")
+		if branches > 0 {
+			r.Warnings = append(r.Warnings, "ActiveMQ does not store the scheduled sends of prepared XA transactions: if one had any, send them again after its commit")
+		}
 	} else {
 		r.contents += "; no scheduler store was found"
 	}

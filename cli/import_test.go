@@ -6,8 +6,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore"
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/testkit/oldstore"
 )
@@ -95,5 +97,15 @@ func TestCommandsPointToImport(t *testing.T) {
 	}
 	if oldstore.Fingerprint(t, data) != before {
 		t.Error("the old files have changed")
+	}
+}
+
+func TestImportWarnsOfScheduledSendsInBranches(t *testing.T) {
+	branches, scheduler := &content.Store{Branches: []*content.Branch{{}}}, &content.Store{Format: "scheduler"}
+	for _, stores := range [][]*content.Store{{branches}, {scheduler}, {branches, scheduler}} {
+		warnings := newImportReport(&amqstore.Source{Stores: stores}, time.Now()).Warnings
+		if warned := strings.Contains(strings.Join(warnings, "\n"), "scheduled sends"); warned != (len(stores) == 2) {
+			t.Errorf("%d stores give the warnings %q", len(stores), warnings)
+		}
 	}
 }

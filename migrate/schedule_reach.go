@@ -82,8 +82,8 @@ func (m *mover) compareRules(ctx context.Context, j *job, r *reach) {
 		d.Name = strings.ReplaceAll(d.Name, "&sbquo;", ",") // the spelling of a list in an advisory
 		covers := func(p wire.Destination) bool { return p.Kind == d.Kind && overlap(kindOf(&d), p.Name, d.Name) }
 		if temporary := strings.HasPrefix(d.Name, "ID:"); !temporary && !slices.ContainsFunc(r.destinations, covers) {
-			r.problem = fmt.Sprintf("only the old broker routes %s to %s: copy that rule to the new broker and run this again, or %s",
-				destinationURI(j.listed.OriginalDestination), destinationURI(&d), m.jobRemedy())
+			r.problem = fmt.Sprintf("only the old broker routes %s to %s: copy that rule to the new broker, also before an import, and run this again",
+				destinationURI(j.listed.OriginalDestination), destinationURI(&d))
 		}
 	}
 }
