@@ -1,13 +1,11 @@
 package broker
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/broker/queue"
-	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -89,7 +87,6 @@ func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) {
 		if b.add(r.ctx, op, l, r.scheduler.c) != nil {
 			r.notEnqueued(ReasonDestinationDeleted, l.to, nil, s.msg, from)
 		}
-		b.addSessionQueues(d)
 	}
 	s.topics = rt.topics
 	stored := map[store.QueueID]bool{}
@@ -101,33 +98,11 @@ func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) {
 	for _, to := range rt.targets {
 		// A subscription that is newer than the prepare may have got the previous retained message from
 		// its replay. With noLocal, the prepare may have omitted it instead.
-		// That of a session may have replaced a non-durable one; see routeEpoch.
-		owed := retained && to.box.durable != nil && !to.box.noLocal() || to.box.ofSession()
-		if to.box.id == 0 || owed && !stored[to.box.id] && (to.condition == nil || to.condition(s.msg, from)) {
+		owed := retained && to.box.durable != nil && !stored[to.box.id] && !to.box.noLocal()
+		if to.box.id == 0 || owed && (to.condition == nil || to.condition(s.msg, from)) {
 			s.boxes = append(s.boxes, to.box)
 		}
 	}
-}
-
-// addSessionQueues adds the queues through which sessions subscribe to d, if it is a virtual topic.
-func (b *router) addSessionQueues(d message.Destination) {
-	rt, err := b.r.plannedRoute(d)
-	if err != nil { // the rules have changed since the prepare
-		return
-	}
-	for _, l := range rt.legs {
-		if l.box != nil && l.box.ofSession() && cmp.Or(l.named, l.from) == d {
-			b.addTarget(l.box, l.condition)
-		}
-	}
-}
-
-// ofSession reports whether b is the stored subscription or the queue of a session.
-func (b *mailbox) ofSession() bool {
-	if b.durable != nil {
-		return namesMQTTSubscription(b.durable.Name)
-	}
-	return session.IsQueue(b.name)
 }
 
 // senderOf returns the connection whose id begins the id of m, so that noLocal applies to a recovered

@@ -13,7 +13,6 @@ import (
 
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/limits"
-	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -355,46 +354,6 @@ func TestRecoveredBranchRetains(t *testing.T) {
 	r.wantRetained(want)
 	r.failover()
 	r.wantRetained(want)
-}
-
-// A session gets a prepared message once, whether it raises its QoS before or after the prepare.
-func TestRecoveredBranchFeedsReplacedSubscriptions(t *testing.T) {
-	topic := topicNamed("VirtualTopic.t")
-	for name, target := range map[string]session.Target{
-		"durable":  {From: topic, Durable: "AT_LEAST_ONCE:t"},
-		"no local": {From: topicNamed("VirtualTopic.>"), Durable: "EXACTLY_ONCE:#", NoLocal: true},
-		"queue":    {From: queueNamed("Consumer.device:AT_LEAST_ONCE.VirtualTopic.*")},
-	} {
-		for _, order := range []string{"rpf", "prf", "pfr"} {
-			simulate(t, name+" "+order, func(t *testing.T) {
-				r := newRig(t, func(c *Config) { c.Virtual.Topics = []VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}} })
-				for _, step := range order {
-					switch step {
-					case 'r':
-						device := r.connect("device")
-						target.Action, target.Replaces = session.Create, topic.Name
-						r.must(wait(t, func(done func(error)) {
-							device.c.local().ChangeSession(session.Change{Targets: []session.Target{target}}, func(refused []error, err error) { done(errors.Join(append(refused, err)...)) })
-						}))
-						device.c.Close()
-					case 'p':
-						a := r.connect("")
-						tx := a.begin(branchName)
-						a.send(persistent(topicNamed("other"), "unmatched"), tx)
-						a.send(persistent(topicNamed("VirtualTopic.t,VirtualTopic.u"), "x"), tx)
-						r.must(errorOf(a.prepare(branchName)))
-					case 'f':
-						r.failover()
-					}
-				}
-				r.connect("").mustCommit()
-				device := r.connect("device")
-				device.subscribe(Spec{Destination: target.From, DurableName: target.Durable, NoLocal: target.NoLocal, Prefetch: 10})
-				device.expect("x")
-				device.nothing(r)
-			})
-		}
-	}
 }
 
 func TestRecoveredBranchFeedsDurableSubscriptions(t *testing.T) {
