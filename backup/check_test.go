@@ -245,6 +245,72 @@ func TestDamagedLogNamesRestorableEntry(t *testing.T) {
 	}
 }
 
+// One damaged bit costs only the entries from that bit on, and the restore must not omit them silently.
+func TestRestoreUpToDamagedEntry(t *testing.T) {
+	key, encrypted := newKey(t)
+	for name, test := range map[string]struct {
+		options Options
+		limit   partLimit
+		noTimes bool
+	}{
+		"one part":       {limit: defaultPartLimit},
+		"several parts":  {limit: partLimit{1, 1}},
+		"encrypted":      {limit: defaultPartLimit, options: encrypted},
+		"unrecorded end": {limit: defaultPartLimit, noTimes: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+			r := open(t, fs)
+			r.partLimit = test.limit
+			c := makeWith(t, r, h, test.options).Copy
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			grow := func() {
+				h.Send(10)
+				_, err := r.Grow(t.Context(), h, c, 0, test.options)
+				must(err)
+			}
+			grow()
+			intact, sum := h.Digest()
+			segment, err := fs.OpenReadWrite(fs.PathJoin(c.dir, partName(logDir, c.part), "0000000000000002.wal"), category)
+			must(err)
+			before, err := io.ReadAll(segment)
+			must(err)
+			grow()
+			b, at := []byte{0}, int64(len(before))+40 // in the next entry
+			_, err = segment.ReadAt(b, at)
+			must(err)
+			_, err = segment.WriteAt([]byte{b[0] ^ 1}, at)
+			must(errors.Join(err, segment.Close()))
+			if test.noTimes {
+				c.PartEnds, c.LogEnd = nil, 0
+				must(errors.Join(c.writeManifest(fs), fs.Remove(fs.PathJoin(c.dir, timesFile))))
+			}
+
+			c = copies(t, fs, 1)[0]
+			c.Identities = key
+			for _, c.AllowDamage = range []bool{true, false} {
+				_, end, err := Find([]*Copy{c}, Until{})
+				if err == nil {
+					err = c.Restore(t.Context(), fs, lone.Dir, end)
+				}
+				if !errors.Is(err, wal.ErrCorrupt) || !strings.HasSuffix(err.Error(), fmt.Sprint("--until ", intact)) {
+					t.Fatalf("want --until %d, got %v", intact, err)
+				}
+			}
+			must(c.Restore(t.Context(), fs, lone.Dir, intact))
+			if sumOf(t, c, fs, intact) != sum {
+				t.Error("the restored contents differ")
+			}
+			makeWith(t, r, h, test.options)
+		})
+	}
+}
+
 // A stopped store that has lost its log or its index has only intact records.
 func TestBackupOfIncompleteStore(t *testing.T) {
 	for _, name := range []string{storedir.Log, storedir.State} {

@@ -46,7 +46,9 @@ func (r *Repository) openLog(c *Copy) (*wal.Log, error) {
 		return nil, fmt.Errorf("%w: make a new backup without --log", c.lostTimes)
 	}
 	l, err := r.openPart(r.fs.PathJoin(c.dir, partName(logDir, c.part)))
-	if err != nil {
+	if errors.Is(err, wal.ErrCorrupt) {
+		return nil, fmt.Errorf("%w: make a new backup without --log", err)
+	} else if err != nil {
 		return nil, err
 	}
 	if l.LastIndex() == 0 && c.part > 0 {

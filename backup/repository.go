@@ -74,6 +74,7 @@ type Copy struct {
 	times        []Mark // commit times of the archived entries; loadTimes may load only those of the last parts
 	earlierMarks int    // number of elements of times that belong to parts before the last
 	lostTimes    error  // set if a times file lacks entries of PartEnds; a restore by entry may still succeed
+	lostEnd      error  // set if the last part is corrupt and no file records its end, so that End may be too early
 }
 
 // Open opens a backup directory, creating it if necessary, and locks it until Close.
@@ -213,7 +214,7 @@ func load(disk vfs.FS, dir string) (*Copy, error) {
 // to find the end of the log.
 func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	var parts [][]Mark
-	c.earlierMarks, c.lostTimes = 0, nil
+	c.earlierMarks, c.lostTimes, c.lostEnd = 0, nil, nil
 	for n, found := c.part, false; n >= 0 && (all || !found); n-- {
 		name := partName(timesFile, n)
 		text, err := readMetaFile(disk, c.dir, name)
@@ -241,8 +242,14 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	}
 	var last wal.Index
 	if len(c.times) == c.earlierMarks { // the last times file is missing, but its part of the log may have entries
-		log, _ := wal.Verify(disk, disk.PathJoin(c.dir, partName(logDir, c.part))) // Check reports the error
-		last = log.Last
+		log, err := wal.Verify(disk, disk.PathJoin(c.dir, partName(logDir, c.part))) // Check reports other errors
+		if last = log.Last; errors.Is(err, wal.ErrCorrupt) && c.part >= len(c.PartEnds) {
+			_ = c.entries(disk, ^wal.Index(0), func(es []wal.Entry) error { // lostEnd reports the damage
+				last = es[len(es)-1].Index
+				return nil
+			})
+			c.lostEnd = fmt.Errorf("%w: %w", ErrDamaged, err)
+		}
 	}
 	if last = slices.Max(append([]wal.Index{last}, c.PartEnds...)); last > c.End().Position {
 		c.times = append(c.times, Mark{last, c.End().Time}) // a repeated time means an unknown time; see at

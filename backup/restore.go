@@ -39,6 +39,9 @@ func Find(all []*Copy, u Until) (*Copy, wal.Index, error) {
 	for _, c := range slices.Backward(all) {
 		switch end := c.End(); {
 		case u.Position == 0 && u.Time.IsZero():
+			if c.lostEnd != nil {
+				return nil, 0, withUntil(c.lostEnd, end.Position)
+			}
 			return c, end.Position, nil
 		case u.Position > 0 && c.Position <= u.Position:
 			if u.Position <= end.Position {
@@ -303,68 +306,44 @@ func (c *Copy) copyLog(ctx context.Context, disk vfs.FS, dir string, upTo wal.In
 		return err
 	}
 	if err = l.Reset(c.Position, c.Term); err == nil && upTo > c.Position {
-		err = c.entries(disk, dir+".read", upTo, c.decryptEntries(func(es []wal.Entry) error {
+		err = c.entries(disk, upTo, c.decryptEntries(func(es []wal.Entry) error {
 			last := es[len(es)-1]
 			return errors.Join(l.Append(&wal.State{Term: last.Term, Commit: last.Index}, es), ctx.Err())
 		}))
 	}
 	if errors.Is(err, ErrDamaged) {
-		err = fmt.Errorf("%w\nto restore the backup without the later entries, add --until %d", err, l.LastIndex())
+		err = withUntil(err, l.LastIndex())
 	}
 	return errors.Join(err, l.Close())
 }
 
-// entries passes the archived entries to f in batches. Opening a log writes to it, and the backup
-// may be read-only, so each part is read from a temporary copy.
-func (c *Copy) entries(disk vfs.FS, tmp string, upTo wal.Index, f func([]wal.Entry) error) error {
-	next := c.Position + 1
-	for n := 0; n <= c.part && next <= upTo; n++ {
-		var err error
-		if next, err = c.entriesOf(disk, n, tmp, next, upTo, f); err != nil {
+// withUntil adds the remedy to the error of an archived log that is readable up to the entry last.
+func withUntil(err error, last wal.Index) error {
+	return fmt.Errorf("%w\nto restore the backup without the later entries, add --until %d", err, last)
+}
+
+// entries passes the archived entries up to upTo to f in batches. If an entry is unreadable, it passes
+// all earlier entries and returns ErrDamaged. It does not write to the backup.
+func (c *Copy) entries(disk vfs.FS, upTo wal.Index, f func([]wal.Entry) error) error {
+	const batchBytes = 16 << 20 // large, because each batch reads its segment from the start
+	last, term := c.Position, c.Term
+	for n := 0; n <= c.part && last < upTo; {
+		es, err := wal.ReadAfter(disk, disk.PathJoin(c.dir, partName(logDir, n)), last, term, batchBytes)
+		if len(es) == 0 { // an error after the first entry recurs in the next batch
+			if err != nil {
+				return fmt.Errorf("%w: %w", ErrDamaged, err)
+			}
+			n++
+			continue
+		}
+		es = es[:min(wal.Index(len(es)), upTo-last)]
+		last, term = es[len(es)-1].Index, es[len(es)-1].Term
+		if err := f(es); err != nil {
 			return err
 		}
 	}
-	if next <= upTo {
-		return fmt.Errorf("%w: the log ends at entry %d, expected %d", ErrDamaged, next-1, upTo)
+	if last < upTo {
+		return cmp.Or(c.checkLog(disk), fmt.Errorf("%w: the log ends at entry %d, expected %d", ErrDamaged, last, upTo))
 	}
 	return nil
-}
-
-// entriesOf passes the entries of one part to f, starting at index i. It returns the index of the
-// next entry.
-func (c *Copy) entriesOf(disk vfs.FS, part int, tmp string, i, upTo wal.Index, f func([]wal.Entry) error) (wal.Index, error) {
-	from := disk.PathJoin(c.dir, partName(logDir, part))
-	names, err := disk.List(from)
-	if err != nil {
-		return i, fmt.Errorf("%w: %w", ErrDamaged, err)
-	}
-	if err := disk.MkdirAll(tmp, 0o750); err != nil {
-		return i, err
-	}
-	for _, name := range names {
-		if name != lockFile {
-			err = errors.Join(err, vfs.Copy(disk, disk.PathJoin(from, name), disk.PathJoin(tmp, name)))
-		}
-	}
-	if err == nil {
-		i, err = eachEntry(disk, tmp, i, upTo, f)
-	}
-	return i, errors.Join(err, disk.RemoveAll(tmp))
-}
-
-func eachEntry(disk vfs.FS, dir string, i, upTo wal.Index, f func([]wal.Entry) error) (wal.Index, error) {
-	l, err := wal.Open(dir, wal.Options{FS: disk, CacheBytes: 1, FillAhead: -1})
-	if err != nil {
-		return i, fmt.Errorf("%w: %w", ErrDamaged, err)
-	}
-	for upTo = min(upTo, l.LastIndex()); i <= upTo && err == nil; {
-		var es []wal.Entry
-		if es, err = l.Entries(i, upTo+1, partBytes); err != nil {
-			err = fmt.Errorf("%w: log: %w", ErrDamaged, err)
-			break
-		}
-		i += wal.Index(len(es))
-		err = f(es)
-	}
-	return i, errors.Join(err, l.Close())
 }

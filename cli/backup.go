@@ -168,7 +168,8 @@ func (o *backupRun) reportAndPrune(out io.Writer, r *backup.Repository, dir stri
 	case made.OtherKeys:
 		fmt.Fprintln(out, "the previous backup is not encrypted to the same keys, so its archived log was not extended to this backup")
 	case made.Gap:
-		fmt.Fprintln(out, "the log entries between the previous backup and this backup are no longer available, so no point in time between them can be restored; run backup --log more often")
+		fmt.Fprintln(out, "the log entries between the previous backup and this backup are no longer available, so no point in time between them can be restored; "+
+			"either the previous backup is damaged (run backup check), or the node has deleted the entries (run backup --log more often)")
 	}
 	if o.keep <= 0 || h == nil {
 		return nil
