@@ -54,8 +54,11 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (_
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: fmt.Sprintf("the list may be incomplete, so keep this store: %v", err)})
 	}
 	s.Damage = append(s.Damage, aside...)
+	applied, _, _ := state.Applied()
+	if after > applied { // not an error, because the entry may come from a node that was ahead of this one
+		s.Warn("no message is selected, because this store ends at log entry %d, before entry %d: check --after before you delete the store", applied, after)
+	}
 	if err := state.Failed(); err != nil {
-		applied, _, _ := state.Applied()
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: fmt.Sprintf("the log entries after %d are left out: %v", applied, err)})
 	}
 	if err := r.list(ctx, s); err != nil {

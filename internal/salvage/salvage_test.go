@@ -66,6 +66,25 @@ func TestIncompleteListIsReported(t *testing.T) {
 	}
 }
 
+func TestEntryBeyondTheEndIsReported(t *testing.T) {
+	h, dir := lone.Start(t, vfs.NewMem()), t.TempDir()
+	h.Send(3)
+	end, _ := h.Digest()
+	h.Stop()
+	if _, err := vfs.Clone(h.FS, vfs.Default, lone.Dir, dir); err != nil {
+		t.Fatal(err)
+	}
+	for after, want := range map[wal.Index]int{end: 0, end + 100: 1} {
+		s, err := Open(t.Context(), recovery.Disk, dir, after)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.Close(); len(s.Warnings) != want {
+			t.Errorf("after entry %d of %d: warnings %q", after, end, s.Warnings)
+		}
+	}
+}
+
 // The log and the state are intact, but the node has set other data aside.
 func TestUnsearchedDirectoryIsReported(t *testing.T) {
 	for _, name := range []string{"log.damaged", "store.damaged", "store.replaced/1", "former-1", "log.lost-2", "snapshot"} {
