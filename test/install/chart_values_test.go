@@ -110,6 +110,9 @@ func TestChartUpgradeKeepsRestrictions(t *testing.T) {
 	for i, c := range []struct{ before, after, lost string }{
 		{"users.ann=a", "users.ann=a," + ownFile, "client logins"},
 		{"users.ann=a," + ownFile, ownFile, "client logins"},
+		{"users.ann=a,usersSecret=own", "users.ann=a", "usersSecret"},
+		{"users.ann=a,usersSecret=own", "usersSecret=own", ""},
+		{"replicas=3", "users.ann=a", ""},
 		{"broker=<authorizationPlugin/>", "broker=<authorizationPlugin/>,env.QUORATE_CONFIG=", "authorizationPlugin"},
 		{"broker=<storeUsage/>", "broker=<storeUsage/>," + ownFile, "storeUsage"},
 		{"service.annotations.internal=true", "replicas=3", "service.annotations.internal"},

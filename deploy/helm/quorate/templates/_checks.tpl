@@ -71,6 +71,8 @@ quorate.checkKept refuses an upgrade that would open a cluster, hide its store o
 {{- $lost = concat $lost (include "quorate.limits" $old | fromJsonArray) }}
 {{- range concat (include "quorate.restrictions" $.Values | fromJsonArray) (include "quorate.limits" $.Values | fromJsonArray) }}{{ $lost = without $lost . }}{{ end }}
 {{- if and $store (ne $store (include "quorate.store" $.Values.env)) }}{{ $lost = append $lost (print "store directory " $store) }}{{ end }}
+{{- /* If the chart's own Secret does not exist, the current logins come from usersSecret. */}}
+{{- if and $.Values.users (not $.Values.usersSecret) (contains `<jaasAuthenticationPlugin configuration="activemq"/>` $xml) (not (lookup "v1" "Secret" $.Release.Namespace (include "quorate.users" $))) }}{{ $lost = append $lost "usersSecret" }}{{ end }}
 {{- if $lost }}
 {{- fail (printf "this upgrade would remove settings of %s (%s): pass all values again, and do not replace the configuration file with env.QUORATE_CONFIG. To remove the settings, run this command, and repeat the upgrade at once. The pods keep running.\n\nkubectl -n %s delete configmap %s\n" $name (join ", " $lost) $.Release.Namespace $name) }}
 {{- end }}
