@@ -283,7 +283,7 @@ func (rs *ruleSet) directSources(of message.Destination, takes func(target messa
 	}
 	for _, v := range rs.Virtual.Topics {
 		add(message.Destination{Kind: message.Topic, Name: v.Name}, func(d message.Destination) bool {
-			return d.Kind == message.Queue && (v.feeds(d.Name) || Match(d.Name, v.Prefix+v.Name+v.Postfix))
+			return d.Kind == message.Queue && (v.feeds(d.Name) || wildcard.Overlap(d.Name, v.Prefix+v.Name+v.Postfix))
 		})
 	}
 	for _, c := range rs.Virtual.Composites {
@@ -298,7 +298,7 @@ func (rs *ruleSet) directSources(of message.Destination, takes func(target messa
 					dotted = joinWithDots(to.Name, separators)
 				}
 				add(c.Destination, func(d message.Destination) bool {
-					return d.Kind == to.Kind && (d.Name == to.Name || Match(d.Name, dotted) || Match(dotted, d.Name)) && takes(message.Destination{Kind: to.Kind, Name: dotted})
+					return d.Kind == to.Kind && (d.Name == to.Name || wildcard.Overlap(d.Name, dotted)) && takes(message.Destination{Kind: to.Kind, Name: dotted})
 				})
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
 
@@ -81,6 +82,17 @@ func TestOnlyAMigrationOvertakesOtherConsumers(t *testing.T) {
 				}
 				tool.nothing(r)
 			})
+		}
+	}
+}
+
+func TestOverlappingPatternCreatesVirtualDemand(t *testing.T) {
+	var rules ruleSet
+	rules.Virtual.Topics = []VirtualTopic{{Name: "VirtualTopic.>", Prefix: "Consumer.*."}}
+	rules.Virtual.Composites = []Composite{{Destination: topicNamed("in"), Forward: []Forward{{Destination: queueNamed("out.*")}}}}
+	for pattern, want := range map[string]int{"*.A.>": 2, "*.A.VirtualTopic.x": 1, "*.A": 1, "*.A.other.>": 0} {
+		if got := rules.directSources(queueNamed(pattern), func(message.Destination) bool { return true }); len(got) != want {
+			t.Errorf("a consumer of %s has the sources %v, want %d", pattern, got, want)
 		}
 	}
 }
