@@ -287,7 +287,7 @@ func local(m *message.Message, _ *localConn) bool {
 	return !travelled
 }
 
-// A reach lists every destination to which the rules can lead a message, whatever the filters and stages decide.
+// A reach lists every destination to which the rules can lead a message, regardless of filters and stages.
 // Unlike a route, it has patterns for consumer queues, because a migration may not have created them yet.
 type reach struct {
 	Queues, Topics []string

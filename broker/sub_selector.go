@@ -559,7 +559,7 @@ func hasLikeWildcard(text string) bool {
 const matchAllSelector = "TRUE"
 
 // describe returns the selectors of a queue as a JSON array for a migration, or "" if no job depends on them.
-// matchAllSelector stands for an empty cache, which admits every job; see condition. It also replaces selectors that
+// matchAllSelector represents an empty cache, which admits every job; see condition. It also replaces selectors that
 // are not loaded yet, or that the consumer advisories would not show to the reader.
 func (c *selectorCache) describe(d message.Destination, reader *localConn) string {
 	box, err := c.r.lookupQueue("list cached selectors", d.Name)

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A reach lists every destination to which Quorate's routing rules can lead the jobs for one destination, whatever
-// their filters decide. It serves both directions of a move, because both brokers need the same rules.
+// A reach lists every destination to which Quorate's routing rules can lead the jobs for one destination, regardless
+// of their filters. It serves both directions of a move, because both brokers need the same rules.
 type reach struct {
 	destinations []wire.Destination // may be patterns; nil if no broker answers, as with release 0.3
 	filters      []hold             // for the filters that read a header which a move can change
