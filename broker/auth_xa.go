@@ -23,7 +23,14 @@ func (c *localConn) mayEnd(b *branch) error {
 	}
 	tx, prepared := c.r.branches.get(b)
 	began := tx != nil && (tx.c.is(c) || tx.c.authEnabled() && c.principal.Load().user.Is(tx.c.principal.Load().user))
-	if began || (tx == nil || prepared != nil) && c.mayPerform(c.r.cfg.Store.Touches(b.xid)) && c.mayUseDestinations(prepared) {
+	if began {
+		return nil
+	}
+	touches := c.r.cfg.Store.Touches(b.xid)
+	switch {
+	case tx == nil && len(touches) == 0 && c.r.cfg.Store.Branch(b.xid).State == store.BranchPrepared:
+		return c.mayUseRecorded(b.xid)
+	case (tx == nil || prepared != nil) && c.mayPerform(touches) && c.mayUseDestinations(prepared):
 		return nil
 	}
 	return c.refuseBranch(b.xid)
@@ -84,10 +91,10 @@ func (c *localConn) mayRollBack(b *branch) error {
 	return nil
 }
 
-// mayForget checks that the user may see and forget a branch that an operator has ended. Any user but its
+// mayUseRecorded checks that the user may see and end a branch without stored operations; see recordUses. Any user but its
 // owner needs the permissions for its recorded uses. An earlier release has recorded only the queues. A
 // permission for one of them is then enough, because the others may be the targets of a composite destination.
-func (c *localConn) mayForget(x store.Xid) error {
+func (c *localConn) mayUseRecorded(x store.Xid) error {
 	if !c.authEnabled() {
 		return nil
 	}
@@ -148,11 +155,11 @@ func (r *master) pruneEndedBranches() {
 	}
 }
 
-// recordUses stores the owner and the uses of a claimed branch before an operator ends it. The store itself keeps only the ids of
-// queues, which miss topics and deleted queues.
-func (r *master) recordUses(op string, b *branch) error {
+// recordUses records the owner and the uses of a claimed branch whose stored operations cannot show them. That applies to a branch that
+// an operator ends, and to one that has only consumed messages which are not stored. The caller waits for the log.
+func (r *master) recordUses(b *branch) {
 	if r.cfg.Store.Branch(b.xid).State != store.BranchPrepared {
-		return nil // another decision was first
+		return // another decision was first
 	}
 	uses := map[destinationUse]struct{}{}
 	add := func(u destinationUse) {
@@ -176,6 +183,9 @@ func (r *master) recordUses(op string, b *branch) error {
 			add(u)
 		}
 	}
+	if len(uses) == 0 {
+		return // an earlier master may have recorded them
+	}
 	var all []string
 	size := 0
 	for u := range uses {
@@ -190,7 +200,6 @@ func (r *master) recordUses(op string, b *branch) error {
 	slices.Sort(all)
 	record := slices.Insert(slices.Compact(all), 0, hex.EncodeToString([]byte(owner)))
 	r.retained.state.set(brokerRecords, endedBranchKey(b.xid), strings.Join(record, ";"))
-	return r.retained.state.sync(op)
 }
 
 // A destinationUse is a destination that a branch uses, and the permission that the use needs.

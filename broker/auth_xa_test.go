@@ -77,6 +77,38 @@ func TestOwnerForgetsBranchOfWildcardSubscriber(t *testing.T) {
 	})
 }
 
+// The store has no operation of a branch that has only consumed a non-persistent message.
+func TestRecoveryOfBranchWithoutStoredWork(t *testing.T) {
+	for name, forced := range map[string]bool{"prepared": false, "ended by an operator": true} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withPermissions)
+			root := r.login("root")
+			root.subscribe(Spec{Destination: queueNamed("t.q")})
+			root.send(&message.Message{Destination: queueNamed("t.q"), Body: []byte("1")}, nil)
+			d, tx := root.expect("1")[0], root.begin(branchName)
+			r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
+			r.must(errorOf(root.prepare(branchName)))
+			r.failover()
+			end := func(o *client) error { return o.commit(branchName, false) }
+			if forced {
+				r.must(r.b.EndBranch(t.Context(), branchName.String(), true))
+				end = func(o *client) error {
+					return wait(t, func(done func(error)) { o.c.ForgetBranch(branchName, done) })
+				}
+			}
+			writer := r.login("w")
+			if n := len(writer.c.Branches()); n != 0 {
+				t.Errorf("a user without read sees %d branches", n)
+			}
+			wantKind(t, end(writer), KindSecurity)
+			r.must(end(r.login("r")))
+			if r.storedRecords() != 0 {
+				t.Error("the record remains")
+			}
+		})
+	}
+}
+
 // An operator repeats the command while the log is slow.
 func TestRepeatedDecisionKeepsTheUses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -214,7 +246,7 @@ func TestOwnerForgetsBranchAfterFailover(t *testing.T) {
 func TestRecordOfADecisionEndsWithItsBranch(t *testing.T) {
 	for name, end := range map[string]func(*rig, *client){
 		"failed decision": func(r *rig, a *client) {
-			r.must(r.b.current().recordUses("test", r.b.current().branches.known(branchName)))
+			r.b.current().recordUses(r.b.current().branches.known(branchName))
 			a.mustCommit()
 		},
 		"interrupted forget": func(r *rig, _ *client) {

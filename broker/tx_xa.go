@@ -301,10 +301,16 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		err = preparedError(op, x, res, err)
 		switch {
 		case err == nil:
-			r.countPrepared(r.cfg.Store.Touches(x), 1)
+			touches := r.cfg.Store.Touches(x)
+			r.countPrepared(touches, 1)
 			g.unloadPrepared(r)
 			g.touched = g.destinations()
 			r.branches.set(b, tx, &g)
+			if len(touches) == 0 && c.authEnabled() {
+				r.recordUses(b)
+				r.retained.state.whenLogged(func(err error) { end(false, storeError(op, err)) })
+				return
+			}
 		case !endsConnection(err):
 			g.undo(lostAck)
 		}
@@ -438,7 +444,7 @@ func (c *localConn) ForgetBranch(x store.Xid, done func(error)) {
 		c.forgetOpen(op, x, done)
 		return
 	}
-	if err := c.mayForget(x); err != nil {
+	if err := c.mayUseRecorded(x); err != nil {
 		done(err)
 		return
 	}
@@ -481,7 +487,7 @@ func (c *localConn) Branches() []store.Branch {
 		if b.State == store.BranchPrepared {
 			return c.mayEnd(c.r.branches.known(b.Xid)) != nil
 		}
-		return c.mayForget(b.Xid) != nil
+		return c.mayUseRecorded(b.Xid) != nil
 	})
 }
 
@@ -525,7 +531,8 @@ func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error 
 		if err != nil {
 			return err
 		}
-		if err := r.recordUses(op, claimed); err != nil {
+		r.recordUses(claimed)
+		if err := r.retained.state.sync(op); err != nil {
 			r.branches.release(claimed)
 			return err
 		}
