@@ -167,11 +167,16 @@ type Lost struct {
 	Messages []store.Newer // pending messages, by queue
 }
 
+// Landmark returns the landmark of the entry at, or of the last entry if the log is shorter.
+func (s *Stopped) Landmark(at wal.Index) replica.Landmark {
+	return replica.LandmarkAt(s.log, replica.StoredHistory(s.fs, s.dir, s.log), at)
+}
+
 // After returns the data that this store has beyond the log entry with index at. It refuses a store that has
 // lost data, because the result would omit messages that other nodes may still have.
 func (s *Stopped) After(ctx context.Context, at wal.Index) (l Lost, err error) {
 	if err := s.checkComplete(); err != nil {
-		return l, fmt.Errorf("%w\nuse another node of this site, or move the store away and list its remaining messages with quorate store salvage DIR --after %d", err, at)
+		return l, fmt.Errorf("%w\nuse another node of this site, or move the store away and list its remaining messages with quorate store salvage DIR --after 0", err)
 	}
 	last := s.log.LastIndex()
 	if last <= at {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -74,12 +75,17 @@ func backupProgress(out io.Writer, now func() time.Time) func(done, all int64) {
 	}
 }
 
-// describeContents returns the message counts of a stopped node's store as of the log entry at. It
+// describeRestored returns the message counts and the last entry of the store that was restored from a backup. It
 // replays the log on a clone of the store.
-func describeContents(dir string, at wal.Index) string {
-	u, err := recovery.UsageAt(recovery.Disk, dir, at)
-	if err != nil {
-		return fmt.Sprintf("the number of messages is unknown: %v", err)
+func describeRestored(from *backup.Copy, dir string, at wal.Index) (contents string, end replica.Landmark) {
+	s, err := recovery.OpenState(recovery.Disk, dir, at)
+	if err == nil {
+		defer s.Discard()
+		end, err = replica.LandmarkAt(s.Log, from.History, at), s.Failed()
 	}
-	return fmt.Sprintf("it has %d messages and %d scheduled messages", u.Messages, u.Jobs)
+	if err != nil {
+		return fmt.Sprintf("the number of messages is unknown: %v", err), end
+	}
+	u := s.Usage()
+	return fmt.Sprintf("it has %d messages and %d scheduled messages", u.Messages, u.Jobs), end
 }

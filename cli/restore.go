@@ -176,8 +176,9 @@ func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Cop
 	if from.Unreadable > 0 {
 		fmt.Fprintf(out, "the damage has made %s unreadable; unless they were consumed, the count below includes them, and the node logs them as lost\n", plural(from.Unreadable, "message"))
 	}
-	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n"+missingSubscriptions,
-		dir, cmp.Or(from.Broker, from.Node), at, describeContents(dir, at))
+	contents, end := describeRestored(from, dir, at)
+	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n"+
+		"to list the later messages of a former store, run: quorate store salvage DIR --after %v\n"+missingSubscriptions, dir, cmp.Or(from.Broker, from.Node), at, contents, end)
 	return err
 }
 

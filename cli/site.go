@@ -238,10 +238,11 @@ func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (
 	}
 	if !sharesEntry(ctx, old, node.Leaders(cfg), wal.Index(s.Position)) {
 		fmt.Fprintln(out, "the primary site's log does not confirm that it has the earlier entries of this store: if this site has ever returned to a disk snapshot, "+
-			"more messages may exist only here, so list all messages with quorate store salvage DIR --after 0")
+			"more messages may exist only here, and --after 0 lists all messages")
 	}
+	fmt.Fprintf(out, "to list the later messages, run: quorate store salvage DIR --after %v\n", old.Landmark(wal.Index(s.Position)))
 	if cfg.Store.Replicas > 1 {
-		fmt.Fprintf(out, "the other nodes of this site may have later messages: list them there with quorate store salvage DIR --after %d\n", s.Position)
+		fmt.Fprintln(out, "the other nodes of this site may have further messages: run that command there too")
 	}
 	return nil
 }

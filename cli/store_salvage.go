@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -26,8 +27,10 @@ from the cluster. With --to, the command also sends them to their queues and sub
 in the cluster, as quorate import does. Another run creates no duplicates. The store is
 never changed.
 
-A diverged node has recorded the last log entry that it shares with the cluster. For any
-other store, give that entry with --after.
+A diverged node has recorded the last log entry that it shares with the cluster. Any other
+store needs --after, with the value that 'restore', 'cluster recover', 'site follow' or
+'store verify --compare' has printed. That value names an entry and the master that wrote it.
+The command refuses a store that has no record of that master.
 
   quorate store salvage /var/lib/quorate/leveldb
   quorate store salvage /var/lib/quorate/leveldb --to 'failover:(tcp://a:61616,tcp://b:61616)'`,
@@ -40,26 +43,28 @@ other store, give that entry with --after.
 	f.StringVar(&im.to.password, "to-password", "", "password at the broker")
 	f.StringVar(&im.to.tokenFile, "to-token-file", "", "`file` with an OAuth 2 token for the broker")
 	f.BoolVar(&im.merge, "merge", false, "send scheduled messages even if they could miss a recipient, or their migration is unfinished")
-	after := f.Uint64("after", 0, "last log `entry` that the cluster has too; 0 selects all messages")
+	after := f.String("after", "", "log `entry` that the cluster has, such as 25-9f3a1c0b2d4e5f60; 0 selects all messages")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := interruptible(c.Context())
 		defer stop()
 		dir := args[0]
+		var known *replica.Landmark
+		if f.Changed("after") {
+			m, err := replica.ParseLandmark(*after)
+			if err != nil {
+				return usagef("--after: %v", err)
+			}
+			known = &m
+		}
 		release, err := recovery.Lock(recovery.Disk, dir)
 		if err != nil {
 			return err
 		}
 		defer release()
-		common, diverged, err := replica.Diverged(recovery.Disk, dir)
-		switch {
-		case err != nil:
-			return err
-		case f.Changed("after"):
-			common = wal.Index(*after)
-		case !diverged:
-			return usagef("%s has not recorded a divergence: give the last log entry that the cluster has too with --after, or --after 0 for all messages", dir)
+		s, common, err := salvage.Open(ctx, recovery.Disk, dir, known)
+		if errors.Is(err, salvage.ErrNoPosition) {
+			return usagef("%s: %v: give the --after value that a restore or recovery has printed, or --after 0 for all messages", dir, err)
 		}
-		s, err := salvage.Open(ctx, recovery.Disk, dir, common)
 		if err != nil {
 			return err
 		}

@@ -77,8 +77,9 @@ func TestDivergedStore(t *testing.T) {
 	})
 	run(b, func() { send("b1") })
 
-	after := regexp.MustCompile(`--after \d+`).FindString(expect(1, "have diverged", "store", "verify", "--compare", storeA, storeB))
+	after := regexp.MustCompile(`--after \d+-\w+`).FindString(expect(1, "have diverged", "store", "verify", "--compare", storeA, storeB))
 	expect(2, "--after", "store", "salvage", storeA)
+	expect(2, "does not identify", "store", "salvage", storeA, "--after", "3")
 	salvage := append([]string{"store", "salvage", storeA}, strings.Fields(after)...)
 	expect(0, "3 messages after", salvage...)
 	expect(0, "may be routed to them", salvage...)

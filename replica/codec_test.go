@@ -118,3 +118,15 @@ func FuzzMembership(f *testing.F) {
 }
 
 var _ raft.Storage = (*storage)(nil)
+
+func FuzzLandmark(f *testing.F) {
+	for _, text := range []string{"0", "25", "25-0", "25-9f3a1c0b2d4e5f60"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		m, err := ParseLandmark(text)
+		if again, _ := ParseLandmark(m.String()); err == nil && (again != m || m.nonce == 0 && text != "0") {
+			t.Errorf("%q is read as %v, and then as %v", text, m, again)
+		}
+	})
+}

@@ -47,7 +47,9 @@ func (f *Follower) divergence(ctx context.Context, l *Leader) error {
 }
 
 func (f *Follower) diverge(common wal.Index) error {
-	f.diverged = fmt.Errorf("this node has diverged and may have confirmed messages that the primary site has lost. Stop it, run quorate store salvage %s --after %d, and then move that directory away", f.cfg.Dir, common)
+	history, _ := f.checkpointHistory() // without it, the landmark may be earlier
+	f.diverged = fmt.Errorf("this node has diverged and may have confirmed messages that the primary site has lost. Stop it, run quorate store salvage %s --after %v, and then move that directory away",
+		f.cfg.Dir, replica.LandmarkAt(f.log, history, common))
 	return f.diverged
 }
 
@@ -148,6 +150,15 @@ func (f *Follower) checkpointHistory() ([]byte, error) {
 		return nil, nil
 	}
 	return shot.History, nil
+}
+
+// StoredHistory is replica.StoredHistory for the stopped store of a standby node, or for its former data. It returns
+// nil if the history is unknown.
+func StoredHistory(disk vfs.FS, dir string, log *wal.Log) []byte {
+	f := &Follower{cfg: Config{FS: disk, Dir: dir}, log: log}
+	f.primary = f.recordedPrimary()
+	history, _ := f.checkpointHistory()
+	return history
 }
 
 // A checkedSource refuses a checkpoint that lacks entries of the follower. The checks of the log do not

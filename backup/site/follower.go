@@ -202,6 +202,7 @@ func (f *Follower) keepFormer() error {
 	}
 	f.cfg.Logger.Warn("The primary site was restored or recovered, or this node's data cannot be compared with it: keeping the former data. "+
 		"If the primary site lacks messages, retrieve them with quorate store salvage. Then delete the directory", "directory", to)
+	_ = vfs.Copy(disk, f.path(historyFile), disk.PathJoin(to, historyFile)) // without it, a salvage may have to select all messages
 	for _, name := range []string{storedir.Log, storedir.State, replica.WatermarkFile, primaryFile} {
 		if err := disk.Rename(f.path(name), disk.PathJoin(to, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -341,7 +341,7 @@ func followReverted(t *testing.T, repeatTerm bool) {
 		if repeatTerm && !truncated {
 			want++ // both leaders began the term with an empty entry
 		}
-		if st := s.Status(); st.Position != end || !strings.Contains(st.Problem, fmt.Sprintf("--after %d,", want)) {
+		if st := s.Status(); st.Position != end || !strings.Contains(st.Problem, fmt.Sprintf("--after %d-", want)) {
 			t.Errorf("truncated=%v: %+v, want position %d and the common entry %d", truncated, st, end, want)
 		}
 		if err := s.Close(); err != nil {
@@ -383,7 +383,7 @@ func TestRevertedBeforeFirstEntry(t *testing.T) {
 				l := linkTo(h)
 				l.cut.Store(truncated)
 				err := step(fs.CrashClone(vfs.CrashCloneCfg{}), l)
-				if next == disk && err != nil || next == snapshot && !strings.Contains(fmt.Sprint(err), fmt.Sprintf("--after %d,", common)) {
+				if next == disk && err != nil || next == snapshot && !strings.Contains(fmt.Sprint(err), fmt.Sprintf("--after %d-", common)) {
 					t.Errorf("sent=%d reverted=%v truncated=%v: %v; the common entry is %d", sent, next == snapshot, truncated, err, common)
 				}
 			}

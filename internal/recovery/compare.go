@@ -50,7 +50,7 @@ func Compare(disk FS, dirs []string) (result Comparison, err error) {
 		for _, other := range clones[:len(clones)-1] {
 			if common, conflict := replica.CompareLogs(disk, [2]string{other.original, dir}, [2]*wal.Log{other.log, c.log}); conflict {
 				return result, fmt.Errorf("the stores differ: %s and %s have diverged, and each may have confirmed messages that the other lacks. "+
-					"To list them, run: quorate store salvage DIR --after %d", other.original, dir, common)
+					"To list them, run: quorate store salvage DIR --after %v", other.original, dir, landmark(disk, dir, c.log, common))
 			}
 		}
 	}
@@ -69,6 +69,11 @@ func Compare(disk FS, dirs []string) (result Comparison, err error) {
 	return result, nil
 }
 
+// landmark returns the landmark of an entry of the member's store in dir. log is a copy of its log.
+func landmark(disk FS, dir string, log *wal.Log, at wal.Index) replica.Landmark {
+	return replica.LandmarkAt(log, replica.StoredHistory(disk, dir, log), at)
+}
+
 // highestCommitted returns the highest entry that any of the logs has recorded as committed.
 func highestCommitted(clones []*clone) (index wal.Index, term uint64, err error) {
 	for _, c := range clones {
@@ -82,35 +87,40 @@ func highestCommitted(clones []*clone) (index wal.Index, term uint64, err error)
 	return index, term, nil
 }
 
-// UsageAt returns the usage of a stopped store at a log entry. It replays the log on a temporary clone.
-// Messages omits the broker's own records.
-func UsageAt(disk FS, dir string, at wal.Index) (store.Usage, error) {
-	s, remove, err := OpenState(disk, dir, at)
-	if err != nil {
-		return store.Usage{}, err
-	}
-	defer remove()
-	u := s.Usage()
-	u.Messages = pending(s)
-	return u, s.Failed()
+// A State is a temporary clone of a stopped store.
+type State struct {
+	*store.Store
+	Log *wal.Log
+
+	clone *clone
+}
+
+// Usage is like store.Store.Usage, but Messages omits the broker's own records.
+func (s *State) Usage() store.Usage {
+	u := s.Store.Usage()
+	u.Messages = pending(s.Store)
+	return u
+}
+
+// Discard closes and deletes the clone.
+func (s *State) Discard() {
+	_ = s.Close() // nothing needs to be flushed
+	s.clone.remove()
 }
 
 // OpenState opens a temporary clone of a stopped store, and replays its log up to an entry or to its end.
-// The replay is incomplete if s has failed or the log is corrupt. remove discards the clone.
-func OpenState(disk FS, dir string, at wal.Index) (s *store.Store, remove func(), err error) {
+// The replay is incomplete if the store has failed or the log is corrupt. The caller must discard the result.
+func OpenState(disk FS, dir string, at wal.Index) (*State, error) {
 	c, err := newClone(disk, dir)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	options := backup.OfflineOptions(disk)
 	options.Peers, options.Expendable = noPeers, true
-	if s, err = store.Open(filepath.Join(c.dir, storedir.State), options); err != nil {
+	s, err := store.Open(filepath.Join(c.dir, storedir.State), options)
+	if err != nil {
 		c.remove()
-		return nil, nil, err
-	}
-	remove = func() {
-		_ = s.Close() // the clone is discarded
-		c.remove()
+		return nil, err
 	}
 	if err = c.openLog(); errors.Is(err, wal.ErrCorrupt) {
 		index, term, _ := s.Applied()
@@ -124,11 +134,12 @@ func OpenState(disk FS, dir string, at wal.Index) (s *store.Store, remove func()
 		s.SetLog(backup.Offline{Log: c.log})
 		err = replica.Replay(c.log, s, min(at, c.log.LastIndex()))
 	}
+	state := &State{s, c.log, c}
 	if err != nil {
-		remove()
-		return nil, nil, err
+		state.Discard()
+		return nil, err
 	}
-	return s, remove, nil
+	return state, nil
 }
 
 // A clone is a temporary copy of a stopped node's store. It can be opened without changing the original.

@@ -92,8 +92,8 @@ func TestFailedReplayIsReported(t *testing.T) {
 	check(t, err)
 	check(t, log.Append(nil, []wal.Entry{{Index: 11, Term: 2, Data: []byte{0: 1, 17: 3, 0xB7, 99, 0}}})) // a batch of a later release
 	check(t, log.Close())
-	if _, err := UsageAt(disk, "/a", 11); err == nil {
-		t.Error("UsageAt has succeeded")
+	if _, err := usageAt(disk, "/a", 11); err == nil {
+		t.Error("the replay has succeeded")
 	}
 	plan, err := Prepare(disk, dirs)
 	check(t, err)
@@ -132,7 +132,7 @@ func TestUsageOmitsOwnRecords(t *testing.T) {
 	state.Settle(10, 2, nil)
 	_, _, _, err = state.Checkpoint(dir + "-flushed")
 	check(t, err, state.Close())
-	if u, err := UsageAt(disk, dir, 10); err != nil || u.Messages != 1 {
+	if u, err := usageAt(disk, dir, 10); err != nil || u.Messages != 1 {
 		t.Errorf("%d messages, %v; want 1", u.Messages, err)
 	}
 }
@@ -248,7 +248,16 @@ func TestOpenStateIgnoresReplacedLog(t *testing.T) {
 	check(t, err)
 	stale := append([]byte{0: 1, 17: byte(len(direct.data))}, direct.data...)
 	check(t, log.Reset(9, 1), log.Append(nil, []wal.Entry{{Index: 10, Term: 1}, {Index: 11, Term: 1, Data: stale}}), log.Close())
-	if u, err := UsageAt(disk, dir, 11); err != nil || u.Messages != 1 {
+	if u, err := usageAt(disk, dir, 11); err != nil || u.Messages != 1 {
 		t.Errorf("%d messages, %v; want 1", u.Messages, err)
 	}
+}
+
+func usageAt(disk FS, dir string, at wal.Index) (store.Usage, error) {
+	s, err := OpenState(disk, dir, at)
+	if err != nil {
+		return store.Usage{}, err
+	}
+	defer s.Discard()
+	return s.Usage(), s.Failed()
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/backup/site"
 	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/reached"
@@ -28,42 +29,59 @@ import (
 
 const pageSize, pageBytes = 1000, 1 << 20
 
-// Open lists the pending and scheduled messages that the store in dir received after the given entry. It
+// ErrNoPosition means that Open needs a landmark, because the store has not recorded a divergence.
+var ErrNoPosition = errors.New("the store has not recorded a divergence")
+
+var errUnrelated = errors.New("the store has no record of the master that wrote this entry, so it is older or has another history: " +
+	"--after 0 selects all its messages, including those that the cluster has too")
+
+// Open lists the pending and scheduled messages that the store in dir received after the last entry that it shares with a
+// cluster, and returns that entry. known is an entry of the cluster, or nil for the one that the store has recorded. The list
 // includes entries that are not marked as committed, because that mark lags the confirmation. The store is
 // not changed. The caller must close the result.
-func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (_ *content.Store, err error) {
+func Open(ctx context.Context, disk recovery.FS, dir string, known *replica.Landmark) (_ *content.Store, after wal.Index, err error) {
+	if known == nil {
+		var diverged bool
+		if after, diverged, err = replica.Diverged(disk, dir); err != nil || !diverged {
+			return nil, 0, cmp.Or(err, ErrNoPosition)
+		}
+	}
 	aside, err := unsearched(disk, dir)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer func() {
-		if err != nil && ctx.Err() == nil {
+		if err != nil && ctx.Err() == nil && !errors.Is(err, errUnrelated) {
 			err = fmt.Errorf("%w\nkeep %s, and put any missing file back or search the store of another node", err, dir)
 			for _, d := range aside {
 				err = fmt.Errorf("%w\n%s: %s", err, d.File, d.Reason)
 			}
 		}
 	}()
-	state, remove, err := recovery.OpenState(disk, dir, ^wal.Index(0))
+	state, err := recovery.OpenState(disk, dir, ^wal.Index(0))
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	r := &reader{state: state, remove: remove, after: after}
+	if known != nil {
+		var related bool
+		if after, related = known.Shared(state.Log, historyOf(disk, dir, state.Log)); !related {
+			state.Discard()
+			return nil, 0, fmt.Errorf("%s, entry %v: %w", dir, known, errUnrelated)
+		}
+	}
+	r := &reader{state: state, after: after}
 	s := &content.Store{Format: "Quorate", Dir: dir, Reader: r}
 	if _, err := replica.VerifyLog(disk, dir); err != nil {
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: fmt.Sprintf("the list may be incomplete, so keep this store: %v", err)})
 	}
 	s.Damage = append(s.Damage, aside...)
-	applied, _, _ := state.Applied()
-	if after > applied { // not an error, because the entry may come from a node that was ahead of this one
-		s.Warn("no message is selected, because this store ends at log entry %d, before entry %d: check --after before you delete the store", applied, after)
-	}
 	if err := state.Failed(); err != nil {
+		applied, _, _ := state.Applied()
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: fmt.Sprintf("the log entries after %d are left out: %v", applied, err)})
 	}
 	if err := r.list(ctx, s); err != nil {
 		r.Close()
-		return nil, fmt.Errorf("read %s: %w", dir, err)
+		return nil, 0, fmt.Errorf("read %s: %w", dir, err)
 	}
 	if r.hasJobs {
 		s.Warn("empty queues and subscriptions are included, because a scheduled message may be routed to them: delete again any that were deleted in the cluster")
@@ -75,7 +93,15 @@ func Open(ctx context.Context, disk recovery.FS, dir string, after wal.Index) (_
 	}
 	distrustLedger(s)
 	distrustBatches(s)
-	return s, nil
+	return s, after, nil
+}
+
+// historyOf describes the entries before the log of a standby's or a member's store.
+func historyOf(disk recovery.FS, dir string, log *wal.Log) []byte {
+	if history := site.StoredHistory(disk, dir, log); history != nil {
+		return history
+	}
+	return replica.StoredHistory(disk, dir, log)
 }
 
 // distrustLedger removes the record of earlier imports from an incomplete list. With that record, the cluster would
@@ -138,8 +164,7 @@ func unsearched(disk recovery.FS, dir string) (all []content.Damage, err error) 
 
 // A reader implements content.Reader. The position of a content.Ref is an index into places.
 type reader struct {
-	state  *store.Store
-	remove func()
+	state  *recovery.State
 	after  wal.Index
 	places []place
 	lost   int // messages whose entry or body is unreadable
@@ -339,4 +364,4 @@ func (r *reader) load(p place) (header, body []byte, err error) {
 }
 
 // Close implements content.Reader.
-func (r *reader) Close() { r.remove() }
+func (r *reader) Close() { r.state.Discard() }

@@ -23,6 +23,7 @@ import (
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/migrate"
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -54,7 +55,7 @@ func TestIncompleteListIsReported(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s, err := Open(t.Context(), recovery.Disk, dir, 0)
+			s, _, err := Open(t.Context(), recovery.Disk, dir, new(replica.Landmark))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -66,22 +67,55 @@ func TestIncompleteListIsReported(t *testing.T) {
 	}
 }
 
-func TestEntryBeyondTheEndIsReported(t *testing.T) {
-	h, dir := lone.Start(t, vfs.NewMem()), t.TempDir()
-	h.Send(3)
-	end, _ := h.Digest()
-	h.Stop()
-	if _, err := vfs.Clone(h.FS, vfs.Default, lone.Dir, dir); err != nil {
-		t.Fatal(err)
-	}
-	for after, want := range map[wal.Index]int{end: 0, end + 100: 1} {
-		s, err := Open(t.Context(), recovery.Disk, dir, after)
+// Two copies of a store continue separately, so they have different entries with the same indexes and terms.
+func TestOnlySharedEntriesAreSkipped(t *testing.T) {
+	first := lone.Start(t, vfs.NewMem())
+	first.Send(3)
+	first.Stop()
+	continued := func(messages int) (dir string, end *replica.Landmark) {
+		disk, dir := vfs.NewMem(), t.TempDir()
+		_, err := vfs.Clone(first.FS, disk, lone.Dir, lone.Dir)
+		if err == nil && messages > 0 {
+			next := lone.Start(t, disk)
+			next.Send(messages)
+			next.Stop()
+		}
+		if err == nil {
+			_, err = vfs.Clone(disk, vfs.Default, lone.Dir, dir)
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.Close(); len(s.Warnings) != want {
-			t.Errorf("after entry %d of %d: warnings %q", after, end, s.Warnings)
+		s, err := recovery.OpenState(recovery.Disk, dir, ^wal.Index(0))
+		if err != nil {
+			t.Fatal(err)
 		}
+		defer s.Discard()
+		return dir, new(replica.LandmarkAt(s.Log, historyOf(recovery.Disk, dir, s.Log), s.Log.LastIndex()))
+	}
+	_, fork := continued(0)
+	dir, own := continued(5)
+	_, foreign := continued(20)
+	_, leader, _ := strings.Cut(fork.String(), "-")
+	tail, err := replica.ParseLandmark("1000-" + leader) // entries that only the first master had
+	if err != nil {
+		t.Fatal(err)
+	}
+	for known, want := range map[*replica.Landmark]int{new(replica.Landmark): 8, fork: 5, &tail: 5, own: 0} {
+		s, _, err := Open(t.Context(), recovery.Disk, dir, known)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := 0
+		for _, b := range s.Backlogs {
+			got += len(b.Messages)
+		}
+		if s.Close(); got != want {
+			t.Errorf("after %v: %d messages, want %d", known, got, want)
+		}
+	}
+	if _, _, err := Open(t.Context(), recovery.Disk, dir, foreign); !errors.Is(err, errUnrelated) {
+		t.Errorf("after an entry of the other copy: %v", err)
 	}
 }
 
@@ -98,7 +132,7 @@ func TestUnsearchedDirectoryIsReported(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := Open(t.Context(), recovery.Disk, dir, 0)
+		s, _, err := Open(t.Context(), recovery.Disk, dir, new(replica.Landmark))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +171,7 @@ func TestBinIsReported(t *testing.T) {
 	purge.Bin(q, store.HowPurged, "ann", 1)
 	apply(&purge)
 	var s content.Store
-	if err := (&reader{state: state}).list(t.Context(), &s); err != nil || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], "1 messages in the bin") {
+	if err := (&reader{state: &recovery.State{Store: state}}).list(t.Context(), &s); err != nil || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], "1 messages in the bin") {
 		t.Error(s.Warnings, err)
 	}
 }
@@ -146,7 +180,7 @@ func TestBinIsReported(t *testing.T) {
 func TestListedTopicsKeepTheirNames(t *testing.T) {
 	state, _, _ := withBacklog(t, "http://x,z")
 	var s content.Store
-	if err := (&reader{state: state}).list(t.Context(), &s); err != nil || len(s.Backlogs) != 1 {
+	if err := (&reader{state: &recovery.State{Store: state}}).list(t.Context(), &s); err != nil || len(s.Backlogs) != 1 {
 		t.Fatal(s.Backlogs, err)
 	}
 	if got := s.Backlogs[0].Topic; got != "topic://http://x,z" {
@@ -192,7 +226,7 @@ func TestMissingTable(t *testing.T) {
 		if err := errors.Join(os.CopyFS(dir, os.DirFS(original)), os.Remove(filepath.Join(dir, table)), os.Mkdir(former, 0o750)); err != nil {
 			t.Fatal(err)
 		}
-		s, err := Open(t.Context(), recovery.Disk, dir, 0)
+		s, _, err := Open(t.Context(), recovery.Disk, dir, new(replica.Landmark))
 		if _, absent := os.Stat(filepath.Join(dir, table)); absent == nil {
 			t.Errorf("%s was created", table)
 		}
@@ -259,7 +293,7 @@ func TestMessageKeepsItsRecordedTopic(t *testing.T) {
 		var send store.Batch
 		send.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: q}}, Header: m.With(reached.Property, "u,t.a").AppendHeader(nil)})
 		apply(&send)
-		r := &reader{state: state}
+		r := &reader{state: &recovery.State{Store: state}}
 		if err := r.list(t.Context(), new(content.Store)); err != nil {
 			t.Fatal(err)
 		}
