@@ -212,17 +212,27 @@ func TestMissingTimesOfLaterEntries(t *testing.T) {
 	h, fs := start(t, vfs.NewMem()), vfs.NewMem()
 	h.Send(1) // the first entry of the term must not arrive during the backup
 	r := open(t, fs)
-	c := makeCopy(t, r, h)
+	c := makeCopy(t, r, &hookedSource{h, func() { h.Send(10) }})
 	h.Send(20)
-	_, err := r.Grow(t.Context(), h, c.Copy, 0, Options{})
-	if err = errors.Join(err, fs.Remove(fs.PathJoin(c.dir, timesFile))); err != nil {
+	if _, err := r.Grow(t.Context(), h, c.Copy, 0, Options{}); err != nil {
 		t.Fatal(err)
 	}
-	for until, want := range map[Until]wal.Index{{}: c.End().Position, {Time: c.Time}: c.Position} {
-		if _, at, err := Find(copies(t, fs, 1), until); at != want || err != nil {
-			t.Errorf("%+v: entry %d, want %d: %v", until, at, want, err)
+	check := func(state string) {
+		for until, want := range map[Until]wal.Index{{}: c.End().Position, {Time: c.Time}: c.Position} {
+			if _, at, err := Find(copies(t, fs, 1), until); at != want || err != nil {
+				t.Errorf("%s times, %+v: entry %d, want %d: %v", state, until, at, want, err)
+			}
+		}
+		if err := checkAll(t.Context(), fs); !errors.Is(err, ErrDamaged) {
+			t.Errorf("%s times: the check returns %v", state, err)
 		}
 	}
+	flip(t, fs, fs.PathJoin(c.dir, timesFile), 1)
+	check("damaged")
+	if err := fs.Remove(fs.PathJoin(c.dir, timesFile)); err != nil {
+		t.Fatal(err)
+	}
+	check("missing")
 }
 
 // The entries before the damage can still be restored.

@@ -73,7 +73,7 @@ type Copy struct {
 	part         int    // number of the last part of the archived log, counted from 0
 	times        []Mark // commit times of the archived entries; loadTimes may load only those of the last parts
 	earlierMarks int    // number of elements of times that belong to parts before the last
-	lostTimes    error  // set if a times file lacks entries of PartEnds; a restore by entry may still succeed
+	lostTimes    error  // set if a times file is damaged or lacks entries; a restore by entry may still succeed
 	lostEnd      error  // set if the last part is corrupt and no file records its end, so that End may be too early
 }
 
@@ -218,17 +218,18 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	for n, found := c.part, false; n >= 0 && (all || !found); n-- {
 		name := partName(timesFile, n)
 		text, err := readMetaFile(disk, c.dir, name)
-		if err != nil {
+		if err != nil && !errors.Is(err, ErrDamaged) {
 			return err
 		}
 		var marks []Mark
 		if len(text) > 0 {
-			if err := json.Unmarshal(text, &marks); err != nil {
-				return fmt.Errorf("%w: %s: %s: %w", ErrDamaged, c.dir, name, err)
+			if decodeErr := json.Unmarshal(text, &marks); decodeErr != nil {
+				marks, err = nil, fmt.Errorf("%w: %s: %s: %w", ErrDamaged, c.dir, name, decodeErr)
 			}
 		}
-		found = len(marks) > 0
-		if n < len(c.PartEnds) && c.PartEnds[n] > 0 && (!found || marks[len(marks)-1].Position < c.PartEnds[n]) {
+		if found = len(marks) > 0; err != nil {
+			c.lostTimes = err
+		} else if n < len(c.PartEnds) && c.PartEnds[n] > 0 && (!found || marks[len(marks)-1].Position < c.PartEnds[n]) {
 			c.lostTimes = fmt.Errorf("%w: %s is missing or outdated", ErrDamaged, disk.PathJoin(c.dir, name))
 		}
 		if parts = append(parts, marks); n < c.part {
@@ -237,8 +238,8 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	}
 	slices.Reverse(parts)
 	c.times = slices.Concat(parts...)
-	if end := c.End().Position; end < c.LogEnd {
-		return fmt.Errorf("%w: %s: the commit times end at entry %d, expected %d", ErrDamaged, c.dir, end, c.LogEnd)
+	if end := c.End().Position; end < c.LogEnd && c.lostTimes == nil {
+		c.lostTimes = fmt.Errorf("%w: %s: the commit times end at entry %d, expected %d", ErrDamaged, c.dir, end, c.LogEnd)
 	}
 	var last wal.Index
 	if len(c.times) == c.earlierMarks { // the last times file is missing, but its part of the log may have entries
@@ -251,7 +252,7 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 			c.lostEnd = fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
 	}
-	if last = slices.Max(append([]wal.Index{last}, c.PartEnds...)); last > c.End().Position {
+	if last = slices.Max(append([]wal.Index{last, c.LogEnd}, c.PartEnds...)); last > c.End().Position {
 		c.times = append(c.times, Mark{last, c.End().Time}) // a repeated time means an unknown time; see at
 	}
 	return nil

@@ -40,7 +40,7 @@ func Find(all []*Copy, u Until) (*Copy, wal.Index, error) {
 		switch end := c.End(); {
 		case u.Position == 0 && u.Time.IsZero():
 			if c.lostEnd != nil {
-				return nil, 0, withUntil(c.lostEnd, end.Position)
+				return nil, 0, c.withUntil(c.lostEnd, end.Position)
 			}
 			return c, end.Position, nil
 		case u.Position > 0 && c.Position <= u.Position:
@@ -312,14 +312,15 @@ func (c *Copy) copyLog(ctx context.Context, disk vfs.FS, dir string, upTo wal.In
 		}))
 	}
 	if errors.Is(err, ErrDamaged) {
-		err = withUntil(err, l.LastIndex())
+		err = c.withUntil(err, l.LastIndex())
 	}
 	return errors.Join(err, l.Close())
 }
 
 // withUntil adds the remedy to the error of an archived log that is readable up to the entry last.
-func withUntil(err error, last wal.Index) error {
-	return fmt.Errorf("%w\nto restore the backup without the later entries, add --until %d", err, last)
+// The remedy names the backup, because that of another cluster can have an entry with the same number.
+func (c *Copy) withUntil(err error, last wal.Index) error {
+	return fmt.Errorf("%w\nto omit the later entries, restore %s with --until %d", err, c.dir, last)
 }
 
 // entries passes the archived entries up to upTo to f in batches. If an entry is unreadable, it passes
