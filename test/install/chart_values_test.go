@@ -118,6 +118,8 @@ func TestChartUpgradeKeepsRestrictions(t *testing.T) {
 		{"service.annotations.internal=true", "replicas=3", "service.annotations.internal"},
 		{"service.annotations.internal=true", "service.annotations.internal=false", "service.annotations.internal"},
 		{"env.QUORATE_CONSOLE=127.0.0.1:8161", "replicas=3", "env.QUORATE_CONSOLE"},
+		{"env.QUORATE_STOMP=off", "replicas=3", "env.QUORATE_STOMP"},
+		{"env.QUORATE_BIND=ssl://0.0.0.0:61619", "replicas=3", "env.QUORATE_BIND"},
 		{"replicas=3", "env.QUORATE_SECURITY_TOKEN=", "securityToken"},
 		{"users.ann=a", "env.ACTIVEMQ_CONNECTION_PASSWORD=a,env.ACTIVEMQ_WEB_PASSWORD=a", ""},
 		{"env.ACTIVEMQ_CONNECTION_USER=a,env.ACTIVEMQ_CONNECTION_PASSWORD=a", "usersSecret=own", ""},

@@ -119,7 +119,7 @@ other share a name. The ConfigMap records the names for the next upgrade, so a l
 {{- $found = concat $found (regexFindAll `-D(java\.security|javax\.net\.ssl|jdk\.(tls|certpath)|jetty\.host|jolokia\.conf)[\w.]*` $text -1) }}
 {{- else if eq $name "ACTIVEMQ_CONNECTION_PASSWORD" }}{{ $found = append $found "client logins" }}
 {{- else if regexMatch "^ACTIVEMQ_WEB_(ADMIN_)?PASSWORD$" $name }}{{ $found = append $found "console logins" }}
-{{- else if regexMatch "^QUORATE_(CERTIFICATE_NAME|PLAIN_LINKS|CONSOLE.*|ZK_PASSWORD|ZK_SECURE|.*_PER_USER)$" $name }}
+{{- else if regexMatch "^QUORATE_(OPENWIRE|STOMP|AMQP|MQTT|BIND|SOCKET|CERTIFICATE_NAME|PLAIN_LINKS|CONSOLE.*|ZK_PASSWORD|ZK_SECURE|.*_PER_USER)$" $name }}
 {{- $found = append $found (print "env." $name) }}
 {{- end }}
 {{- end }}
