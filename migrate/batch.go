@@ -226,8 +226,18 @@ func (w *writer) sendBatch(ctx context.Context, tx *wire.LocalTransactionID, all
 	if err := conn.sendIn(ctx, tx, conn.assignID(last)); err != nil || conn.patience == 0 {
 		return err
 	}
-	// A repeated ProducerInfo has no effect. Its response shows that flow control has admitted the batch.
-	return conn.Ask(ctx, &wire.ProducerInfo{ProducerID: conn.producer})
+	return conn.awaitAcceptance(ctx)
+}
+
+// awaitAcceptance returns nil once ActiveMQ has accepted all earlier sends. It can commit a transaction without a refused
+// message, and its responses overtake that error. An asynchronous delivery does not.
+func (conn *connection) awaitAcceptance(ctx context.Context) error {
+	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: recordQueue, Selector: "FALSE", DispatchAsync: true, BrokerPath: conn.distantPath()})
+	if err != nil {
+		return err
+	}
+	_, err = r.pullOne(ctx)
+	return cmp.Or(err, r.close(ctx))
 }
 
 // sendIn sends a message in a transaction. If the message is too long, sendIn rolls the transaction back.

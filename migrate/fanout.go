@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -70,7 +71,7 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 		return err
 	}
 	for _, d := range slices.SortedFunc(maps.Keys(copies), func(a, b wire.Destination) int { return cmp.Compare(destinationURI(&a), destinationURI(&b)) }) {
-		obstacle, err := m.copyObstacle(ctx, state, d)
+		obstacle, err := m.copyObstacle(ctx, state, copies[d], d)
 		switch origin := copies[d]; {
 		case err != nil:
 			return err
@@ -83,10 +84,14 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 	return nil
 }
 
-// copyObstacle checks whether unwanted copies in the destination d of the new broker would reach an
+// copyObstacle checks whether unwanted copies from origin in the destination d of the new broker would reach an
 // application. If so, it returns the reason and the remedy as part of an error message. Otherwise
 // it returns "".
-func (m *mover) copyObstacle(ctx context.Context, state *brokerState, d wire.Destination) (string, error) {
+func (m *mover) copyObstacle(ctx context.Context, state *brokerState, origin, d wire.Destination) (string, error) {
+	// A consumer of d would also get the batch's own messages or records, which have the same transaction id.
+	if d.Kind == wire.TypeQueue && (origin.Kind == d.Kind && overlap(message.Queue, origin.Name, d.Name) || overlap(message.Queue, Records, d.Name)) {
+		return "where a wildcard prevents the removal of the copies; remove the forwarding from its configuration", nil
+	}
 	if state.hasConsumers(d) {
 		return "which has consumers there; stop them", nil
 	}

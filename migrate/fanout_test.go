@@ -26,6 +26,24 @@ func TestForwardOnlyDestinations(t *testing.T) {
 	}
 }
 
+// ActiveMQ attaches the consumer that removes the copies to every queue that overlaps theirs.
+func TestCopiesInAnOverlappingQueue(t *testing.T) {
+	_, to, _ := startBrokers(t)
+	for _, c := range []struct {
+		origin, copy string
+		refused      bool
+	}{{"a.>", "a.b", true}, {"a.b", "*.b", true}, {"a", "*.*", true}, {"a.>", "b", false}} {
+		d := &wire.MessageDispatch{Message: &wire.Message{}}
+		r := &route{copies: map[wire.Destination]bool{*queue(c.copy): true}, probed: map[string]map[string]bool{}}
+		r.addValues(d.Message, nil)
+		m := &mover{opt: &Options{}, to: to.client(""), prober: prober{enabled: true, routes: map[wire.Destination]*route{*queue(c.origin): r}}}
+		w := &writer{queue: queue(c.origin)}
+		if err := m.checkFanOut(testContext(t), w, []*wire.MessageDispatch{d}); errors.Is(err, errCopies) != c.refused || c.refused != (len(w.copies) == 0) {
+			t.Errorf("%+v: removes the copies in %q: %v", c, w.copies, err)
+		}
+	}
+}
+
 func TestDeadLetteredProbeDoesNotMove(t *testing.T) {
 	from, to, o := startBrokers(t)
 	probe := text(queue("q"), "", wire.Property{Name: probeProperty, Value: true})
