@@ -430,6 +430,41 @@ func TestTwoRemoteBrokersWithOneName(t *testing.T) {
 	}
 }
 
+// A hub would take the messages of one neighbour for an echo to the other, whichever broker has the connectors.
+func TestNeighboursWithOneName(t *testing.T) {
+	t.Parallel()
+	for _, hops := range []int{1, 2} {
+		for _, fromHub := range []bool{false, true} {
+			hub, first, second := start(t, "hub"), start(t, "same"), start(t, "same")
+			first.connect(hub)
+			first.await("the first bridge", func() bool { return first.network.Bridges()[0].Connected })
+			from, to := second, hub
+			if fromHub {
+				from, to = hub, second
+			}
+			from.connect(to, func(t *Terms) { t.Name, t.MessageTTL = "other", hops })
+			if hops == 1 {
+				from.await("the second bridge", func() bool { return from.network.Bridges()[0].Connected })
+			} else {
+				from.awaitTrouble("its own name")
+			}
+		}
+	}
+}
+
+func TestCommaInABrokerNameIsNoHop(t *testing.T) {
+	t.Parallel()
+	first, hub, last := start(t, "Paris, FR"), start(t, "hub"), start(t, "a,b")
+	for _, spoke := range []*testBroker{first, last} {
+		spoke.connect(hub, duplex, func(t *Terms) { t.MessageTTL, t.ConsumerTTL = 2, 2 })
+	}
+	topic, queue := last.resume("ann", "t"), last.consume(last.client(), client.Spec{Destination: "/queue/q"})
+	first.awaitBridgeTopics("t")
+	first.send(first.client(), "/topic/t,/queue/q", "1")
+	last.receive(topic, "1")
+	last.receive(queue, "1")
+}
+
 func TestNoBridgeTakesTheClientIDOfAnother(t *testing.T) {
 	remote := func(name, cluster string) *wire.BrokerInfo {
 		return &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: name}, BrokerName: name, NetworkProperties: cluster}

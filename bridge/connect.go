@@ -182,6 +182,7 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 		Budget: b.near.Budget, Stage: budget.Fetch,
 		Login: wire.ConnectionInfo{UserName: t.RemoteUser, Password: t.RemotePassword}}
 	queues := t.queuesProperty()
+	far.Broker.NetworkProperties += t.clusterProperties(b.near.Cluster)
 	if inward && f.fromClient == "" {
 		far.Broker.NetworkProperties += "quorateDuplex=true\n" + queues
 	}
@@ -204,7 +205,7 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 		return err
 	}
 	near := peer.Options{Handle: f.handler(inward), Inactivity: -1, Budget: b.near.Budget, Stage: budget.Forward,
-		Broker: &wire.BrokerInfo{BrokerID: remote.BrokerID, BrokerName: remote.BrokerName, BrokerURL: remote.BrokerURL, NetworkConnection: true, NetworkProperties: queues},
+		Broker: &wire.BrokerInfo{BrokerID: remote.BrokerID, BrokerName: remote.BrokerName, BrokerURL: remote.BrokerURL, NetworkConnection: true, NetworkProperties: queues + t.clusterProperties(clusterOf(remote))},
 		Login:  wire.ConnectionInfo{UserName: t.User, Password: t.Password}}
 	near.Login.ClientID, _ = f.clientIDs(remote.BrokerName)
 	local, err := peer.Open(ctx, b.near.Dial(), near)
@@ -215,6 +216,24 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	f.fromCluster = b.markFor(remote, !inward).cluster
 	f.join(local, near.Login.ClientID, far.Login.ClientID, b.markFor(remote, inward))
 	return nil
+}
+
+// clusterProperties returns the network properties with which a broker detects two neighbours of the same name.
+func (t *Terms) clusterProperties(cluster string) string {
+	text := clusterProperty + cluster + "\n"
+	if t.MessageTTL != 1 || t.ConsumerTTL != 1 {
+		text += "quorateRelays=true\n"
+	}
+	return text
+}
+
+const clusterProperty = "quorateCluster="
+
+// clusterOf returns the ID of a broker's cluster, or "" for ActiveMQ and release 0.3.
+func clusterOf(broker *wire.BrokerInfo) string {
+	_, cluster, _ := strings.Cut(broker.NetworkProperties, clusterProperty)
+	cluster, _, _ = strings.Cut(cluster, "\n")
+	return cluster
 }
 
 // durableListRequest holds the network properties that make the remote broker list its durable

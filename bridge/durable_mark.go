@@ -91,10 +91,9 @@ func (t *table) reviewWitness(w *demand) {
 // markFor returns the mark of a flow's target. The subscriptions of a bridge to ActiveMQ or release 0.3 have none: without
 // a list, a flow finds its backlog only by the usual name.
 func (b *Bridge) markFor(remote *wire.BrokerInfo, inward bool) mark {
-	_, cluster, known := strings.Cut(remote.NetworkProperties, "quorateCluster=")
-	cluster, _, _ = strings.Cut(cluster, "\n")
+	cluster := clusterOf(remote)
 	switch {
-	case !known, inward && b.near.Cluster == "":
+	case cluster == "", inward && b.near.Cluster == "":
 		return mark{}
 	case inward:
 		return mark{cluster: digest(b.near.Cluster)}

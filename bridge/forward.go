@@ -169,7 +169,8 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 			}
 		}
 		toList := strings.Contains(sent.Name, ",") || strings.Contains(in.Destination.Name, ",")
-		if toList || *in.Destination != *sent && (shared || f.mayMeetOtherParts(d, *in.Destination)) {
+		routed := *in.Destination != *sent || in.Message.OriginalDestination != nil // a rule can forward its target to itself
+		if toList || routed && (shared || f.mayMeetOtherParts(d, *in.Destination)) {
 			in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
 		}
 	} else if isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 && !deadLetterProperty.Match(in.Message.Properties) {

@@ -163,6 +163,21 @@ func TestResendOfOldMovedMessage(t *testing.T) {
 	target.receive(sub, "last")
 }
 
+func TestOperatorsCopyReturnsToItsFirstBroker(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, "near"), start(t, "far")
+	near.connect(far, func(t *Terms) { t.Static = []message.Destination{queue("q")} })
+	far.connect(near)
+	ann := near.resume("ann", "t")
+	far.awaitBridgeTopics("t")
+	near.post(queue("q"), "", "m")
+	far.await("the copy", func() bool {
+		n, _ := far.Broker.Copy(far.ctx(), "q", broker.Selection{}, message.Destination{Kind: message.Topic, Name: "t"})
+		return n == 1
+	})
+	near.receive(ann, "m")
+}
+
 // A message that moves at each broker is not taken for a duplicate when it returns over a bridge.
 func TestMovedMessageIsReplayed(t *testing.T) {
 	t.Parallel()

@@ -175,6 +175,20 @@ func TestSubscriberOfAListGetsFlaggedParts(t *testing.T) {
 	}
 }
 
+func TestCopyOfARuleThatMatchesItsTargetIsFlagged(t *testing.T) {
+	t.Parallel()
+	topic := func(name string) message.Destination { return message.Destination{Kind: message.Topic, Name: name} }
+	rule := broker.Composite{Destination: topic("t.>"), Forward: []broker.Forward{{Destination: topic("t.y")}}}
+	a, b := startWith(t, broker.Config{Name: "a", Virtual: broker.Virtual{Composites: []broker.Composite{rule}}}, 0), start(t, "b")
+	a.connect(b)
+	ann := b.resume("ann", "t.x,t.y")
+	a.awaitBridgeTopics("t.x", "t.y")
+	a.send(a.client(), "/topic/t.x", "m")
+	if first, second := b.receive(ann, "m"), b.receive(ann, "m"); !first.Redelivered() && !second.Redelivered() {
+		t.Error("neither copy has the redelivered flag")
+	}
+}
+
 // A virtual topic feeds only the consumer queues that exist, and a wildcard subscription creates none.
 func TestWildcardDoesNotHideAConsumerQueue(t *testing.T) {
 	t.Parallel()

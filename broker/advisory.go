@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -451,7 +452,7 @@ func (c *localConn) duplexPeer() *bridgePeer {
 	if c.info.DuplexName == "" {
 		return nil
 	}
-	return &bridgePeer{strings.Trim(c.info.Via, "[]"), c.info.DuplexName, c.info.DuplexURL, c.info.Remote, true}
+	return &bridgePeer{brokerpath.Last(c.info.Via), c.info.DuplexName, c.info.DuplexURL, c.info.Remote, true}
 }
 
 func (a *advisor) adviseDuplex(c *localConn, started bool) {

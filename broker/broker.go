@@ -230,6 +230,11 @@ type ConnInfo struct {
 	// DuplexName and DuplexURL describe the other broker, on one connection of its duplex bridge.
 	DuplexName, DuplexURL string
 
+	// Cluster distinguishes Quorate brokers with the same Via, and may be empty. Relays means that their bridge
+	// forwards messages for more than one hop.
+	Cluster string
+	Relays  bool
+
 	// StopsAtLimit means that the protocol closes the connection when a limit refuses a message, so
 	// that no later message overtakes it. An edge pipelines sends, so the master must refuse them too.
 	StopsAtLimit bool

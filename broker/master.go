@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/store"
@@ -255,6 +256,9 @@ func (r *master) admit(c *localConn) (replaces *localConn, err error) {
 			return nil, activeMQError(KindInvalidClientID, "Broker: %s - Client: %s already connected from %s", r.cfg.Name, id, o.info.Remote)
 		}
 	}
+	if err := c.checkNamesakesLocked(); err != nil {
+		return nil, err
+	}
 	if err := c.chargeConnection(); err != nil {
 		return nil, err
 	}
@@ -268,6 +272,28 @@ func (r *master) admit(c *localConn) (replaces *localConn, err error) {
 	r.conns.last.add(c)
 	r.conns.all[c] = struct{}{}
 	return nil, nil
+}
+
+// checkNamesakesLocked refuses a bridge whose broker has the name of another neighbour. A route through this broker would take
+// the two for one, and skip the messages between them. Any user can claim a name, so that of another user causes only a warning.
+func (c *localConn) checkNamesakesLocked() error {
+	if c.info.Cluster == "" {
+		return nil
+	}
+	for o := range c.r.conns.all {
+		if o.info.Via != c.info.Via || o.info.Cluster == "" || o.info.Cluster == c.info.Cluster || !o.info.Relays && !c.info.Relays {
+			continue
+		}
+		name := brokerpath.Last(c.info.Via)
+		if c.mayReplace(o) {
+			return errorf(KindInUse, "connect", "another neighbour of the broker %s has the brokerName %q too, so neither would get the other's messages: give each broker its own name", c.r.cfg.Name, name)
+		}
+		if c.r.usage.shouldLog("namesakes") {
+			c.r.cfg.Logger.Warn("Two bridged brokers have one brokerName, so neither gets the other's messages: give each broker its own name",
+				"broker", clip(name), "remote", c.info.Remote, "other", o.info.Remote)
+		}
+	}
+	return nil
 }
 
 // HasClient reports whether a client with the given client id is connected.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
@@ -241,7 +242,7 @@ func bridgeTarget(s *store.Subscription) string {
 	}
 	_, name, _ := strings.Cut(s.Client, "_")
 	name, _, _ = strings.Cut(name, "_inbound")
-	return "[" + cmp.Or(name, "?") + "]"
+	return brokerpath.Format(cmp.Or(name, "?"))
 }
 
 // placeholderPriority, with a broker path and a prefetch of 0, identifies the placeholder of a bridge.

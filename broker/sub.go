@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
@@ -54,13 +55,7 @@ func (s *Spec) resumesTopic() bool {
 
 // adjacentBroker returns the name of the network broker that created the subscription, or "" for a
 // local consumer.
-func (s *Spec) adjacentBroker() string {
-	path := strings.Trim(s.Via, "[]")
-	if i := strings.LastIndex(path, ", "); i >= 0 {
-		return path[i+2:]
-	}
-	return path
-}
+func (s *Spec) adjacentBroker() string { return brokerpath.Last(s.Via) }
 
 // A Subscription is one consumer. Ack, Nack, Reject and Close may be called by
 // one goroutine at a time.

@@ -490,7 +490,7 @@ func (l *loader) networks() {
 	if len(cfg.Networks) == 0 {
 		return
 	}
-	if l.last("broker.name") == nil {
+	if cfg.BrokerName == "localhost" { // also the name in ActiveMQ's sample file
 		l.report.add(Finding{Line: cfg.Networks[0].Line, What: "broker brokerName", Warning: true, Reason: "each broker in a network needs a unique name, but this broker has the default name " + cfg.BrokerName})
 	}
 	for i := range cfg.Networks {

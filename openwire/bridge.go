@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/selector"
 )
@@ -45,6 +46,10 @@ func (c *connection) handleBrokerInfo(info *wire.BrokerInfo) {
 		switch name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "="); {
 		case name == "quorateDuplex":
 			duplex = true
+		case name == "quorateCluster":
+			c.remoteCluster = value
+		case name == "quorateRelays":
+			c.remoteRelays = true
 		case name == "quorateQueues":
 			c.queueFilter, _ = url.QueryUnescape(value) // without a filter, the bridge returns the messages
 		}
@@ -67,28 +72,19 @@ func (c *connection) logBridgeConnected() {
 
 // formatPath formats a list of brokers as ActiveMQ presents it to selectors.
 func formatPath(path []*wire.BrokerID) string {
-	if len(path) == 0 {
-		return ""
-	}
-	names := make([]string, 0, len(path))
+	var ids []string
 	for _, id := range path {
 		if id != nil {
-			names = append(names, id.Value)
+			ids = append(ids, id.Value)
 		}
 	}
-	return "[" + strings.Join(names, pathSeparator) + "]"
+	return brokerpath.Format(ids...)
 }
 
-const pathSeparator = ", "
-
 // parsePath is the inverse of formatPath.
-func parsePath(path string) []*wire.BrokerID {
-	if len(path) < 2 {
-		return nil
-	}
-	var all []*wire.BrokerID
-	for name := range strings.SplitSeq(path[1:len(path)-1], pathSeparator) {
-		all = append(all, &wire.BrokerID{Value: name})
+func parsePath(path string) (all []*wire.BrokerID) {
+	for _, id := range brokerpath.Parse(path) {
+		all = append(all, &wire.BrokerID{Value: id})
 	}
 	return all
 }
@@ -122,7 +118,7 @@ func bridgeSelector(f *wire.NetworkBridgeFilter) string {
 // visitedSelector returns a selector that matches messages which have passed through the given
 // broker.
 func visitedSelector(id *wire.BrokerID) string {
-	name := strings.NewReplacer(`'`, `''`, `\`, `\\`, `%`, `\%`, `_`, `\_`).Replace(id.Value)
+	name := strings.NewReplacer(`'`, `''`, `\`, `\\`, `%`, `\%`, `_`, `\_`).Replace(brokerpath.Escape(id.Value))
 	var conditions []string
 	for _, pattern := range []string{"%[#]%", "%[#,%", "%, #,%", "%, #]%"} {
 		conditions = append(conditions, brokerPath+" LIKE '"+strings.Replace(pattern, "#", name, 1)+`' ESCAPE '\'`)

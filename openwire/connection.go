@@ -40,6 +40,8 @@ type connection struct {
 	bridge            string // name of the remote broker, if the client is a bridge
 	sentBrokerID      string // see identify
 	identified        sync.Once
+	remoteCluster     string // see broker.ConnInfo.Cluster
+	remoteRelays      bool
 	remoteBrokerPath  string // ID of that broker, in the format of message.BrokerPath
 	duplex            bool   // the remote broker also wants to receive messages
 	duplexName        string // see broker.ConnInfo

@@ -23,7 +23,7 @@ var layers = map[string]int{
 	"properties": 0, "histogram": 0, "varint": 0, "filewatch": 0, "jasypt": 0, "keystore": 0,
 	"internal/limits": 0, "internal/reached": 0, "internal/webaccess": 0, "internal/pkcs12": 0,
 	"internal/oauth": 0, "internal/platform": 0, "internal/liveness": 0, "internal/feature": 0, "internal/sleep": 0, "internal/bom": 0, "internal/javaregexp": 0, "internal/orphan": 0,
-	"internal/storedir": 0, "internal/wildcard": 0, "internal/brokerurl": 0, "internal/logrotate": 0, "internal/processid": 0,
+	"internal/storedir": 0, "internal/wildcard": 0, "internal/brokerurl": 0, "internal/brokerpath": 0, "internal/logrotate": 0, "internal/processid": 0,
 
 	"durable": 1, "internal/scrub": 1, "access": 1, "internal/budget": 1, "home": 1, "sslcontext": 1, "openwire/wire": 1,
 

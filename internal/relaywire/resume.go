@@ -10,7 +10,8 @@ import (
 type Login struct {
 	ID, Protocol, ClientID, User, Remote, Via string
 	Record                                    string // see access.Identity.Record; empty if the edge has no access control
-	DuplexName, DuplexURL                     string `cbor:",omitempty"`
+	DuplexName, DuplexURL, Cluster            string `cbor:",omitempty"`
+	Relays                                    bool   `cbor:",omitempty"`
 	FormerID, FormerClientID                  string `cbor:",omitempty"` // of a connection whose sends outlive it
 	Steal, Resumes                            bool
 	StopsAtLimit                              bool
