@@ -467,7 +467,7 @@ func TestCommaInABrokerNameIsNoHop(t *testing.T) {
 
 func TestNoBridgeTakesTheClientIDOfAnother(t *testing.T) {
 	remote := func(name, cluster string) *wire.BrokerInfo {
-		return &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: name}, BrokerName: name, NetworkProperties: cluster}
+		return &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: name}, BrokerName: name, NetworkProperties: "quorateCluster=" + cluster}
 	}
 	for name, c := range map[string]struct {
 		connector string

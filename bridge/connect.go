@@ -220,20 +220,20 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 
 // clusterProperties returns the network properties with which a broker detects two neighbours of the same name.
 func (t *Terms) clusterProperties(cluster string) string {
-	text := clusterProperty + cluster + "\n"
+	text := "quorateCluster=" + cluster + "\n"
 	if t.MessageTTL != 1 || t.ConsumerTTL != 1 {
 		text += "quorateRelays=true\n"
 	}
 	return text
 }
 
-const clusterProperty = "quorateCluster="
-
 // clusterOf returns the ID of a broker's cluster, or "" for ActiveMQ and release 0.3.
-func clusterOf(broker *wire.BrokerInfo) string {
-	_, cluster, _ := strings.Cut(broker.NetworkProperties, clusterProperty)
-	cluster, _, _ = strings.Cut(cluster, "\n")
-	return cluster
+func clusterOf(broker *wire.BrokerInfo) string { return networkProperty(broker, "quorateCluster=") }
+
+func networkProperty(broker *wire.BrokerInfo, prefix string) string {
+	_, value, _ := strings.Cut(broker.NetworkProperties, prefix)
+	value, _, _ = strings.Cut(value, "\n")
+	return value
 }
 
 // durableListRequest holds the network properties that make the remote broker list its durable
@@ -274,8 +274,9 @@ func (r *registry) occupy(b *Bridge, remote *wire.BrokerInfo) error {
 	delete(r.remotes, b)
 	for o, other := range r.remotes {
 		sameClient := o.terms.Name+"_"+other.BrokerName == b.terms.Name+"_"+remote.BrokerName
-		// The properties name a Quorate cluster. Without them, the broker may be the slave that has replaced the other.
-		twoClusters := other.NetworkProperties != remote.NetworkProperties && other.NetworkProperties != "" && remote.NetworkProperties != ""
+		// A broker without a cluster may be the slave that has replaced the other.
+		theirs, ours := clusterOf(other.BrokerInfo), clusterOf(remote)
+		twoClusters := theirs != ours && theirs != "" && ours != ""
 		switch {
 		case sameClient && other.BrokerName != remote.BrokerName:
 			return fmt.Errorf("this bridge would have the same client id as the bridge of the connector %s to the broker %q: rename one of the connectors", o.terms.Name, other.BrokerName)

@@ -32,12 +32,13 @@ func TestMain(m *testing.M) {
 // A testBroker is a broker with an OpenWire port and bridges to other brokers.
 type testBroker struct {
 	*solo.Node
-	t       *testing.T
-	name    string
-	cluster atomic.Pointer[string]
-	address string
-	network *Network
-	inner   sync.WaitGroup
+	t        *testing.T
+	name     string
+	cluster  atomic.Pointer[string]
+	recovery atomic.Pointer[string]
+	address  string
+	network  *Network
+	inner    sync.WaitGroup
 }
 
 func start(t *testing.T, name string) *testBroker { return startSmall(t, name, 0, 0) }
@@ -54,8 +55,9 @@ func startWith(t *testing.T, cfg broker.Config, frame int) *testBroker {
 	name := cfg.Name
 	s := &testBroker{t: t, name: name, Node: solo.Start(t, cfg)}
 	s.cluster.Store(new(fmt.Sprintf("%p", s)))
+	s.recovery.Store(new(""))
 	s.address = s.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, ResourceID: *s.cluster.Load(), MaxFrame: frame}) // the client sees the error
+		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, ResourceID: *s.cluster.Load(), Recovery: *s.recovery.Load(), MaxFrame: frame}) // the client sees the error
 	})
 	s.resetNetwork()
 	t.Cleanup(func() {
@@ -76,7 +78,7 @@ func (s *testBroker) dial() net.Conn {
 	s.inner.Add(1)
 	s.Handle(far, func(_ context.Context, far net.Conn) {
 		defer s.inner.Done()
-		_ = openwire.Serve(context.Background(), far, s.Broker, openwire.Options{BrokerName: s.name, Inactivity: -1, Steal: true, Inner: true})
+		_ = openwire.Serve(context.Background(), far, s.Broker, openwire.Options{BrokerName: s.name, Inactivity: -1, Steal: true, Inner: true, Recovery: *s.recovery.Load()})
 	})
 	return near
 }

@@ -47,6 +47,18 @@ func (f *flow) toActiveMQ() bool { return !isQuorate(f.to) }
 // returns reports whether a message is returning to a broker that it has already passed.
 func (f *flow) returns(m *wire.Message) bool { return contains(m.BrokerPath, f.toID.Value) }
 
+// repeatedRoute returns the tag of a message that the target must not take for a resend, or "". The target may have
+// returned a queue message to a source that has since been restored to a time before that return.
+func (f *flow) repeatedRoute(m *wire.Message, to wire.Destination) (route string) {
+	if f.returns(m) {
+		route = "back " + strconv.Itoa(len(m.BrokerPath))
+	}
+	if to.Kind == wire.TypeQueue {
+		route += networkProperty(f.from.Broker(), "quorateRecovery=")
+	}
+	return route
+}
+
 // identify sets the identifier that a message has at the target broker.
 func (f *flow) identify(m *wire.Message, p *transfer) error {
 	if f.toActiveMQ() || !isQuorate(f.from) {
@@ -59,8 +71,7 @@ func (f *flow) identify(m *wire.Message, p *transfer) error {
 		if sender := m.Sender(); errors.Is(p.undelivered, errNoSubscriber) {
 			m.SetSender(sender[:min(len(sender), 31)] + orphan.Mark) // the target replaces a longer one with a digest
 		}
-		if f.returns(m) {
-			route := "back " + strconv.Itoa(len(m.BrokerPath))
+		if route := f.repeatedRoute(m, *p.dest); route != "" {
 			m.MessageID = m.MessageID.Tagged(route)
 			if id, first, via := m.Origin(); id != nil {
 				m.SetOrigin(id.Tagged(route).Identity(), first, via)

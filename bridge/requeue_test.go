@@ -163,6 +163,42 @@ func TestResendOfOldMovedMessage(t *testing.T) {
 	target.receive(sub, "last")
 }
 
+// The target remembers a message that the restored source has again, but may have returned it since. Only the resends
+// within one life of the source are dropped.
+func TestRestoredSourceForwardsAgain(t *testing.T) {
+	t.Parallel()
+	for _, fetched := range []bool{false, true} {
+		source, target := start(t, "source"), start(t, "target")
+		sub := target.consume(target.client(), client.Spec{Destination: "/queue/q"})
+		owner := source
+		if fetched {
+			owner = target
+			target.connect(source, duplex)
+		} else {
+			source.connect(target)
+		}
+		source.awaitConsumers("queue://q", 1)
+		resend := func(text, recovery string) { // the failover loses the acknowledgement
+			owner.await("an idle bridge", func() bool { return owner.network.Bridges()[0].UnderWay == 0 })
+			target.Hold(true, false)
+			source.post(queue("q"), "", text)
+			owner.await("the message in flight", func() bool { return owner.network.Bridges()[0].UnderWay == 1 })
+			source.Hold(true, false)
+			target.Hold(false, false)
+			target.receive(sub, text)
+			source.recovery.Store(&recovery)
+			source.Failover()
+		}
+		resend("1", "restored")
+		if !target.receive(sub, "1").Redelivered() {
+			t.Error("the second copy lacks the redelivered flag")
+		}
+		resend("2", "restored")
+		source.post(queue("q"), "", "last")
+		target.receive(sub, "last")
+	}
+}
+
 func TestOperatorsCopyReturnsToItsFirstBroker(t *testing.T) {
 	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")

@@ -208,3 +208,14 @@ func (n *Node) brokerID() string {
 	name := n.cfg.BrokerName
 	return fmt.Sprintf("ID:%s-%d-%013d-0:1", name, uint16(crc32.ChecksumIEEE([]byte(name))), seat.Family(table.Cluster))
 }
+
+// recoveryID returns the ID of a cluster that was restored, recovered or promoted, and otherwise "".
+func (n *Node) recoveryID() string {
+	if n.replica == nil {
+		return ""
+	}
+	if table := n.replica.Status().Table; table != nil && seat.Chosen(table.Cluster) {
+		return fmt.Sprintf("%x", table.Cluster)
+	}
+	return ""
+}

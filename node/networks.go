@@ -33,7 +33,7 @@ func (n *Node) startBridges(b *broker.Broker) *networks {
 	all := &networks{unwatch: unwatch}
 	all.serving.Go(func() { watchBacklogs(ctx, b, n.log) })
 	o := openwire.Options{BrokerName: n.cfg.BrokerName, URL: n.brokerURL(), Version: n.version, Leased: n.replica.Leased, Now: n.env.Now, Logger: n.log,
-		Inactivity: -1, Steal: true, UserIDs: n.cfg.Messaging.UserIDs, Inner: true}
+		Inactivity: -1, Steal: true, UserIDs: n.cfg.Messaging.UserIDs, Inner: true, Recovery: n.recoveryID()}
 	all.Network = bridge.New(bridge.Near{Name: n.cfg.BrokerName, Cluster: n.brokerID(), URL: n.brokerURL(), Logger: n.log,
 		Started: b.AdviseBridge, Ordinary: b.IsOrdinaryQueue, Exclusive: b.IsExclusiveQueue, Budget: b.Budget(),
 		Durable: func() []bridge.Durable { return durables(b) },

@@ -49,6 +49,8 @@ type Options struct {
 	// ResourceID, if set, replaces BrokerID for applications. Transaction managers treat brokers with
 	// equal IDs as one resource, and the .NET client requires the format ID:name-int32-int64-0:1.
 	ResourceID string
+	// Recovery identifies the last restore or recovery of the cluster, and is empty if there was none.
+	Recovery string
 	// URL is the address at which clients reach this node. It defaults to the local address of the
 	// connection.
 	URL string
