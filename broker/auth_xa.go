@@ -22,18 +22,17 @@ func (c *localConn) mayEnd(b *branch) error {
 		return nil
 	}
 	tx, prepared := c.r.branches.get(b)
-	began := tx != nil && (tx.c.is(c) || tx.c.authEnabled() && c.principal.Load().user.Is(tx.c.principal.Load().user))
-	if began {
-		return nil
-	}
-	touches := c.r.cfg.Store.Touches(b.xid)
+	began := tx != nil && (tx.c.is(c) || tx.c.authEnabled() && c.mayReplace(tx.c))
 	switch {
-	case tx == nil && len(touches) == 0 && c.r.cfg.Store.Branch(b.xid).State == store.BranchPrepared:
-		return c.mayUseRecorded(b.xid)
-	case (tx == nil || prepared != nil) && c.mayPerform(touches) && c.mayUseDestinations(prepared):
+	case began:
 		return nil
+	case tx != nil && prepared == nil, !c.mayPerform(c.r.cfg.Store.Touches(b.xid)), !c.mayUseDestinations(prepared):
+		return c.refuseBranch(b.xid)
+	case tx == nil && c.r.cfg.Store.Branch(b.xid).State == store.BranchPrepared:
+		_, err := c.mayUseRecorded(b.xid)
+		return err
 	}
-	return c.refuseBranch(b.xid)
+	return nil
 }
 
 // mayJoin is mayEnd for a connection that adds work to a branch. All work is checked again with the login that began
@@ -91,30 +90,36 @@ func (c *localConn) mayRollBack(b *branch) error {
 	return nil
 }
 
-// mayUseRecorded checks that the user may see and end a branch without stored operations; see recordUses. Any user but its
-// owner needs the permissions for its recorded uses. An earlier release has recorded only the queues. A
-// permission for one of them is then enough, because the others may be the targets of a composite destination.
-func (c *localConn) mayUseRecorded(x store.Xid) error {
+// mayUseRecorded applies the record of recordUses, if the branch has one. Any user but its owner needs the permissions
+// for all recorded uses.
+func (c *localConn) mayUseRecorded(x store.Xid) (recorded bool, err error) {
+	if !c.r.retained.state.awaitLoaded() {
+		return false, notServing()
+	}
+	record := c.r.retained.state.get(brokerRecords, endedBranchKey(x))
+	fields := strings.Split(record, ";")
+	if fields[0] == hex.EncodeToString([]byte(c.Sender())) {
+		return record != "", nil
+	}
+	for _, text := range fields[1:] {
+		var u destinationUse
+		if _, err := fmt.Sscanf(text, useFormat, &u.dest.Kind, &u.right, &u.dest.Name); err != nil || c.mayAll(u.right, u.dest) != nil {
+			return true, c.refuseBranch(x)
+		}
+	}
+	return record != "", nil
+}
+
+// mayForget checks that the user may see and forget a branch that an operator has ended. An earlier release has recorded only
+// its queues. A permission for one of them is then enough, because the others may be the targets of a composite destination.
+func (c *localConn) mayForget(x store.Xid) error {
 	if !c.authEnabled() {
 		return nil
 	}
-	if !c.r.retained.state.awaitLoaded() {
-		return notServing()
+	if recorded, err := c.mayUseRecorded(x); recorded || err != nil {
+		return err
 	}
 	permitted := func(u destinationUse) bool { return c.mayAll(u.right, u.dest) == nil }
-	if record := c.r.retained.state.get(brokerRecords, endedBranchKey(x)); record != "" {
-		fields := strings.Split(record, ";")
-		if fields[0] == hex.EncodeToString([]byte(c.Sender())) {
-			return nil
-		}
-		for _, text := range fields[1:] {
-			var u destinationUse
-			if _, err := fmt.Sscanf(text, useFormat, &u.dest.Kind, &u.right, &u.dest.Name); err != nil || !permitted(u) {
-				return c.refuseBranch(x)
-			}
-		}
-		return nil
-	}
 	var queues []destinationUse
 	for _, u := range c.r.cfg.Store.Uses(x) {
 		if box := c.r.boxOf(u.Queue); box != nil && u.Takes {
@@ -156,10 +161,14 @@ func (r *master) pruneEndedBranches() {
 }
 
 // recordUses records the owner and the uses of a claimed branch whose stored operations cannot show them. That applies to a branch that
-// an operator ends, and to one that has only consumed messages which are not stored. The caller waits for the log.
+// an operator ends, and to one that has consumed messages which are not stored. The caller waits for the log.
 func (r *master) recordUses(b *branch) {
 	if r.cfg.Store.Branch(b.xid).State != store.BranchPrepared {
 		return // another decision was first
+	}
+	tx, prepared := r.branches.get(b)
+	if prepared == nil && (!r.retained.state.awaitLoaded() || r.retained.state.get(brokerRecords, endedBranchKey(b.xid)) != "") {
+		return // the master that prepared the branch knew all its uses
 	}
 	uses := map[destinationUse]struct{}{}
 	add := func(u destinationUse) {
@@ -177,14 +186,11 @@ func (r *master) recordUses(b *branch) {
 			add(destinationUse{access.Read, box.dest})
 		}
 	}
-	if tx, prepared := r.branches.get(b); prepared != nil {
+	if prepared != nil {
 		owner = tx.c.Sender()
 		for u := range prepared.touched {
 			add(u)
 		}
-	}
-	if len(uses) == 0 {
-		return // an earlier master may have recorded them
 	}
 	var all []string
 	size := 0
@@ -200,6 +206,16 @@ func (r *master) recordUses(b *branch) {
 	slices.Sort(all)
 	record := slices.Insert(slices.Compact(all), 0, hex.EncodeToString([]byte(owner)))
 	r.retained.state.set(brokerRecords, endedBranchKey(b.xid), strings.Join(record, ";"))
+}
+
+// hasUnstoredAcks reports whether the store's record of a prepared branch omits a consumed message.
+func (g *txWork) hasUnstoredAcks() bool {
+	for _, a := range g.acks {
+		if a.outcome.Result != Consumed || slices.ContainsFunc(a.held, func(d *Delivery) bool { return d.entry.Volatile }) {
+			return true
+		}
+	}
+	return false
 }
 
 // A destinationUse is a destination that a branch uses, and the permission that the use needs.

@@ -77,16 +77,20 @@ func TestOwnerForgetsBranchOfWildcardSubscriber(t *testing.T) {
 	})
 }
 
-// The store has no operation of a branch that has only consumed a non-persistent message.
-func TestRecoveryOfBranchWithoutStoredWork(t *testing.T) {
-	for name, forced := range map[string]bool{"prepared": false, "ended by an operator": true} {
-		simulate(t, name, func(t *testing.T) {
+// The store has no operation for the consumption of a non-persistent message.
+func TestRecoveryOfBranchWithUnstoredWork(t *testing.T) {
+	for i := range 4 {
+		forced, sends := i&1 != 0, i&2 != 0
+		simulate(t, fmt.Sprintf("forced=%v sends=%v", forced, sends), func(t *testing.T) {
 			r := newRig(t, withPermissions)
 			root := r.login("root")
 			root.subscribe(Spec{Destination: queueNamed("t.q")})
 			root.send(&message.Message{Destination: queueNamed("t.q"), Body: []byte("1")}, nil)
 			d, tx := root.expect("1")[0], root.begin(branchName)
 			r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
+			if sends {
+				root.send(persistent(queueNamed("t.out"), "2"), tx)
+			}
 			r.must(errorOf(root.prepare(branchName)))
 			r.failover()
 			end := func(o *client) error { return o.commit(branchName, false) }
@@ -101,7 +105,7 @@ func TestRecoveryOfBranchWithoutStoredWork(t *testing.T) {
 				t.Errorf("a user without read sees %d branches", n)
 			}
 			wantKind(t, end(writer), KindSecurity)
-			r.must(end(r.login("r")))
+			r.must(end(r.login("rw")))
 			if r.storedRecords() != 0 {
 				t.Error("the record remains")
 			}

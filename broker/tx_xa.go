@@ -301,12 +301,11 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		err = preparedError(op, x, res, err)
 		switch {
 		case err == nil:
-			touches := r.cfg.Store.Touches(x)
-			r.countPrepared(touches, 1)
+			r.countPrepared(r.cfg.Store.Touches(x), 1)
 			g.unloadPrepared(r)
 			g.touched = g.destinations()
 			r.branches.set(b, tx, &g)
-			if len(touches) == 0 && c.authEnabled() {
+			if c.authEnabled() && g.hasUnstoredAcks() {
 				r.recordUses(b)
 				r.retained.state.whenLogged(func(err error) { end(false, storeError(op, err)) })
 				return
@@ -444,7 +443,7 @@ func (c *localConn) ForgetBranch(x store.Xid, done func(error)) {
 		c.forgetOpen(op, x, done)
 		return
 	}
-	if err := c.mayUseRecorded(x); err != nil {
+	if err := c.mayForget(x); err != nil {
 		done(err)
 		return
 	}
@@ -487,7 +486,7 @@ func (c *localConn) Branches() []store.Branch {
 		if b.State == store.BranchPrepared {
 			return c.mayEnd(c.r.branches.known(b.Xid)) != nil
 		}
-		return c.mayUseRecorded(b.Xid) != nil
+		return c.mayForget(b.Xid) != nil
 	})
 }
 
