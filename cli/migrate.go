@@ -66,9 +66,10 @@ wildcard consumer queues that --dry-run may not list. A partial move probes only
 and the routes of scheduled messages. The side effects of probes are listed below.
 
 If the target is an ActiveMQ:
-  - The command detects extra copies with probes, which ActiveMQ counts as expired messages.
-    A dead letter queue can keep a probe, which has the property QuorateMigrationProbe. Probes
-    try the first 32 values of each property, and miss a filter that matches only other values.
+  - The command tests the route of each distinct message with a probe, which ActiveMQ counts as
+    expired. A dead letter queue can keep a probe, which has the property QuorateMigrationProbe.
+    A probe has the properties, type, priority, correlation id and group of its message. Remove
+    a filteredDestination that reads another header, or it can divert messages unnoticed.
   - The messages of durable subscriptions become persistent.
   - ActiveMQ stores a subscription only with a topic. If no topic matches a wildcard such as A.>,
     the command creates A.QuorateMigration. Keep that topic until another topic matches.

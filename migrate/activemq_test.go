@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -125,8 +126,9 @@ func (s *testBroker) screenMessages(screen func(*wire.Message) (class string)) B
 	})}
 }
 
-// withProbes returns an address of an imitated ActiveMQ at which a probe reaches only its own destination.
-func (s *testBroker) withProbes(b Broker) Broker {
+// withProbes returns an address of an imitated ActiveMQ at which a probe reaches only its own destination. A probe
+// with all the diverted properties reaches nothing.
+func (s *testBroker) withProbes(b Broker, diverted ...wire.Property) Broker {
 	return Broker{URL: proxy(&testBroker{t: s.t, Broker: b}, func(near, far net.Conn) {
 		client, server := openWireEnd(solo.Foreign(near)), openWireEnd(far)
 		var advised *wire.ConsumerID
@@ -139,7 +141,10 @@ func (s *testBroker) withProbes(b Broker) Broker {
 				return []wire.Data{d}
 			}
 			name := expiredAdvisories + map[bool]string{true: "Topic.", false: "Queue."}[isTopic(*m.Destination)] + m.Destination.Name
-			client.send(&wire.MessageDispatch{ConsumerID: advised, Message: &wire.Message{Kind: wire.TypeMessage, Destination: topic(name), DataStructure: m}})
+			all, _ := wire.DecodeMap(m.Properties)
+			if diverted == nil || slices.ContainsFunc(diverted, func(p wire.Property) bool { return !slices.Contains(all, p) }) {
+				client.send(&wire.MessageDispatch{ConsumerID: advised, Message: &wire.Message{Kind: wire.TypeMessage, Destination: topic(name), DataStructure: m}})
+			}
 			client.send(&wire.Response{CorrelationID: m.CommandID})
 			return nil
 		})

@@ -57,7 +57,7 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 		}
 		// AllowCopies does not apply, because a filter or removeCopies could take the only copy.
 		if r.dropped {
-			return &peer.Refused{Message: fmt.Sprintf("the new broker only forwards the messages of %s and keeps none: remove that forwardOnly composite destination from its configuration, and run this again", destinationURI(&origin))}
+			return &peer.Refused{Message: fmt.Sprintf("the new broker forwards messages of %s without keeping them: remove that forwardOnly composite destination from its configuration, and run this again", destinationURI(&origin))}
 		}
 		for d := range r.copies {
 			copies[d] = origin

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -21,9 +22,7 @@ const (
 	dlqAdvisories     = "ActiveMQ.Advisory.MessageDLQd."
 	probeProperty     = "QuorateMigrationProbe"
 
-	maxValues = 32     // maximum number of values probed per property; values matter because a selector may decide the route
-	maxNames  = 256    // maximum number of properties that are probed
-	maxRoutes = 10_000 // maximum number of cached routes
+	maxRoutes = 10_000 // maximum number of cached routes, and of cached probes
 	maxDead   = 10     // see revealQueues
 )
 
@@ -31,8 +30,20 @@ func isProbe(m *wire.Message) bool {
 	if m.Kind != wire.TypeMessage || len(m.Content) > 0 {
 		return false
 	}
+	_, found := probeNumber(m)
+	return found
+}
+
+// probeNumber returns the position of a probe among those that were sent together.
+func probeNumber(m *wire.Message) (i int, found bool) {
 	all, _, _ := wire.DecodeProperties(m.Properties) // those of a probe are valid
-	return slices.ContainsFunc(all, func(p wire.Property) bool { return p.Name == probeProperty })
+	for _, p := range all {
+		if p.Name == probeProperty {
+			n, _ := p.Value.(int32)
+			i, found = max(int(n), 0), true
+		}
+	}
+	return i, found
 }
 
 // A route describes where the new broker delivers the messages for one destination, as determined
@@ -40,28 +51,6 @@ func isProbe(m *wire.Message) bool {
 type route struct {
 	copies  map[wire.Destination]bool // the other destinations that a probe reached
 	dropped bool                      // a probe did not reach the destination itself
-	probed  map[string]map[string]bool
-}
-
-// addValues records the header and property values of a message, and reports whether any of them
-// has not been probed yet.
-func (r *route) addValues(m *wire.Message, properties []wire.Property) (novel bool) {
-	headers := []wire.Property{{Name: "JMSType", Value: m.JMSType}, {Name: "JMSPriority", Value: m.Priority},
-		{Name: "JMSCorrelationID", Value: m.CorrelationID}, {Name: "JMSXGroupID", Value: m.GroupID}}
-	for _, p := range append(headers, properties...) {
-		values := r.probed[p.Name]
-		if values == nil && len(r.probed) < maxNames {
-			values = map[string]bool{}
-			r.probed[p.Name] = values
-		}
-		if values == nil || len(values) == maxValues {
-			continue
-		}
-		if value := fmt.Sprintf("%.100v", p.Value); !values[value] {
-			values[value], novel = true, true
-		}
-	}
-	return novel
 }
 
 // A prober sends probes to one ActiveMQ, and caches the routes.
@@ -69,8 +58,9 @@ type prober struct {
 	enabled    bool // the new broker is ActiveMQ and publishes advisories for probes
 	dead       int  // the number of probes that have become dead letters
 	routes     map[wire.Destination]*route
-	id         *wire.MessageID // all probes share this id, so that a DLQ that accepts non-persistent messages keeps at most one probe
-	advisories *consumer       // consumer of expiry advisories; nil while no probes are being sent
+	probed     map[content.Key]bool // the probes that routes includes
+	id         *wire.MessageID      // all probes share this id, so that a DLQ that accepts non-persistent messages keeps at most one probe
+	advisories *consumer            // consumer of expiry advisories; nil while no probes are being sent
 }
 
 // calibrate enables probing if the new broker is ActiveMQ and publishes an expiry advisory for a
@@ -114,12 +104,12 @@ func (m *mover) revealQueues(ctx context.Context) error {
 		if p.dead >= maxDead && !strings.HasPrefix(name, "VirtualTopic.") {
 			continue
 		}
-		reached, err := p.send(ctx, &writer{conn: m.probing}, &wire.Message{Kind: wire.TypeMessage, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}, Expiration: 1}, nil)
+		reached, err := p.send(ctx, &writer{conn: m.probing}, &wire.Message{Kind: wire.TypeMessage, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}, Expiration: 1})
 		if m.probing.Err() != nil {
 			m.opt.warn("the old broker does not answer probes, so wildcard consumer queues may be missed: if its store is full, run this again when it has space")
 			return nil
 		}
-		for _, d := range reached {
+		for _, d := range slices.Concat(reached...) {
 			if d.Kind == wire.TypeQueue && !seen.destinations[d] {
 				seen.destinations[d] = true
 				err = errors.Join(err, m.from.Ask(ctx, &wire.DestinationInfo{ConnectionID: m.from.ID(), Destination: &d}))
@@ -157,45 +147,59 @@ func (m *mover) jobTopics(ctx context.Context) (topics []string, err error) {
 	return topics, err
 }
 
-// route returns the route that the new broker uses for messages to a destination. Because a
-// selector may decide the route, it first sends a probe with the headers and properties of sample.
-// It skips the probe if earlier probes to that destination have already tried those values.
-func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, sample *wire.Message) (*route, error) {
-	if p.routes == nil || len(p.routes) > maxRoutes {
-		p.routes = map[wire.Destination]*route{}
+// route returns the route that the new broker uses for messages to a destination. A filter can single out any
+// message, so each sample gets a probe with its headers and properties, unless an equal probe was sent before.
+func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, samples ...*wire.Message) (*route, error) {
+	if p.routes == nil || len(p.routes)+len(p.probed) > maxRoutes {
+		p.routes, p.probed = map[wire.Destination]*route{}, map[content.Key]bool{}
 	}
 	r := p.routes[to]
 	if r == nil {
-		r = &route{copies: map[wire.Destination]bool{}, probed: map[string]map[string]bool{}}
+		r = &route{copies: map[wire.Destination]bool{}}
 		p.routes[to] = r
 	}
-	properties, _, _ := wire.DecodeProperties(sample.Properties) // the error is ignored, because a selector cannot read damaged properties either
-	if !r.addValues(sample, properties) {
-		return r, nil
+	var probes []*wire.Message
+	for _, sample := range samples {
+		m := newProbe(to, sample, w.path)
+		if key := probeKey(m); !p.probed[key] {
+			p.probed[key], probes = true, append(probes, m)
+		}
 	}
-	reached, err := p.send(ctx, w, newProbe(to, sample, w.path), properties)
+	reached, err := p.send(ctx, w, probes...)
 	if err != nil {
-		delete(p.routes, to)
+		p.routes = nil
 		return nil, fmt.Errorf("probe the route of %s: %w", destinationURI(&to), err)
 	}
-	r.dropped = r.dropped || !slices.Contains(reached, to)
-	for _, d := range reached {
-		if d != to {
-			r.copies[d] = true
+	for _, all := range reached {
+		r.dropped = r.dropped || !slices.Contains(all, to)
+		for _, d := range all {
+			if d != to {
+				r.copies[d] = true
+			}
 		}
 	}
 	return r, nil
 }
 
-// newProbe returns a probe with the headers of sample. With a negative time to live, timeStampingBrokerPlugin changes only the timestamp.
+// newProbe returns a probe with the headers and properties of sample. With a negative time to live, timeStampingBrokerPlugin changes only the timestamp.
 func newProbe(to wire.Destination, sample *wire.Message, path []*wire.BrokerID) *wire.Message {
-	return &wire.Message{Kind: wire.TypeMessage, Destination: &to, Timestamp: 2, Expiration: 1, BrokerPath: path,
+	return &wire.Message{Kind: wire.TypeMessage, Destination: &to, Timestamp: 2, Expiration: 1, BrokerPath: path, Properties: sample.Properties,
 		JMSType: sample.JMSType, Priority: sample.Priority, CorrelationID: sample.CorrelationID, GroupID: sample.GroupID}
 }
 
-// send sends a probe and returns the destinations that it reached.
-func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, properties []wire.Property) (reached []wire.Destination, err error) {
+// probedHeaders lists the headers that a probe has in common with its sample.
+var probedHeaders = []string{"JMSDestination", "JMSType", "JMSPriority", "JMSCorrelationID", "JMSXGroupID"}
+
+func probeKey(m *wire.Message) content.Key {
+	return content.NewKey(destinationURI(m.Destination), m.JMSType, fmt.Sprint(m.Priority), m.CorrelationID, m.GroupID, string(m.Properties))
+}
+
+// send sends probes and returns the destinations that each has reached.
+func (p *prober) send(ctx context.Context, w *writer, probes ...*wire.Message) (reached [][]wire.Destination, err error) {
 	conn := w.conn
+	if len(probes) == 0 {
+		return nil, nil
+	}
 	if p.advisories == nil { // without DispatchAsync, the advisories arrive before the response to the probe
 		all := &wire.Destination{Kind: wire.TypeTopic, Name: expiredAdvisories + ">," + dlqAdvisories + ">"}
 		if p.advisories, err = conn.subscribe(ctx, &wire.ConsumerInfo{Destination: all, PrefetchSize: 1 << 30}); err != nil {
@@ -204,18 +208,27 @@ func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, propertie
 		for p.advisories.poll() != nil { // alwaysRetroactive replays those of earlier probes
 		}
 	}
-	properties = slices.DeleteFunc(properties, func(p wire.Property) bool { return strings.HasPrefix(p.Name, propScheduled) })
-	if m.Properties, err = wire.AppendMap(nil, append(properties, wire.Property{Name: probeProperty, Value: true})); err != nil {
-		return nil, err
+	for i, m := range probes {
+		properties, _, _ := wire.DecodeProperties(m.Properties) // a selector cannot read damaged properties either
+		properties = slices.DeleteFunc(properties, func(p wire.Property) bool { return strings.HasPrefix(p.Name, propScheduled) })
+		if m.Properties, err = wire.AppendMap(nil, append(properties, wire.Property{Name: probeProperty, Value: int32(i)})); err != nil {
+			return nil, err
+		}
+		if m.JMSType == "Advisory" { // a listed job has this type too, and ActiveMQ would not report its expiry
+			m.JMSType = ""
+		}
+		conn.assignID(m)
+		p.id = cmp.Or(p.id, m.MessageID)
+		if m.MessageID = p.id; i == len(probes)-1 {
+			err = conn.Ask(ctx, m)
+		} else if err = conn.WaitWritable(); err == nil {
+			err = conn.Send(m, func(error) {}) // a refused probe reaches nothing
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
-	if m.JMSType == "Advisory" { // a listed job has this type too, and ActiveMQ would not report its expiry
-		m.JMSType = ""
-	}
-	p.id = cmp.Or(p.id, conn.assignID(m).MessageID)
-	m.MessageID = p.id
-	if err := conn.Ask(ctx, m); err != nil {
-		return nil, err
-	}
+	reached = make([][]wire.Destination, len(probes))
 	for d := p.advisories.poll(); d != nil; d = p.advisories.poll() {
 		if d.Message.Destination == nil {
 			continue
@@ -224,15 +237,19 @@ func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, propertie
 		if !ok || expired.MessageID == nil || expired.MessageID.Identity() != p.id.Identity() {
 			continue
 		}
-		conn.restamps = conn.restamps || expired.Timestamp != m.Timestamp
+		i, numbered := probeNumber(expired)
+		if !numbered || i >= len(probes) {
+			continue
+		}
+		conn.restamps = conn.restamps || expired.Timestamp != probes[i].Timestamp
 		kind, name, _ := strings.Cut(strings.TrimPrefix(d.Message.Destination.Name, expiredAdvisories), ".")
 		switch {
 		case strings.HasPrefix(d.Message.Destination.Name, dlqAdvisories):
 			p.dead++
 		case kind == "Queue":
-			reached = append(reached, wire.Destination{Kind: wire.TypeQueue, Name: name})
+			reached[i] = append(reached[i], wire.Destination{Kind: wire.TypeQueue, Name: name})
 		default:
-			reached = append(reached, wire.Destination{Kind: wire.TypeTopic, Name: name})
+			reached[i] = append(reached[i], wire.Destination{Kind: wire.TypeTopic, Name: name})
 		}
 	}
 	return reached, nil
@@ -251,7 +268,7 @@ func (p *prober) pause(ctx context.Context) error {
 // routesOf returns the routes of a batch by destination.
 func (m *mover) routesOf(ctx context.Context, w *writer, all []*wire.MessageDispatch) (routes map[wire.Destination]*route, err error) {
 	defer func() { err = errors.Join(err, m.prober.pause(ctx)) }()
-	routes = map[wire.Destination]*route{}
+	samples := map[wire.Destination][]*wire.Message{}
 	for _, d := range all {
 		to := cmp.Or(w.queue, d.Message.Destination, d.Destination)
 		if to == nil {
@@ -259,12 +276,29 @@ func (m *mover) routesOf(ctx context.Context, w *writer, all []*wire.MessageDisp
 		}
 		for name := range strings.SplitSeq(to.Name, ",") {
 			dest := wire.Destination{Kind: to.Kind, Name: name}
-			if routes[dest], err = m.prober.route(ctx, w, dest, d.Message); err != nil {
-				return nil, err
-			}
+			samples[dest] = append(samples[dest], d.Message)
+		}
+	}
+	routes = map[wire.Destination]*route{}
+	for dest, messages := range samples {
+		if err := m.checkFilters(ctx, dest); err != nil {
+			return nil, err
+		}
+		if routes[dest], err = m.prober.route(ctx, w, dest, messages...); err != nil {
+			return nil, err
 		}
 	}
 	return routes, nil
+}
+
+// checkFilters refuses a destination whose route depends on a header that a probe lacks. Only Quorate shows its rules.
+func (m *mover) checkFilters(ctx context.Context, d wire.Destination) error {
+	r, err := m.reachOf(ctx, &d)
+	if err != nil || r.unprobed == "" {
+		return err
+	}
+	return &peer.Refused{Message: fmt.Sprintf("a filteredDestination after %s reads %s, so the route at the new broker cannot be tested: "+
+		"remove that rule at both brokers temporarily, and run this again", destinationURI(&d), r.unprobed)}
 }
 
 // inMoveOrder sorts the queues so that a queue moves before the queues into which the new broker

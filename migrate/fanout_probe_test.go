@@ -56,7 +56,8 @@ func TestDeadLetterAvoidsTimeStamping(t *testing.T) {
 	to.Broker = to.asActiveMQ("new")
 	for reported, plugin := range map[int64]bool{2: false, 1000: true} {
 		w := &writer{conn: to.client(""), queue: q}
-		probe := w.conn.assignID(&wire.Message{Timestamp: reported})
+		probe := w.conn.assignID(text(q, "", wire.Property{Name: probeProperty, Value: int32(0)}))
+		probe.Timestamp = reported
 		advisory := &wire.Message{Destination: topic(expiredAdvisories + "Queue." + q.Name), DataStructure: probe}
 		p := prober{id: probe.MessageID, advisories: &consumer{conn: w.conn, inbox: []*wire.MessageDispatch{{Message: advisory}}}}
 		if _, err := p.route(testContext(t), w, *q, &wire.Message{}); err != nil {

@@ -4,9 +4,47 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
+
+// knowing returns a prober that needs no probe for a message without headers.
+func knowing(to wire.Destination, r *route) prober {
+	return prober{enabled: true, routes: map[wire.Destination]*route{to: r}, probed: map[content.Key]bool{probeKey(newProbe(to, &wire.Message{}, nil)): true}}
+}
+
+// Only a combination of earlier values, or the last of many values, matches the filter of a sendWhenNotMatched composite.
+func TestFilterDivertsOneMessage(t *testing.T) {
+	for _, diverted := range [][2]int32{{1, 0}, {49, 49}, {99, 99}} {
+		from, to, o := startBrokers(t)
+		properties := func(a, b int32) []wire.Property { return []wire.Property{{Name: "a", Value: a}, {Name: "b", Value: b}} }
+		for i := range int32(50) {
+			from.send(text(queue("q"), "m", properties(i, i)...))
+		}
+		from.send(text(queue("q"), "m", properties(1, 0)...))
+		o.To = to.withProbes(to.asActiveMQ("new"), properties(diverted[0], diverted[1])...)
+		left := move(t, o).Left
+		if stayed, moved := len(from.drain("q")), len(to.drain("q")); stayed+moved != 51 || (stayed > 0) != (diverted[0] != 99) || (stayed > 0) != (len(left) > 0) {
+			t.Errorf("filter for %v: %d messages have stayed, %d have moved, left %v", diverted, stayed, moved, left)
+		}
+	}
+}
+
+func TestFilterOnAHeaderThatProbesLack(t *testing.T) {
+	for filter, stays := range map[string]bool{"JMSDeliveryMode = 'NON_PERSISTENT'": true, "JMSType = 'x'": false} {
+		q := message.Destination{Kind: message.Queue, Name: "q"}
+		rule := broker.Composite{Destination: q, Forward: []broker.Forward{{Destination: message.Topics("t"), Selector: filter}}}
+		from, to := start(t, broker.Config{Name: "old", Virtual: broker.Virtual{Composites: []broker.Composite{rule}}}), start(t, broker.Config{Name: "new"})
+		from.fill(queue("q"), 1)
+		left := move(t, Options{From: from.Broker, To: to.withProbes(to.asActiveMQ("new"))}).Left
+		if got := len(from.drain("q")) == 1; got != stays {
+			t.Errorf("%s: the message has stayed: %v, left %v", filter, got, left)
+		}
+	}
+}
 
 // A destination that keeps no message is refused, also with AllowCopies.
 func TestForwardOnlyDestinations(t *testing.T) {
@@ -16,9 +54,7 @@ func TestForwardOnlyDestinations(t *testing.T) {
 		allowCopies bool
 	}{{topic, false}, {topic, true}, {queue, false}, {queue, true}} {
 		d := &wire.MessageDispatch{Message: &wire.Message{Destination: &c.to}}
-		r := &route{dropped: true, probed: map[string]map[string]bool{}}
-		r.addValues(d.Message, nil) // the route is known, so no probe is sent
-		m := &mover{opt: &Options{AllowCopies: c.allowCopies}, prober: prober{enabled: true, routes: map[wire.Destination]*route{c.to: r}}}
+		m := &mover{opt: &Options{AllowCopies: c.allowCopies}, prober: knowing(c.to, &route{dropped: true})}
 		err := m.checkFanOut(t.Context(), &writer{}, []*wire.MessageDispatch{d})
 		if _, refused := errors.AsType[*peer.Refused](err); !refused {
 			t.Errorf("%s with AllowCopies=%v: %v, want a refusal", destinationURI(&c.to), c.allowCopies, err)
@@ -34,9 +70,7 @@ func TestCopiesInAnOverlappingQueue(t *testing.T) {
 		refused      bool
 	}{{"a.>", "a.b", true}, {"a.b", "*.b", true}, {"a", "*.*", true}, {"a.>", "b", false}} {
 		d := &wire.MessageDispatch{Message: &wire.Message{}}
-		r := &route{copies: map[wire.Destination]bool{*queue(c.copy): true}, probed: map[string]map[string]bool{}}
-		r.addValues(d.Message, nil)
-		m := &mover{opt: &Options{}, to: to.client(""), prober: prober{enabled: true, routes: map[wire.Destination]*route{*queue(c.origin): r}}}
+		m := &mover{opt: &Options{}, to: to.client(""), prober: knowing(*queue(c.origin), &route{copies: map[wire.Destination]bool{*queue(c.copy): true}})}
 		w := &writer{queue: queue(c.origin)}
 		if err := m.checkFanOut(testContext(t), w, []*wire.MessageDispatch{d}); errors.Is(err, errCopies) != c.refused || c.refused != (len(w.copies) == 0) {
 			t.Errorf("%+v: removes the copies in %q: %v", c, w.copies, err)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/selector"
 )
 
 // A reach lists every destination to which Quorate's routing rules can lead the jobs for one destination, regardless
@@ -17,6 +18,7 @@ import (
 type reach struct {
 	destinations []wire.Destination // may be patterns; nil if no broker answers, as with release 0.3
 	filters      []hold             // for the filters that read a header which a move can change
+	unprobed     string             // a header that a filter reads and a probe lacks
 	problem      string             // why no such job may leave the old broker
 	compared     bool               // see compareRules
 }
@@ -68,6 +70,12 @@ func (m *mover) askReach(ctx context.Context, conn *connection, to *wire.Destina
 	}
 	for _, text := range answer.Filters {
 		r.filters = append(r.filters, m.headerHolds(text, "a filteredDestination after "+destinationURI(to), m.jobRemedy(), nil)...)
+		parsed, _ := selector.Parse(text) // the broker has accepted it
+		for _, name := range parsed.Identifiers() {
+			if strings.HasPrefix(name, "JMS") && !slices.Contains(probedHeaders, name) {
+				r.unprobed = name
+			}
+		}
 	}
 	return nil
 }
@@ -98,10 +106,9 @@ func (m *mover) probeJob(ctx context.Context, j *job) []wire.Destination {
 	if conn == nil || to == nil {
 		return nil
 	}
-	properties, _, _ := wire.DecodeProperties(j.listed.Properties) // readJob has reported the error
-	reached, err := m.prober.send(ctx, &writer{conn: conn}, newProbe(*to, j.listed, nil), properties)
-	if err != nil || len(reached) == 0 {
+	reached, err := m.prober.send(ctx, &writer{conn: conn}, newProbe(*to, j.listed, nil))
+	if err != nil || len(reached[0]) == 0 {
 		return nil
 	}
-	return append(reached, partsOf(to)...)
+	return append(reached[0], partsOf(to)...)
 }

@@ -184,13 +184,20 @@ func (s *Subscription) isShared() bool {
 // Plan.Left unless they are empty.
 func (m *mover) movable() []Subscription {
 	return slices.DeleteFunc(slices.Clone(m.plan.Subscriptions), func(s Subscription) bool {
-		if !s.isShared() || m.to.isQuorate() && !m.opt.asActiveMQ {
+		obstacle, remedy := "ActiveMQ has no shared subscriptions", "let its consumers empty it at the old broker"
+		switch {
+		case !s.isShared():
 			return false
+		case !m.to.isQuorate() || m.opt.asActiveMQ:
+		case !s.isMQTT() || m.counterpart(&s) != nil:
+			return false
+		default: // without members, the first client that leaves would delete it
+			obstacle, remedy = "the members of an MQTT shared subscription do not move", remedy+", or subscribe them at the new broker with persistent sessions, stop them, and run this again"
 		}
 		if !s.Counted || s.Messages > 0 {
-			m.plan.Left = append(m.plan.Left, Left{s.place(), "ActiveMQ has no shared subscriptions: let its consumers empty it at the old broker"})
+			m.plan.Left = append(m.plan.Left, Left{s.place(), obstacle + ": " + remedy})
 		} else {
-			m.warnOnce("the empty shared subscription %s is not moved, because ActiveMQ has none: subscribe its consumers there before producers start", &s)
+			m.warnOnce("the empty shared subscription %s is not moved, because %s: subscribe its consumers at the new broker before producers start", &s, obstacle)
 		}
 		return true
 	})

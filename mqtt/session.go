@@ -167,18 +167,20 @@ func (c *connection) commitEdits(edits []*edit) error {
 
 // openSession resumes or replaces the stored session, and sends CONNACK.
 func (c *connection) openSession(p *wire.Connect, old *storedSession) (err error) {
-	ack := &wire.Connack{Present: !c.cleanStart && old.exists()}
+	resumes := !c.cleanStart && old.exists()
+	// A migration moves only the durable subscriptions of a session, and no notes. The client must subscribe to the others again.
+	ack := &wire.Connack{Present: resumes && len(old.notes) > 0}
 	var next session.Session
-	if ack.Present {
+	if resumes {
 		next = old.Session
 	}
 	if old.Owner != "" && old.Owner != c.bc.OwnerNote() && !c.bc.OwnsSession(old.notes) {
 		next.Received = nil // the messages of another user must not make this user's look like duplicates
 	}
-	if c.persistent = c.persistent || ack.Present; c.persistent {
+	if c.persistent = c.persistent || resumes; c.persistent {
 		next.Owner, next.Expires, next.Expiry, next.Left = c.bc.OwnerNote(), true, c.expiry, nil
 	}
-	if ack.Present {
+	if resumes {
 		err = c.continueSession(old, next)
 	} else {
 		err = c.replaceSession(old, next)
@@ -196,13 +198,13 @@ func (c *connection) openSession(p *wire.Connect, old *storedSession) (err error
 	c.mu.Lock()
 	c.mu.connackQueued = true
 	c.add(item{packet: ack})
-	if ack.Present {
+	if resumes {
 		c.mu.window.lastID = uint16(rand.IntN(maxSequentialID)) // the client may still hold earlier messages under the lowest identifiers
 		c.received = next.Received
 		c.resumeExchanges(&old.Session)
 	}
 	c.mu.Unlock()
-	if !ack.Present {
+	if !resumes {
 		return nil
 	}
 	if !c.strategy.virtual {

@@ -472,6 +472,30 @@ func TestImportedBacklogSurvivesAnotherUser(t *testing.T) {
 	}
 }
 
+// A migration omits the subscriptions with QoS 0, so the client must not take its session for complete.
+func TestImportedSessionIsNotReportedAsPresent(t *testing.T) {
+	inCluster(t, "durable", broker.Config{}, func(c *cluster) {
+		mover, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till"}, noOutlet{})
+		if to := (strategy{}).target("till", "sales/x", 1, true); err == nil {
+			_, err = mover.Subscribe(broker.Spec{Destination: to.from, DurableName: to.durable})
+		}
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		mover.Close()
+		for _, present := range []bool{false, true} {
+			c.login(c.a, "sender").publish("sales/x", "order")
+			p := c.begin(c.a, "till", keepSession)
+			if got := want[*wire.Connack](p).Present; got != present {
+				c.t.Errorf("Session Present is %v, want %v", got, present)
+			}
+			p.receive("sales/x", "order")
+			p.Close()
+			synctest.Wait()
+		}
+	})
+}
+
 // A subscription to a topic that the session's user may not read would lock that user out.
 func TestImportedSessionGainsNoSubscriptionOfAnotherUser(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
