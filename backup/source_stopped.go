@@ -167,11 +167,6 @@ type Lost struct {
 	Messages []store.Newer // pending messages, by queue
 }
 
-// Landmark returns the landmark of the entry at, or of the last entry if the log is shorter.
-func (s *Stopped) Landmark(at wal.Index) replica.Landmark {
-	return replica.LandmarkAt(s.log, replica.StoredHistory(s.fs, s.dir, s.log), at)
-}
-
 // After returns the data that this store has beyond the log entry with index at. It refuses a store that has
 // lost data, because the result would omit messages that other nodes may still have.
 func (s *Stopped) After(ctx context.Context, at wal.Index) (l Lost, err error) {

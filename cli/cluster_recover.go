@@ -130,7 +130,7 @@ func (r *recoverRun) run(dirs []string) error {
 %s now holds the store of a new cluster. The old store was moved to %s.
 Start this node: it will serve alone after a few seconds. Then move the old stores of the
 other nodes away, if they still exist, and start those nodes.
-To list the later messages of a store that is found afterwards, run: quorate store salvage DIR --after %v
+To list the messages that only another store may have, run: quorate store salvage DIR --after %v
 `, plan.Report.Best, old, plan.Report.End)
 	}
 	return nil

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -177,8 +178,11 @@ func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Cop
 		fmt.Fprintf(out, "the damage has made %s unreadable; unless they were consumed, the count below includes them, and the node logs them as lost\n", plural(from.Unreadable, "message"))
 	}
 	contents, end := describeRestored(from, dir, at)
+	if o.allowDamage { // a former store may have intact copies of earlier messages
+		end = replica.Landmark{}
+	}
 	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n"+
-		"to list the later messages of a former store, run: quorate store salvage DIR --after %v\n"+missingSubscriptions, dir, cmp.Or(from.Broker, from.Node), at, contents, end)
+		"to list the messages that only a former store may have, run: quorate store salvage DIR --after %v\n"+missingSubscriptions, dir, cmp.Or(from.Broker, from.Node), at, contents, end)
 	return err
 }
 

@@ -240,7 +240,7 @@ func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (
 		fmt.Fprintln(out, "the primary site's log does not confirm that it has the earlier entries of this store: if this site has ever returned to a disk snapshot, "+
 			"more messages may exist only here, and --after 0 lists all messages")
 	}
-	fmt.Fprintf(out, "to list the later messages, run: quorate store salvage DIR --after %v\n", old.Landmark(wal.Index(s.Position)))
+	fmt.Fprintf(out, "to list the later messages, run: quorate store salvage DIR --after %s\n", cmp.Or(s.Landmark, "0"))
 	if cfg.Store.Replicas > 1 {
 		fmt.Fprintln(out, "the other nodes of this site may have further messages: run that command there too")
 	}

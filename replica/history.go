@@ -171,6 +171,9 @@ func HasGap(log *wal.Log, earlier, encoded []byte) bool {
 	})
 }
 
+// JoinHistory is Node.History for a log of committed entries. earlier is as for Conflicts.
+func JoinHistory(log *wal.Log, earlier []byte) []byte { return joined(log, earlier).append(nil) }
+
 // joined returns the history of a log, which may be nil, and of the entries before it.
 func joined(log *wal.Log, earlier []byte) history {
 	h, end := history(nil), noIndex

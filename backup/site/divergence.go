@@ -106,7 +106,7 @@ func (f *Follower) compareHistory(ctx context.Context, l *Leader) error {
 	return errors.Join(f.checkCheckpoint(&shot), l.End(ctx, shot.ID))
 }
 
-// historyFile holds the cluster, position and history of the last installed checkpoint, as a backup.Shot
+// historyFile holds the cluster and the history up to the last checkpoint or truncation of the log, as a backup.Shot
 // in JSON, followed by its SHA-256 checksum.
 const historyFile = "HISTORY"
 
@@ -124,6 +124,14 @@ func (f *Follower) recordHistory(shot *backup.Shot) error {
 	}
 	sum := sha256.Sum256(text)
 	return atomicfile.Replace(f.cfg.FS, f.cfg.Dir, historyFile, append(text, sum[:]...), vfs.DiskWriteCategory("site"))
+}
+
+// extendHistory records the entries up to last before the log drops them. It leaves a damaged file for the next
+// checkpoint. A failed write only makes the history unknown, whereas the truncation may free a full disk.
+func (f *Follower) extendHistory(last wal.Index) {
+	if earlier, err := f.checkpointHistory(); err == nil {
+		_ = f.recordHistory(&backup.Shot{Cluster: f.primary, Position: last, History: replica.JoinHistory(f.log, earlier)})
+	}
 }
 
 // checkpointHistory returns the history of the entries before the log, or nil if it is unknown.

@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/testkit/lone"
+	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
@@ -93,5 +95,40 @@ func TestCheckpointWithAGapInItsHistoryCoversNothing(t *testing.T) {
 	shot.History = []byte{1, 99, 0, 100, 100} // only the entry 100 of term 99
 	if err := s.checkCheckpoint(&shot); err != nil || s.covered {
 		t.Errorf("history with a gap: %v, covered %v", err, s.covered)
+	}
+}
+
+// A salvage needs the leader of an entry that the standby's log has dropped.
+func TestHistoryOutlastsTheLog(t *testing.T) {
+	disk, fs := vfs.NewMem(), vfs.NewMem()
+	h := lone.Start(t, disk)
+	f, err := Open(Config{FS: fs, Dir: lone.Dir, Store: store.Options{FS: fs}, Log: wal.Options{FS: fs, SegmentSize: 64 << 10}, Now: time.Now, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	var marks []replica.Landmark
+	for round := range 4 {
+		h.Send(200)
+		for end, _ := h.Digest(); err == nil && f.Status().Position < end; {
+			_, err = f.step(t.Context(), &Leader{Source: linkTo(h)})
+		}
+		if err == nil { // a checkpoint makes the store durable, so that the next step truncates the log
+			_, _, _, err = f.store.Checkpoint(fmt.Sprint("/checkpoint", round))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		marks = append(marks, replica.LandmarkAt(f.log, StoredHistory(fs, lone.Dir, f.log), f.log.LastIndex()))
+		h.Stop()
+		h = lone.Start(t, disk)
+	}
+	for _, m := range marks {
+		if common, _ := m.Shared(f.log, StoredHistory(fs, lone.Dir, f.log)); !strings.HasPrefix(m.String(), fmt.Sprint(common, "-")) {
+			t.Errorf("the store shares %v up to entry %d", m, common)
+		}
+	}
+	if _, kept := marks[1].Shared(f.log, nil); kept {
+		t.Error("the log was not truncated")
 	}
 }

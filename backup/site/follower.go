@@ -312,6 +312,7 @@ func (f *Follower) apply() error {
 	}
 	if low := f.store.Low(); low > f.dropped {
 		f.dropped = low
+		f.extendHistory(low)
 		return f.log.TruncateFront(low + 1)
 	}
 	return nil

@@ -27,6 +27,7 @@ type Succession struct {
 	Position wal.Index `json:"position"` // last entry replicated from the former cluster
 	Term     uint64    `json:"term"`
 	Time     time.Time `json:"time"`
+	Landmark string    `json:"landmark,omitempty"` // of Position, as a replica.Landmark; empty after a promotion by release 0.3
 }
 
 const succeededFile = "FOLLOWED"
@@ -120,6 +121,8 @@ func (f *Follower) Promote() (s Succession, err error) {
 	if s.Term, err = f.log.Term(s.Position); err != nil {
 		return s, err
 	}
+	history, _ := f.checkpointHistory() // without it, the landmark may be earlier
+	s.Landmark = replica.LandmarkAt(f.log, history, s.Position).String()
 	applied, _, membership := f.store.Applied()
 	if s.Cluster, err = replica.ClusterOf(membership); err != nil {
 		return s, err

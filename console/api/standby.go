@@ -19,6 +19,7 @@ type Succession struct {
 	Cluster  string    `json:"cluster"`  // the replaced cluster's id, in hex
 	Position uint64    `json:"position"` // the last entry replicated from the replaced cluster
 	Time     time.Time `json:"time"`
+	Landmark string    `json:"landmark,omitempty"` // that entry with its master, for quorate store salvage --after
 }
 
 // A Promotion is a request to promote a standby site.
@@ -45,7 +46,7 @@ func showSite(c *call) (any, error) {
 	}
 	out := Site{Follows: c.s.Status().Site}
 	if s != nil {
-		out.Succeeded = &Succession{hex.EncodeToString(s.Cluster[:]), uint64(s.Position), s.Time}
+		out.Succeeded = &Succession{hex.EncodeToString(s.Cluster[:]), uint64(s.Position), s.Time, s.Landmark}
 	}
 	return out, nil
 }

@@ -29,7 +29,7 @@ type Report struct {
 	GivenUp  bool       `json:"givenUp"`            // an earlier recovery has replaced this cluster with another cluster
 	Diverged bool       `json:"diverged,omitempty"` // the cluster continued without the best store
 
-	End replica.Landmark `json:"-"` // the last entry of the best store
+	End replica.Landmark `json:"-"` // the last entry of the best store; zero if that store may lack earlier messages
 
 	// When the best store's node lost contact with its last master, and the last known index of that master's log.
 	MasterLost  *time.Time `json:"masterLost,omitempty"`
@@ -87,7 +87,9 @@ func newReport(disk FS, best *Store, fresh string, all []*Store) (r *Report, err
 	if err := replica.Align(log, s); err != nil {
 		return nil, err
 	}
-	best.Entry, r.End = uint64(log.LastIndex()), landmark(disk, best.Directory, log, log.LastIndex())
+	if best.Entry = uint64(log.LastIndex()); best.IndexDamage == "" {
+		r.End = landmark(disk, best.Directory, log, log.LastIndex())
+	}
 	if best.Term, err = log.Term(log.LastIndex()); err != nil {
 		return nil, err
 	}
