@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -39,6 +40,17 @@ func (m *mover) counterpart(s *Subscription) *Subscription {
 	qos, filter, _ := strings.Cut(s.Name, ":")
 	return m.defined[[2]string{s.Client, otherQoS[qos] + ":" + filter}]
 }
+
+// lacksMembers reports whether s is a shared MQTT subscription that no client has joined at the new broker. The first
+// client to leave it there would delete it.
+func (m *mover) lacksMembers(s *Subscription) bool {
+	return s.isShared() && strings.HasPrefix(s.Name, session.SharedNamePrefix) && m.counterpart(s) == nil
+}
+
+const (
+	membersStay      = "the members of an MQTT shared subscription do not move"
+	subscribeMembers = "subscribe them at the new broker with persistent sessions, stop them, and run this again"
+)
 
 // queueFor returns name, unless the broker has that queue of an MQTT session only with the other QoS.
 func (a *brokerState) queueFor(name string) string {

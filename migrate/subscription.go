@@ -189,10 +189,10 @@ func (m *mover) movable() []Subscription {
 		case !s.isShared():
 			return false
 		case !m.to.isQuorate() || m.opt.asActiveMQ:
-		case !s.isMQTT() || m.counterpart(&s) != nil:
+		case !m.lacksMembers(&s):
 			return false
-		default: // without members, the first client that leaves would delete it
-			obstacle, remedy = "the members of an MQTT shared subscription do not move", remedy+", or subscribe them at the new broker with persistent sessions, stop them, and run this again"
+		default:
+			obstacle, remedy = membersStay, remedy+", or "+subscribeMembers
 		}
 		if !s.Counted || s.Messages > 0 {
 			m.plan.Left = append(m.plan.Left, Left{s.place(), obstacle + ": " + remedy})
