@@ -292,6 +292,7 @@ func local(m *message.Message, _ *localConn) bool {
 type reach struct {
 	Queues, Topics []string
 	Filters        []string // the selectors on the way
+	Diverts        bool     // a filter may decide whether the destination keeps a message
 }
 
 // maxReach limits the destinations of a reach. Mirrors and virtual topics can derive names from each other without end.
@@ -329,6 +330,9 @@ func (rs *ruleSet) reachOf(d message.Destination) (all reach, err error) {
 			}
 		}
 	}
+	all.Diverts = len(all.Filters) > 0 && slices.ContainsFunc(rs.Virtual.Composites, func(c Composite) bool {
+		return (c.ForwardOnly || c.Unmatched) && c.covers(rs.master.dotted(d))
+	})
 	return all, nil
 }
 

@@ -124,7 +124,10 @@ func checkNames(op string, d message.Destination) error {
 
 // plan returns the schedule that the properties of a message request, or nil.
 func (r *master) plan(m *message.Message, from *localConn) (*schedule.Plan, error) {
-	if r.cfg.NoScheduler || !slices.ContainsFunc(m.Properties, func(p message.Property) bool { return strings.HasPrefix(p.Name, propScheduled) }) {
+	if !slices.ContainsFunc(m.Properties, func(p message.Property) bool { return strings.HasPrefix(p.Name, propScheduled) }) {
+		return nil, nil
+	}
+	if _, asksReach := m.Property(propReachOf); r.cfg.NoScheduler && !asksReach { // a rollback needs the rules in any case
 		return nil, nil
 	}
 	var q schedule.Request

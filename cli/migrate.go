@@ -68,8 +68,9 @@ and the routes of scheduled messages. The side effects of probes are listed belo
 If the target is an ActiveMQ:
   - The command tests the route of each distinct message with a probe, which ActiveMQ counts as
     expired. A dead letter queue can keep a probe, which has the property QuorateMigrationProbe.
-    A probe has the properties, type, priority, correlation id and group of its message. Remove
-    a filteredDestination that reads another header, or it can divert messages unnoticed.
+    A probe has the properties, type, priority, correlation id and group of its message. A filter
+    or selector that reads another header can cause unnoticed copies. Remove a composite
+    destination with sendWhenNotMatched at both brokers, or it could divert messages.
   - The messages of durable subscriptions become persistent.
   - ActiveMQ stores a subscription only with a topic. If no topic matches a wildcard such as A.>,
     the command creates A.QuorateMigration. Keep that topic until another topic matches.

@@ -16,7 +16,7 @@ import (
 const blockedTimeout = time.Minute
 
 var errBlocked = errors.New("the new broker has accepted nothing for a minute, probably because of its producer flow control: " +
-	`raise its memoryLimit and storeUsage or set producerFlowControl="false", restart it, and run this again`)
+	`raise its memoryLimit, storeUsage or jobSchedulerUsage, or set producerFlowControl="false", restart it, and run this again`)
 
 var errListBlocked = errors.New("ActiveMQ's list of scheduled messages has stalled for a minute, probably because its store or memory is full: " +
 	"raise its storeUsage or memoryUsage and run this again, or stop it and run quorate import")

@@ -22,8 +22,9 @@ const (
 	dlqAdvisories     = "ActiveMQ.Advisory.MessageDLQd."
 	probeProperty     = "QuorateMigrationProbe"
 
-	maxRoutes = 10_000 // maximum number of cached routes, and of cached probes
-	maxDead   = 10     // see revealQueues
+	firstProbes = 32     // the limit for one destination if probes become dead letters
+	maxRoutes   = 10_000 // maximum number of cached routes, and of cached probes
+	maxDead     = 10     // see revealQueues
 )
 
 func isProbe(m *wire.Message) bool {
@@ -51,6 +52,18 @@ func probeNumber(m *wire.Message) (i int, found bool) {
 type route struct {
 	copies  map[wire.Destination]bool // the other destinations that a probe reached
 	dropped bool                      // a probe did not reach the destination itself
+	probes  int
+	sampled bool // some messages have had no probe
+}
+
+// add records the destinations that a probe has reached.
+func (r *route) add(to wire.Destination, reached []wire.Destination) {
+	r.probes, r.dropped = r.probes+1, r.dropped || !slices.Contains(reached, to)
+	for _, d := range reached {
+		if d != to {
+			r.copies[d] = true
+		}
+	}
 }
 
 // A prober sends probes to one ActiveMQ, and caches the routes.
@@ -165,18 +178,22 @@ func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, samp
 			p.probed[key], probes = true, append(probes, m)
 		}
 	}
-	reached, err := p.send(ctx, w, probes...)
-	if err != nil {
-		p.routes = nil
-		return nil, fmt.Errorf("probe the route of %s: %w", destinationURI(&to), err)
-	}
-	for _, all := range reached {
-		r.dropped = r.dropped || !slices.Contains(all, to)
-		for _, d := range all {
-			if d != to {
-				r.copies[d] = true
-			}
+	for len(probes) > 0 {
+		n := len(probes)
+		if r.probes < firstProbes {
+			n = min(n, firstProbes-r.probes)
+		} else if r.sampled = p.dead > 0; r.sampled { // further dead letters could fill the broker's memory
+			break
 		}
+		reached, err := p.send(ctx, w, probes[:n]...)
+		if err != nil {
+			p.routes = nil
+			return nil, fmt.Errorf("probe the route of %s: %w", destinationURI(&to), err)
+		}
+		for _, all := range reached {
+			r.add(to, all)
+		}
+		probes = probes[n:]
 	}
 	return r, nil
 }
@@ -186,9 +203,6 @@ func newProbe(to wire.Destination, sample *wire.Message, path []*wire.BrokerID) 
 	return &wire.Message{Kind: wire.TypeMessage, Destination: &to, Timestamp: 2, Expiration: 1, BrokerPath: path, Properties: sample.Properties,
 		JMSType: sample.JMSType, Priority: sample.Priority, CorrelationID: sample.CorrelationID, GroupID: sample.GroupID}
 }
-
-// probedHeaders lists the headers that a probe has in common with its sample.
-var probedHeaders = []string{"JMSDestination", "JMSType", "JMSPriority", "JMSCorrelationID", "JMSXGroupID"}
 
 func probeKey(m *wire.Message) content.Key {
 	return content.NewKey(destinationURI(m.Destination), m.JMSType, fmt.Sprint(m.Priority), m.CorrelationID, m.GroupID, string(m.Properties))
@@ -287,18 +301,29 @@ func (m *mover) routesOf(ctx context.Context, w *writer, all []*wire.MessageDisp
 		if routes[dest], err = m.prober.route(ctx, w, dest, messages...); err != nil {
 			return nil, err
 		}
+		if routes[dest].sampled {
+			m.warnOnce("the new broker turns probes into empty dead letters with the property %s, so only the first messages of a destination are probed: "+
+				"a filteredDestination can copy or divert the others unnoticed", probeProperty)
+		}
 	}
 	return routes, nil
 }
 
-// checkFilters refuses a destination whose route depends on a header that a probe lacks. Only Quorate shows its rules.
+// checkFilters refuses a destination that keeps only some of its messages. No probe can prove that it keeps a message,
+// because a probe differs in several headers. Only Quorate shows its rules, and both brokers need the same.
 func (m *mover) checkFilters(ctx context.Context, d wire.Destination) error {
-	r, err := m.reachOf(ctx, &d)
-	if err != nil || r.unprobed == "" {
+	switch r, err := m.reachOf(ctx, &d); {
+	case err != nil:
 		return err
+	case r.problem != "":
+		return &peer.Refused{Message: r.problem}
+	case r.diverts:
+		return &peer.Refused{Message: fmt.Sprintf("a composite destination keeps only the messages of %s that its filters select or reject, and the new broker could decide differently: "+
+			"remove that rule at both brokers temporarily, and run this again", destinationURI(&d))}
+	case r.destinations == nil:
+		m.warnOnce("the old broker does not report its routing rules: remove any composite destination with sendWhenNotMatched at the new broker, or it can divert messages unnoticed")
 	}
-	return &peer.Refused{Message: fmt.Sprintf("a filteredDestination after %s reads %s, so the route at the new broker cannot be tested: "+
-		"remove that rule at both brokers temporarily, and run this again", destinationURI(&d), r.unprobed)}
+	return nil
 }
 
 // inMoveOrder sorts the queues so that a queue moves before the queues into which the new broker

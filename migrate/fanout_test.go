@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"errors"
+	"strconv"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
@@ -33,15 +34,33 @@ func TestFilterDivertsOneMessage(t *testing.T) {
 	}
 }
 
-func TestFilterOnAHeaderThatProbesLack(t *testing.T) {
-	for filter, stays := range map[string]bool{"JMSDeliveryMode = 'NON_PERSISTENT'": true, "JMSType = 'x'": false} {
-		q := message.Destination{Kind: message.Queue, Name: "q"}
-		rule := broker.Composite{Destination: q, Forward: []broker.Forward{{Destination: message.Topics("t"), Selector: filter}}}
-		from, to := start(t, broker.Config{Name: "old", Virtual: broker.Virtual{Composites: []broker.Composite{rule}}}), start(t, broker.Config{Name: "new"})
+// A probe lacks some headers, so it cannot show what a filter does with a message.
+func TestDestinationThatKeepsOnlySomeMessages(t *testing.T) {
+	for i := range 4 {
+		unmatched, noScheduler := i&1 != 0, i&2 != 0
+		rule := broker.Composite{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Unmatched: unmatched,
+			Forward: []broker.Forward{{Destination: message.Topics("t"), Selector: "JMSXDeliveryCount > 1"}}}
+		from := start(t, broker.Config{Name: "old", NoScheduler: noScheduler, Virtual: broker.Virtual{Composites: []broker.Composite{rule}}})
+		to := start(t, broker.Config{Name: "new"})
 		from.fill(queue("q"), 1)
 		left := move(t, Options{From: from.Broker, To: to.withProbes(to.asActiveMQ("new"))}).Left
-		if got := len(from.drain("q")) == 1; got != stays {
-			t.Errorf("%s: the message has stayed: %v, left %v", filter, got, left)
+		if stayed := len(from.drain("q")) == 1; stayed != unmatched || stayed != (len(left) > 0) {
+			t.Errorf("sendWhenNotMatched=%v, no scheduler=%v: the message has stayed: %v, left %v", unmatched, noScheduler, stayed, left)
+		}
+	}
+}
+
+func TestDeadLettersLimitTheProbes(t *testing.T) {
+	to := start(t, broker.Config{Name: "new"})
+	to.Broker = to.withProbes(to.asActiveMQ("new"))
+	var samples []*wire.Message
+	for i := range 100 {
+		samples = append(samples, &wire.Message{CorrelationID: strconv.Itoa(i)})
+	}
+	for dead, want := range []int{100, firstProbes} {
+		p := prober{dead: dead}
+		if r, err := p.route(testContext(t), &writer{conn: to.client("")}, *queue("q"), samples...); err != nil || r.probes != want || r.sampled != (dead > 0) {
+			t.Errorf("after %d dead letters: %+v, %v", dead, r, err)
 		}
 	}
 }
@@ -54,7 +73,7 @@ func TestForwardOnlyDestinations(t *testing.T) {
 		allowCopies bool
 	}{{topic, false}, {topic, true}, {queue, false}, {queue, true}} {
 		d := &wire.MessageDispatch{Message: &wire.Message{Destination: &c.to}}
-		m := &mover{opt: &Options{AllowCopies: c.allowCopies}, prober: knowing(c.to, &route{dropped: true})}
+		m := &mover{opt: &Options{AllowCopies: c.allowCopies}, prober: knowing(c.to, &route{dropped: true}), plan: &Plan{}}
 		err := m.checkFanOut(t.Context(), &writer{}, []*wire.MessageDispatch{d})
 		if _, refused := errors.AsType[*peer.Refused](err); !refused {
 			t.Errorf("%s with AllowCopies=%v: %v, want a refusal", destinationURI(&c.to), c.allowCopies, err)
@@ -70,7 +89,7 @@ func TestCopiesInAnOverlappingQueue(t *testing.T) {
 		refused      bool
 	}{{"a.>", "a.b", true}, {"a.b", "*.b", true}, {"a", "*.*", true}, {"a.>", "b", false}} {
 		d := &wire.MessageDispatch{Message: &wire.Message{}}
-		m := &mover{opt: &Options{}, to: to.client(""), prober: knowing(*queue(c.origin), &route{copies: map[wire.Destination]bool{*queue(c.copy): true}})}
+		m := &mover{opt: &Options{}, plan: &Plan{}, to: to.client(""), prober: knowing(*queue(c.origin), &route{copies: map[wire.Destination]bool{*queue(c.copy): true}})}
 		w := &writer{queue: queue(c.origin)}
 		if err := m.checkFanOut(testContext(t), w, []*wire.MessageDispatch{d}); errors.Is(err, errCopies) != c.refused || c.refused != (len(w.copies) == 0) {
 			t.Errorf("%+v: removes the copies in %q: %v", c, w.copies, err)

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/openwire/wire"
-	"github.com/quorate/quorate/selector"
 )
 
 // A reach lists every destination to which Quorate's routing rules can lead the jobs for one destination, regardless
@@ -18,7 +17,7 @@ import (
 type reach struct {
 	destinations []wire.Destination // may be patterns; nil if no broker answers, as with release 0.3
 	filters      []hold             // for the filters that read a header which a move can change
-	unprobed     string             // a header that a filter reads and a probe lacks
+	diverts      bool               // a filter may decide whether the destination keeps a message
 	problem      string             // why no such job may leave the old broker
 	compared     bool               // see compareRules
 }
@@ -46,7 +45,10 @@ func (m *mover) reachOf(ctx context.Context, to *wire.Destination) (*reach, erro
 
 // askReach adds a broker's answer to r. The answer is JSON in hexadecimal pages.
 func (m *mover) askReach(ctx context.Context, conn *connection, to *wire.Destination, r *reach) error {
-	var answer struct{ Queues, Topics, Filters []string }
+	var answer struct {
+		Queues, Topics, Filters []string
+		Diverts                 bool
+	}
 	for text := []byte(nil); json.Unmarshal(text, &answer) != nil; {
 		refusal, err := m.askScheduler(ctx, conn, wire.Property{Name: propReachOf, Value: destinationURI(to)}, wire.Property{Name: propReachOffset, Value: int64(len(text))})
 		if _, why, refused := strings.Cut(refusal, "the reach is unknown: "); refused {
@@ -61,7 +63,7 @@ func (m *mover) askReach(ctx context.Context, conn *connection, to *wire.Destina
 			return errors.New("the answer is incomplete: run this again")
 		}
 	}
-	r.destinations = append(r.destinations, partsOf(to)...)
+	r.destinations, r.diverts = append(r.destinations, partsOf(to)...), r.diverts || answer.Diverts
 	for _, name := range answer.Queues {
 		r.destinations = append(r.destinations, wire.Destination{Kind: wire.TypeQueue, Name: activeMQName(name)})
 	}
@@ -70,12 +72,6 @@ func (m *mover) askReach(ctx context.Context, conn *connection, to *wire.Destina
 	}
 	for _, text := range answer.Filters {
 		r.filters = append(r.filters, m.headerHolds(text, "a filteredDestination after "+destinationURI(to), m.jobRemedy(), nil)...)
-		parsed, _ := selector.Parse(text) // the broker has accepted it
-		for _, name := range parsed.Identifiers() {
-			if strings.HasPrefix(name, "JMS") && !slices.Contains(probedHeaders, name) {
-				r.unprobed = name
-			}
-		}
 	}
 	return nil
 }
