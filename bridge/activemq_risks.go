@@ -6,7 +6,8 @@ import "github.com/quorate/quorate/openwire/wire"
 // of these risks once.
 const (
 	riskResend = "the connection ended with unconfirmed messages, and ActiveMQ may not detect their resend; " +
-		`keep its "duplicate from store" dead letters, which can be the only copies`
+		`keep its "duplicate from store" dead letters, which can be the only copies: version 6 needs sendDuplicateFromStoreToDLQ="true" for that`
+	riskList     = `ActiveMQ gives a wildcard subscription only one topic of a list: it dead-letters the other copies, which version 6 discards without sendDuplicateFromStoreToDLQ="true"`
 	riskReturn   = "ActiveMQ can drop a message that returns to it while a connection fails"
 	riskSequence = `if ActiveMQ has auditNetworkProducers="true", it drops messages that arrive out of order: leave that option off`
 )

@@ -186,7 +186,7 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	if inward && f.fromClient == "" {
 		far.Broker.NetworkProperties += "quorateDuplex=true\n" + queues
 	}
-	f.address = address
+	f.address, f.secure = address, b.far.Target.Secure
 	_, far.Login.ClientID = f.clientIDs("")
 	f.unaudited.dial = b.dialUnaudited(address, far)
 	// The remote broker accepts a client ID again only after it has processed all commands of the

@@ -69,8 +69,11 @@ func (p *transfer) key() dedupKey {
 
 // A direction is an ordered pair of broker IDs, source and target, with the login at the target. The flows
 // of a direction send on one connection, so they must have the same permissions. A password can be a token,
-// which names the user.
-type direction struct{ from, to, user, password string }
+// which names the user, and so can the certificate of a TLS connection.
+type direction struct {
+	from, to, user, password string
+	secure                   bool
+}
 
 // A dedupRegistry holds one dedup for each direction. Several connectors can share a direction.
 type dedupRegistry struct {
@@ -80,9 +83,9 @@ type dedupRegistry struct {
 
 // join adds f to the dedup of its direction and returns that dedup.
 func (a *dedupRegistry) join(f *flow) *dedup {
-	w := direction{f.fromID.Value, f.toID.Value, f.terms.RemoteUser, f.terms.RemotePassword}
+	w := direction{f.fromID.Value, f.toID.Value, f.terms.RemoteUser, f.terms.RemotePassword, f.secure}
 	if f.inward {
-		w.user, w.password = f.terms.User, f.terms.Password
+		w.user, w.password, w.secure = f.terms.User, f.terms.Password, false
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -30,6 +30,7 @@ type flow struct {
 	drains bool // the flow owns the subscriptions of a leftover, and creates none
 
 	address       string // address of the remote broker
+	secure        bool   // the connection to that address uses TLS
 	from, to      *peer.Peer
 	remote, local *peer.Peer // aliases of from and to, by location
 	fromID        *wire.BrokerID

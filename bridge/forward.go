@@ -169,6 +169,9 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 			}
 		}
 		toList := strings.Contains(sent.Name, ",") || strings.Contains(in.Destination.Name, ",")
+		if toList && !isQuorate(f.from) && hasWildcardChar(d.info.Destination.Name) {
+			f.warnOnce("A bridge from ActiveMQ can miss messages", riskList, "subscription", d.info.Destination.Name)
+		}
 		routed := *in.Destination != *sent || in.Message.OriginalDestination != nil // a rule can forward its target to itself
 		if toList || routed && (shared || f.mayMeetOtherParts(d, *in.Destination)) {
 			in.RedeliveryCounter = max(in.RedeliveryCounter, 1)

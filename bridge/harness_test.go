@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -55,9 +56,8 @@ func startWith(t *testing.T, cfg broker.Config, frame int) *testBroker {
 	name := cfg.Name
 	s := &testBroker{t: t, name: name, Node: solo.Start(t, cfg)}
 	s.cluster.Store(new(fmt.Sprintf("%p", s)))
-	s.recovery.Store(new(""))
 	s.address = s.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, ResourceID: *s.cluster.Load(), Recovery: *s.recovery.Load(), MaxFrame: frame}) // the client sees the error
+		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, ResourceID: *s.cluster.Load(), Recovery: *cmp.Or(s.recovery.Load(), new("")), MaxFrame: frame}) // the client sees the error
 	})
 	s.resetNetwork()
 	t.Cleanup(func() {
@@ -78,7 +78,7 @@ func (s *testBroker) dial() net.Conn {
 	s.inner.Add(1)
 	s.Handle(far, func(_ context.Context, far net.Conn) {
 		defer s.inner.Done()
-		_ = openwire.Serve(context.Background(), far, s.Broker, openwire.Options{BrokerName: s.name, Inactivity: -1, Steal: true, Inner: true, Recovery: *s.recovery.Load()})
+		_ = openwire.Serve(context.Background(), far, s.Broker, openwire.Options{BrokerName: s.name, Inactivity: -1, Steal: true, Inner: true, Recovery: *cmp.Or(s.recovery.Load(), new(""))})
 	})
 	return near
 }

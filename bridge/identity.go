@@ -48,12 +48,13 @@ func (f *flow) toActiveMQ() bool { return !isQuorate(f.to) }
 func (f *flow) returns(m *wire.Message) bool { return contains(m.BrokerPath, f.toID.Value) }
 
 // repeatedRoute returns the tag of a message that the target must not take for a resend, or "". The target may have
-// returned a queue message to a source that has since been restored to a time before that return.
+// returned a message, or a queue's copy of it, to a source that has since been restored to an earlier time. A relayed topic message
+// is tagged only if it is flagged, as a backlog is, because the target would not recognize its copy from another route.
 func (f *flow) repeatedRoute(m *wire.Message, to wire.Destination) (route string) {
 	if f.returns(m) {
 		route = "back " + strconv.Itoa(len(m.BrokerPath))
 	}
-	if to.Kind == wire.TypeQueue {
+	if to.Kind == wire.TypeQueue || to.Kind == wire.TypeTopic && (len(m.BrokerPath) == 0 || m.RedeliveryCounter > 0) {
 		route += networkProperty(f.from.Broker(), "quorateRecovery=")
 	}
 	return route

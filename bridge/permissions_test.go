@@ -608,3 +608,14 @@ func TestListedTopicWithTrailingSpace(t *testing.T) {
 		l.source.expectDeadLetters(Durable{}, "m")
 	})
 }
+
+// A certificate can give a TLS connection another user, so its flow must not send for a plain one.
+func TestFlowsWithAndWithoutTLSShareNoConnection(t *testing.T) {
+	registry := New(Near{}).near.dedups
+	join := func(secure, inward bool) *dedup {
+		return registry.join(&flow{terms: &Terms{}, fromID: &wire.BrokerID{Value: fmt.Sprint(inward)}, toID: &wire.BrokerID{}, secure: secure, inward: inward})
+	}
+	if join(true, false) == join(false, false) || join(true, true) != join(false, true) {
+		t.Error("want separate directions only where the remote broker is the target")
+	}
+}

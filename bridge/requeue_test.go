@@ -167,9 +167,13 @@ func TestResendOfOldMovedMessage(t *testing.T) {
 // within one life of the source are dropped.
 func TestRestoredSourceForwardsAgain(t *testing.T) {
 	t.Parallel()
-	for _, fetched := range []bool{false, true} {
+	for i := range 4 {
+		fetched, toTopic := i&1 != 0, i&2 != 0
 		source, target := start(t, "source"), start(t, "target")
-		sub := target.consume(target.client(), client.Spec{Destination: "/queue/q"})
+		to, sub := queue("q"), target.consume(target.client(), client.Spec{Destination: "/queue/q"})
+		if toTopic {
+			to, sub = message.Topics("t"), target.resume("ann", "t")
+		}
 		owner := source
 		if fetched {
 			owner = target
@@ -177,11 +181,13 @@ func TestRestoredSourceForwardsAgain(t *testing.T) {
 		} else {
 			source.connect(target)
 		}
-		source.awaitConsumers("queue://q", 1)
+		if source.awaitConsumers("queue://q", 1); toTopic {
+			source.awaitBridgeTopics("t")
+		}
 		resend := func(text, recovery string) { // the failover loses the acknowledgement
 			owner.await("an idle bridge", func() bool { return owner.network.Bridges()[0].UnderWay == 0 })
 			target.Hold(true, false)
-			source.post(queue("q"), "", text)
+			source.post(to, "", text)
 			owner.await("the message in flight", func() bool { return owner.network.Bridges()[0].UnderWay == 1 })
 			source.Hold(true, false)
 			target.Hold(false, false)
@@ -194,7 +200,7 @@ func TestRestoredSourceForwardsAgain(t *testing.T) {
 			t.Error("the second copy lacks the redelivered flag")
 		}
 		resend("2", "restored")
-		source.post(queue("q"), "", "last")
+		source.post(to, "", "last")
 		target.receive(sub, "last")
 	}
 }
