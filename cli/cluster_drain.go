@@ -88,6 +88,8 @@ func drainNode(ctx context.Context, node *console.Client, member string, before 
 	case lost == 0 && masterChanged(before, &st, before.Master == member && (transferred || st.Node != member)):
 		return "", fmt.Errorf("%s is drained, but the master has failed or changed meanwhile, so the number of discarded messages is unknown: "+
 			"a failover discards non-persistent messages, and those in temporary queues and non-durable subscriptions", member)
+	case lost == 0 && st.Master == member:
+		return member + " is drained: it has no clients, and its client ports are closed. It is still the master, so run quorate cluster transfer before you stop it", nil
 	case lost == 0:
 		return member + " is drained: it has no clients, and its client ports are closed", nil
 	case drainLoss(before, member) > 0:

@@ -241,6 +241,9 @@ func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (
 			"more messages may exist only here, and --after 0 lists all messages")
 	}
 	fmt.Fprintf(out, "to list the later messages, run: quorate store salvage DIR --after %s\n", cmp.Or(s.Landmark, "0"))
+	if s.Unchecked {
+		fmt.Fprintln(out, "the promotion was forced: if the primary site has reported damaged messages, use --after 0, because this store may have intact copies")
+	}
 	if cfg.Store.Replicas > 1 {
 		fmt.Fprintln(out, "the other nodes of this site may have further messages: run that command there too")
 	}

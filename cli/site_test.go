@@ -82,12 +82,12 @@ func TestFollowOnLaggingNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	promoted := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, `{"succeeded":{"cluster":"%x","position":7,"landmark":"7-ab"}}`, who.Cluster)
+		fmt.Fprintf(w, `{"succeeded":{"cluster":"%x","position":7,"landmark":"7-ab","unchecked":true}}`, who.Cluster)
 	}))
 	defer promoted.Close()
 	var out strings.Builder
 	err = printUnreplicated(t.Context(), &out, &config.Config{Store: config.Store{Dir: dir, Replicas: 3, Follow: []string{promoted.URL}}})
-	if err != nil || !strings.Contains(out.String(), "salvage DIR --after 7-ab") {
+	if err != nil || !strings.Contains(out.String(), "salvage DIR --after 7-ab") || !strings.Contains(out.String(), "promotion was forced") {
 		t.Errorf("the output does not refer to the other stores: %q, %v", &out, err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -82,6 +83,8 @@ type Follower struct {
 	covered        bool            // the last checked checkpoint includes this node's data
 	failedFetches  int             // consecutive failed checkpoint transfers; each one costs the leader work
 	warned         map[string]bool // leaders whose current problem has been logged
+
+	intact atomic.Bool // the last CheckMessages has succeeded
 
 	mu     sync.Mutex
 	st     Status

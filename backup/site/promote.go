@@ -23,11 +23,12 @@ import (
 
 // A Succession records the point at which a promoted standby site replaced the former cluster.
 type Succession struct {
-	Cluster  [16]byte  `json:"cluster"`  // ID of the former cluster
-	Position wal.Index `json:"position"` // last entry replicated from the former cluster
-	Term     uint64    `json:"term"`
-	Time     time.Time `json:"time"`
-	Landmark string    `json:"landmark,omitempty"` // of Position, as a replica.Landmark; empty after a promotion by release 0.3
+	Cluster   [16]byte  `json:"cluster"`  // ID of the former cluster
+	Position  wal.Index `json:"position"` // last entry replicated from the former cluster
+	Term      uint64    `json:"term"`
+	Time      time.Time `json:"time"`
+	Unchecked bool      `json:"unchecked,omitempty"` // CheckMessages had not succeeded, so earlier messages may be missing
+	Landmark  string    `json:"landmark,omitempty"`  // of Position, as a replica.Landmark; empty after a promotion by release 0.3
 }
 
 const succeededFile = "FOLLOWED"
@@ -88,6 +89,7 @@ func (f *Follower) CheckMessages(ctx context.Context) error {
 	if known := s.Damage().Problem; known != "" { // the store may have replaced the file, and left holes for its bodies
 		err = errors.New(known)
 	}
+	f.intact.Store(damage == nil && err == nil)
 	return cmp.Or(damage, err)
 }
 
@@ -117,7 +119,7 @@ func (f *Follower) Promote() (s Succession, err error) {
 	if err := f.CanPromote(); err != nil {
 		return s, fmt.Errorf("this node cannot be promoted: %w", err)
 	}
-	s = Succession{Position: f.log.LastIndex(), Time: f.cfg.Now()} // a damaged store may not have applied all entries
+	s = Succession{Position: f.log.LastIndex(), Time: f.cfg.Now(), Unchecked: !f.intact.Load()} // a damaged store may not have applied all entries
 	if s.Term, err = f.log.Term(s.Position); err != nil {
 		return s, err
 	}

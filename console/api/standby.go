@@ -16,10 +16,11 @@ type Site struct {
 
 // A Succession records the point at which this cluster was promoted to replace another cluster.
 type Succession struct {
-	Cluster  string    `json:"cluster"`  // the replaced cluster's id, in hex
-	Position uint64    `json:"position"` // the last entry replicated from the replaced cluster
-	Time     time.Time `json:"time"`
-	Landmark string    `json:"landmark,omitempty"` // that entry with its master, for quorate store salvage --after
+	Cluster   string    `json:"cluster"`  // the replaced cluster's id, in hex
+	Position  uint64    `json:"position"` // the last entry replicated from the replaced cluster
+	Time      time.Time `json:"time"`
+	Unchecked bool      `json:"unchecked,omitempty"` // the promotion was forced, so earlier messages may have been damaged
+	Landmark  string    `json:"landmark,omitempty"`  // that entry with its master, for quorate store salvage --after
 }
 
 // A Promotion is a request to promote a standby site.
@@ -46,7 +47,7 @@ func showSite(c *call) (any, error) {
 	}
 	out := Site{Follows: c.s.Status().Site}
 	if s != nil {
-		out.Succeeded = &Succession{hex.EncodeToString(s.Cluster[:]), uint64(s.Position), s.Time, s.Landmark}
+		out.Succeeded = &Succession{hex.EncodeToString(s.Cluster[:]), uint64(s.Position), s.Time, s.Unchecked, s.Landmark}
 	}
 	return out, nil
 }

@@ -322,6 +322,7 @@ func (r *reader) Read(ref content.Ref) (*wire.Message, error) {
 	if p.queue != nil {
 		// The old master may have delivered the message. So may the cluster, if it has the job or the XA transaction too.
 		w.RedeliveryCounter = 1
+		w.Persistent = true // a failover would otherwise lose a moved message, which a second run skips
 	}
 	return w, nil
 }
