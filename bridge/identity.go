@@ -1,8 +1,11 @@
 package bridge
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/quorate/quorate/internal/orphan"
 	"github.com/quorate/quorate/openwire/wire"
@@ -47,17 +50,19 @@ func (f *flow) toActiveMQ() bool { return !isQuorate(f.to) }
 // returns reports whether a message is returning to a broker that it has already passed.
 func (f *flow) returns(m *wire.Message) bool { return contains(m.BrokerPath, f.toID.Value) }
 
-// repeatedRoute returns the tag of a message that the target must not take for a resend, or "". The target may have
-// returned a message, or a queue's copy of it, to a source that has since been restored to an earlier time. A relayed topic message
-// is tagged only if it is flagged, as a backlog is, because the target would not recognize its copy from another route.
-func (f *flow) repeatedRoute(m *wire.Message, to wire.Destination) (route string) {
-	if f.returns(m) {
-		route = "back " + strconv.Itoa(len(m.BrokerPath))
+// recoveredSender returns the Sender of a message at the target. A target with replayWhenNoConsumers may have returned the
+// message, or a queue's copy of it, to a source that has since been restored to an earlier time. With another Sender, the
+// target flags the repeated message instead of dropping it.
+func (f *flow) recoveredSender(sender string) string {
+	recovery := networkProperty(f.from.Broker(), "quorateRecovery=")
+	if recovery == "" || networkProperty(f.to.Broker(), "quorateReplays=") != "true" {
+		return sender
 	}
-	if to.Kind == wire.TypeQueue || to.Kind == wire.TypeTopic && (len(m.BrokerPath) == 0 || m.RedeliveryCounter > 0) {
-		route += networkProperty(f.from.Broker(), "quorateRecovery=")
+	sender, orphaned := strings.CutSuffix(sender, orphan.Mark)
+	if sender = fmt.Sprintf("%.8x", sha256.Sum256([]byte(recovery+sender))); orphaned {
+		sender += orphan.Mark
 	}
-	return route
+	return sender
 }
 
 // identify sets the identifier that a message has at the target broker.
@@ -69,10 +74,14 @@ func (f *flow) identify(m *wire.Message, p *transfer) error {
 		if id, _, via := m.Origin(); id != nil && *p.dest != p.counted.dest { // the other topics of the list may follow
 			m.SetOrigin(id.TextView, destination(p.dest).String(), via)
 		}
+		if sender := f.recoveredSender(m.Sender()); sender != m.Sender() {
+			m.SetSender(sender)
+		}
 		if sender := m.Sender(); errors.Is(p.undelivered, errNoSubscriber) {
 			m.SetSender(sender[:min(len(sender), 31)] + orphan.Mark) // the target replaces a longer one with a digest
 		}
-		if route := f.repeatedRoute(m, *p.dest); route != "" {
+		if f.returns(m) {
+			route := "back " + strconv.Itoa(len(m.BrokerPath))
 			m.MessageID = m.MessageID.Tagged(route)
 			if id, first, via := m.Origin(); id != nil {
 				m.SetOrigin(id.Tagged(route).Identity(), first, via)

@@ -163,13 +163,16 @@ func TestResendOfOldMovedMessage(t *testing.T) {
 	target.receive(sub, "last")
 }
 
-// The target remembers a message that the restored source has again, but may have returned it since. Only the resends
-// within one life of the source are dropped.
+// The target remembers a message that the restored source has again, but a replay may have returned it since. Such a
+// target drops only the resends within one life of the source.
 func TestRestoredSourceForwardsAgain(t *testing.T) {
 	t.Parallel()
-	for i := range 4 {
-		fetched, toTopic := i&1 != 0, i&2 != 0
+	for i := range 8 {
+		fetched, toTopic, replays := i&1 != 0, i&2 != 0, i&4 != 0
 		source, target := start(t, "source"), start(t, "target")
+		if replays {
+			target = startWithReplay(t, "target", 0)
+		}
 		to, sub := queue("q"), target.consume(target.client(), client.Spec{Destination: "/queue/q"})
 		if toTopic {
 			to, sub = message.Topics("t"), target.resume("ann", "t")
@@ -196,10 +199,12 @@ func TestRestoredSourceForwardsAgain(t *testing.T) {
 			source.Failover()
 		}
 		resend("1", "restored")
-		if !target.receive(sub, "1").Redelivered() {
+		if replays && !target.receive(sub, "1").Redelivered() {
 			t.Error("the second copy lacks the redelivered flag")
 		}
-		resend("2", "restored")
+		source.post(to, "", "2")
+		target.receive(sub, "2")
+		resend("3", "restored")
 		source.post(to, "", "last")
 		target.receive(sub, "last")
 	}

@@ -33,17 +33,25 @@ func (n *Node) startBridges(b *broker.Broker) *networks {
 	all := &networks{unwatch: unwatch}
 	all.serving.Go(func() { watchBacklogs(ctx, b, n.log) })
 	o := openwire.Options{BrokerName: n.cfg.BrokerName, URL: n.brokerURL(), Version: n.version, Leased: n.replica.Leased, Now: n.env.Now, Logger: n.log,
-		Inactivity: -1, Steal: true, UserIDs: n.cfg.Messaging.UserIDs, Inner: true, Recovery: n.recoveryID()}
+		Inactivity: -1, Steal: true, UserIDs: n.cfg.Messaging.UserIDs, Inner: true}
 	all.Network = bridge.New(bridge.Near{Name: n.cfg.BrokerName, Cluster: n.brokerID(), URL: n.brokerURL(), Logger: n.log,
 		Started: b.AdviseBridge, Ordinary: b.IsOrdinaryQueue, Exclusive: b.IsExclusiveQueue, Budget: b.Budget(),
 		Durable: func() []bridge.Durable { return durables(b) },
 		Dial: func() net.Conn {
 			near, far := net.Pipe()
+			o := o
+			o.Recovery, o.Replays = n.recoveryID(), n.replays()
 			all.serving.Go(func() { _ = openwire.Serve(context.Background(), innerConn{far, n.cfg.BrokerName, n.log}, b, o) }) // the bridge logs the error
 			return near
 		}})
 	all.Update(networkConnectors(n.running.Load().cfg, n.log))
 	return all
+}
+
+// replays reports whether a running policy has replayWhenNoConsumers.
+func (n *Node) replays() bool {
+	all := &n.running.Load().messaging.Policies
+	return all.Default != nil && all.Default.Policy.Replay || slices.ContainsFunc(all.Entries, func(e broker.Entry) bool { return e.Policy.Replay })
 }
 
 // watchBacklogs logs the backlog of a bridge that is unread at two checks in a row, and again whenever it has doubled. The

@@ -93,8 +93,8 @@ func (c *connection) identify(mayBeBridge bool) {
 	if id != c.sentBrokerID {
 		c.sentBrokerID = id
 		info := &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: id}, BrokerName: c.opt.BrokerName, BrokerURL: cmp.Or(c.opt.URL, "tcp://"+c.conn.LocalAddr().String())}
-		if c.out.outgoing.quorateClient && c.opt.ResourceID+c.opt.Recovery != "" { // for bridges
-			info.NetworkProperties = "quorateCluster=" + c.opt.ResourceID + "\nquorateRecovery=" + c.opt.Recovery + "\n"
+		if c.out.outgoing.quorateClient && (c.opt.ResourceID != "" || c.opt.Inner) { // for bridges
+			info.NetworkProperties = fmt.Sprintf("quorateCluster=%s\nquorateRecovery=%s\nquorateReplays=%t\n", c.opt.ResourceID, c.opt.Recovery, c.opt.Replays)
 		}
 		c.send(info)
 	}
