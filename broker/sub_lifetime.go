@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Not every stored subscription is a safe place for the only copy of a message. Moves, retries, restores and dead
-// letter topics use these checks.
+// Not every stored subscription is a safe place for the only copy of a message. Moves, retries, restores, imports
+// and dead letter topics use these checks.
 
 // noneKeeps reports whether there are targets, and each of them may discard m before a consumer gets it.
 func noneKeeps(targets []*mailbox, m *message.Message) bool {
