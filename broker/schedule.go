@@ -505,10 +505,9 @@ type occurrence struct {
 	fire store.Fire
 	send outgoing // msg is nil if nothing is delivered
 
-	room    reservation
-	entered entered
-	retry   <-chan struct{} // after errJobWaits, closed when a full queue may have space; may be nil
-	waits   waitReason
+	admitted
+	retry <-chan struct{} // after errJobWaits, closed when a full queue may have space; may be nil
+	waits waitReason
 
 	unroutable *message.Message // the message, if it cannot reach its destination; send then has its dead letter, if any
 }
@@ -621,16 +620,28 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 		}
 		return errJobWaits
 	}
-	for _, box := range send.boxes[:send.stored] {
-		if !o.entered.enter(box) {
-			o.entered.leave()
-			room.release()
-			r.admission.release(send.size)
-			return errJobWaits
-		}
+	if o.room = room; !o.enter(op, send) {
+		o.leave()
+		o.room.release()
+		o.admitted = admitted{}
+		r.admission.release(send.size)
+		return errJobWaits
 	}
-	o.room = room
 	return nil
+}
+
+// enter joins the current epoch, as a client's send does, and then the targets. It reports false if the job must try again.
+func (o *occurrence) enter(op string, send *outgoing) bool {
+	if o.epoch = o.s.r.registry.enterEpoch([]outgoing{*send}); o.epoch != nil && send.epoch.ended() {
+		o.room.release() // the routes may have changed
+		o.room = nil
+		var room reservation
+		if o.s.c.confirmTargets(op, send, &room) != nil || room.take() != nil {
+			return false
+		}
+		o.room = room
+	}
+	return !slices.ContainsFunc(send.boxes[:send.stored], func(box *mailbox) bool { return !o.entered.enter(box) })
 }
 
 // checkDisks returns errJobWaits while a limit of the store or the spill refuses the message.
@@ -665,7 +676,7 @@ func (o *occurrence) checkDisks(send *outgoing) error {
 func (o *occurrence) propose() {
 	var b store.Batch
 	b.Fire(o.fire)
-	defer o.entered.leave()
+	defer o.leave()
 	o.s.c.propose(&op{name: "deliver a scheduled message", bytes: o.send.size, room: o.room, applied: o.applied, done: o.done}, &b)
 }
 

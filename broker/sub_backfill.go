@@ -200,7 +200,7 @@ func (f *backfill) run() error {
 	if err := f.flush(); err != nil {
 		return err
 	}
-	// The hold does not apply to prepared XA branches and the broker's own sends. A further batch could
+	// The hold does not apply to prepared XA branches and dead letters. A further batch could
 	// follow newer messages, so theirs stay in memory.
 	p.deliver = func(m *message.Message, _ int64) {
 		if f.remember(m) {
@@ -405,7 +405,7 @@ func (f *backfill) sources() (all []*mailbox) {
 			all = append(all, b)
 		}
 	}
-	return all
+	return reg.withoutBackfilling(all)
 }
 
 // open makes a cursor for each lane that has unread messages.

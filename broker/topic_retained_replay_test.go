@@ -292,7 +292,7 @@ func TestBackfillCopiesAForwardedRetainedMessage(t *testing.T) {
 
 // A message is stored once and in order, whichever entry of the backfill its send overlaps.
 func TestPublishingDuringBackfill(t *testing.T) {
-	for _, source := range []string{"backlog", "transaction", "retained", "buffer"} {
+	for _, source := range []string{"backlog", "transaction", "job", "retained", "buffer"} {
 		for entry := range 3 {
 			simulate(t, fmt.Sprint(source, " ", entry), func(t *testing.T) {
 				r := newRig(t, withPolicy(func(p *Policy) {
@@ -302,7 +302,7 @@ func TestPublishingDuringBackfill(t *testing.T) {
 				}))
 				a, b, topic := r.connect("a"), r.connect("b"), topicNamed("t")
 				spec := Spec{Destination: topic, DurableName: "d", Retroactive: true, Backfill: true}
-				if source == "backlog" || source == "transaction" {
+				if source != "retained" && source != "buffer" {
 					b.subscribe(Spec{Destination: topic, DurableName: "old"}).Close(nil)
 				}
 				send := func(body string) {
@@ -317,11 +317,17 @@ func TestPublishingDuringBackfill(t *testing.T) {
 						t.Error(err)
 					}
 				}
-				send("1")
+				if send("1"); source == "job" {
+					b.send(delayed(topic, "2", 1), nil)
+				}
 				resume := r.pauseAt(entry)
 				go a.subscribe(spec)
 				synctest.Wait()
-				go send("2")
+				if source == "job" {
+					time.Sleep(time.Millisecond) // simulated time
+				} else {
+					go send("2")
+				}
 				synctest.Wait()
 				resume()
 				synctest.Wait()
