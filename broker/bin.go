@@ -424,12 +424,14 @@ func (r *master) restoreJobs(ctx context.Context, op string, from *store.QueueIn
 		}
 		turn.keep(page[0].BodySize)
 		job, err := r.binnedJob(from.ID, &page[0])
-		if errors.Is(err, store.ErrLost) {
+		switch {
+		case errors.Is(err, store.ErrLost):
 			after = page[0].Pos
 			c.Left++
 			continue
-		}
-		if err != nil {
+		case errors.Is(err, store.ErrNotFound): // another restore has taken it
+			continue
+		case err != nil:
 			return c, &Error{Kind: KindInternal, Op: op, Err: err}
 		}
 		if err := space.take(ctx, r, len(job.Header)+len(job.Body), added); err != nil {

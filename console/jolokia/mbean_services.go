@@ -249,9 +249,9 @@ func (v *view) removeJobs(args []any) (any, error) {
 	if err := v.eachJob(from, to, math.MaxInt, func(j *broker.Job) { ids = append(ids, j.ID) }); err != nil {
 		return nil, err
 	}
-	for _, id := range ids {
+	for i, id := range ids {
 		if err := v.s.RemoveJob(v.ctx, id); err != nil && broker.KindOf(err) != broker.KindNotFound {
-			return nil, err
+			return nil, fmt.Errorf("%d of %d jobs were removed; job %s: %w", i, len(ids), id, err)
 		}
 	}
 	return nil, nil
