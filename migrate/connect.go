@@ -31,6 +31,11 @@ func (b *Broker) parseURL() (client.Target, error) {
 	return t, err
 }
 
+// hasLogin reports whether the command presents a name, a password, a token or a client certificate.
+func (b *Broker) hasLogin() bool {
+	return b.User+b.Password != "" || b.TLS != nil && len(b.TLS.Certificates) > 0 || strings.Contains(b.URL, "socket.keyStore=")
+}
+
 // waitReporterKey is the context key of the function that reports why a connection attempt is
 // waiting.
 type waitReporterKey struct{}

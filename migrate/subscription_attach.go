@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -22,6 +23,34 @@ const placeholderSegment = "QuorateMigration"
 
 // spansTopics reports whether the subscription has a wildcard or a list.
 func (s *Subscription) spansTopics() bool { return strings.ContainsAny(s.Topic, "*>,") }
+
+// needsOwner reports whether only the subscription's application may create it at ActiveMQ. ActiveMQ attaches a wildcard
+// subscription to the topics that its creator may read, and does not check them again when another user opens it.
+func (m *mover) needsOwner(s *Subscription) bool {
+	return strings.ContainsAny(s.Topic, "*>") && m.opt.To.hasLogin()
+}
+
+// checkWildcards returns a refusal if the new broker lacks a subscription that needs its owner. It first creates the
+// subscription's topics, because ActiveMQ attaches a later topic without checking the subscriber's permissions.
+func (m *mover) checkWildcards(ctx context.Context, streams []*stream) error {
+	missing := slices.DeleteFunc(slices.Clone(streams), func(s *stream) bool { return s.found != nil || !m.needsOwner(s.sub) })
+	if len(missing) == 0 {
+		return nil
+	}
+	topics := slices.DeleteFunc(slices.Clone(m.plan.topics), func(name string) bool {
+		_, exists := slices.BinarySearch(m.topics, name)
+		return exists || !slices.ContainsFunc(missing, func(s *stream) bool { return topicsOverlap(s.sub.Topic, name) })
+	})
+	if err := m.to.createTopics(ctx, topics); err != nil {
+		return err
+	}
+	var names []string
+	for _, s := range missing {
+		names = append(names, s.sub.String())
+	}
+	return &peer.Refused{Message: fmt.Sprintf("a wildcard subscription that this command creates at ActiveMQ would get topics that its application may not read: "+
+		"let the applications of these subscriptions subscribe once at the new broker, stop them, and run this again: %s", strings.Join(names, ", "))}
+}
 
 // touch opens and closes the subscription without receiving a message.
 func (s *Subscription) touch(ctx context.Context, conn *connection) error {

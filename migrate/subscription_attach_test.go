@@ -58,3 +58,41 @@ func TestSubscriptionIsAttachedBeforeMessagesLeave(t *testing.T) {
 		})
 	}
 }
+
+func TestWildcardSubscriptionNeedsItsOwner(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.asActiveMQ, o.To.User = true, "admin"
+	from.pending("c", "s", "t.>")
+	from.pending("c", "plain", "u")
+	from.send(text(topic("t.a"), "1"), text(topic("u"), "2"))
+	if p := move(t, o); len(p.Left) != 1 || !strings.Contains(p.Left[0].Why, "subscribe once") {
+		t.Fatalf("Plan.Left = %v, want a refusal of the wildcard subscription", p.Left)
+	}
+	state, err := to.client("").readAdvisories(testContext(t))
+	if err != nil || !slices.Contains(state.topics(), "t.a") {
+		t.Fatalf("t.a does not exist before the owner subscribes (%v)", err)
+	}
+	if all, err := (&mover{opt: &o}).targetSubscriptions(testContext(t)); err != nil || len(all) != 1 || all[0].Name != "plain" {
+		t.Fatalf("the new broker has the subscriptions %v (%v), want only the plain one", all, err)
+	}
+	to.pending("c", "s", "t.>")
+	if p := move(t, o); len(p.Left) > 0 {
+		t.Fatalf("Plan.Left = %v after the owner has subscribed", p.Left)
+	}
+	to.expectPending("c", "s", "t.>", "1")
+}
+
+func TestWildcardSubscriptionIsNotRecreated(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.asActiveMQ, o.To.User = true, "admin"
+	from.pending("c", "early", "t.a")
+	from.send(text(topic("t.a"), "1"))
+	from.pending("c", "s", "t.>")
+	to.pending("c", "s", "t.>")
+	if p := move(t, o); len(p.Left) == 0 || !strings.Contains(p.Left[0].Why, "may not read") {
+		t.Fatalf("Plan.Left = %v, want a refusal to recreate the wildcard subscription", p.Left)
+	}
+	o.AllowCopies = true
+	move(t, o)
+	to.expectPending("c", "s", "t.>", "1")
+}

@@ -142,11 +142,10 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 			}
 		}
 	}
+	if err := m.checkWildcards(ctx, streams); err != nil {
+		return nil, err
+	}
 	for _, s := range streams {
-		if s.sub.spansTopics() && m.opt.From.User+m.opt.From.Password+m.opt.To.User != "" {
-			m.warnOnce("ActiveMQ attaches a moved wildcard subscription to every topic that this command may read, even if its application may not: " +
-				"delete such a subscription there unless its user may read the whole pattern")
-		}
 		switch {
 		case s.found != nil:
 		case isList(s.sub.Topic) || s.sub.NoLocal && !s.sub.isMQTT(): // ActiveMQ keeps the spelling of a list, and ignores STOMP's destination options

@@ -96,7 +96,7 @@ func (m *mover) removeDormant(ctx context.Context, w *writer, streams []*stream,
 		return fmt.Errorf("list the scheduled messages of the new broker: %w", err)
 	}
 	for _, s := range skipping {
-		if err := s.checkRemoval(ctx, scheduled); errors.Is(err, errCopies) && m.opt.AllowCopies {
+		if err := m.checkRemoval(ctx, s, scheduled); errors.Is(err, errCopies) && m.opt.AllowCopies {
 			s.exists, w.subscribed = true, true
 		} else if err != nil {
 			return err
@@ -115,15 +115,17 @@ func (m *mover) removeDormant(ctx context.Context, w *writer, streams []*stream,
 	return nil
 }
 
-// checkRemoval returns errCopies if the removal of a dormant subscription is known to risk a loss. scheduled means
-// that the new broker has scheduled messages.
-func (s *stream) checkRemoval(ctx context.Context, scheduled bool) error {
+// checkRemoval returns errCopies if the removal of a dormant subscription is known to risk a loss, or to widen
+// its access. scheduled means that the new broker has scheduled messages.
+func (m *mover) checkRemoval(ctx context.Context, s *stream, scheduled bool) error {
 	var obstacle string
 	switch backlog, err := s.showsBacklog(ctx); { // a message may have arrived since the move began
 	case err != nil:
 		return err
 	case backlog:
 		obstacle = "would discard its backlog; let its application consume that backlog"
+	case m.needsOwner(s.sub):
+		obstacle = "could add topics that its application may not read; let that application consume its messages at the old broker, and delete the subscription at both brokers"
 	case scheduled:
 		obstacle = "could lose that broker's scheduled messages; wait until none is left"
 	case s.to.mayHideBacklog(s.sub):
