@@ -161,9 +161,12 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 	if p.hasTopics {
 		o.warn("MQTT retained messages are not moved: if the old broker's topics have any, publish them again at the new broker")
 	}
+	listed := &mover{plan: p, conns: []*connection{conn}}
 	for i := range p.Queues {
 		q := &p.Queues[i]
-		if err := conn.countQueue(ctx, q); err != nil {
+		err := conn.countQueue(ctx, q)
+		q.More = q.More || err != nil
+		if err := listed.recordRefusal("queue://"+q.Name, err); err != nil {
 			return nil, err
 		}
 		if q.Messages > 0 && isList(q.Name) {
@@ -190,7 +193,7 @@ func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, 
 	if err != nil {
 		return p, err
 	}
-	return p, (&mover{plan: p}).recordRefusal("an unknown place", o.checkMemory(ctx, conn)) // an error would prevent the move, which frees the memory
+	return p, listed.recordRefusal("an unknown place", o.checkMemory(ctx, conn)) // an error would prevent the move, which frees the memory
 }
 
 // levelDBAdvice is only a warning, because OpenWire does not name the store. LevelDB keeps one position for each subscription,
@@ -357,10 +360,13 @@ func (m *mover) reportRemaining(ctx context.Context) error {
 	}
 	for i := range m.plan.Queues {
 		q := &m.plan.Queues[i]
-		if err := m.from.countQueue(ctx, q); err != nil {
+		if q.refused {
+			continue
+		}
+		if err := m.recordRefusal("queue://"+q.Name, m.from.countQueue(ctx, q)); err != nil {
 			return err
 		}
-		if q.Messages > 0 && !q.refused {
+		if q.Messages > 0 {
 			m.plan.Left = append(m.plan.Left, q.left())
 		}
 	}

@@ -54,7 +54,7 @@ type Plan struct {
 type Queue struct {
 	Name      string `json:"name"`
 	Messages  int    `json:"messages"`
-	More      bool   `json:"more"`      // Messages is a lower bound, because browsing stopped at a limit
+	More      bool   `json:"more"`      // Messages is a lower bound, because browsing stopped at a limit or was refused
 	Consumers int    `json:"consumers"` // the number of application consumers
 
 	refused bool // Plan.Left already lists the queue
