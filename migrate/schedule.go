@@ -117,6 +117,9 @@ var rapidRepetitions = Left{"scheduled messages", "some repeat too often to move
 
 var wildcardJobs = Left{"scheduled messages", "some are for a topic with a wildcard, and would miss their subscribers at ActiveMQ: let the old broker deliver them, or delete them there, and run this again"}
 
+// The new broker checks only the permissions of the command's user, so a move would undo a revocation.
+var refusedJobs = Left{"scheduled messages", "the senders of some may no longer send them, but the new broker would deliver them: restore those permissions, or delete the messages with quorate job remove, and run this again"}
+
 var sharedJobIDs = Left{"scheduled messages", "some may share a job id, such as redeliveries and AMQP messages, so ActiveMQ could remove the wrong one: let it deliver them and run this again, or stop it and run quorate import"}
 
 // A listing describes the jobs with one id in the old broker's latest list.
@@ -167,6 +170,8 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			m.leave(Left{"scheduled message " + j.id, "ActiveMQ still lists this id after the move, so it may have removed another message with that id: compare the jobs of both brokers, and delete a duplicate"})
 		case j.unreadable != nil:
 			m.leave(Left{"scheduled message " + j.id, fmt.Sprintf("it is unreadable: let the old broker deliver it, or delete it there, and run this again (%v)", j.unreadable)})
+		case j.refused:
+			m.leave(refusedJobs)
 		case m.binRefusal != "":
 			m.leave(Left{"scheduled messages", "the old broker cannot keep copies in its bin: fix the cause, or set binTime to 0 there to move them without copies, and run this again (" + m.binRefusal + ")"})
 		case hasWildcardTopic(j.listed.OriginalDestination) && !m.to.isQuorate():

@@ -28,11 +28,12 @@ const (
 	propDue  = "QuorateDue"  // reported by Quorate: the time of the next delivery
 	propLeft = "QuorateLeft" // reported by Quorate: the number of deliveries after the next one
 
-	propMove        = "QuorateMove"        // asks Quorate after 0.3 to keep a removed job in its bin, and to report the next four
+	propMove        = "QuorateMove"        // asks Quorate after 0.3 to keep a removed job in its bin, and to report the next five
 	propType        = "QuorateJMSType"     // the original JMSType
 	propBinTime     = "QuorateBinTime"     // binTime in milliseconds
 	propSeries      = "QuorateSeries"      // the number of running series of a cron job
 	propAnySelector = "QuorateAnySelector" // the job was imported, so it reaches every selectorAware queue
+	propRefused     = "QuorateRefused"     // the job's sender is not known to have the permissions for its delivery
 
 	propOwner = "quorate-scheduled-by" // in a Quorate store, but not in the list of jobs
 
@@ -58,6 +59,7 @@ type job struct {
 	expiration            int64
 	typeKnown             bool            // listed has the original JMSType
 	anySelector           bool            // see propAnySelector
+	refused               bool            // see propRefused
 	binTime               int64           // how many milliseconds the old broker keeps a copy
 	properties            []wire.Property // the application's properties
 	verbatim              string          // see wire.DecodeProperties
@@ -110,6 +112,8 @@ func readJob(m *wire.Message) (*job, error) {
 			m.JMSType, j.typeKnown = p.Value.(string)
 		case propAnySelector:
 			j.anySelector, _ = p.Value.(bool)
+		case propRefused:
+			j.refused, _ = p.Value.(bool)
 		case propBinTime:
 			j.binTime, err = parseNumber(p.Value)
 		case propSeries:

@@ -1,6 +1,8 @@
 package migrate
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -144,5 +146,24 @@ func TestJobsShareADueTimeAtActiveMQ(t *testing.T) {
 		if delay, _ := (&job{due: 20_001 + i, toActiveMQ: true}).timing(now); (now.UnixMilli()+500)/500*500+delay != 21_500 {
 			t.Fatalf("job %d has the delay %d", i, delay)
 		}
+	}
+}
+
+func TestJobOfRefusedSenderStays(t *testing.T) {
+	from, _, o := startBrokers(t)
+	delay := wire.Property{Name: propDelay, Value: int64(3_600_000)}
+	from.send(text(queue("q"), "refused", delay), text(queue("q"), "allowed", delay))
+	conn := from.client("")
+	m := &mover{opt: &o, from: conn, to: conn, plan: &Plan{}}
+	jobs, err := m.chooseJobs(testContext(t), func(f func(*job)) error {
+		return conn.eachJob(testContext(t), func(j *job) {
+			refused := wire.Property{Name: propRefused, Value: strings.HasSuffix(string(j.listed.Content), "refused")}
+			all, _ := wire.DecodeMap(j.listed.Properties)
+			j.listed.Properties, _ = wire.AppendMap(nil, append(all, refused))
+			f(listedJob(j.listed))
+		})
+	})
+	if err != nil || len(jobs) != 1 || !strings.HasSuffix(string(jobs[0].listed.Content), "allowed") || !slices.Contains(m.plan.Left, refusedJobs) {
+		t.Fatalf("chose %d jobs (%v) and left %v, want only the allowed job", len(jobs), err, m.plan.Left)
 	}
 }
