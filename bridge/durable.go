@@ -127,7 +127,8 @@ func (t *table) restore(s *wire.ConsumerInfo, witnessed ...scope) *demand {
 	d.misnamed = !strings.HasSuffix(s.SubscriptionName, "_"+s.Destination.Name)
 	stored, current := markOf(s.SubscriptionName, s.Destination.Name), t.markOfNew(*s.Destination)
 	d.scopes, d.adopted = append([]scope{stored.scope}, witnessed...), current.otherCluster(stored)
-	d.superseded = d.adopted || t.scoped && d.anyScope(func(s scope) bool { return s != current.scope })
+	// Without the mark of its cluster, a subscription would serve any broker of that name.
+	d.superseded = stored.cluster != current.cluster && current.cluster != "" || t.scoped && d.anyScope(func(s scope) bool { return s != current.scope })
 	d.relisted = t.scoped && d.anyScope(func(s scope) bool { return s != scope{} && s.lists != current.lists })
 	d.unscoped = !t.scoped || stored.scope == scope{} && hasWildcardChar(s.Destination.Name)
 	d.replaced = d.misnamed

@@ -14,12 +14,13 @@ import (
 
 // A leftover is a client ID under which a connector of this broker once created durable
 // subscriptions, and which may now be unused. This happens if the connector was renamed, points to
-// another broker or is no longer duplex, or if this broker was renamed.
+// another broker or is no longer duplex, or if either broker was renamed.
 type leftover struct {
 	client    string
 	far       string // name of the remote broker
 	connector string // empty if this broker had another name
 	inward    bool   // the subscriptions are at the remote broker
+	renamed   bool   // the client ID has a former name of the remote broker; connector is empty
 }
 
 // A registry tracks which bridges use which client IDs.
@@ -73,6 +74,14 @@ func (r *registry) connectors() []string {
 // may belong to the connector NC_dc for the broker east, or to NC for dc_east. Every possible split
 // is checked.
 func (r *registry) owner(l leftover, configured []string) (owned, known bool) {
+	if l.renamed { // a copy of the cluster may still run under the former name
+		known = true
+		for _, b := range r.all() {
+			far := b.State().Broker
+			owned, known = owned || strings.Contains(l.client, "_"+far+inbound+"_"), known && far != ""
+		}
+		return owned, known || owned
+	}
 	if l.inward || l.connector == "" {
 		return r.uses(l, configured)
 	}
@@ -147,7 +156,9 @@ func (b *Bridge) leftovers(info *wire.BrokerInfo, remote []*wire.ConsumerInfo) (
 			if broker != n.Name {
 				connector = ""
 			}
-			add(leftover{d.Client, far, connector, false}, d.Name, d.Topic)
+			add(leftover{client: d.Client, far: far, connector: connector}, d.Name, d.Topic)
+		} else if b.collectsFor(info, d) {
+			add(leftover{client: d.Client, far: far, renamed: true}, d.Name, d.Topic)
 		}
 	}
 	for _, s := range remote {
@@ -156,10 +167,21 @@ func (b *Bridge) leftovers(info *wire.BrokerInfo, remote []*wire.ConsumerInfo) (
 		}
 		connector, ok := strings.CutSuffix(s.ClientID, "_"+n.Name+inbound)
 		if ok && strings.HasPrefix(s.SubscriptionName, durablePrefix+n.Name+"_") {
-			add(leftover{s.ClientID, far, connector, true}, s.SubscriptionName, s.Destination.Name)
+			add(leftover{client: s.ClientID, far: far, connector: connector, inward: true}, s.SubscriptionName, s.Destination.Name)
 		}
 	}
 	return found, namesakes
+}
+
+// collectsFor reports whether a connector of this broker has created a subscription for a remote cluster, whatever its name
+// was. Clusters that started from copies of one store share a digest, so the cluster must also have kept its addresses, or
+// have been promoted, restored or recovered.
+func (b *Bridge) collectsFor(remote *wire.BrokerInfo, d Durable) bool {
+	if !strings.HasSuffix(d.Client, inbound+"_"+b.near.Name) || !strings.HasPrefix(d.Name, durablePrefix+b.near.Name+"_") {
+		return false
+	}
+	stored, current := markOf(d.Name, d.Topic), b.markFor(remote, false)
+	return stored.place != "" && stored.cluster == current.cluster && (stored.place == current.place || networkProperty(remote, "quorateRecovery=") != "")
 }
 
 // heirs returns the bridges that may have replaced the connector of a leftover: those that may lead to its broker and

@@ -1,6 +1,8 @@
 package bridge
 
 import (
+	"context"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -332,4 +334,83 @@ func TestOlderListHidesNoLeftover(t *testing.T) {
 	b.lastFlow().onDurableList(new(wire.BrokerSubscriptionInfo))
 	l.target.network.Update([]Connector{named("stays", "t")})
 	l.target.awaitTrouble("removed_target_inbound")
+}
+
+// startMember starts a broker whose cluster ID has the format of a node's.
+func startMember(t *testing.T, name string, family int, recovery string) *testBroker {
+	s := start(t, name)
+	s.cluster.Store(new(fmt.Sprintf("ID:%s-%d-%013d-0:1", name, len(name), family)))
+	s.recovery.Store(&recovery)
+	return s
+}
+
+func TestBacklogFollowsARenamedCluster(t *testing.T) {
+	t.Parallel()
+	for name, recovery := range map[string]string{"promoted": "01", "same address": ""} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			hub, primary, renamed := start(t, "hub"), startMember(t, "primary", 1, ""), startMember(t, "new-name", 1, recovery)
+			primary.subscribe("ann", "t", wire.ConsumerInfo{})
+			sub := renamed.resume("ann", "t")
+			hub.network.Update([]Connector{connector(primary)})
+			hub.awaitBridgeTopics("t")
+			hub.network.Update(nil)
+			hub.send(hub.client(), "/topic/t", "1", "2")
+			next := connector(renamed)
+			if recovery == "" {
+				next = connector(primary)
+				next.Brokers[0].dial = func(context.Context, string) (net.Conn, error) { return net.Dial("tcp", renamed.address) }
+			}
+			hub.network.Update([]Connector{next})
+			renamed.receive(sub, "1", "2")
+			hub.await("the replacement", func() bool { d := hub.durables(); return len(d) == 1 && d[0].Client == "NC_new-name_inbound_hub" })
+		})
+	}
+}
+
+func TestBacklogFollowsNoOtherCluster(t *testing.T) {
+	info := func(name string, family int, recovery string) *wire.BrokerInfo {
+		return &wire.BrokerInfo{BrokerName: name, NetworkProperties: fmt.Sprintf("quorateCluster=ID:%s-1-%013d-0:1\nquorateRecovery=%s\n", name, family, recovery)}
+	}
+	first := &Bridge{terms: &Terms{Name: "NC"}, near: &Near{Name: "hub"}}
+	first.far.Target.Addresses = []string{"a"}
+	stored := Durable{Client: "old_a_inbound_hub", Name: "NC-DS_hub" + first.markFor(info("a", 1, ""), false).String() + "_t", Topic: "t"}
+	second := &Bridge{terms: first.terms, near: first.near}
+	second.mu.state.Broker = "b"
+	if second.collectsFor(info("b", 1, ""), stored) || first.collectsFor(info("b", 2, "01"), stored) {
+		t.Error("a copy of the store or an unrelated cluster gets the backlog")
+	}
+	r := &registry{bridges: []*Bridge{first, second}}
+	for name, want := range map[string][2]bool{"": {false, false}, "a": {true, true}, "c": {false, true}} {
+		first.mu.state.Broker = name
+		if owned, known := r.owner(leftover{client: stored.Client, far: "b", renamed: true}, nil); [2]bool{owned, known} != want {
+			t.Errorf("the other bridge leads to %q: owned %v, known %v, want %v", name, owned, known, want)
+		}
+	}
+}
+
+// The subscriptions of release 0.3 and ActiveMQ name no cluster.
+func TestNamesakeTakesNoBacklogOfAnEarlierRelease(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		client := "NC_target_inbound"
+		if !l.fetched {
+			client += "_source"
+		}
+		ann := l.target.resume("ann", "t")
+		l.source.subscribe(client, "t", wire.ConsumerInfo{SubscriptionName: durablePrefix + l.owner().name + "_t"})
+		l.source.send(l.source.client(), "/topic/t", "1")
+		l.up()
+		l.target.receive(ann, "1")
+		l.source.await("the mark", func() bool { d := l.source.durables(); return len(d) == 1 && markOf(d[0].Name, "t").cluster != "" })
+		l.down()
+		l.source.send(l.source.client(), "/topic/t", "2")
+
+		second := link{l.source, start(t, "target"), l.fetched}
+		second.target.resume("bob", "t")
+		second.up()
+		second.owner().awaitTrouble("another cluster")
+		second.down()
+		l.up()
+		l.target.receive(ann, "2")
+	})
 }

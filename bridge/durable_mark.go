@@ -15,7 +15,7 @@ import (
 // subscription's name, because the client ID has only the brokerName, which several clusters can share. The zero
 // mark means an unknown cluster.
 type mark struct {
-	cluster string // digest of the cluster's ID
+	cluster string // see clusterDigest
 	place   string // digest of the addresses in the connector; empty if the cluster fetches its messages
 	scope
 }
@@ -96,10 +96,16 @@ func (b *Bridge) markFor(remote *wire.BrokerInfo, inward bool) mark {
 	case cluster == "", inward && b.near.Cluster == "":
 		return mark{}
 	case inward:
-		return mark{cluster: digest(b.near.Cluster)}
+		return mark{cluster: clusterDigest(b.near.Cluster)}
 	}
-	return mark{cluster: digest(cluster), place: digest(strings.Join(slices.Sorted(slices.Values(b.far.Target.Addresses)), ","))}
+	return mark{cluster: clusterDigest(cluster), place: digest(strings.Join(slices.Sorted(slices.Values(b.far.Target.Addresses)), ","))}
 }
+
+// clusterName matches the part of a cluster's ID that depends on its brokerName.
+var clusterName = regexp.MustCompile(`(?s)^ID:.*-[0-9]+-([0-9]{13}-0:1)$`)
+
+// clusterDigest returns a digest of a cluster's ID that a rename does not change.
+func clusterDigest(id string) string { return digest(clusterName.ReplaceAllString(id, "$1")) }
 
 func digest(text string) string {
 	sum := sha256.Sum256([]byte(text))
