@@ -248,6 +248,11 @@ func (c *Copy) assemble(ctx context.Context, disk vfs.FS, dir string, upTo wal.I
 			return cmp.Or(ctx.Err(), fmt.Errorf("%w: %w\n%s", ErrDamaged, err, damageRemedy))
 		}
 	}
+	if c.Broker != "" {
+		if err := atomicfile.Replace(disk, index, storedir.BrokerName, []byte(c.Broker), "backup"); err != nil {
+			return err
+		}
+	}
 	if err := store.Settled(disk, disk.PathJoin(dir, storedir.State)); err != nil {
 		return err
 	}

@@ -361,3 +361,39 @@ func TestRestartKeepsAStoreOfUnknownContents(t *testing.T) {
 		}
 	}
 }
+
+func TestRenameWithADuplexConnectorIsRefused(t *testing.T) {
+	data, file := t.TempDir(), filepath.Join(t.TempDir(), "broker.xml")
+	remote := fmt.Sprint("127.0.0.1:", freePort(t))
+	write := func(name string, duplex bool) {
+		xml := fmt.Appendf(nil, `<broker brokerName=%q><networkConnectors><networkConnector uri="static:(tcp://%s)" duplex="%t"/></networkConnectors></broker>`, name, remote, duplex)
+		if err := os.WriteFile(file, xml, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	refused := func(args ...string) {
+		t.Helper()
+		if out, text, code := quorate(t, args...); code == 0 || !strings.Contains(out+text, `the brokerName "east"`) {
+			t.Fatalf("%s: status %d: %s%s", args[0], code, out, text)
+		}
+	}
+	write("east", true)
+	start := []string{"start", "--wait", "2m", "--data", data, "--config", file, "--stomp", "127.0.0.1:0", "--console", "off"}
+	must(t, start...)
+	defer must(t, "stop", "--data", data)
+	write("west", true)
+	refused("restart", "--data", data)
+	backups := t.TempDir()
+	must(t, "backup", backups, "--data", data)
+	must(t, "stop", "--data", data)
+	refused(start...)
+	if err := os.RemoveAll(data); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "restore", backups, "--broker", "east", "--data", data, "--config", file)
+	refused(start...)
+	write("west", false)
+	must(t, start...)
+	write("west", true)
+	must(t, "restart", "--wait", "2m", "--data", data)
+}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -24,9 +25,40 @@ const separatorFile = storedir.Separators
 func recordStart(cfg *config.Config) error {
 	err := replaceRecord(filepath.Join(cfg.DataDir, separatorFile), cfg.Messaging.PathSeparators)
 	if err == nil {
-		err = os.RemoveAll(copiedSeparatorFile(cfg))
+		err = os.RemoveAll(copiedFile(cfg, separatorFile))
 	}
-	return errors.Join(err, writeRecord(cfg))
+	return errors.Join(err, recordName(cfg), writeRecord(cfg))
+}
+
+// recordName writes the brokerName for checkNameKept. A standby node keeps the name of its primary site.
+func recordName(cfg *config.Config) error {
+	if isStandby(&cfg.Store) {
+		return os.RemoveAll(filepath.Join(cfg.DataDir, storedir.BrokerName))
+	}
+	if err := replaceRecord(filepath.Join(cfg.DataDir, storedir.BrokerName), cfg.BrokerName); err != nil {
+		return err
+	}
+	return os.RemoveAll(copiedFile(cfg, storedir.BrokerName))
+}
+
+func isStandby(s *config.Store) bool {
+	return len(s.Follow) > 0 && !exists(filepath.Join(s.Dir, "IDENTITY"))
+}
+
+// checkNameKept returns an error if a broker with a duplex connector was renamed. Its bridges cannot fetch the backlog of
+// the former name, because a copy of the cluster may still run under that name.
+func checkNameKept(cfg *config.Config) error {
+	file := copiedFile(cfg, storedir.BrokerName)
+	if !exists(file) {
+		file = filepath.Join(cfg.DataDir, storedir.BrokerName)
+	}
+	former, _ := os.ReadFile(file) // release 0.3 has no such file
+	if len(former) == 0 || string(former) == cfg.BrokerName || isStandby(&cfg.Store) || !exists(filepath.Join(cfg.Store.Dir, storedir.Log)) ||
+		!slices.ContainsFunc(cfg.Networks, func(n config.Network) bool { return n.Duplex }) {
+		return nil
+	}
+	return fmt.Errorf("the store last ran with the brokerName %.100q, so a duplex connector would never fetch the topic messages that other brokers keep for that name. "+
+		"Restore the name. To rename the broker, stop the publishers, let the bridges drain, and delete %s. Afterwards delete the former name's NC-DS_ subscriptions at the other brokers", former, file)
 }
 
 // replaceRecord removes the file if text is empty. On a full disk, it keeps the earlier content.
@@ -44,7 +76,7 @@ func replaceRecord(name, text string) error {
 
 // checkAgainstLastStart returns an error if the configuration lacks something on which the stored data depends.
 func checkAgainstLastStart(cfg *config.Config) error {
-	return errors.Join(checkFileKept(cfg), checkStoreKept(cfg), checkSeparatorsKept(cfg), checkFollowKept(&cfg.Store))
+	return errors.Join(checkFileKept(cfg), checkStoreKept(cfg), checkSeparatorsKept(cfg), checkNameKept(cfg), checkFollowKept(&cfg.Store))
 }
 
 // checkFollowKept returns an error if a standby node would start as a member, which sets a log without an identity aside.
@@ -65,15 +97,15 @@ func checkNotStandby(dirs ...string) error {
 	return nil
 }
 
-// copiedSeparatorFile returns the place at which a restore or a standby node puts the separatorFile of its source.
-func copiedSeparatorFile(cfg *config.Config) string {
-	return filepath.Join(store.Place(vfs.Default, filepath.Join(cfg.Store.Dir, storedir.State)), separatorFile)
+// copiedFile returns the place at which a restore or a standby node puts a record of its source.
+func copiedFile(cfg *config.Config, name string) string {
+	return filepath.Join(store.Place(vfs.Default, filepath.Join(cfg.Store.Dir, storedir.State)), name)
 }
 
 // checkSeparatorsKept returns an error if a path separator was removed. The store has only the converted names, so it
 // cannot show which clients use the separator.
 func checkSeparatorsKept(cfg *config.Config) error {
-	recorded, err := os.ReadFile(copiedSeparatorFile(cfg))
+	recorded, err := os.ReadFile(copiedFile(cfg, separatorFile))
 	if err != nil {
 		recorded, _ = os.ReadFile(filepath.Join(cfg.DataDir, separatorFile)) // most nodes have no such file
 	}

@@ -123,3 +123,30 @@ func TestFollowAfterDiskSnapshot(t *testing.T) {
 		}
 	}
 }
+
+func TestStandbyWithAnotherNameIsNotPromoted(t *testing.T) {
+	primary, standby, address := t.TempDir(), t.TempDir(), fmt.Sprint("127.0.0.1:", freePort(t))
+	start := func(data, name, store, console string) {
+		file := filepath.Join(data, "broker.xml")
+		xml := fmt.Appendf(nil, `<broker brokerName=%q><persistenceAdapter><replicatedLevelDB replicas="1" directory="%s/store" %s/></persistenceAdapter></broker>`, name, data, store)
+		if err := os.WriteFile(file, xml, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		must(t, "start", "--wait", "2m", "--data", data, "--config", file, "--stomp", "127.0.0.1:0", "--console", console)
+	}
+	follow := `follow="http://` + address + `" followUser="admin" followPassword="admin"`
+	start(primary, "east", "", address)
+	defer quorate(t, "stop", "--data", primary)
+	start(standby, "west", follow, "off")
+	defer quorate(t, "stop", "--data", standby)
+	must(t, "restart", "--wait", "2m", "--data", standby) // a start must not replace the recorded name
+	must(t, "stop", "--data", primary)
+	if out, text, code := quorate(t, "site", "promote", "--data", standby); code == 0 || !strings.Contains(text, `brokerName is "east"`) {
+		t.Fatalf("status %d: %s%s", code, out, text)
+	}
+	must(t, "stop", "--data", standby)
+	start(primary, "east", "", address) // without it, the next start would wait
+	start(standby, "east", follow, "off")
+	must(t, "stop", "--data", primary)
+	must(t, "site", "promote", "--data", standby)
+}

@@ -11,6 +11,7 @@ import (
 	"net/http/httptrace"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -231,8 +232,29 @@ func (f *standby) Promote(ctx context.Context, force bool) error {
 	if damage != nil {
 		return fmt.Errorf("this node may lack messages: %w. Start the primary site and wait for the repair, promote another standby node, or force the promotion", damage)
 	}
+	// With a duplex connector, the promoted node would refuse to start.
+	if err := f.checkName(); err != nil && (!force || slices.ContainsFunc(f.cfg.Networks, func(n config.Network) bool { return n.Duplex })) {
+		return err
+	}
 	f.once.Do(func() { close(f.promoted) })
 	return nil
+}
+
+// checkName returns an error if the primary site had another brokerName at the last checkpoint. Only the other broker may
+// know of a bridge, so the check does not depend on this node's connectors.
+func (f *standby) checkName() error {
+	file := f.copiedFile(storedir.BrokerName)
+	primary, _ := os.ReadFile(file) // release 0.3 has no such file
+	if len(primary) == 0 || string(primary) == f.cfg.BrokerName {
+		return nil
+	}
+	return fmt.Errorf("a promotion would strand the messages that bridged brokers keep for the primary site, whose brokerName is %.100q: "+
+		"give this node that name, and restart it. If the primary site has no bridges or was renamed, delete %s instead", primary, file)
+}
+
+// copiedFile returns the path of a record that came with the last checkpoint.
+func (f *standby) copiedFile(name string) string {
+	return filepath.Join(store.Place(f.env.FS, filepath.Join(f.cfg.Store.Dir, storedir.State)), name)
 }
 
 // checkPrimaryStopped returns an error if the primary site accepts clients or might do so. It
@@ -317,9 +339,12 @@ func (f *standby) Status() console.Status {
 	}
 	out.Integrity, out.Damage.Problem = f.checks.get(), st.Damage
 	out.Site.Unknown, out.Site.Undated = !out.Ready, !st.Dated()
-	copied, _ := os.ReadFile(filepath.Join(store.Place(f.env.FS, filepath.Join(s.Dir, storedir.State)), storedir.Separators)) // most sites have none
+	copied, _ := os.ReadFile(f.copiedFile(storedir.Separators)) // most sites have none
 	if m := &f.cfg.Messaging; strings.Trim(string(copied), m.PathSeparators) != "" && !m.SeparatorOff() {
 		out.Notes = append(out.Notes, fmt.Sprintf("this node would exit at its promotion, because it lacks the path separator %.20q of the primary site: add destinationPathSeparatorPlugin, and restart the node", copied))
+	}
+	if err := f.checkName(); err != nil {
+		out.Notes = append(out.Notes, err.Error())
 	}
 	f.mu.Lock()
 	out.Console = f.Node.mu.console

@@ -21,4 +21,7 @@ const (
 	Spill = "spill"
 	// Separators is a file with the path separators on which the stored names depend. A backup has it beside the index.
 	Separators = "path-separator"
+	// BrokerName is a file with the name under which bridged brokers collect messages. A store that was built from a
+	// backup or checkpoint has it beside the index.
+	BrokerName = "broker-name"
 )
