@@ -137,3 +137,11 @@ func TestLaggingMemberIsUnhealthy(t *testing.T) {
 		t.Errorf("got %q, want only b", got)
 	}
 }
+
+func TestHandoverWithoutAQuorumPromisesNothing(t *testing.T) {
+	var out strings.Builder
+	printHandover(&out, &console.Handover{Messages: 2, NoQuorum: true})
+	if strings.Contains(out.String(), "discarded: nothing") || !strings.Contains(out.String(), "no quorum") {
+		t.Error(out.String())
+	}
+}

@@ -25,6 +25,8 @@ type Handover struct {
 	Unacknowledged string `json:"unacknowledged,omitempty"`
 	// Lagging names a member that the quorum needs, and that had not caught up when the node stopped.
 	Lagging string `json:"lagging,omitempty"`
+	// NoQuorum means that the node stopped although the next master needs it for a quorum.
+	NoQuorum bool `json:"noQuorum,omitempty"`
 }
 
 // Warnings describes the effects of the transfer on clients and nodes that did not finish in time.
@@ -37,6 +39,9 @@ func (h *Handover) Warnings() (all []string) {
 	}
 	if h.Lagging != "" {
 		all = append(all, h.Lagging+" did not catch up within broker.stopTimeout, so the master can lose its quorum, its non-persistent messages and its non-durable backlogs")
+	}
+	if h.NoQuorum {
+		all = append(all, "the other nodes have no quorum, so everything that was passed on is lost unless a node returns at once")
 	}
 	return all
 }

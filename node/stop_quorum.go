@@ -20,16 +20,38 @@ func (n *Node) quorumWait() time.Duration { return n.cfg.StopTimeout * 5 / 6 }
 // otherwise step down, and lose its volatile state.
 func (n *Node) keepQuorum(ctx context.Context) {
 	lagging := awaitQuorum(ctx, n.replica.Status)
-	if lagging == "" {
-		return
-	}
-	n.log.Warn("Stopping although the quorum needs a lagging node", "node", lagging)
 	now, report := n.env.Now(), console.Handover{}
 	if last := n.lastTransfer.Load(); last != nil && now.Sub(last.At) <= n.cfg.StopTimeout { // it may belong to this stop
 		report = *last
 	}
+	switch {
+	case lagging != "":
+		n.log.Warn("Stopping although the quorum needs a lagging node", "node", lagging)
+	case (report.Messages > 0 || report.Temporary+report.Subscriptions > 0) && endsQuorum(n.replica.Status()):
+		n.log.Warn("Stopping although the quorum needs this node: the next master can lose what it has taken over", "messages", report.Messages)
+		report.NoQuorum = true
+	default:
+		return
+	}
 	report.At, report.Lagging = now, lagging
 	n.lastTransfer.Store(&report)
+}
+
+// endsQuorum reports whether the other working members are too few for a quorum.
+func endsQuorum(st replica.Status) bool {
+	working := 0
+	for _, p := range st.Peers {
+		if p.Up && canVote(&st, p) {
+			working++
+		}
+	}
+	return st.Table != nil && working <= st.Table.Replicas/2
+}
+
+// canVote reports whether a peer is a member that can store entries while it is connected.
+func canVote(st *replica.Status, p replica.PeerStatus) bool {
+	return st.Table != nil && !p.Diverged && p.Disk.Room >= 0 &&
+		slices.ContainsFunc(st.Table.Seats, func(s seat.Member) bool { return replica.ID(s.ID) == p.ID })
 }
 
 // awaitQuorum waits until a quorum of the other members keeps up with the log. If ctx ends first, it names a lagging one.
@@ -62,8 +84,7 @@ func laggingQuorum(st replica.Status, end wal.Index, awaited string) (name strin
 	}
 	var working, current int
 	for _, p := range st.Peers {
-		member := slices.ContainsFunc(st.Table.Seats, func(s seat.Member) bool { return replica.ID(s.ID) == p.ID })
-		if !member || !p.Up && p.Seat != awaited || p.Diverged || p.Disk.Room < 0 {
+		if !canVote(&st, p) || !p.Up && p.Seat != awaited {
 			continue
 		}
 		if working++; p.LastIndex >= end || p.ID == st.Leader {

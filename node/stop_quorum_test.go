@@ -51,3 +51,20 @@ func TestStopWaitsUntilTheQuorumKeepsUp(t *testing.T) {
 		})
 	}
 }
+
+func TestStopReportsTheEndOfTheQuorum(t *testing.T) {
+	t.Parallel()
+	all := runPeers(t, 3, World{}, nil)
+	dialSTOMP(all[0]).send("/queue/a", "1")
+	for _, last := range []bool{false, true} {
+		master := all[0]
+		master.Stop()
+		<-master.Done()
+		if h := master.lastTransfer.Load(); h == nil || h.Messages != 1 || h.NoQuorum != last {
+			t.Fatalf("the report is %+v, want NoQuorum %v", h, last)
+		}
+		if !last {
+			all = byRole(all[1:])
+		}
+	}
+}
