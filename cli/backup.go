@@ -241,6 +241,11 @@ func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (
 		return nil, nil, err
 	}
 	i := bestSource(answers, before)
+	for _, text := range answers[i].Notes {
+		if strings.HasPrefix(text, "the master refuses to add this node") {
+			return nil, nil, fmt.Errorf("back up a member of the cluster, because %s no longer receives its data: %s", answers[i].Node, printable(text))
+		}
+	}
 	if !answers[i].Ready {
 		fmt.Fprintf(note, "quorate: %s is not ready (%s): the backup may lack data that other nodes have\n", answers[i].Node, printable(answers[i].Reason))
 	}

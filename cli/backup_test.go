@@ -1,6 +1,10 @@
 package cli
 
 import (
+	"encoding/json"
+	"net/http"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -59,6 +63,24 @@ func TestSameDisk(t *testing.T) {
 	for other, want := range map[string]bool{t.TempDir(): true, "/proc": false, dir + "/missing": false, "": false} {
 		if got := platform.SameDisk(dir, other); got != want {
 			t.Errorf("%q: %v, want %v", other, got, want)
+		}
+	}
+}
+
+func TestBackupOfAReplacedNodeIsRefused(t *testing.T) {
+	data := t.TempDir()
+	socket, err := console.Listen(filepath.Join(data, "quorate.sock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	node := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(console.Status{Node: "a", Notes: []string{"the master refuses to add this node to the cluster: the node was replaced"}})
+	})}
+	go func() { _ = node.Serve(socket) }()
+	defer node.Close()
+	for _, args := range [][]string{{t.TempDir()}, {t.TempDir(), "--log"}, {"-"}} {
+		if _, text, code := quorate(t, append([]string{"backup", "--data", data}, args...)...); code == 0 || !strings.Contains(text, "back up a member") {
+			t.Errorf("%v: status %d: %s", args, code, text)
 		}
 	}
 }

@@ -113,7 +113,11 @@ func (t *traffic) reportRetry(err error) {
 	defer t.mu.Unlock()
 	if now := time.Now(); !t.quiet && now.Sub(t.lastRetryNotice) >= 2*time.Second {
 		t.lastRetryNotice = now
-		fmt.Fprintln(t.out, t.paint.colour(yellow, "not connected, retrying: "+withTrustHint(strings.ReplaceAll(err.Error(), "\n", "; "))))
+		state := "not connected"
+		if _, refused := errors.AsType[*client.ServerError](err); refused {
+			state = "the broker refused the login"
+		}
+		fmt.Fprintln(t.out, t.paint.colour(yellow, state+", retrying: "+withTrustHint(strings.ReplaceAll(err.Error(), "\n", "; "))))
 	}
 }
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http/httptest"
 	"os"
@@ -166,5 +167,13 @@ func TestConsumerBatchExceedsDefaultPrefetch(t *testing.T) {
 		if !strings.Contains(output, "1002 messages received") {
 			t.Errorf("%s: %s", mode, output)
 		}
+	}
+}
+
+func TestRetryNamesARefusedLogin(t *testing.T) {
+	var out strings.Builder
+	(&traffic{out: &out}).reportRetry(errors.Join(errors.New("a: connection refused"), &client.ServerError{Message: "wrong password"}))
+	if !strings.Contains(out.String(), "the broker refused the login") {
+		t.Error(out.String())
 	}
 }

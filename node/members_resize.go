@@ -143,7 +143,7 @@ func (n *Node) memberNotes(st *replica.Status) []string {
 		}
 		notes = append(notes, text)
 	}
-	if st.Refused != "" {
+	if st.Refused != "" { // "quorate backup" looks for this note
 		notes = append(notes, "the master refuses to add this node to the cluster: "+st.Refused)
 	}
 	for _, addr := range slices.Sorted(maps.Keys(st.NoLinks)) {
