@@ -543,6 +543,23 @@ func TestBackfillDoesNotFollowAChangedRule(t *testing.T) {
 	}
 }
 
+// The record of a routed message names its topic, so the user need not be permitted to read the whole source.
+func TestBackfillOfARestrictedUserHasRoutedMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			p, root := c.Access().Permissions, []string{"root"}
+			p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: ">", Read: root, Admin: root})
+			c.Virtual = Virtual{Composites: []Composite{{Destination: queueNamed("t.orders"), ForwardOnly: true, Forward: []Forward{{Destination: topicNamed("t.audit")}}}}}
+		})
+		root, reader := r.login("root"), r.login("ra")
+		root.subscribe(Spec{Destination: topicNamed("*.*"), DurableName: "audit"}).Close(nil)
+		root.send(persistent(queueNamed("t.orders"), "routed"), nil)
+		reader.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: "d", Retroactive: true, Backfill: true})
+		reader.wantSettled("routed")
+	})
+}
+
 func TestEnablingCloseOnExpiryClosesAnExpiredConnection(t *testing.T) {
 	i := issuer.New(t) // its listener would stop the simulated clock
 	synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"slices"
 
@@ -57,7 +58,8 @@ type dlqMove struct {
 
 	binned   store.Seq // position of a non-persistent message in the bin, once it is logged
 	room     reservation
-	at, last int // indexes of the move's first and last operation in the batch
+	entered  *routeEpoch // see registry.enterEpoch; set while a move to a topic is among dlqMoves.waiting
+	at, last int         // indexes of the move's first and last operation in the batch
 }
 
 // exit returns the exit that removes the message from its source mailbox.
@@ -68,6 +70,7 @@ func (b *dlqMove) exit() *exit {
 // dlqMoves holds the pending moves of a shard. Only the shard uses it.
 type dlqMoves struct {
 	waiting  []dlqMove
+	held     []dlqMove // moves to topics, from the first one that a sendHold delays
 	refused  []dlqMove // moves that the log refused and that will be retried
 	inFlight int
 	binning  map[*mailbox][]dlqMove              // moves that wait for their bin entry, in order
@@ -84,7 +87,49 @@ type pendingDLQ struct {
 
 // add queues a move. A move that needs no log entry takes effect at once.
 func (g *dlqMoves) add(s *shard, b dlqMove) {
-	if b.forward(); b.letter != nil && b.to.topic != nil {
+	b.forward()
+	topics := b.topicTargets()
+	if b.letter == nil || len(topics) == 0 {
+		g.addRouted(s, b)
+		return
+	}
+	e := s.r.registry.joinEpoch()
+	defer e.leave()
+	if i := slices.IndexFunc(e.holds, func(h sendHold) bool { return h.delays(topics) }); i >= 0 || len(g.held) > 0 {
+		if g.held = append(g.held, b); len(g.held) == 1 {
+			context.AfterFunc(e.holds[i].released, func() { s.inbox.post(event{kind: evFunc, call: func() { g.addHeld(s) }}) })
+		}
+		return
+	}
+	if b.to.epoch.ended() && len(b.stored()) == len(b.to.boxes) {
+		omitted := func(box *mailbox) bool { return !b.to.epoch.precedes(box) } // to prevent a cycle; see forward
+		b.to.boxes = slices.Concat(b.to.boxes, slices.DeleteFunc(s.r.lateSubscriptions(b.letter, topics, b.to.boxes, nil), omitted))
+	}
+	n := len(g.waiting)
+	if g.addRouted(s, b); len(g.waiting) > n {
+		e.senders.Add(1)
+		g.waiting[n].entered = e
+	}
+}
+
+func (g *dlqMoves) addHeld(s *shard) {
+	held := g.held
+	g.held = nil
+	for _, b := range held {
+		g.add(s, b)
+	}
+}
+
+// leaveEpochs must be called when the moves are proposed or given up.
+func leaveEpochs(moves []dlqMove) {
+	for i := range moves {
+		moves[i].entered.leave()
+	}
+}
+
+// addRouted continues add with the final targets.
+func (g *dlqMoves) addRouted(s *shard, b dlqMove) {
+	if b.letter != nil && b.to.topic != nil {
 		b.to.boxes = slices.DeleteFunc(slices.Clone(b.to.boxes), func(box *mailbox) bool { return !box.accepts(b.letter, nil) })
 		if len(b.to.boxes) == 0 && b.bulk == nil {
 			b.reason = ReasonDeadLetterTopic
@@ -129,7 +174,7 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 			s.keepInMailbox(&b, "the header is too long for the store")
 			return
 		}
-		if err := b.checkCopies(s.r); err != nil {
+		if err := s.r.checkStored("move", new(b.send())); err != nil {
 			s.keepInMailbox(&b, err.Error())
 			return
 		}
@@ -249,16 +294,6 @@ func (b *dlqMove) send() outgoing {
 	return s
 }
 
-// checkCopies returns an error if the log cannot take the copies of the move. A shard must not wait
-// for master.activate, so it relies on activateEarly.
-func (b *dlqMove) checkCopies(r *master) error {
-	send := b.send()
-	if send.wide() && (!r.activated(feature.WideFanOut) || r.checkFeature(feature.WideFanOut) != nil) {
-		return errorf(KindResourceLimit, "move", "all nodes must run this version before a message can have %d stored copies", send.stored)
-	}
-	return r.checkCopies("move", send.copyBytes())
-}
-
 // log adds the move to a batch, and reports whether the message leaves its mailbox. moved is the
 // size of the body if the nodes must read the body into memory to apply the move. It is 0 for a
 // body larger than store.PartSize, because the store does not copy such a body. Further copies add to it.
@@ -298,6 +333,7 @@ func (g *dlqMoves) proposeBatch(s *shard) (more bool) {
 	more = true
 	for moved := 0; n < len(g.waiting) && n < moveBatchMessages && batch.Size() < moveBatchBytes && moved < moveBatchBodyBytes; n++ {
 		b := g.waiting[n]
+		b.entered = nil
 		later := func(fn func()) { s.inbox.post(event{kind: evFunc, box: b.box, call: fn}) }
 		if to := b.stored(); len(to) > 1 && !b.enter(&targets) {
 			if more = !slices.ContainsFunc(to, (*mailbox).isBeingDeleted); !more {
@@ -331,10 +367,6 @@ func (g *dlqMoves) proposeBatch(s *shard) (more bool) {
 		moved += size
 		list = append(list, b)
 	}
-	clear(g.waiting[:n])
-	if g.waiting = g.waiting[n:]; len(g.waiting) == 0 {
-		g.waiting = nil
-	}
 	if len(list) > 0 {
 		g.inFlight++
 		exposed.log(&batch)
@@ -346,6 +378,11 @@ func (g *dlqMoves) proposeBatch(s *shard) (more bool) {
 		})
 	}
 	targets.leave()
+	leaveEpochs(g.waiting[:n])
+	clear(g.waiting[:n])
+	if g.waiting = g.waiting[n:]; len(g.waiting) == 0 {
+		g.waiting = nil
+	}
 	return more
 }
 

@@ -26,6 +26,7 @@ type outgoing struct {
 	topics     []topicTarget  // topics whose non-durable subscribers receive the message
 	epoch      *routeEpoch    // the epoch in which the message was routed
 	stored     int            // boxes[:stored] receive the message through the log, and the other boxes only in memory
+	late       []*mailbox     // further targets of a prepared message, which have copies of their own; see lateCopies
 	lanes      []uint8        // the lanes of boxes[:stored], if an earlier master has chosen them
 	size       int64          // bytes that count as in flight
 	scheduled  *scheduledSend // set for a scheduled message; boxes and topics are then empty
@@ -363,6 +364,15 @@ func (r *master) checkCopies(op string, bytes int64) error {
 		"use fewer properties or smaller transactions, or raise broker.memory", bytes, max(r.cfg.Limits.Transaction, r.registry.resources.quotas.ObjectBytes))
 }
 
+// checkStored returns an error if the log cannot take the stored copies of s. It serves the callers that must not
+// wait for master.activate, and so relies on activateEarly.
+func (r *master) checkStored(op string, s *outgoing) error {
+	if s.wide() && (!r.activated(feature.WideFanOut) || r.checkFeature(feature.WideFanOut) != nil) {
+		return errorf(KindResourceLimit, op, "all nodes must run this version before a message can have %d stored copies", s.stored)
+	}
+	return r.checkCopies(op, s.copyBytes())
+}
+
 // confirmTargets makes the targets of a message final, and adds the space that they need to room.
 func (c *localConn) confirmTargets(op string, s *outgoing, room *reservation) error {
 	if err := c.refreshRoute(op, s); err != nil {
@@ -524,11 +534,11 @@ func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
 		arrived, bytes = s.arrive(out, c), 0
 	}
 	rest := s.boxes[s.stored:]
-	enqueued := arrived > 0 || len(rest) > 0
+	enqueued, targets := arrived > 0 || len(rest)+len(s.late) > 0, append(slices.Clip(s.boxes), s.late...)
 	audit, published := newTopicAudit(len(s.topics)), forReplay(s.msg, s.topics)
 	for i := len(s.topics) - 1; i >= 0; i-- {
 		t := c.r.currentTopic(s.topics[i].topic)
-		if s.epoch.publish(t, published, s.boxes, c, bytes, enqueued, audit) {
+		if s.epoch.publish(t, published, targets, c, bytes, enqueued, audit) {
 			bytes = 0
 		}
 	}

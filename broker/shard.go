@@ -108,6 +108,7 @@ func (s *shard) run() {
 	for {
 		select {
 		case <-s.r.ctx.Done():
+			leaveEpochs(s.moves.waiting)
 			return
 		case <-s.inbox.wake:
 			events = s.inbox.take(events)

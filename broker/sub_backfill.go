@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/feature"
+	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -200,25 +201,16 @@ func (f *backfill) run() error {
 	if err := f.flush(); err != nil {
 		return err
 	}
-	// The hold does not apply to prepared XA branches and dead letters. A further batch could
-	// follow newer messages, so theirs stay in memory.
-	p.deliver = func(m *message.Message, _ int64) {
+	// An earlier send without a log entry may have reached a buffer only now. A further batch could follow
+	// newer messages, so its copy stays in memory.
+	for _, m := range f.sub.bufferedFor(box) {
 		if f.remember(m) {
 			box.enqueueVolatile(box.replayed(m), nil, 0)
 		}
 	}
-	return p.catchUp(func() error {
-		for _, m := range f.sub.bufferedFor(box) {
-			p.deliver(m, 0)
-		}
-		reg.endBackfill(box)
-		next := new(routeEpoch) // makes the waiting sends route again
-		if p.names != nil {
-			next = &routeEpoch{pattern: box.durable.Topic, box: box, onlyRetained: true}
-		}
-		reg.beginEpoch(next)
-		return nil
-	})
+	reg.endBackfill(box)
+	reg.beginEpoch(&routeEpoch{box: box}) // makes the waiting sends route again
+	return nil
 }
 
 // catchUp copies the messages that were published since its last call. It lists the retained and buffered
@@ -565,17 +557,16 @@ func (f *backfill) flaggedIfDoubtful(from *mailbox, m *message.Message, header [
 	return m, header
 }
 
-// takes reports whether the subscription has the topic of a message in another one. If a rule has routed the message, that topic
-// may be a guess from the current rules, so the user must be permitted to read all topics of the source.
+// takes reports whether the subscription has the topic of a message in another one. Without a record, the topic of a
+// routed message is a guess from the current rules, so the user must be permitted to read all topics of the source.
 func (f *backfill) takes(from *mailbox, m *message.Message) bool {
 	sent, _ := m.Destination.Split() // the send has checked the list
-	wanted := func(to message.Destination) bool {
-		return to.Kind == message.Topic && f.box.subscribesTo(to.Name) && (slices.Contains(sent, to) && from.subscribesTo(to.Name) || f.sub.conn.mayReadStored(from.dest) == nil)
+	wanted := func(to message.Destination, recorded bool) bool {
+		return to.Kind == message.Topic && f.box.subscribesTo(to.Name) &&
+			(recorded || slices.Contains(sent, to) && from.subscribesTo(to.Name) || f.sub.conn.mayReadStored(from.dest) == nil)
 	}
-	if wanted(from.destination(m)) {
-		return true
-	}
-	return slices.ContainsFunc(from.topicsOf(m), func(name string) bool { return wanted(message.Topics(name)) }) // one copy may belong to several topics
+	return wanted(from.destination(m), false) || // one copy may belong to several topics
+		slices.ContainsFunc(from.topicsOf(m), func(name string) bool { return wanted(message.Topics(name), m.Blank&reached.Known != 0) })
 }
 
 // add adds a message to the batch, or sets f.err if the subscription has no space for it.

@@ -292,7 +292,7 @@ func TestBackfillCopiesAForwardedRetainedMessage(t *testing.T) {
 
 // A message is stored once and in order, whichever entry of the backfill its send overlaps.
 func TestPublishingDuringBackfill(t *testing.T) {
-	for _, source := range []string{"backlog", "transaction", "job", "retained", "buffer"} {
+	for _, source := range []string{"backlog", "transaction", "branch", "job", "retained", "buffer"} {
 		for entry := range 3 {
 			simulate(t, fmt.Sprint(source, " ", entry), func(t *testing.T) {
 				r := newRig(t, withPolicy(func(p *Policy) {
@@ -319,13 +319,19 @@ func TestPublishingDuringBackfill(t *testing.T) {
 				}
 				if send("1"); source == "job" {
 					b.send(delayed(topic, "2", 1), nil)
+				} else if source == "branch" {
+					b.send(persistent(topic, "2"), b.begin(branchName))
+					r.must(errorOf(b.prepare(branchName)))
 				}
 				resume := r.pauseAt(entry)
 				go a.subscribe(spec)
 				synctest.Wait()
-				if source == "job" {
+				switch source {
+				case "job":
 					time.Sleep(time.Millisecond) // simulated time
-				} else {
+				case "branch":
+					go b.mustCommit()
+				default:
 					go send("2")
 				}
 				synctest.Wait()
@@ -341,6 +347,39 @@ func TestPublishingDuringBackfill(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// The same holds for the dead letters that a topic receives.
+func TestDeadLettersDuringBackfill(t *testing.T) {
+	for entry := range 3 {
+		simulate(t, fmt.Sprint(entry), func(t *testing.T) {
+			r := newRig(t, withPolicy(func(p *Policy) {
+				p.DeadLetter.Kind, p.DeadLetter.QueuePrefix, p.DeadLetter.TopicForQueues = DeadLetterIndividual, "dead.", true
+			}))
+			a, b, topic := r.connect("a"), r.connect("b"), topicNamed("dead.q")
+			b.subscribe(Spec{Destination: topic, DurableName: "old"}).Close(nil)
+			b.sends(queueNamed("q"), 1, 4)
+			b.subscribe(Spec{Destination: queueNamed("q")})
+			failing := b.expect("1", "2", "3", "4")
+			rejectDelivery(t, failing[0])
+			spec := Spec{Destination: topic, DurableName: "d", Retroactive: true, Backfill: true}
+			resume := r.pauseAt(entry)
+			go a.subscribe(spec)
+			for _, d := range failing[1:3] {
+				synctest.Wait()
+				d.Sub.Reject(d, nil)
+			}
+			synctest.Wait()
+			resume()
+			synctest.Wait()
+			rejectDelivery(t, failing[3])
+			synctest.Wait()
+			r.failover()
+			a = r.connect("a")
+			a.subscribe(spec)
+			a.wantSettled("1 2 3 4")
+		})
 	}
 }
 

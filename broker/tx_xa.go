@@ -603,7 +603,7 @@ func (c *localConn) decide(op string, x store.Xid, done func(error), open func(*
 // endPrepared ends a prepared branch that the caller has claimed. done is called by the goroutine
 // that applies the log.
 func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error)) {
-	_, prepared := r.branches.get(b)
+	tx, prepared := r.branches.get(b)
 	touches := r.cfg.Store.Touches(b.xid)
 	if prepared == nil && touches == nil {
 		s := r.cfg.Store.Branch(b.xid).State
@@ -622,9 +622,6 @@ func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error
 	var inFlight int64
 	if v.commit {
 		inFlight = copyBytesOf(touches)
-		batch.CommitBranch(b.xid, v.operator, r.now())
-	} else {
-		batch.RollbackBranch(b.xid, v.operator, r.now())
 	}
 	if inFlight > 0 && r.admission.acquire(r.ctx, inFlight) != nil {
 		r.branches.release(b)
@@ -647,15 +644,27 @@ func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error
 			err = r.exposeRecipients(r.ctx, op, s)
 		}
 	}
+	var late lateCopies
+	if err == nil {
+		defer r.registry.enterEpoch(sends).leave()
+		late, err = r.findLateCopies(op, sends, tx, touches)
+	}
 	if err != nil {
 		r.admission.release(inFlight)
 		r.branches.release(b)
 		done(err)
 		return
 	}
+	if v.commit {
+		inFlight += late.log(r, &batch)
+		batch.CommitBranch(b.xid, v.operator, r.now())
+	} else {
+		batch.RollbackBranch(b.xid, v.operator, r.now())
+	}
 	r.propose(&batch, func(res store.Result, err error) {
 		r.admission.release(inFlight)
 		if err = storeError(op, err); err == nil {
+			res.Ops = late.arrive(res.Ops)
 			n := len(res.Ops) - 1
 			switch out := &res.Ops[n]; out.Code {
 			case store.Done:

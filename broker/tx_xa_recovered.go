@@ -54,7 +54,7 @@ func (r *master) recoverSends(op string, touches []store.Touch) ([]outgoing, err
 				sends[i].scheduled = &scheduledSend{due: t.Due}
 			} else if readable && slices.Contains(t.Targets, volatileTarget) {
 				if m.Body, err = bodies.PreparedBody(t); err == nil {
-					r.routeRecovered(op, t, &sends[i])
+					r.routeRecovered(op, &sends[i])
 				} else if !errors.Is(err, store.ErrLost) {
 					return nil, &Error{Kind: KindInternal, Op: op, Detail: "cannot read message " + m.ID, Err: err}
 				}
@@ -73,7 +73,7 @@ type preparedBodies interface {
 }
 
 // routeRecovered finds the topics and temporary queues of a recovered send that has its body.
-func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) {
+func (r *master) routeRecovered(op string, s *outgoing) {
 	s.missing, s.epoch = 0, r.registry.epoch.Load()
 	all, _ := s.msg.Destination.Split() // the send has checked the list
 	all = slices.DeleteFunc(all, func(d message.Destination) bool { return !d.Kind.IsTemp() })
@@ -89,17 +89,8 @@ func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) {
 		}
 	}
 	s.topics = rt.topics
-	stored := map[store.QueueID]bool{}
-	for _, to := range t.Targets {
-		stored[to.Queue] = true
-	}
-	first := r.targetOf(t.Targets[0].Queue)
-	retained := first != nil && first.retained != nil
 	for _, to := range rt.targets {
-		// A subscription that is newer than the prepare may have got the previous retained message from
-		// its replay. With noLocal, the prepare may have omitted it instead.
-		owed := retained && to.box.durable != nil && !stored[to.box.id] && !to.box.noLocal()
-		if to.box.id == 0 || owed && (to.condition == nil || to.condition(s.msg, from)) {
+		if to.box.id == 0 {
 			s.boxes = append(s.boxes, to.box)
 		}
 	}

@@ -35,6 +35,7 @@ type Batch struct {
 	unstageable bool         // contains an operation that cannot be staged
 	raisesLevel bool         // contains a Level operation
 	prepare     *preparation // if nil, the operations take effect immediately
+	commit      *Batch       // a CommitBranch that follows other operations
 	version     byte         // lowest batch version that supports all of the operations
 	err         error
 }
@@ -263,7 +264,9 @@ func (b *Batch) targetList(targets []Target) {
 }
 
 // needsStaging reports whether b must be proposed as a staged transaction.
-func (b *Batch) needsStaging() bool { return b.lists > 0 || len(b.buf) > stageSize && len(b.ends) > 1 }
+func (b *Batch) needsStaging() bool {
+	return b.lists > 0 || b.commit != nil || len(b.buf) > stageSize && len(b.ends) > 1
+}
 
 func targetsLen(targets []Target) int {
 	n := uvarintLen(uint64(len(targets)))

@@ -3,6 +3,7 @@ package store
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 )
 
 // Propose submits a batch to the log. The batch must not be used again. done is called exactly
@@ -173,9 +174,14 @@ func (p *proposal) stage(done func(Result, error)) {
 	id := p.newID()
 	last, pieces := p.sendPieces(id)
 	p.log.Propose(frame(last, p.b.version, 1), ignore)
-	n := p.b.Len()
+	n, final := p.b.Len(), p.control(opCommit, id, pieces, 0)
+	if c := p.b.commit; c != nil {
+		final = frame(append(final, c.buf[batchHeadSize:]...), c.version, 2)
+	} else {
+		final = frame(final, 1, 1)
+	}
 	p.b = nil // the pieces contain all of the data
-	p.log.Propose(frame(p.control(opCommit, id, pieces, 0), 1, 1), func(r any, err error) {
+	p.log.Propose(final, func(r any, err error) {
 		finish(r, err, func(r Result, err error) { done(staged(r, n), err) })
 	})
 }
@@ -199,20 +205,14 @@ func (p *proposal) sendPieces(id opaqueID) (last []byte, pieces uint64) {
 	return last, pieces
 }
 
-// staged removes the commit's own outcome from the end of r. If the commit failed, all n operations
-// get its outcome.
+// staged removes the commit's own outcome, which follows those of its n operations. If the commit failed, all
+// of them get its outcome.
 func staged(r Result, n int) Result {
-	k := len(r.Ops)
-	if k == 0 {
+	switch {
+	case len(r.Ops) == 0:
 		return r
+	case r.Ops[0].Code == NoStage:
+		return Result{Ops: append(slices.Repeat(r.Ops[:1], n), r.Ops[1:]...)}
 	}
-	last := r.Ops[k-1]
-	if last.Code == Done {
-		return Result{Ops: r.Ops[:k-1]}
-	}
-	r.Ops = make([]Outcome, n)
-	for i := range r.Ops {
-		r.Ops[i] = last
-	}
-	return r
+	return Result{Ops: slices.Delete(r.Ops, n, n+1)}
 }

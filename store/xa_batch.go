@@ -23,7 +23,14 @@ func (b *Batch) Prepare(x Xid, wall int64) {
 // CommitBranch applies all operations of a prepared branch. Their outcomes precede the outcome of
 // the commit itself. If the branch is not prepared, that outcome is NoBranch, or KnownBranch with
 // the branch's state. An operator's decision is remembered until ForgetBranch.
+//
+// CommitBranch must be the last operation. Earlier ones are staged, so that they can have any size. They
+// take effect at the same point of the log, even if the branch is not prepared.
 func (b *Batch) CommitBranch(x Xid, operator bool, wall int64) {
+	if len(b.ends) > 0 && b.checkXid(&x) {
+		b.commit = new(Batch)
+		b = b.commit
+	}
 	b.endBranch(opCommitBranch, x, operator, wall)
 }
 

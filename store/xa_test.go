@@ -33,6 +33,30 @@ func do(t *testing.T, s *Store, b *Batch) []Outcome {
 	return ops
 }
 
+// The operations before a commit can exceed one log entry, and take effect together with it.
+func TestOperationsBeforeACommit(t *testing.T) {
+	s, _ := openAtLatestLevel(t, Options{})
+	x := Xid{Format: 1, Global: "g"}
+	var prepare, commit Batch
+	prepare.Enqueue(Enqueue{Targets: []Target{{1, 0}}})
+	prepare.Prepare(x, 7)
+	do(t, s, &prepare)
+	const n = 2 * maxBatch / PartSize
+	for range n {
+		commit.Enqueue(Enqueue{Targets: []Target{{1, 0}}, Body: make([]byte, PartSize)})
+	}
+	commit.CommitBranch(x, false, 8)
+	outs := do(t, s, &commit)
+	if len(outs) != n+2 || s.Branch(x).State != BranchCommitted {
+		t.Fatalf("%d outcomes, want %d; the branch is %v", len(outs), n+2, s.Branch(x).State)
+	}
+	for i, out := range outs[:n+1] {
+		if out.Code != Done || out.Seqs[0] != Seq(i+1) || out.Index != outs[n+1].Index {
+			t.Errorf("outcome %d: %+v", i, out)
+		}
+	}
+}
+
 // TestLargeBranch checks that a large branch is staged in pieces and becomes prepared with the last
 // piece.
 func TestLargeBranch(t *testing.T) {
