@@ -118,6 +118,7 @@ func (g *dlqMoves) addHeld(s *shard) {
 	for _, b := range held {
 		g.add(s, b)
 	}
+	g.propose(s)
 }
 
 // leaveEpochs must be called when the moves are proposed or given up.

@@ -383,6 +383,33 @@ func TestDeadLettersDuringBackfill(t *testing.T) {
 	}
 }
 
+func TestMoveDuringBackfill(t *testing.T) {
+	for entry := range 3 {
+		simulate(t, fmt.Sprint(entry), func(t *testing.T) {
+			r := newRig(t, nil)
+			a, b, topic := r.connect("a"), r.connect("b"), topicNamed("t")
+			b.subscribe(Spec{Destination: topic, DurableName: "old"}).Close(nil)
+			b.sends(queueNamed("q"), 1, 2)
+			spec := Spec{Destination: topic, DurableName: "d", Retroactive: true, Backfill: true}
+			resume := r.pauseAt(entry)
+			go a.subscribe(spec)
+			synctest.Wait()
+			go func() {
+				if c, err := r.b.Move(t.Context(), "q", Selection{}, topic); err != nil || c.Done != 2 {
+					t.Errorf("moved %d messages: %v", c.Done, err)
+				}
+			}()
+			synctest.Wait()
+			resume()
+			synctest.Wait()
+			r.failover()
+			a = r.connect("a")
+			a.subscribe(spec)
+			a.wantSettled("1 2")
+		})
+	}
+}
+
 // pauseAt lets n proposals pass, and blocks the proposer of the next one.
 func (r *rig) pauseAt(n int) (resume func()) {
 	ch := make(chan struct{})
