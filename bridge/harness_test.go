@@ -37,7 +37,6 @@ type testBroker struct {
 	name     string
 	cluster  atomic.Pointer[string]
 	recovery atomic.Pointer[string]
-	replays  bool
 	address  string
 	network  *Network
 	inner    sync.WaitGroup
@@ -55,10 +54,10 @@ func startSmall(t *testing.T, name string, frame, body int) *testBroker {
 func startWith(t *testing.T, cfg broker.Config, frame int) *testBroker {
 	t.Helper()
 	name := cfg.Name
-	s := &testBroker{t: t, name: name, Node: solo.Start(t, cfg), replays: cfg.Policies.Default != nil && cfg.Policies.Default.Policy.Replay}
+	s := &testBroker{t: t, name: name, Node: solo.Start(t, cfg)}
 	s.cluster.Store(new(fmt.Sprintf("%p", s)))
 	s.address = s.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, ResourceID: *s.cluster.Load(), Recovery: *cmp.Or(s.recovery.Load(), new("")), Replays: s.replays, MaxFrame: frame}) // the client sees the error
+		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, ResourceID: *s.cluster.Load(), Recovery: *cmp.Or(s.recovery.Load(), new("")), MaxFrame: frame}) // the client sees the error
 	})
 	s.resetNetwork()
 	t.Cleanup(func() {
@@ -79,7 +78,7 @@ func (s *testBroker) dial() net.Conn {
 	s.inner.Add(1)
 	s.Handle(far, func(_ context.Context, far net.Conn) {
 		defer s.inner.Done()
-		_ = openwire.Serve(context.Background(), far, s.Broker, openwire.Options{BrokerName: s.name, Inactivity: -1, Steal: true, Inner: true, Recovery: *cmp.Or(s.recovery.Load(), new("")), Replays: s.replays})
+		_ = openwire.Serve(context.Background(), far, s.Broker, openwire.Options{BrokerName: s.name, Inactivity: -1, Steal: true, Inner: true, Recovery: *cmp.Or(s.recovery.Load(), new(""))})
 	})
 	return near
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -50,12 +51,13 @@ func (f *flow) toActiveMQ() bool { return !isQuorate(f.to) }
 // returns reports whether a message is returning to a broker that it has already passed.
 func (f *flow) returns(m *wire.Message) bool { return contains(m.BrokerPath, f.toID.Value) }
 
-// recoveredSender returns the Sender of a message at the target. A target with replayWhenNoConsumers may have returned the
-// message, or a queue's copy of it, to a source that has since been restored to an earlier time. With another Sender, the
-// target flags the repeated message instead of dropping it.
-func (f *flow) recoveredSender(sender string) string {
-	recovery := networkProperty(f.from.Broker(), "quorateRecovery=")
-	if recovery == "" || networkProperty(f.to.Broker(), "quorateReplays=") != "true" {
+// recoveredSender returns the Sender of a message at the target. A restored source repeats messages whose first copy the
+// target may have passed back to it, or on to another restored broker. With another Sender, the target flags the
+// repetition instead of dropping it. A new topic message that the source only relays keeps its Sender, so that the
+// target still drops its copy from another route.
+func (f *flow) recoveredSender(m *wire.Message, to wire.Destination) string {
+	sender, recovery := m.Sender(), networkProperty(f.from.Broker(), "quorateRecovery=")
+	if recovery == "" || isTopic(to) && len(m.BrokerPath) > 0 && m.RedeliveryCounter == 0 && !deferredProperty.Match(m.Properties) {
 		return sender
 	}
 	sender, orphaned := strings.CutSuffix(sender, orphan.Mark)
@@ -64,6 +66,9 @@ func (f *flow) recoveredSender(sender string) string {
 	}
 	return sender
 }
+
+// deferredProperty matches the encoded properties of a dead letter or a scheduled message, which a restored broker creates again.
+var deferredProperty = regexp.MustCompile(deadLetterProperty.String() + "|scheduledJobId")
 
 // identify sets the identifier that a message has at the target broker.
 func (f *flow) identify(m *wire.Message, p *transfer) error {
@@ -74,7 +79,7 @@ func (f *flow) identify(m *wire.Message, p *transfer) error {
 		if id, _, via := m.Origin(); id != nil && *p.dest != p.counted.dest { // the other topics of the list may follow
 			m.SetOrigin(id.TextView, destination(p.dest).String(), via)
 		}
-		if sender := f.recoveredSender(m.Sender()); sender != m.Sender() {
+		if sender := f.recoveredSender(m, *p.dest); sender != m.Sender() {
 			m.SetSender(sender)
 		}
 		if sender := m.Sender(); errors.Is(p.undelivered, errNoSubscriber) {

@@ -163,16 +163,13 @@ func TestResendOfOldMovedMessage(t *testing.T) {
 	target.receive(sub, "last")
 }
 
-// The target remembers a message that the restored source has again, but a replay may have returned it since. Such a
+// The target remembers a message that the restored source has again, but may have passed it back since. The
 // target drops only the resends within one life of the source.
 func TestRestoredSourceForwardsAgain(t *testing.T) {
 	t.Parallel()
-	for i := range 8 {
-		fetched, toTopic, replays := i&1 != 0, i&2 != 0, i&4 != 0
+	for i := range 4 {
+		fetched, toTopic := i&1 != 0, i&2 != 0
 		source, target := start(t, "source"), start(t, "target")
-		if replays {
-			target = startWithReplay(t, "target", 0)
-		}
 		to, sub := queue("q"), target.consume(target.client(), client.Spec{Destination: "/queue/q"})
 		if toTopic {
 			to, sub = message.Topics("t"), target.resume("ann", "t")
@@ -199,7 +196,7 @@ func TestRestoredSourceForwardsAgain(t *testing.T) {
 			source.Failover()
 		}
 		resend("1", "restored")
-		if replays && !target.receive(sub, "1").Redelivered() {
+		if !target.receive(sub, "1").Redelivered() {
 			t.Error("the second copy lacks the redelivered flag")
 		}
 		source.post(to, "", "2")

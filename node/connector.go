@@ -139,7 +139,7 @@ func (n *Node) newProtocol(name string, cfg config.Connector, set *connectorSet)
 		set.clusterClients = append(set.clusterClients, clusterClients{cfg, opts.Cluster})
 		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error {
 			opts := opts
-			opts.ResourceID, opts.Recovery, opts.Replays = n.brokerID(), n.recoveryID(), n.replays()
+			opts.ResourceID, opts.Recovery = n.brokerID(), n.recoveryID()
 			return openwire.Serve(ctx, conn, set.broker, opts)
 		}), openwire.Begins, nil}, nil
 	case "amqp":

@@ -40,18 +40,12 @@ func (n *Node) startBridges(b *broker.Broker) *networks {
 		Dial: func() net.Conn {
 			near, far := net.Pipe()
 			o := o
-			o.Recovery, o.Replays = n.recoveryID(), n.replays()
+			o.Recovery = n.recoveryID()
 			all.serving.Go(func() { _ = openwire.Serve(context.Background(), innerConn{far, n.cfg.BrokerName, n.log}, b, o) }) // the bridge logs the error
 			return near
 		}})
 	all.Update(networkConnectors(n.running.Load().cfg, n.log))
 	return all
-}
-
-// replays reports whether a running policy has replayWhenNoConsumers.
-func (n *Node) replays() bool {
-	all := &n.running.Load().messaging.Policies
-	return all.Default != nil && all.Default.Policy.Replay || slices.ContainsFunc(all.Entries, func(e broker.Entry) bool { return e.Policy.Replay })
 }
 
 // watchBacklogs logs the backlog of a bridge that is unread at two checks in a row, and again whenever it has doubled. The

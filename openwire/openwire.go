@@ -51,8 +51,6 @@ type Options struct {
 	ResourceID string
 	// Recovery identifies the last restore or recovery of the cluster, and is empty if there was none.
 	Recovery string
-	// Replays is set if a policy can return messages to the broker that has forwarded them.
-	Replays bool
 	// URL is the address at which clients reach this node. It defaults to the local address of the
 	// connection.
 	URL string

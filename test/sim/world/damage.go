@@ -255,6 +255,7 @@ func (w *World) replaceCluster() {
 		}
 	}
 	w.story.logf(best.name, "is recovered as a new cluster")
+	w.load.ClusterRecovered()
 	s, err := replica.Survey(best.mem, storeDir)
 	if err == nil {
 		err = errors.Join(best.mem.Remove(storeDir+"/IDENTITY"), replica.Refound(best.mem, storeDir, s.Identity.Cluster))

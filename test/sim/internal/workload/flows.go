@@ -364,6 +364,7 @@ func (f *flow) purged() {
 // bridged sends messages across the bridge in both directions.
 func (f *flow) bridged() {
 	out, in := f.queue(".out", model.Mailbox{}), f.queue(".in", model.Mailbox{})
+	f.forwarded = out.boxes[0]
 	near, far := f.producer(out), f.producer(in)
 	if f.Crashes { // a broker remembers the forwarded non-persistent messages only in memory
 		near.volatile, far.volatile = false, false

@@ -55,6 +55,15 @@ type Workload struct {
 	drained   chan struct{}
 	hurry     chan struct{} // closed and replaced by Hurry
 	busyUntil time.Time
+	forwarded *model.Mailbox // the queue that a bridge forwards to the remote broker; may be nil
+}
+
+// ClusterRecovered lets the bridge repeat its messages of this round, because a recovered cluster cannot rule out
+// that it has lost their return.
+func (w *Workload) ClusterRecovered() {
+	if w.forwarded != nil {
+		w.forwarded.Repeats = true
+	}
 }
 
 // Start starts the clients of a few random flows.
