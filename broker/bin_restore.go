@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -78,6 +79,11 @@ func (r *master) restoreTarget(ctx context.Context, op string, q *store.QueueInf
 	}
 	d := message.Destination{Kind: message.Queue, Name: q.Name}
 	_, err := r.lookupQueue(op, q.Name)
+	if other := session.OtherQoS(q.Name); err != nil && session.IsQueue(other) { // a second queue would double the session's messages
+		if box, missing := r.lookupQueue(op, other); missing == nil {
+			return box, nil
+		}
+	}
 	box, failed := r.queueOrStandIn(ctx, op, d, creator{})
 	if failed != nil || ReviewOf(ctx).DryRun {
 		return box, failed
@@ -99,6 +105,14 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 		return reg.subs[key], slices.Contains(reg.backfilling, reg.subs[key])
 	}
 	box, backfilling := find()
+	if other := session.OtherQoS(want.Name); box == nil && namesMQTTSubscription(want.Name) { // see restoreTarget
+		key.name = other
+		if box, backfilling = find(); box != nil && box.durable.Topic == want.Topic {
+			want = *box.durable
+		} else {
+			key.name, box, backfilling = want.Name, nil, false
+		}
+	}
 	if box == nil && r.conflictingDurable(&want) != nil {
 		return nil, errorf(KindInUse, op, "a shared and an unshared subscription cannot both have the name %q: delete the other one first", want.Name)
 	}

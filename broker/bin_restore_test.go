@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -382,4 +383,31 @@ func TestRestoreOfANonDurableSubscriptionNeedsAConsumer(t *testing.T) {
 		r.restoreAll(Change{Done: 1})
 		c.expect("1")
 	})
+}
+
+// An MQTT session has one subscription for each filter, and finds a new one only when its client connects.
+func TestRestoreIntoAnMQTTSession(t *testing.T) {
+	specs := map[string]func(qos string) Spec{
+		"subscription": func(qos string) Spec { return Spec{Destination: topicNamed("t"), DurableName: qos + ":t"} },
+		"queue":        func(qos string) Spec { return Spec{Destination: queueNamed("Consumer.c:" + qos + ".VirtualTopic.t")} },
+	}
+	for name, spec := range specs {
+		simulate(t, name, func(t *testing.T) {
+			r, old := newRig(t, withBin), spec("AT_LEAST_ONCE")
+			c := r.connectAs(ConnInfo{ClientID: "c", Protocol: "mqtt"})
+			r.must(wait(t, c.subscribe(old).Close))
+			c.sends(old.Destination, 1, 1)
+			if synctest.Wait(); old.durable() {
+				r.must(r.b.DeleteDurable(t.Context(), "c", old.DurableName))
+				if _, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID); err == nil || !strings.Contains(err.Error(), "is connected") {
+					t.Errorf("restore for a connected client: %v", err)
+				}
+			} else {
+				r.must(r.b.Delete(t.Context(), old.Destination.Name))
+			}
+			c.subscribe(spec("EXACTLY_ONCE"))
+			r.restoreAll(Change{Done: 1})
+			c.expect("1")
+		})
+	}
 }

@@ -61,10 +61,18 @@ func (r *master) isTransient(s *store.Subscription) bool {
 	return len(members) > 0 // a restored or imported subscription waits for its first member
 }
 
-// checkNotEnding refuses to return messages to a subscription that is about to be deleted. box is nil if it does not exist.
+// checkNotEnding refuses to return messages to a subscription that may be deleted before its client finds them. box is nil
+// if it does not exist.
 func (r *master) checkNotEnding(op string, s *store.Subscription, box *mailbox) error {
-	if (box == nil || box.stats.consumers.Load() == 0) && r.isTransient(s) || box != nil && box.timedOut() {
+	unused := box == nil || box.stats.consumers.Load() == 0
+	if unused && r.isTransient(s) || box != nil && box.timedOut() {
 		return errorf(KindInUse, op, "the subscription %q is not durable, or has expired: start one of its consumers first", s.Name)
+	}
+	r.conns.Lock()
+	defer r.conns.Unlock()
+	if c := r.conns.clients[clientKey{id: s.Client}]; unused && namesMQTTSubscription(s.Name) && c != nil && strings.HasPrefix(c.info.Protocol, "mqtt") {
+		return errorf(KindInUse, op, "client %q is connected without the subscription %q, and would not find it: disconnect the client, "+
+			"or let it subscribe with QoS 1 or 2 in a persistent session", s.Client, s.Name)
 	}
 	return nil
 }

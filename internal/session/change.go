@@ -1,6 +1,7 @@
 package session
 
 import (
+	"regexp"
 	"strings"
 	"time"
 
@@ -78,6 +79,22 @@ func (c *Change) Empty() bool { return len(c.Add)+len(c.Remove)+len(c.Targets) =
 func IsQueue(name string) bool {
 	return strings.HasPrefix(name, "Consumer.") && strings.Contains(name, "_ONCE.VirtualTopic.")
 }
+
+// OtherQoS returns the name that the durable subscription or queue of a session has with the other stored QoS.
+// It returns "" for any other name.
+func OtherQoS(name string) string {
+	at := qosInName.FindStringSubmatchIndex(name)
+	if at == nil {
+		return ""
+	}
+	from, to, other := max(at[2], at[4]), max(at[3], at[5]), "AT_LEAST_ONCE"
+	if name[from:to] == other {
+		other = "EXACTLY_ONCE"
+	}
+	return name[:from] + other + name[to:]
+}
+
+var qosInName = regexp.MustCompile(`^(?:(AT_LEAST_ONCE|EXACTLY_ONCE):|Consumer\.[^.]*:(AT_LEAST_ONCE|EXACTLY_ONCE)\.VirtualTopic\.)`)
 
 // SharedNamePrefix begins the name of the durable subscription of a shared subscription. The filter follows.
 const SharedNamePrefix = "SHARED:"
