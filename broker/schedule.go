@@ -156,7 +156,7 @@ func (r *master) plan(m *message.Message, from *localConn) (*schedule.Plan, erro
 			return nil, errorf(KindInvalidArgument, "send", "property %s: %v%s%s", p.Name, err, r.cronAnswer(m), from.reachAnswer(m))
 		}
 	}
-	if !asked {
+	if !asked || r.cfg.NoScheduler {
 		return nil, nil
 	}
 	if max := r.cfg.MaxRepeat; max > 0 && q.Repeat > max {

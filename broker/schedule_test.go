@@ -83,8 +83,10 @@ func TestNoScheduler(t *testing.T) {
 		d := queueNamed("q")
 		c := r.connect("")
 		c.subscribe(Spec{Destination: d})
-		c.send(delayed(d, "1", 1000), nil)
-		ack(t, c.expect("1")[0], false)
+		for _, m := range []*message.Message{delayed(d, "1", 1000), delayed(d, "1", 1000).With(propReachOf, "queue://q")} {
+			c.send(m, nil)
+			ack(t, c.expect("1")[0], false)
+		}
 		c.subscribe(Spec{Destination: topicNamed(jobDestination)})
 		m := volatileMessage(topicNamed(jobDestination), "2")
 		m.Properties = []message.Property{{Name: propAction, Value: actionRemoveAll}}
