@@ -444,7 +444,7 @@ func withoutRecord(m *message.Message) *message.Message {
 }
 
 // A jobSender checks scheduled messages against the current permissions of their owners. It caches
-// the last owner, and only the scheduler's goroutine uses it.
+// the last owner, and is not safe for concurrent use.
 type jobSender struct {
 	conn   *localConn
 	guard  *access.Guard
@@ -572,6 +572,23 @@ func (s *jobSender) maySend(r *master, m, due *message.Message) error {
 	}
 	*due = *s.conn.stripForgedOrigin(due)
 	return s.conn.mayRoute(m.Destination, due)
+}
+
+// refuses reports whether the owner of the job m lacks the permissions for its delivery, or they are unknown. A migration
+// asks, because the new broker checks only the migration's user.
+func (s *jobSender) refuses(ctx context.Context, r *master, m *message.Message) bool {
+	m = r.dottedMessage(m)
+	due := *m
+	err := s.maySend(r, m, &due)
+	for errors.Is(err, errJobWaits) && s.awaited != nil {
+		select {
+		case <-s.awaited:
+			err = s.maySend(r, m, &due)
+		case <-ctx.Done():
+			return true
+		}
+	}
+	return KindOf(err) == KindSecurity && err != nil || errors.Is(err, errJobWaits) || errors.Is(err, errPermissionsPending)
 }
 
 // mayManage checks that the user may see or remove a scheduled message. Seeing it needs the read

@@ -471,12 +471,14 @@ func (c *localConn) removeJobs(from, to int64, done func(error)) error {
 func (c *localConn) browseJobs(from, to int64, ask *message.Message) error {
 	memory := c.Budget().Hold(budget.Browse, c.ctx.Done())
 	defer memory.Release()
+	sender := jobSender{conn: c.r.internalConn("")}
+	defer sender.conn.cancel()
 	return c.r.eachJob(from, to, func(page []store.Job) error {
 		for i := range page {
 			if err := memory.Resize(0); err != nil { // lets other browsers take a turn
 				return err
 			}
-			m, err := c.jobMessage(&page[i], ask, memory)
+			m, err := c.jobMessage(&page[i], ask, memory, &sender)
 			if errors.Is(err, store.ErrNoJob) || errors.Is(err, store.ErrLost) || KindOf(err) == KindSecurity && err != nil {
 				continue
 			}
@@ -526,6 +528,7 @@ const (
 	propSeries  = "QuorateSeries"  // the number of running series of a cron job
 
 	propJobImported = "QuorateAnySelector" // see isImported
+	propJobRefused  = "QuorateRefused"     // see jobSender.refuses
 )
 
 // propCronAfter asks for the first time of the message's cron entry after a time, in this broker's time zone. A
@@ -629,7 +632,7 @@ func (c *localConn) removeMovedJob(name string, n store.JobID, due int64) error 
 }
 
 // jobMessage returns the BROWSE reply for a job, or an error if the user may not see the job.
-func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budget.Hold) (*message.Message, error) {
+func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budget.Hold, sender *jobSender) (*message.Message, error) {
 	r := c.r
 	m, plan, err := readJob(j)
 	if err != nil {
@@ -648,6 +651,7 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 	}
 	m.Body = c.Budget().Intern(m.Body)
 	if _, moves := ask.Property(propJobMove); moves {
+		m = m.With(propJobRefused, sender.refuses(c.ctx, r, m))
 		m = m.With(propJobType, m.Type).With(propBinTime, r.cfg.Bin.Keep.Milliseconds()).With(propJobImported, isImported(m, j.Due))
 		if plan.Cron != "" {
 			var series int32
