@@ -99,6 +99,8 @@ type Subscription struct {
 	named    []string                    // the topics that it has joined by name; see recovers
 	buffered map[string]*message.Message // by topic; see leaveToBuffer
 
+	replayedBy map[[16]byte]string // the first topic of each contentDigest; see replayBuffered
+
 	announceMu sync.Mutex // orders the ConsumerAdded and ConsumerRemoved events
 	announced  bool       // ConsumerAdded was emitted
 
@@ -342,6 +344,7 @@ func (s *Subscription) open(all []message.Destination) error {
 	retained, audit := false, new(topicAudit)
 	if slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind.IsTopic() }) {
 		s.takeOverDetached()
+		defer s.forgetReplays()
 		retained = len(s.currentSources()) == 0 && s.wantsRetained() // a continued subscription has had them
 	}
 	for i, d := range all {

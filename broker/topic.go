@@ -74,7 +74,7 @@ func (t *topic) join(l *source) {
 	if v := t.retroactive.Load(); v != nil && l.sub.recovers(t) {
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		v.replay(l.sub, t.dest.Name, l.replay)
+		v.replay(l.sub, t.dest.Name, l.replayBuffered)
 	}
 	next := new(subscriberSet)
 	if old := t.subscribers.Load(); old != nil {

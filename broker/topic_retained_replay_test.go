@@ -804,6 +804,21 @@ func TestDurableIsDeletedDuringReplay(t *testing.T) {
 	})
 }
 
+func TestBufferedListIsReplayedOnce(t *testing.T) {
+	for audit, want := range map[bool]string{true: "1 2", false: "1 1 2"} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, withPolicy(func(p *Policy) { p.Recovery, p.Audit = RecoverCount, audit }))
+			a := r.connect("a")
+			a.send(persistent(topicNamed("t.a,t.b"), "1"), nil)
+			a.send(persistent(topicNamed("t.b,u"), "2"), nil)
+			a.subscribe(Spec{Destination: topicNamed("t.*"), Retroactive: true})
+			if got := slices.Sorted(slices.Values(a.settledBodies())); strings.Join(got, " ") != want {
+				t.Errorf("audit %v: got %q, want %q", audit, got, want)
+			}
+		})
+	}
+}
+
 // The replay gives a durable subscription one copy of a message that several of its topics retain.
 func TestRetainedListIsReplayedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -3,10 +3,12 @@ package broker
 import (
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/message"
 )
 
@@ -188,6 +190,27 @@ func (l *source) replay(m *message.Message, admitted int64) {
 	l.box.shard.inbox.post(event{kind: evPublish, sources: []*source{l}, msg: m, bytes: admitted})
 }
 
+// replayBuffered is replay for the message of a buffer. Like topicAudit.repeats, it omits a message that another
+// topic has replayed. The registry's lock is held.
+func (l *source) replayBuffered(m *message.Message, admitted int64) {
+	if s := l.sub; strings.Contains(textProperty(m, reached.Property), ",") && l.box.policy().Audit && s.isApplication() {
+		digest := contentDigest(m)
+		if first, ok := s.replayedBy[digest]; ok && first != m.Destination.Name {
+			return
+		}
+		put(&s.replayedBy, digest, m.Destination.Name)
+	}
+	l.replay(m, admitted)
+}
+
+// forgetReplays releases the memory of replayBuffered when the subscription has joined its topics.
+func (s *Subscription) forgetReplays() {
+	reg := &s.conn.r.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	s.replayedBy = nil
+}
+
 // lockBuffer locks v, and returns the subscribers that have joined the topic until then.
 func (t *topic) lockBuffer(v *retroactiveBuffer) *subscriberSet {
 	if !hasWildcard(t.dest.Name) {
@@ -219,7 +242,7 @@ func (s *Subscription) recoverWildcards(t *topic) {
 		w := reg.topics[name]
 		if v := w.retroactive.Load(); v != nil && w != t && s.recovers(w) && !s.hasJoined(w) {
 			v.mu.Lock()
-			v.replay(s, name, s.live.replay)
+			v.replay(s, name, s.live.replayBuffered)
 			v.mu.Unlock()
 		}
 	}
