@@ -1,8 +1,12 @@
 package broker
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/quorate/quorate/internal/session"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
 
@@ -47,4 +51,60 @@ func (r *master) checkDamageStays(op string, v *Review) error {
 	}
 	return errorf(KindInUse, op, "the store has damaged messages, and the source of an unfinished migration may have good copies: "+
 		"repeat quorate migrate first%s", v.forceHint("overrides this protection"))
+}
+
+// durableBox returns the mailbox of a durable subscription, or nil.
+func (r *master) durableBox(client, name string) *mailbox {
+	r.registry.mu.RLock()
+	defer r.registry.mu.RUnlock()
+	return r.registry.subs[subscriber{client, name}]
+}
+
+// checkOutlivesMigration refuses the target of a migration or an import if it would be deleted soon after the command
+// closes it. The commands open a target with Spec.Exclusive, and a source without.
+func (c *localConn) checkOutlivesMigration(spec *Spec, want *store.Subscription) error {
+	if !spec.Exclusive || !c.migrates() || !c.r.isTransient(want) {
+		return nil
+	}
+	if box := c.r.durableBox(want.Client, want.Name); box != nil && box.stats.consumers.Load() > 0 {
+		return inUse(want)
+	}
+	return errorf(KindInUse, "subscribe", "the subscription %q is not durable or has expired, so it would be deleted with its messages: "+
+		"consume them at their source, or let its client subscribe here first", clip(want.Name))
+}
+
+// answerMembers answers a migration that lists the persistent members of a shared MQTT subscription, one per request.
+// The request is the name of a durable subscription to a temporary topic, which every release refuses without an effect.
+// The answer is the text of that refusal, and has an empty name after the last member. Any other spec yields nil.
+func (c *localConn) answerMembers(spec *Spec) error {
+	const op = "list members"
+	var group, name, after string
+	if spec.Destination.Kind != message.TempTopic || !c.migrates() {
+		return nil
+	}
+	if n, _ := fmt.Sscanf(spec.DurableName, "member of %q %q after %q", &group, &name, &after); n < 3 {
+		return nil
+	}
+	box := c.r.durableBox(group, name)
+	filter, shared := strings.CutPrefix(name, session.SharedNamePrefix)
+	if box == nil || !shared || !IsShared(box.durable) || c.mayReadStored(box.dest) != nil {
+		return errorf(KindNotFound, op, "this user sees no shared subscription %s", clip(name))
+	}
+	members, err := c.Notes(group + "/" + filter)
+	if err != nil {
+		return err
+	}
+	for _, member := range members {
+		if member <= after || member == session.TransientMember {
+			continue
+		}
+		notes, err := c.Notes(member)
+		if err != nil {
+			return err
+		}
+		if stored, now := session.Parse(notes), c.r.now(); stored.ExpiresAt(now) > now {
+			return errorf(KindInvalidArgument, op, "the next member is %+q", member)
+		}
+	}
+	return errorf(KindInvalidArgument, op, `the next member is ""`)
 }

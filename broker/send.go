@@ -70,9 +70,6 @@ func (c *localConn) SendTo(to *Subscription, m *message.Message, failed uint32, 
 		return errorf(KindInvalidDestination, "send", "%s is not a single queue or a durable subscription of this connection", to.spec.Destination)
 	case box.durable == nil && box.dest != m.Destination, box.durable != nil && !box.subscribesToAny(m.Destination) && len(box.topicsOf(withoutReached(m))) == 0:
 		return errorf(KindInvalidDestination, "send", "a message to %s does not match the consumer of %s", m.Destination, to.spec.Destination)
-	case box.durable != nil && box.stats.consumers.Load() <= 1 && c.r.isTransient(box.durable): // to is one of the consumers
-		return errorf(KindInUse, "send", "the subscription %q is not durable or has expired, so it would be deleted with the messages: "+
-			"consume them at their source, or let its client subscribe here first", box.durable.Name)
 	}
 	unrecorded := textProperty(m, reached.Property) == reached.Unknown
 	return c.sendTo(outgoing{msg: m, only: box, unrecorded: unrecorded, noDrop: true, failed: failed}, tx, done)

@@ -20,9 +20,15 @@ import (
 // The backlog of the old subscription goes to the bin, or the replacement is refused.
 func (s *Subscription) openDurable(all []message.Destination) error {
 	c := s.conn
+	if err := c.answerMembers(&s.spec); err != nil {
+		return err
+	}
 	want, err := c.durableFor(&s.spec, all)
 	if err == nil && c.r.unconverted(want.Topic) {
 		err = c.mayReadDurable(want) // includes the alias
+	}
+	if err == nil {
+		err = c.checkOutlivesMigration(&s.spec, &want)
 	}
 	if err != nil {
 		return err

@@ -72,9 +72,9 @@ func TestMoveToASubscriptionBeyondItsOfflineTimeout(t *testing.T) {
 
 func TestImportNeedsASubscriptionThatOutlivesTheImporter(t *testing.T) {
 	r, topic := newRig(t, nil), topicNamed("t")
-	c := r.connect("c")
-	transient := c.subscribe(Spec{Destination: topic, DurableName: "s", Group: SharedBy("", false)})
-	wantKind(t, c.c.SendTo(transient, persistent(topic, "refused"), 0, nil, nil), KindInUse)
-	r.must(c.c.SendTo(c.subscribe(Spec{Destination: topic, DurableName: "d"}), persistent(topic, "kept"), 0, nil, nil))
+	c := r.connectAs(ConnInfo{Protocol: "test", ID: migrationConnPrefix + "1", ClientID: "c"})
+	_, err := c.c.Subscribe(Spec{Destination: topic, DurableName: "s", Group: SharedBy("", false), Exclusive: true})
+	wantKind(t, err, KindInUse)
+	r.must(c.c.SendTo(c.subscribe(Spec{Destination: topic, DurableName: "d", Exclusive: true}), persistent(topic, "kept"), 0, nil, nil))
 	c.expect("kept")
 }

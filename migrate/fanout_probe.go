@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -204,6 +205,15 @@ func newProbe(to wire.Destination, sample *wire.Message, path []*wire.BrokerID) 
 		JMSType: sample.JMSType, Priority: sample.Priority, CorrelationID: sample.CorrelationID, GroupID: sample.GroupID}
 }
 
+// probeProperties returns the properties of a sample for the probe at position i.
+func probeProperties(sample []byte, i int) ([]byte, error) {
+	properties, _, _ := wire.DecodeProperties(sample) // a selector cannot read damaged properties either
+	properties = slices.DeleteFunc(properties, func(p wire.Property) bool {
+		return strings.HasPrefix(p.Name, propScheduled) || p.Name == "ActiveMQ.Retain" // an empty message would delete the retained one
+	})
+	return wire.AppendMap(nil, append(properties, wire.Property{Name: probeProperty, Value: int32(i)}))
+}
+
 func probeKey(m *wire.Message) content.Key {
 	return content.NewKey(destinationURI(m.Destination), m.JMSType, fmt.Sprint(m.Priority), m.CorrelationID, m.GroupID, string(m.Properties))
 }
@@ -223,9 +233,7 @@ func (p *prober) send(ctx context.Context, w *writer, probes ...*wire.Message) (
 		}
 	}
 	for i, m := range probes {
-		properties, _, _ := wire.DecodeProperties(m.Properties) // a selector cannot read damaged properties either
-		properties = slices.DeleteFunc(properties, func(p wire.Property) bool { return strings.HasPrefix(p.Name, propScheduled) })
-		if m.Properties, err = wire.AppendMap(nil, append(properties, wire.Property{Name: probeProperty, Value: int32(i)})); err != nil {
+		if m.Properties, err = probeProperties(m.Properties, i); err != nil {
 			return nil, err
 		}
 		if m.JMSType == "Advisory" { // a listed job has this type too, and ActiveMQ would not report its expiry
@@ -298,15 +306,50 @@ func (m *mover) routesOf(ctx context.Context, w *writer, all []*wire.MessageDisp
 		if err := m.checkFilters(ctx, dest); err != nil {
 			return nil, err
 		}
-		if routes[dest], err = m.prober.route(ctx, w, dest, messages...); err != nil {
+		if routes[dest], err = m.routeOf(ctx, w, dest, messages...); err != nil {
 			return nil, err
-		}
-		if routes[dest].sampled {
-			m.warnOnce("the new broker turns probes into empty dead letters with the property %s, so only the first messages of a destination are probed: "+
-				"a filteredDestination can copy or divert the others unnoticed", probeProperty)
 		}
 	}
 	return routes, nil
+}
+
+// routeOf is prober.route for the new broker. A filter or a selector could lead a message without a probe anywhere in
+// the reach of its destination, so a sampled route includes that whole reach.
+func (m *mover) routeOf(ctx context.Context, w *writer, to wire.Destination, samples ...*wire.Message) (*route, error) {
+	r, err := m.prober.route(ctx, w, to, samples...)
+	if err != nil || !r.sampled {
+		return r, err
+	}
+	reach, err := m.reachOf(ctx, &to)
+	if err != nil {
+		return nil, err
+	}
+	if reach.destinations == nil && !m.opt.AllowCopies {
+		return nil, fmt.Errorf("%w if it has a filter for %s: it turns probes into dead letters, and the old broker does not report its routing rules; "+
+			"turn off processNonPersistent and forcePersistencyModeBrokerPlugin at the new broker, or accept the copies with --allow-copies, and run this again", errCopies, destinationURI(&to))
+	}
+	m.warnOnce("the new broker turns probes into empty dead letters with the property %s", probeProperty)
+	var state *brokerState
+	for _, d := range reach.destinations {
+		if d == to {
+			continue
+		}
+		if !wildcard.IsPattern(d.Name) {
+			r.copies[d] = true
+			continue
+		}
+		if state == nil {
+			if state, err = m.to.readAdvisories(ctx); err != nil {
+				return nil, err
+			}
+		}
+		for existing := range state.destinations {
+			if existing != to && existing.Kind == d.Kind && !isInternal(existing) && overlap(kindOf(&d), d.Name, existing.Name) {
+				r.copies[existing] = true
+			}
+		}
+	}
+	return r, nil
 }
 
 // checkFilters refuses a destination that keeps only some of its messages. No probe can prove that it keeps a message,

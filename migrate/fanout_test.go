@@ -65,6 +65,26 @@ func TestDeadLettersLimitTheProbes(t *testing.T) {
 	}
 }
 
+// A message without a probe can match a filter, or the selector of a virtual topic's queue.
+func TestSampledRouteIncludesTheWholeReach(t *testing.T) {
+	rules := broker.Virtual{Topics: []broker.VirtualTopic{broker.DefaultVirtualTopic()}, Composites: []broker.Composite{forwarding("q", "rare", "VirtualTopic.t")}}
+	const copies = "Consumer.A.VirtualTopic.t"
+	for _, known := range []bool{true, false} {
+		from, to := start(t, broker.Config{Name: "old", Virtual: rules}), start(t, broker.Config{Name: "new"})
+		to.drain(copies)
+		to.drain("Consumer.A.VirtualTopic.other")
+		m := &mover{opt: &Options{To: to.Broker}, plan: &Plan{}, from: from.client(""), to: to.client(""), prober: knowing(*queue("q"), &route{copies: map[wire.Destination]bool{}, sampled: true})}
+		if !known {
+			m.reaches = map[wire.Destination]*reach{*queue("q"): {}}
+		}
+		w := &writer{queue: queue("q")}
+		err := m.checkFanOut(testContext(t), w, []*wire.MessageDispatch{{Message: &wire.Message{}}})
+		if known && (err != nil || len(w.copies) != 1 || w.copies[0] != copies) || !known && !errors.Is(err, errCopies) {
+			t.Errorf("known rules %v: removes the copies in %q: %v", known, w.copies, err)
+		}
+	}
+}
+
 // A destination that keeps no message is refused, also with AllowCopies.
 func TestForwardOnlyDestinations(t *testing.T) {
 	topic, queue := wire.Destination{Kind: wire.TypeTopic, Name: "d"}, wire.Destination{Kind: wire.TypeQueue, Name: "d"}

@@ -293,8 +293,8 @@ func (im *importer) createTarget(ctx context.Context, t content.Target) (*writer
 		return nil, err
 	}
 	s := &Subscription{Client: t.Client, Name: t.Name, Topic: t.Topic, Selector: t.Selector, NoLocal: t.NoLocal}
-	if im.lacksMembers(s) && !im.options.Merge {
-		return nil, &peer.Refused{Message: membersStay + ": " + subscribeMembers + ", or pass --merge and connect a member that consumes the whole backlog"}
+	if err := im.checkStoredMembers(ctx, s); err != nil {
+		return nil, err
 	}
 	bridged := im.mayHaveBridgedCopies(s)
 	w, err := im.openAtQuorate(ctx, conn, *s)

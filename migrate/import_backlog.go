@@ -259,6 +259,9 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 			return err
 		}
 		if b.Queue == "" && len(b.Messages) == 0 && im.counterpart(&Subscription{Client: b.Client, Name: b.Name}) != nil {
+			if err := im.checkExisting(ctx, b.Target); err != nil {
+				return err
+			}
 			s.writer = &writer{conn: im.to} // its application may stay connected
 		}
 		s.keys = append(s.keys, key)
@@ -274,6 +277,29 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		}
 	}
 	return s.flush(ctx)
+}
+
+// checkExisting refuses an empty MQTT subscription that the broker has, but may delete while a client still needs it.
+func (im *importer) checkExisting(ctx context.Context, t content.Target) error {
+	s := im.counterpart(&Subscription{Client: t.Client, Name: t.Name})
+	if !s.isMQTT() && !s.isShared() || im.state != nil && im.state.durables[[2]string{s.Client, s.Name}] && !s.isShared() {
+		return nil
+	}
+	if err := im.checkStoredMembers(ctx, s); err != nil {
+		return err
+	}
+	conn, err := im.client(ctx, s.Client)
+	var w *writer
+	if err == nil {
+		w, err = im.openAtQuorate(ctx, conn, *s)
+	}
+	if err == nil {
+		return w.close(ctx)
+	}
+	if _, refused := errors.AsType[*peer.Refused](err); refused && !isEnding(err) || errors.Is(err, errInUse) {
+		return nil // for example because its application is connected
+	}
+	return err
 }
 
 // targetKey returns the key which records that b was created. A salvage may have copied the plain key from another

@@ -1,7 +1,10 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -41,16 +44,100 @@ func (m *mover) counterpart(s *Subscription) *Subscription {
 	return m.defined[[2]string{s.Client, otherQoS[qos] + ":" + filter}]
 }
 
-// lacksMembers reports whether s is a shared MQTT subscription that no client has joined at the new broker. The first
-// client to leave it there would delete it.
-func (m *mover) lacksMembers(s *Subscription) bool {
-	return s.isShared() && strings.HasPrefix(s.Name, session.SharedNamePrefix) && m.counterpart(s) == nil
+// checkMembers refuses a shared MQTT subscription until all its persistent members have joined it at the new broker.
+// The last member to leave it there deletes it, with the messages that the absent ones await. atSource lists the members.
+func (m *mover) checkMembers(ctx context.Context, s *Subscription, atSource func() ([]string, error)) error {
+	const stay, remedy = "the members of an MQTT shared subscription do not move", "subscribe them at the new broker with persistent sessions, stop them, and run this again"
+	if !s.isShared() || !strings.HasPrefix(s.Name, session.SharedNamePrefix) {
+		return nil
+	}
+	if m.counterpart(s) == nil {
+		return &peer.Refused{Message: stay + ": " + remedy}
+	}
+	absent, err := atSource()
+	if err != nil {
+		return err
+	}
+	joined, err := m.to.listMembers(ctx, s)
+	if err != nil {
+		return err
+	}
+	absent = slices.DeleteFunc(absent, func(client string) bool {
+		_, found := slices.BinarySearch(joined, client)
+		return found
+	})
+	if len(absent) > 0 {
+		return &peer.Refused{Message: fmt.Sprintf("%s, and the new broker lacks %d of them, such as %q: %s", stay, len(absent), absent[0], remedy)}
+	}
+	return nil
 }
 
-const (
-	membersStay      = "the members of an MQTT shared subscription do not move"
-	subscribeMembers = "subscribe them at the new broker with persistent sessions, stop them, and run this again"
-)
+// listMembers returns the sorted client ids of the persistent members of a shared MQTT subscription. Quorate
+// names each in the refusal of a request; see answerMembers in package broker.
+func (conn *connection) listMembers(ctx context.Context, s *Subscription) (all []string, err error) {
+	temp, err := conn.createTemp(ctx, wire.TypeTempTopic)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		err = cmp.Or(err, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: temp, OperationType: wire.RemoveDestination}))
+	}()
+	for member := ""; ; all = append(all, member) {
+		_, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: temp, SubscriptionName: fmt.Sprintf("member of %+q %+q after %+q", s.Client, s.Name, member)})
+		refusal, refused := errors.AsType[*peer.Refused](err)
+		if !refused {
+			return nil, cmp.Or(err, errors.New("the broker has accepted a durable subscription to a temporary topic"))
+		}
+		_, answer, _ := strings.Cut(refusal.Message, "the next member is ")
+		if _, err := fmt.Sscanf(answer, "%q", &member); err != nil {
+			return nil, &peer.Refused{Message: fmt.Sprintf("%s does not list the members of an MQTT shared subscription (%s): upgrade that broker, and run this again", conn, refusal.Message)}
+		}
+		if member == "" {
+			return all, nil
+		}
+	}
+}
+
+// findUnjoined fills m.unsafe with the shared subscriptions that checkMembers refuses. It includes the excluded
+// ones, because they can await a job.
+func (m *mover) findUnjoined(ctx context.Context) error {
+	m.unsafe = map[[2]string]error{}
+	if !m.to.isQuorate() {
+		return nil
+	}
+	for _, s := range m.plan.allSubscriptions {
+		err := m.checkMembers(ctx, &s, func() ([]string, error) { return m.from.listMembers(ctx, &s) })
+		if _, refused := errors.AsType[*peer.Refused](err); refused {
+			m.unsafe[[2]string{s.Client, s.Name}] = err
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// A memberLister is the content.Reader of a store that can have shared MQTT subscriptions.
+type memberLister interface {
+	// Members returns the client ids of the persistent members of a subscription.
+	Members(client, name string) ([]string, error)
+}
+
+// checkStoredMembers is checkMembers for the current store.
+func (im *importer) checkStoredMembers(ctx context.Context, s *Subscription) error {
+	if im.options.Merge {
+		return nil
+	}
+	err := im.checkMembers(ctx, s, func() ([]string, error) {
+		if store, ok := im.store.Reader.(memberLister); ok {
+			return store.Members(s.Client, s.Name)
+		}
+		return nil, nil
+	})
+	if _, refused := errors.AsType[*peer.Refused](err); refused {
+		return fmt.Errorf("%w, or pass --merge and connect a member that consumes the whole backlog", err)
+	}
+	return err
+}
 
 // queueFor returns name, unless the broker has that queue of an MQTT session only with the other QoS.
 func (a *brokerState) queueFor(name string) string {
@@ -131,7 +218,9 @@ func (m *mover) openAtQuorate(ctx context.Context, conn *connection, s Subscript
 		return nil, &peer.Refused{Message: "ActiveMQ ignores the outer spaces of its filter, but at Quorate they must match the published topic: " +
 			"let its client subscribe once at the new broker and stop it, or keep the trimmed topic with 'quorate subscription create', and run this again"}
 	}
-	if w.target, err = s.open(ctx, conn); err != nil {
+	info := s.consumerInfo(conn)
+	info.Exclusive = true // makes the broker refuse a subscription that it is about to delete
+	if w.target, err = conn.subscribe(ctx, info); err != nil {
 		return nil, err
 	}
 	m.defined[[2]string{s.Client, s.Name}] = &s

@@ -6,10 +6,12 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/mqtt"
 )
 
@@ -132,6 +134,99 @@ func TestRollbackKeepsBacklogAfterChangedQoS(t *testing.T) {
 			if moved != want || len(left) != 1-want {
 				t.Errorf("%s with QoS %v: moved %d messages, want %d; left: %v", name, history, moved, want, left)
 			}
+		}
+	}
+}
+
+// leaveSession subscribes an MQTT 5 session that expires after the given number of seconds, and disconnects it.
+func (s *testBroker) leaveSession(client, filter string, expiry byte) {
+	s.t.Helper()
+	near, far := net.Pipe()
+	ended := make(chan error, 1)
+	go func() { ended <- mqtt.Serve(s.t.Context(), far, s.node.Broker, mqtt.Options{}) }()
+	for _, p := range [][2]string{
+		{"\x10", "\x00\x04MQTT\x05\x00\x00\x00\x05\x11\x00\x00\x00" + string([]byte{expiry, 0, byte(len(client))}) + client},
+		{"\x82", "\x00\x01\x00\x00" + string([]byte{byte(len(filter))}) + filter + "\x01"},
+	} {
+		head := make([]byte, 2)
+		_, err1 := near.Write([]byte(p[0] + string([]byte{byte(len(p[1]))}) + p[1]))
+		_, err2 := io.ReadFull(near, head)
+		_, err3 := io.ReadFull(near, make([]byte, head[1]))
+		if err := errors.Join(err1, err2, err3); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	near.Close()
+	<-ended
+}
+
+// expireSession is leaveSession for a session that has expired, and that no sweep has deleted yet.
+func (s *testBroker) expireSession(client, filter string) {
+	s.t.Helper()
+	s.leaveSession(client, filter, 255)
+	conn, err := s.node.Broker.Connect(broker.ConnInfo{Protocol: "test"}, nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer conn.Close()
+	notes, err := conn.Notes(client)
+	done := make(chan error, 2)
+	conn.Forget(client, slices.DeleteFunc(notes, func(n string) bool { return !strings.HasPrefix(n, "left ") }), func(err error) { done <- err })
+	if err := errors.Join(err, conn.Note(client, session.Departure{At: 1, Expiry: 1}.Note(), func(err error) { done <- err }), <-done, <-done); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// A sharedStore has the members of every shared subscription.
+type sharedStore struct {
+	listStore
+	members []string
+}
+
+func (s sharedStore) Members(string, string) ([]string, error) { return slices.Clone(s.members), nil }
+
+func TestSharedSubscriptionWaitsForEveryMember(t *testing.T) {
+	const filter = "$share/g/t"
+	for _, backlog := range []int{0, 1} {
+		from, to, o := startBrokers(t)
+		from.expireSession("gone", filter)
+		from.leaveSession("first", filter, 255)
+		from.leaveSession("wörker \"2\"", filter, 255)
+		if from.send(scheduledOrder(topic("t"))); backlog > 0 {
+			from.fill(topic("t"), backlog)
+		}
+		stored := &content.Store{Reader: sharedStore{listStore{text(topic("t"), "salvaged")}, []string{"first", "wörker \"2\""}},
+			Backlogs: []*content.Backlog{{Target: content.Target{Client: "$share/g", Name: "SHARED:t", Topic: "t"}, Messages: make([]content.Ref, backlog)}}}
+		for i, member := range []string{"", "other", "first", "wörker \"2\""} {
+			if member != "" {
+				to.leaveSession(member, filter, 255)
+			}
+			complete := i == 3
+			if left := move(t, o).Left; (len(left) == 0) != complete || (len(to.jobs()) == 1) != complete || !complete && len(left) != 1+backlog {
+				t.Errorf("backlog %d, after %q has joined: left %v", backlog, member, left)
+			}
+			if all, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{stored}}); err != nil || all[0].Complete() != complete {
+				t.Errorf("backlog %d, after %q has joined: imported %+v, %v", backlog, member, all[0], err)
+			}
+		}
+	}
+}
+
+func TestEmptySubscriptionDoesNotMoveIntoAnExpiredSession(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.expireSession("dev", "t") // the source may be in any state
+	from.send(scheduledOrder(topic("t")))
+	stored := &content.Store{Reader: listStore{}, Backlogs: []*content.Backlog{{Target: content.Target{Client: "dev", Name: "AT_LEAST_ONCE:t", Topic: "t"}}}}
+	to.expireSession("dev", "t")
+	for _, expired := range []bool{true, false} {
+		if !expired {
+			to.leaveSession("dev", "t", 255)
+		}
+		if left := move(t, o).Left; (len(left) > 0) != expired || (len(to.jobs()) == 0) != expired {
+			t.Errorf("expired %v: left %v", expired, left)
+		}
+		if all, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{stored}}); err != nil || all[0].Complete() == expired {
+			t.Errorf("expired %v: imported %+v, %v", expired, all[0], err)
 		}
 	}
 }

@@ -137,7 +137,7 @@ func (m *mover) holdForMissing(target *brokerState, firstPass bool) {
 			add(s.place()+" (connect that bridge to the new broker, or delete its subscription)", false, isTopic)
 		case s.isShared() && !m.to.isQuorate():
 			add(s.place()+" (ActiveMQ has no shared subscriptions: let the old broker deliver the messages, or subscribe its consumers at ActiveMQ and delete it)", false, isTopic)
-		case m.counterpart(&s) == nil:
+		case m.counterpart(&s) == nil, m.unsafe[[2]string{s.Client, s.Name}] != nil:
 			add(s.place(), included, isTopic)
 		case m.checkDefinition(&s) != nil:
 			add(s.place()+" (the brokers have different definitions of it: delete the outdated one)", included, isTopic)

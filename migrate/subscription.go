@@ -25,8 +25,12 @@ func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, e
 	if !conn.isQuorate() && wire.TrimName(s.Topic) != s.Topic { // the client has subscribed to "a ?b", and ActiveMQ would now trim "a "
 		return nil, &peer.Refused{Message: "its topic ends with a space, so ActiveMQ would discard its messages: let its application consume them and unsubscribe, and run this again"}
 	}
-	return conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, SubscriptionName: s.Name,
-		BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: conn.isQuorate()})
+	return conn.subscribe(ctx, s.consumerInfo(conn))
+}
+
+func (s *Subscription) consumerInfo(conn *connection) *wire.ConsumerInfo {
+	return &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, SubscriptionName: s.Name,
+		BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: conn.isQuorate()}
 }
 
 // moveSubscription moves the pending messages of a durable subscription, and creates the
@@ -51,6 +55,9 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	}
 	w, err := m.openAtQuorate(ctx, to, *s)
 	if err != nil {
+		if isEnding(err) {
+			m.unsafe[[2]string{s.Client, s.Name}] = err
+		}
 		return fmt.Errorf("at the new broker: %w", err)
 	}
 	r, err := s.open(ctx, from)
@@ -60,6 +67,12 @@ func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	r.batchLimit, w.resent = m.batchLimit, m.bridged
 	err = m.drain(ctx, s, r, w)
 	return errors.Join(err, r.close(ctx), w.close(ctx))
+}
+
+// isEnding reports whether the new broker has refused a subscription because it is about to delete it.
+func isEnding(err error) bool {
+	r, refused := errors.AsType[*peer.Refused](err)
+	return refused && strings.Contains(r.Message, "is not durable or has expired")
 }
 
 // hasMoved reports whether a subscription has nothing left to move, and must not be opened at the new broker because its
@@ -184,20 +197,20 @@ func (s *Subscription) isShared() bool {
 // Plan.Left unless they are empty.
 func (m *mover) movable() []Subscription {
 	return slices.DeleteFunc(slices.Clone(m.plan.Subscriptions), func(s Subscription) bool {
-		obstacle, remedy := "ActiveMQ has no shared subscriptions", "let its consumers empty it at the old broker"
-		switch {
+		why := "ActiveMQ has no shared subscriptions"
+		switch unjoined := m.unsafe[[2]string{s.Client, s.Name}]; {
 		case !s.isShared():
 			return false
 		case !m.to.isQuorate() || m.opt.asActiveMQ:
-		case !m.lacksMembers(&s):
+		case unjoined == nil:
 			return false
 		default:
-			obstacle, remedy = membersStay, remedy+", or "+subscribeMembers
+			why = unjoined.Error()
 		}
 		if !s.Counted || s.Messages > 0 {
-			m.plan.Left = append(m.plan.Left, Left{s.place(), obstacle + ": " + remedy})
+			m.plan.Left = append(m.plan.Left, Left{s.place(), "let its consumers empty it at the old broker, because " + why})
 		} else {
-			m.warnOnce("the empty shared subscription %s is not moved, because %s: subscribe its consumers at the new broker before producers start", &s, obstacle)
+			m.warnOnce("subscribe the consumers of the empty shared subscription %s at the new broker before producers start, because %s", &s, why)
 		}
 		return true
 	})

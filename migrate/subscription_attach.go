@@ -225,7 +225,7 @@ func (m *mover) topicsOfJobs(ctx context.Context, jobs []*job) (_ []string, err 
 	for _, j := range jobs {
 		for _, d := range partsOf(j.listed.OriginalDestination) {
 			if reached.destinations[d] = true; m.prober.enabled {
-				r, err := m.prober.route(ctx, &writer{conn: m.to}, d, j.listed)
+				r, err := m.routeOf(ctx, &writer{conn: m.to}, d, j.listed)
 				if err != nil {
 					return nil, err
 				}

@@ -1,10 +1,12 @@
 package migrate
 
 import (
+	"net"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -95,4 +97,41 @@ func TestWildcardSubscriptionIsNotRecreated(t *testing.T) {
 	o.AllowCopies = true
 	move(t, o)
 	to.expectPending("c", "s", "t.>", "1")
+}
+
+// ActiveMQ omits a topic that the owner may not read from the subscription, and confirms the messages to it.
+func TestMessageStaysUnlessItsTopicFeedsTheSubscription(t *testing.T) {
+	for _, c := range []struct {
+		omitted, refusal string
+		backlog          bool
+	}{{omitted: "t.unused"}, {omitted: "t.b", refusal: "has not reached"}, {omitted: "t.b", refusal: "prevents a test", backlog: true}} {
+		from, to, o := startBrokers(t)
+		to.send(text(topic("t.a"), ""), text(topic("t.b"), ""), text(topic("t.unused"), ""))
+		from.pending("c", "s", "t.>")
+		to.pending("c", "s", "t.>")
+		from.send(text(topic("t.a"), "1"), text(topic("t.b"), "2"), text(topic("t.new"), "3"))
+		var want []string
+		if c.backlog {
+			to.send(text(topic("t.a"), "0"))
+			want = []string{"0"}
+		}
+		o.asActiveMQ, o.To.User = true, "admin"
+		o.To.URL = proxy(to, func(near, far net.Conn) {
+			client, server := openWireEnd(solo.Foreign(near)), openWireEnd(far)
+			go client.relay(server, func(d wire.Data) []wire.Data {
+				if m, ok := d.(*wire.Message); ok && m.Destination.Name == c.omitted {
+					m.Destination, m.TargetConsumerID = topic("elsewhere"), nil
+				}
+				return []wire.Data{d}
+			})
+			server.relay(client, func(d wire.Data) []wire.Data { return []wire.Data{d} })
+		})
+		left := move(t, o).Left
+		if (len(left) > 0) != (c.refusal != "") || len(left) > 0 && !strings.Contains(left[0].Why, c.refusal) {
+			t.Errorf("%+v: left %v", c, left)
+		}
+		if got := slices.Concat(to.pending("c", "s", "t.>"), from.pending("c", "s", "t.>")); !slices.Equal(got, append(want, "1", "2", "3")) {
+			t.Errorf("%+v: the brokers have %q", c, got)
+		}
+	}
 }

@@ -93,6 +93,9 @@ func (m *mover) publish(ctx context.Context, streams []*stream, place string) er
 		if !more {
 			break
 		}
+		if err := m.testCoverage(ctx, streams); err != nil {
+			return err
+		}
 		if err := m.merge(ctx, w, streams, place); err != nil {
 			return err
 		}
@@ -277,6 +280,9 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 			return err
 		}
 		for _, s := range receivers {
+			if err := m.checkCovered(s, entry); err != nil {
+				return err
+			}
 			if err := s.create(ctx); err != nil {
 				return err
 			}

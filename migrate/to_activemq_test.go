@@ -274,15 +274,6 @@ func TestSharedSubscriptionsDoNotMoveToActiveMQ(t *testing.T) {
 	}
 }
 
-func TestMQTTSharedSubscriptionWaitsForItsMembers(t *testing.T) {
-	from, to, o := startBrokers(t)
-	all := []Subscription{{Client: "$share/joined", Name: "SHARED:t"}, {Client: "$share/new", Name: "SHARED:t"}, {Client: "$share/amqp", Name: "s"}}
-	m := &mover{opt: &o, from: from.client(""), to: to.client(""), plan: &Plan{Subscriptions: all}, defined: map[[2]string]*Subscription{{all[0].Client, all[0].Name}: &all[0]}}
-	if got := m.movable(); len(got) != 2 || len(m.plan.Left) != 1 || !strings.Contains(m.plan.Left[0].Place, "$share/new") {
-		t.Errorf("%v move, %v stay", got, m.plan.Left)
-	}
-}
-
 // Subscriptions that move together share one limit for their prefetched messages.
 func TestPrefetchLimitOfConsumer(t *testing.T) {
 	from := start(t, broker.Config{Name: "old"})

@@ -10,12 +10,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/backup/site"
 	"github.com/quorate/quorate/broker/schedule"
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
@@ -170,6 +172,8 @@ type reader struct {
 	lost   int // messages whose entry or body is unreadable
 
 	hasJobs bool // includes the jobs that a migration has staged
+
+	notes map[string][]string // by owner; nil until Members needs them
 }
 
 // A place locates a scheduled message, or the message that follows a position in a queue.
@@ -197,7 +201,7 @@ func (r *reader) list(ctx context.Context, s *content.Store) error {
 		case len(refs) == 0 && (!r.hasJobs || !mayAwaitJob(&q)):
 		case sub == nil:
 			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: content.Target{Queue: q.Name}, Messages: refs})
-		case sub.Client == "" || strings.ContainsRune(sub.Client, 0):
+		case isOwnState(sub):
 			s.Warn("%d records of the broker's own state, such as retained messages, are left out", len(refs))
 		default:
 			target := content.Target{Client: sub.Client, Name: sub.Name, Topic: message.Topics(sub.Topic).Name, Selector: sub.Selector, NoLocal: sub.NoLocal}
@@ -224,7 +228,7 @@ func (r *reader) list(ctx context.Context, s *content.Store) error {
 // scheduled message, because the store does not have the routing rules.
 func mayAwaitJob(q *store.QueueInfo) bool {
 	if sub := q.Subscription; sub != nil {
-		return sub.Client != "" && !strings.ContainsRune(sub.Client, 0) && !strings.HasPrefix(sub.Client, "$share-live/")
+		return !isOwnState(sub) && !strings.HasPrefix(sub.Client, "$share-live/")
 	}
 	return !strings.HasPrefix(q.Name, "Quorate.Migration")
 }
@@ -362,6 +366,51 @@ func (r *reader) load(p place) (header, body []byte, err error) {
 	}
 	body, err = r.state.Body(p.queue.ID, &page[0])
 	return page[0].Header, body, err
+}
+
+// Members returns the client ids of the persistent members of a shared MQTT subscription, for migrate.Import.
+func (r *reader) Members(client, name string) (all []string, err error) {
+	if r.notes == nil {
+		if r.notes, err = r.readNotes(); err != nil {
+			return nil, fmt.Errorf("read the MQTT sessions: %w", err)
+		}
+	}
+	now := time.Now().UnixMilli()
+	for _, member := range r.notes[client+"/"+strings.TrimPrefix(name, session.SharedNamePrefix)] {
+		if stored := session.Parse(r.notes[member]); member != session.TransientMember && stored.ExpiresAt(now) > now {
+			all = append(all, member)
+		}
+	}
+	return all, nil
+}
+
+// readNotes returns the notes of all sessions, regardless of r.after. The broker stores a note among its own
+// records, as a message with the note as its id and the owner as its temporary queue.
+func (r *reader) readNotes() (map[string][]string, error) {
+	notes := map[string][]string{}
+	for _, q := range r.state.Queues() {
+		for at := (store.Pos{}); isOwnState(q.Subscription); {
+			page, err := r.state.Load(q.ID, at, pageSize, pageBytes)
+			if err != nil {
+				return nil, err
+			}
+			if len(page) == 0 {
+				break
+			}
+			for _, entry := range page {
+				if m, err := message.DecodeHeader(entry.Header); err == nil && m.Destination.Kind == message.TempQueue { // other records need not be messages
+					notes[m.Destination.Name] = append(notes[m.Destination.Name], m.ID)
+				}
+				at = entry.Pos
+			}
+		}
+	}
+	return notes, nil
+}
+
+// isOwnState reports whether the broker keeps its own records in a subscription, which may be nil.
+func isOwnState(s *store.Subscription) bool {
+	return s != nil && (s.Client == "" || strings.ContainsRune(s.Client, 0))
 }
 
 // Close implements content.Reader.

@@ -303,3 +303,35 @@ func TestMessageKeepsItsRecordedTopic(t *testing.T) {
 		}
 	}
 }
+
+func TestMembersOfASharedSubscription(t *testing.T) {
+	h, dir := lone.Start(t, vfs.NewMem()), t.TempDir()
+	apply := func(b *store.Batch) {
+		done := make(chan error, 1)
+		h.Store.Propose(b, func(_ store.Result, err error) { done <- err })
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	}
+	var create, notes store.Batch
+	create.CreateQueue(store.KindSubscription, ":own", &store.Subscription{Name: "own", Topic: "own"})
+	apply(&create)
+	q, _ := h.Store.Lookup(store.KindSubscription, ":own")
+	for _, n := range [][2]string{{"$share/g/t", "worker"}, {"$share/g/t", "\x00"}, {"$share/g/t", "expired"}, {"expired", "left 1 1"}, {"$share/g/u", "other"}} {
+		m := &message.Message{Destination: message.Destination{Kind: message.TempQueue, Name: n[0]}, ID: n[1]}
+		notes.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: q.ID}}, Header: m.AppendHeader(nil)})
+	}
+	apply(&notes)
+	h.Stop()
+	if _, err := vfs.Clone(h.FS, vfs.Default, lone.Dir, dir); err != nil {
+		t.Fatal(err)
+	}
+	s, _, err := Open(t.Context(), recovery.Disk, dir, new(replica.Landmark))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if got, err := s.Reader.(*reader).Members("$share/g", "SHARED:t"); err != nil || !reflect.DeepEqual(got, []string{"worker"}) {
+		t.Errorf("Members = %q, %v", got, err)
+	}
+}
