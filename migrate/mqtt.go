@@ -27,11 +27,7 @@ func (s *Subscription) isMQTT() bool {
 // smallComma replaces the comma of an MQTT filter in Quorate's names.
 const smallComma = "\uFE50"
 
-var (
-	filterToTopic = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#", ",", smallComma)
-	sessionQueue  = regexp.MustCompile(`^(Consumer\.[^.]*:)(AT_LEAST_ONCE|EXACTLY_ONCE)(\.VirtualTopic\..*)`)
-	otherQoS      = map[string]string{"AT_LEAST_ONCE": "EXACTLY_ONCE", "EXACTLY_ONCE": "AT_LEAST_ONCE"}
-)
+var filterToTopic = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#", ",", smallComma)
 
 var errOtherQoS = &peer.Refused{Message: "its MQTT client has the same filter with another QoS at the new broker: consume and delete the outdated one, and run this again"}
 
@@ -40,8 +36,7 @@ func (m *mover) counterpart(s *Subscription) *Subscription {
 	if existing := m.defined[[2]string{s.Client, s.Name}]; existing != nil || !s.isMQTT() {
 		return existing
 	}
-	qos, filter, _ := strings.Cut(s.Name, ":")
-	return m.defined[[2]string{s.Client, otherQoS[qos] + ":" + filter}]
+	return m.defined[[2]string{s.Client, session.OtherQoS(s.Name)}]
 }
 
 // checkMembers refuses a shared MQTT subscription until all its persistent members have joined it at the new broker.
@@ -141,10 +136,8 @@ func (im *importer) checkStoredMembers(ctx context.Context, s *Subscription) err
 
 // queueFor returns name, unless the broker has that queue of an MQTT session only with the other QoS.
 func (a *brokerState) queueFor(name string) string {
-	if parts := sessionQueue.FindStringSubmatch(name); parts != nil && !a.hasQueue(name) {
-		if other := parts[1] + otherQoS[parts[2]] + parts[3]; a.hasQueue(other) {
-			return other
-		}
+	if other := session.OtherQoS(name); session.IsQueue(other) && !a.hasQueue(name) && a.hasQueue(other) {
+		return other
 	}
 	return name
 }
@@ -162,7 +155,7 @@ func (m *mover) checkSessionQueue(ctx context.Context, state *brokerState, name 
 	if other := state.queueFor(name); other != name && !slices.Contains(m.plan.allQueues, other) {
 		return errOtherQoS
 	}
-	if !m.to.isQuorate() && sessionQueue.MatchString(name) {
+	if !m.to.isQuorate() && session.IsQueue(session.OtherQoS(name)) {
 		return m.checkQoS(ctx, "", name)
 	}
 	return nil
