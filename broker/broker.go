@@ -79,6 +79,7 @@ type Config struct {
 	TempGrace    time.Duration // how long after Start messages are kept for an unknown temporary destination; 0 if clients do not recreate temporary destinations after a failover
 	TraceBytes   int64         // memory for the history of message events; 0: 8 MiB; negative: no history
 	TraceTerm    *TraceTerm    // keeps the history after Stop; may be nil
+	RecoveryID   string        // identifies the cluster's last restore, recovery or promotion; empty: there was none
 	Stamp        Stamp
 	Force        Persistence
 

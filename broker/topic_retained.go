@@ -129,6 +129,9 @@ func (ret *retainedStore) load() {
 		}
 		after = list[len(list)-1].Pos
 	}
+	if err := ret.reviseSessions(); err != nil {
+		ret.r.logFailure(err, "Cannot adapt the MQTT sessions to the restored store")
+	}
 	ret.mu.Lock()
 	defer ret.mu.Unlock()
 	ret.complete = true

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,6 +41,49 @@ func TestQoS2FromClientAcrossFailover(t *testing.T) {
 		sub, _ = login(t, address, "sub", keepSession)
 		sub.receive("t", "one")
 		sub.receive("t", "two")
+	})
+}
+
+// A recovered cluster may lack the last exchanges of its clients, so no identifier may make a new message look like an old one.
+func TestSessionsAfterARecovery(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		var passed atomic.Int64
+		now := func() time.Time { return time.Now().Add(time.Duration(passed.Load())) }
+		n, address := serve(t, broker.Config{Now: now}, Options{Now: now})
+		sub, _ := login(t, address, "sub", mqtt5(3600))
+		sub.subscribe(2, "t")
+		sub.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		sub.wantEnd()
+		pulse := func() {
+			pub, _ := login(t, address, "pub", keepSession)
+			pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Payload: []byte("pulse")})
+			pub.wantAck(wire.TypePubrec)
+		}
+		pulse()
+		passed.Add(int64(40 * time.Minute))
+		n.Recover()
+		pulse()
+		passed.Add(int64(40 * time.Minute))
+		n.Crash()
+		pulse() // a resend within the recovered cluster
+
+		sub, ack := login(t, address, "sub", mqtt5(3600))
+		if !ack.Present {
+			t.Fatal("the session has expired")
+		}
+		released := map[uint16]bool{}
+		for range rangeSize {
+			released[sub.wantAck(wire.TypePubrel)] = true
+		}
+		for id := range uint16(rangeSize) {
+			sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: maxSequentialID + 1 + id})
+		}
+		for range 2 {
+			if p := want[*wire.Publish](sub); !released[p.ID] {
+				t.Errorf("identifier %d was not released", p.ID)
+			}
+		}
+		sub.sync()
 	})
 }
 

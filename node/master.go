@@ -50,7 +50,7 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	n.storeStopped = false
 	n.logLine(logline.Starting, versionPrefix+n.version, n.cfg.BrokerName, n.brokerID())
 	cfg := n.brokerConfig(st.Term)
-	cfg.MasterID, cfg.Gated = r.edges.masterID, r.edges.gated
+	cfg.MasterID, cfg.Gated, cfg.RecoveryID = r.edges.masterID, r.edges.gated, n.recoveryID()
 	cfg.TraceTerm = n.model.Traces.Term(uint64(n.store.TermIndex()), uint64(n.store.PreviousTermIndex()))
 	r.broker = broker.New(cfg)
 	guard := n.guard.Load()

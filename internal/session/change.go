@@ -58,6 +58,29 @@ func (c *Change) Rewrite(old, next []string) {
 	c.Add, c.Remove = appendMissing(c.Add, next, old), appendMissing(c.Remove, old, next)
 }
 
+const restoredNote = "restored"
+
+// AfterRestore returns the change for a session whose cluster has returned to an older copy of its store. The client has
+// continued since that copy, so the notes may describe a departure and QoS 2 exchanges that are over, and lack others.
+// now is in Unix milliseconds.
+func AfterRestore(notes []string, now int64) (c Change) {
+	s := Parse(notes)
+	for _, n := range notes {
+		if kind, _, _ := strings.Cut(n, " "); kind == "in" || kind == "left" && s.Left != nil && s.Left.At < now {
+			c.Remove = append(c.Remove, n)
+		}
+	}
+	if s.Left != nil && s.Left.At < now {
+		c.Add = append(c.Add, Departure{now, s.Left.Expiry}.Note())
+	}
+	for _, sub := range s.Subscriptions {
+		if sub.FirstID != 0 && !s.Restored {
+			c.Add, s.Restored = append(c.Add, restoredNote), true
+		}
+	}
+	return c
+}
+
 // appendMissing appends the notes that are not in other.
 func appendMissing(to, notes, other []string) []string {
 	has := make(map[string]bool, len(other))

@@ -13,6 +13,7 @@
 //	in ID CHECKSUM                                       see Session.Received
 //	owed #QUEUE SEQ ID                                   see Session.Sent
 //	out QUEUE SEQ ID                                     see Session.Released
+//	restored                                             see Session.Restored
 //
 // A shared subscription has the client ids of its members as notes under its filter.
 package session
@@ -38,6 +39,7 @@ type Session struct {
 	Received map[uint16]string // the notes of the client's messages that await PUBREL
 	Sent     []Position        // the messages that await PUBREC
 	Released []Position        // the messages that await PUBCOMP, in order
+	Restored bool              // the client may hold any identifier of its ranges; see AfterRestore
 }
 
 // A Departure is the end of a session's last connection. None is stored if the master fails first.
@@ -92,6 +94,9 @@ func (s *Session) Notes() (notes []string) {
 	}
 	if s.Left != nil {
 		notes = append(notes, s.Left.Note())
+	}
+	if s.Restored {
+		notes = append(notes, restoredNote)
 	}
 	for _, filter := range slices.Sorted(maps.Keys(s.Subscriptions)) {
 		notes = append(notes, s.Subscriptions[filter].Notes(filter)...)
@@ -175,6 +180,8 @@ func (s *Session) parse(note string) {
 	switch r.word() {
 	case "owner":
 		s.Owner = note
+	case restoredNote:
+		s.Restored = true
 	case "for":
 		if seconds := uint32(r.number(math.MaxUint32)); !r.bad {
 			s.Expires, s.Expiry = true, max(s.Expiry, seconds)

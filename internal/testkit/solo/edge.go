@@ -172,6 +172,13 @@ func (n *Node) BeginTerm() {
 	}
 }
 
+// Recover is Crash, with a next master that belongs to a recovered cluster.
+func (n *Node) Recover() {
+	n.t.Helper()
+	n.cfg.RecoveryID += "r"
+	n.Crash()
+}
+
 // OpenGate is the last step of Crash.
 func (n *Node) OpenGate() {
 	n.t.Helper()
