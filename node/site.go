@@ -226,14 +226,18 @@ func (f *standby) Promote(ctx context.Context, force bool) error {
 	if err := cmp.Or(f.failure(), f.follower.CanPromote()); err != nil {
 		return fmt.Errorf("this node cannot be promoted: %w", err)
 	}
+	var refusals []error // all of them, because force overrides all
 	if running != nil && !force {
-		return fmt.Errorf("%w: messages that the primary site confirms from now on would be lost. Stop its nodes first, or force the promotion", running)
+		refusals = append(refusals, fmt.Errorf("%w: messages that the primary site confirms from now on would be lost. Stop its nodes first, or force the promotion", running))
 	}
 	if damage != nil {
-		return fmt.Errorf("this node may lack messages: %w. Start the primary site and wait for the repair, promote another standby node, or force the promotion", damage)
+		refusals = append(refusals, fmt.Errorf("this node may lack messages: %w. Start the primary site and wait for the repair, promote another standby node, or force the promotion", damage))
 	}
 	// With a duplex connector, the promoted node would refuse to start.
-	if err := f.checkName(); err != nil && (!force || slices.ContainsFunc(f.cfg.Networks, func(n config.Network) bool { return n.Duplex })) {
+	if !force || slices.ContainsFunc(f.cfg.Networks, func(n config.Network) bool { return n.Duplex }) {
+		refusals = append(refusals, f.checkName())
+	}
+	if err := errors.Join(refusals...); err != nil {
 		return err
 	}
 	f.once.Do(func() { close(f.promoted) })
