@@ -161,7 +161,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			if err := checkVerified(op, m, err != nil || len(rt.legs) > 1); err != nil {
 				return nil, err
 			}
-			q, err := r.queueOrStandIn(ctx, op, m.Original, creator{})
+			q, err := r.originalQueue(ctx, op, m.Original)
 			back.boxes = []*mailbox{q}
 			return back, err
 		}

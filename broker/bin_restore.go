@@ -29,6 +29,9 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 	r.removalBins.hold(q.ID)
 	defer r.removalBins.release(q.ID)
 	if q.Name == removedJobs && q.Subscription == nil {
+		if r.cfg.NoScheduler {
+			return Change{}, errorf(KindInvalidArgument, op, "entry %d has scheduled messages, which are not delivered while schedulerSupport is false", id)
+		}
 		c, err := r.restoreJobs(ctx, op, q)
 		return c, cmp.Or(err, r.checkRestored(op, q, c))
 	}
@@ -79,12 +82,7 @@ func (r *master) restoreTarget(ctx context.Context, op string, q *store.QueueInf
 	}
 	d := message.Destination{Kind: message.Queue, Name: q.Name}
 	_, err := r.lookupQueue(op, q.Name)
-	if other := session.OtherQoS(q.Name); err != nil && session.IsQueue(other) { // a second queue would double the session's messages
-		if box, missing := r.lookupQueue(op, other); missing == nil {
-			return box, nil
-		}
-	}
-	box, failed := r.queueOrStandIn(ctx, op, d, creator{})
+	box, failed := r.originalQueue(ctx, op, d)
 	if failed != nil || ReviewOf(ctx).DryRun {
 		return box, failed
 	}
@@ -105,7 +103,7 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 		return reg.subs[key], slices.Contains(reg.backfilling, reg.subs[key])
 	}
 	box, backfilling := find()
-	if other := session.OtherQoS(want.Name); box == nil && namesMQTTSubscription(want.Name) { // see restoreTarget
+	if other := session.OtherQoS(want.Name); box == nil && namesMQTTSubscription(want.Name) { // a second subscription would double the messages
 		key.name = other
 		if box, backfilling = find(); box != nil && box.durable.Topic == want.Topic {
 			want = *box.durable

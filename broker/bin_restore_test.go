@@ -399,14 +399,23 @@ func TestRestoreIntoAnMQTTSession(t *testing.T) {
 			c.sends(old.Destination, 1, 1)
 			if synctest.Wait(); old.durable() {
 				r.must(r.b.DeleteDurable(t.Context(), "c", old.DurableName))
-				if _, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID); err == nil || !strings.Contains(err.Error(), "is connected") {
-					t.Errorf("restore for a connected client: %v", err)
-				}
 			} else {
 				r.must(r.b.Delete(t.Context(), old.Destination.Name))
 			}
-			c.subscribe(spec("EXACTLY_ONCE"))
-			r.restoreAll(Change{Done: 1})
+			id := r.b.InBin()[0].ID
+			wantRefusal := func(text string) {
+				if _, err := r.b.RestoreFromBin(t.Context(), id); err == nil || !strings.Contains(err.Error(), text) {
+					t.Errorf("got %v, want a refusal with %q", err, text)
+				}
+			}
+			wantRefusal("is connected")
+			if c.subscribe(spec("EXACTLY_ONCE")); !old.durable() { // the other queue may have other readers
+				wantRefusal("twice")
+				r.must(errorOf(r.b.RestoreFromBin(WithReview(t.Context(), &Review{Force: true}), id)))
+				c.subscribe(old)
+			} else {
+				r.restoreAll(Change{Done: 1})
+			}
 			c.expect("1")
 		})
 	}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -68,13 +69,34 @@ func (r *master) checkNotEnding(op string, s *store.Subscription, box *mailbox) 
 	if unused && r.isTransient(s) || box != nil && box.timedOut() {
 		return errorf(KindInUse, op, "the subscription %q is not durable, or has expired: start one of its consumers first", s.Name)
 	}
-	r.conns.Lock()
-	defer r.conns.Unlock()
-	if c := r.conns.clients[clientKey{id: s.Client}]; unused && namesMQTTSubscription(s.Name) && c != nil && strings.HasPrefix(c.info.Protocol, "mqtt") {
+	if unused && namesMQTTSubscription(s.Name) && r.hasMQTTClient(s.Client) {
 		return errorf(KindInUse, op, "client %q is connected without the subscription %q, and would not find it: disconnect the client, "+
 			"or let it subscribe with QoS 1 or 2 in a persistent session", s.Client, s.Name)
 	}
 	return nil
+}
+
+func (r *master) hasMQTTClient(id string) bool {
+	r.conns.Lock()
+	defer r.conns.Unlock()
+	c := r.conns.clients[clientKey{id: id}]
+	return c != nil && strings.HasPrefix(c.info.Protocol, "mqtt")
+}
+
+// originalQueue returns the queue to which an operator returns messages, and creates it again if necessary. It refuses to give
+// an MQTT session a second queue for one filter, which would double the later messages, or one that its connection lacks.
+func (r *master) originalQueue(ctx context.Context, op string, d message.Destination) (*mailbox, error) {
+	review, other := ReviewOf(ctx), session.OtherQoS(d.Name)
+	if box, _ := r.find(d); box == nil && session.IsQueue(other) && !review.Force {
+		client := strings.TrimPrefix(other[:strings.LastIndex(other[:strings.Index(other, ".VirtualTopic.")], ":")], "Consumer.")
+		if box, _ := r.find(message.Destination{Kind: message.Queue, Name: other}); box != nil {
+			return nil, errorf(KindInUse, op, "the MQTT session now uses the queue %s, and would get later messages twice from %s%s",
+				other, d.Name, review.forceHint("creates it all the same: then move its messages to the other queue, and delete it"))
+		} else if r.hasMQTTClient(client) {
+			return nil, errorf(KindInUse, op, "client %q is connected without the queue %s, and would not find it: disconnect the client first", client, d.Name)
+		}
+	}
+	return r.queueOrStandIn(ctx, op, d, creator{})
 }
 
 // checkKept refuses to move a message that all its targets may discard.
