@@ -84,6 +84,8 @@ type connection struct {
 
 	limitRefusal atomic.Pointer[error] // no later message may overtake it; see ConnInfo.StopsAtLimit
 
+	missedEpoch atomic.Pointer[routeEpoch] // see awaitEarlierSends
+
 	charge  charge
 	advised atomic.Bool // the connection has already opened the one advisory consumer that is exempt from the limits
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 // A message is assigned to stored subscriptions when it is routed, and to non-durable subscriptions
@@ -14,8 +15,8 @@ import (
 // would receive the message. A message can likewise miss both the backfill of a new durable subscription
 // and the subscription itself.
 
-// A routeEpoch begins with such a replacement, or with the sendHold or the end of a backfill. A routed message refers to its
-// epoch, which leads to all later ones.
+// A routeEpoch begins with such a replacement, with a new subscription of a session, or with the sendHold or the end of a backfill.
+// A routed message refers to its epoch, which leads to all later ones.
 type routeEpoch struct {
 	next    atomic.Pointer[routeEpoch]
 	pattern string   // the topics of the replaced subscription, if any
@@ -73,13 +74,19 @@ func (r *master) lateSubscriptions(m *message.Message, topics []topicTarget, tar
 		}
 		published := sync.OnceValue(func() *message.Message { return r.publishedIn(d, m) })
 		for _, box := range r.registry.durablesOf(d.Name) {
-			if !has[box] && box.accepts(published(), from) {
+			if !has[box] && (box.accepts(published(), from) || readsDestination(box.selector) && r.acceptsOnAnyLeg(box, d, m, from)) {
 				put(&has, box, true)
 				late = append(late, box)
 			}
 		}
 	}
 	return late
+}
+
+// acceptsOnAnyLeg reports whether a subscription accepts m with the headers of one of its ways to a topic.
+func (r *master) acceptsOnAnyLeg(box *mailbox, topic message.Destination, m *message.Message, from *localConn) bool {
+	rt, err := r.plannedRoute(m.Destination)
+	return err == nil && slices.ContainsFunc(rt.toTopics, func(l leg) bool { return l.to == topic && l.takes(m) && l.withHeaders(box.accepts)(m, from) })
 }
 
 // leave must be called as soon as the sends are proposed or given up. e may be nil.
@@ -140,6 +147,19 @@ func (d *registry) beginEpoch(next *routeEpoch) *routeEpoch {
 	next.senders.Go(old.senders.Wait)
 	d.epoch.Swap(next).next.Store(next)
 	return old
+}
+
+// awaitEarlierSends waits until the sends whose routes lack the latest subscriptions of the connection's session are applied. A
+// consumer then finds their messages among the retained and buffered ones.
+func (c *localConn) awaitEarlierSends() error {
+	e := c.missedEpoch.Swap(nil)
+	if e == nil {
+		return nil
+	}
+	if e.senders.Wait(); c.r.admission.inFlight() == 0 {
+		return nil
+	}
+	return c.r.proposeThen(c.ctx, "subscribe", new(store.Batch), func(store.Result, error) {})
 }
 
 // replaceSubscription makes box the successor of the connection's non-durable subscription to a topic.

@@ -28,6 +28,7 @@ type sessionBatch struct {
 
 	mayBin                    bool // the batch is small; the store cannot split a batch that uses the bin
 	repeated                  bool // an earlier master has committed the change, so the limits already count it
+	creates                   bool // the batch creates a subscription or queue that replaces none
 	consumers, counted, bytes int  // what the earlier targets add to the limits
 }
 
@@ -50,6 +51,9 @@ func (c *localConn) ChangeSession(change session.Change, done func(refused []err
 func (b *sessionBatch) applied(outs []store.Outcome) {
 	for _, effect := range b.effects {
 		effect(outs)
+	}
+	if b.creates {
+		b.c.missedEpoch.Store(b.c.r.registry.beginEpoch(new(routeEpoch)))
 	}
 	b.release()
 }
@@ -226,6 +230,8 @@ func (b *sessionBatch) create(t *session.Target) error {
 	}
 	if t.Replaces != "" {
 		b.effects = append(b.effects, func([]store.Outcome) { c.replaceSubscription(t.Replaces, b.mailbox(t)) })
+	} else if b.mailbox(t) == nil {
+		b.creates = true
 	}
 	return nil
 }

@@ -19,6 +19,10 @@ func (ret *retainedStore) reviseSessions() error {
 	if id := r.cfg.RecoveryID; id == "" || id == ret.state.get(brokerRecords, recoveryKey) || r.ctx.Err() != nil {
 		return nil
 	}
+	if ret.box == nil { // there are no sessions
+		ret.state.set(brokerRecords, recoveryKey, r.cfg.RecoveryID)
+		return nil
+	}
 	changes := map[string]session.Change{}
 	ret.mu.Lock()
 	for owner, notes := range ret.notes {
@@ -29,23 +33,31 @@ func (ret *retainedStore) reviseSessions() error {
 	ret.mu.Unlock()
 
 	b := &sessionBatch{c: r.scheduler.c}
-	for i, owner := range slices.Sorted(maps.Keys(changes)) {
-		if c := changes[owner]; !c.Empty() {
-			b.forget(owner, c.Remove...)
-			b.note(owner, c.Add...)
-		}
-		if n := b.batch.Len(); n >= stateBatchRecords || n > 0 && i == len(changes)-1 {
-			full := b
-			if err := r.proposeThen(r.ctx, "restore sessions", &b.batch, func(res store.Result, err error) {
-				if err == nil {
-					full.applied(res.Ops)
-				}
-			}); err != nil {
+	for _, owner := range slices.Sorted(maps.Keys(changes)) {
+		b.forget(owner, changes[owner].Remove...)
+		if b.note(owner, changes[owner].Add...); b.batch.Len() >= stateBatchRecords {
+			if err := b.logNow(); err != nil {
 				return err
 			}
 			b = &sessionBatch{c: r.scheduler.c}
 		}
 	}
-	ret.state.set(brokerRecords, recoveryKey, r.cfg.RecoveryID)
-	return nil
+	// The record must precede the notes of all clients, or the next master would revise those too.
+	record := (&stateRecord{queue: brokerRecords, key: recoveryKey, value: r.cfg.RecoveryID}).note()
+	b.batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: ret.box.id}}, Header: record.AppendHeader(nil)})
+	b.then(func(out *store.Outcome) {
+		if len(out.Seqs) > 0 {
+			ret.state.load(record, store.Pos{Seq: out.Seqs[0]})
+		}
+	})
+	return b.logNow()
+}
+
+// logNow proposes the batch of an internal connection, and waits until it is applied.
+func (b *sessionBatch) logNow() error {
+	return b.c.r.proposeThen(b.c.r.ctx, sessionOp, &b.batch, func(res store.Result, err error) {
+		if err == nil {
+			b.applied(res.Ops)
+		}
+	})
 }

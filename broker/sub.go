@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -173,7 +174,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 	if err := c.mayConsume(all, 0); err != nil {
 		return nil, err
 	}
-	if err := c.r.checkIntact(&spec); err != nil {
+	if err := cmp.Or(c.r.checkIntact(&spec), c.awaitEarlierSends()); err != nil {
 		return nil, err
 	}
 	taken, err := c.chargeConsumer(&spec, all, virtual, sel.Size()+replay.Size())

@@ -410,6 +410,31 @@ func TestMoveDuringBackfill(t *testing.T) {
 	}
 }
 
+// A session's new subscription finds a retained message whose route it has missed.
+func TestSessionSubscribesDuringARetainedSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, topic := newRig(t, nil), topicNamed("t")
+		a, device := r.connect(""), r.connect("device")
+		a.sendRetained("t", "old", 0)
+		resume := r.log.pause()
+		go func() {
+			create := session.Change{Targets: []session.Target{{Action: session.Create, From: topic, Durable: "AT_LEAST_ONCE:t"}}}
+			r.must(wait(t, func(done func(error)) { device.c.ChangeSession(create, func(_ []error, err error) { done(err) }) }))
+			device.subscribe(Spec{Destination: topic, DurableName: "AT_LEAST_ONCE:t"})
+			for m, err := range device.c.Retained(topic) {
+				if err != nil || string(m.Message.Body) != "new" {
+					t.Errorf("the retained message is not the new one: %v", err)
+				}
+			}
+		}()
+		synctest.Wait()
+		go a.sendRetained("t", "new", 0)
+		r.log.step()
+		resume()
+		synctest.Wait()
+	})
+}
+
 // pauseAt lets n proposals pass, and blocks the proposer of the next one.
 func (r *rig) pauseAt(n int) (resume func()) {
 	ch := make(chan struct{})

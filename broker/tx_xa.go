@@ -662,7 +662,6 @@ func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error
 		batch.RollbackBranch(b.xid, v.operator, r.now())
 	}
 	r.propose(&batch, func(res store.Result, err error) {
-		r.admission.release(inFlight)
 		if err = storeError(op, err); err == nil {
 			res.Ops = late.arrive(res.Ops)
 			n := len(res.Ops) - 1
@@ -673,19 +672,20 @@ func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error
 				err = v.result(op, b.xid, out.Branch)
 			}
 		}
+		r.admission.release(inFlight)
 		r.branches.release(b)
 		done(err)
 	})
 }
 
 // copyBytesOf is outgoing.copyBytes for a prepared branch, whose copies take memory only at its commit.
-// It includes the bodies for volatile targets.
+// It includes the messages for volatile targets.
 func copyBytesOf(touches []store.Touch) (n int64) {
 	overhead := new(message.Message).Size()
 	for _, t := range touches {
 		n += int64(max(len(t.Targets)-1, 0)) * int64(overhead+len(t.Header))
 		if slices.Contains(t.Targets, volatileTarget) {
-			n += int64(t.BodySize)
+			n += int64(overhead + t.BodySize)
 		}
 	}
 	return n

@@ -374,6 +374,26 @@ func TestRecoveredBranchFeedsDurableSubscriptions(t *testing.T) {
 	kept.nothing(r)
 }
 
+// A selector reads other headers on each way to a topic.
+func TestNewerSubscriptionSelectsOnAnyWay(t *testing.T) {
+	for _, selector := range []string{"JMSDestination = 'queue://q'", "JMSDestination = 'topic://via'"} {
+		simulate(t, selector, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Virtual.Composites = []Composite{
+					{Destination: queueNamed("q"), ForwardOnly: true, Forward: []Forward{{Destination: topicNamed("via")}, {Destination: topicNamed("t")}}},
+					{Destination: topicNamed("via"), ForwardOnly: true, Forward: []Forward{{Destination: topicNamed("t")}}},
+				}
+			})
+			a := r.connect("a")
+			a.send(persistent(queueNamed("q"), "1"), a.begin(branchName))
+			r.must(errorOf(a.prepare(branchName)))
+			a.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d", Selector: selector})
+			a.mustCommit()
+			a.wantSettled("1")
+		})
+	}
+}
+
 func TestRecoveredBranchIsCounted(t *testing.T) {
 	r := newRig(t, nil)
 	r.prepared(false)
