@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -60,31 +61,201 @@ func (r *master) durableBox(client, name string) *mailbox {
 	return r.registry.subs[subscriber{client, name}]
 }
 
-// checkOutlivesMigration refuses the target of a migration or an import if it would be deleted soon after the command
-// closes it. The commands open a target with Spec.Exclusive, and a source without.
-func (c *localConn) checkOutlivesMigration(spec *Spec, want *store.Subscription) error {
-	if !spec.Exclusive || !c.migrates() || !c.r.isTransient(want) {
-		return nil
-	}
-	if box := c.r.durableBox(want.Client, want.Name); box != nil && box.stats.consumers.Load() > 0 {
-		return inUse(want)
-	}
-	return errorf(KindInUse, "subscribe", "the subscription %q is not durable or has expired, so it would be deleted with its messages: "+
-		"consume them at their source, or let its client subscribe here first", clip(want.Name))
+// A migration or an import restarts the expiry of the MQTT sessions that it serves, because their clients may have
+// used the old broker since they left this one. It removes their departures from the log. The sweeper then counts the
+// interval from the end of the command's access, or from a later change of master.
+
+// A migrationTarget is a durable subscription, or else a queue.
+type migrationTarget struct {
+	durable *store.Subscription
+	queue   string
 }
 
-// answerMembers answers a migration that lists the persistent members of a shared MQTT subscription, one per request.
-// The request is the name of a durable subscription to a temporary topic, which every release refuses without an effect.
-// The answer is the text of that refusal, and has an empty name after the last member. Any other spec yields nil.
-func (c *localConn) answerMembers(spec *Spec) error {
-	const op = "list members"
-	var group, name, after string
+// clientOfQueue reverses the conversion of a client id in the name of a session's queue.
+var clientOfQueue = strings.NewReplacer("\u2024", "/", "/", ".", "+", "*", "*", "+", "#", ">", ">", "#", "\uFE50", ",")
+
+// sessionsOf returns the client ids of the MQTT sessions whose end can delete t.
+func (r *master) sessionsOf(t migrationTarget) []string {
+	if t.durable == nil {
+		if !session.IsQueue(t.queue) {
+			return nil
+		}
+		element, _, _ := strings.Cut(strings.TrimPrefix(t.queue, "Consumer."), ".")
+		return []string{clientOfQueue.Replace(element[:max(strings.LastIndex(element, ":"), 0)])}
+	}
+	if !namesMQTTSubscription(t.durable.Name) {
+		return nil
+	}
+	filter, shared := strings.CutPrefix(t.durable.Name, session.SharedNamePrefix)
+	if !shared {
+		return []string{t.durable.Client}
+	}
+	r.retained.mu.Lock()
+	defer r.retained.mu.Unlock()
+	return slices.DeleteFunc(slices.Collect(maps.Keys(r.retained.notes[t.durable.Client+"/"+filter])),
+		func(member string) bool { return member == session.TransientMember })
+}
+
+// keepTarget restarts the expiry of the sessions of t. It refuses a target that would be deleted soon in any case.
+func (c *localConn) keepTarget(op string, t migrationTarget) error {
+	name, ending := t.queue, false
+	for _, client := range c.r.sessionsOf(t) {
+		lasts, err := c.restartExpiry(op, client)
+		if err != nil {
+			return err
+		}
+		ending = !lasts
+	}
+	if t.durable != nil { // one member keeps a shared subscription
+		name, ending = t.durable.Name, c.r.isTransient(t.durable)
+	}
+	if !ending {
+		return nil
+	}
+	return errorf(KindInUse, op, "the subscription %q is not durable or has expired, so it would be deleted with its messages: "+
+		"consume them at their source, or let its client subscribe here first", clip(name))
+}
+
+// restartExpiry restarts the expiry of a session. It reports false if the session has expired, or ends with its connection.
+func (c *localConn) restartExpiry(op, client string) (lasts bool, err error) {
+	if err := c.mayMigrate(); err != nil {
+		return false, err
+	}
+	c.r.conns.Lock()
+	holder := c.r.conns.clients[clientKey{id: client}]
+	if c.r.conns.connected != nil { // the sweeper checks this after it has taken the client id
+		c.r.conns.connected[client] = true
+	}
+	c.r.conns.Unlock()
+	if holder != nil && !holder.migrates() && (holder.info.Trusted || holder.info.AsOwner) {
+		return false, errorf(KindInUse, op, "the broker may be deleting the session of %q: run this again", clip(client))
+	}
+	notes, err := c.Notes(client)
+	if err != nil {
+		return false, err
+	}
+	stored, now := session.Parse(notes), c.r.now()
+	if lasts = stored.ExpiresAt(now) > now; !lasts || stored.Left == nil {
+		return lasts, nil
+	}
+	var change session.Change
+	change.Rewrite(slices.DeleteFunc(notes, func(note string) bool {
+		s := session.Parse([]string{note})
+		return s.Left == nil && !s.Expires
+	}), (&session.Session{Expires: true, Expiry: stored.Left.Expiry}).Notes())
+	b := &sessionBatch{c: c}
+	b.forget(client, change.Remove...)
+	b.note(client, change.Add...)
+	if b.batch.Len() == 0 { // the client has just returned
+		return true, nil
+	}
+	c.r.retained.begin(client)
+	return true, c.r.proposeThen(c.ctx, op, &b.batch, func(res store.Result, err error) {
+		if err == nil {
+			b.applied(res.Ops)
+		}
+		c.r.retained.end(client)
+	})
+}
+
+// keepOpened is keepTarget for a new consumer. The commands open a target with Spec.Exclusive, and a source without.
+func (c *localConn) keepOpened(spec *Spec, want *store.Subscription) error {
+	if !spec.Exclusive || !c.migrates() {
+		return nil
+	}
+	if box := c.r.durableBox(want.Client, want.Name); box != nil && box.stats.consumers.Load() > 0 && c.r.isTransient(want) {
+		return inUse(want)
+	}
+	return c.keepTarget("subscribe", migrationTarget{durable: want})
+}
+
+// keepForBatch is keepTarget for the first message of each batch, because a client may have come and gone since the last one.
+func (c *localConn) keepForBatch(box *mailbox, tx *Tx) error {
+	if !c.migrates() {
+		return nil
+	}
+	if tx != nil {
+		tx.mu.Lock()
+		begun := len(tx.sends) > 0
+		tx.mu.Unlock()
+		if begun {
+			return nil
+		}
+	}
+	return c.keepTarget("send", migrationTarget{box.durable, box.name})
+}
+
+// MigratingClients returns the client ids of the MQTT sessions whose subscriptions or queues a migration or an import
+// has opened as its targets. These sessions must not expire.
+func (b *Broker) MigratingClients() map[string]bool {
+	r := b.current()
+	if r == nil {
+		return nil
+	}
+	r.conns.Lock()
+	conns := slices.Collect(maps.Keys(r.conns.all))
+	r.conns.Unlock()
+	clients := map[string]bool{}
+	for _, c := range conns {
+		if !c.isPermittedMigration() {
+			continue
+		}
+		c.mu.Lock()
+		subs := slices.Collect(maps.Keys(c.mu.subs))
+		c.mu.Unlock()
+		for _, s := range subs {
+			if box := s.storedMailbox(); box != nil && (s.spec.Exclusive || s.spec.Browser) {
+				for _, client := range r.sessionsOf(migrationTarget{box.durable, box.name}) {
+					clients[client] = true
+				}
+			}
+		}
+	}
+	return clients
+}
+
+// answerMigration answers a request of a migration or an import. The request is the name of a durable subscription to a
+// temporary topic, which every release refuses without an effect. The answer is the text of that refusal. Any other
+// spec yields nil.
+func (c *localConn) answerMigration(spec *Spec) error {
 	if spec.Destination.Kind != message.TempTopic || !c.migrates() {
 		return nil
 	}
-	if n, _ := fmt.Sscanf(spec.DurableName, "member of %q %q after %q", &group, &name, &after); n < 3 {
-		return nil
+	var client, name, after string
+	if n, _ := fmt.Sscanf(spec.DurableName, "member of %q %q after %q", &client, &name, &after); n == 3 {
+		return c.answerMembers(client, name, after)
 	}
+	if n, _ := fmt.Sscanf(spec.DurableName, "keep %q %q", &client, &name); n == 2 {
+		return c.answerKeep(client, name)
+	}
+	return nil
+}
+
+// answerKeep is keepTarget for a recipient of scheduled messages, which the command may never open. client is empty for
+// a queue. A subscription that has a consumer is not refused.
+func (c *localConn) answerKeep(client, name string) error {
+	const op = "keep"
+	c.r.registry.mu.RLock()
+	box := c.r.registry.subs[subscriber{client, name}]
+	if client == "" {
+		box = c.r.registry.queues[name]
+	}
+	c.r.registry.mu.RUnlock()
+	var err error
+	if box != nil && c.mayReadStored(box.dest) == nil {
+		err = c.keepTarget(op, migrationTarget{box.durable, box.name})
+	} else if box == nil && client == "" {
+		err = c.keepTarget(op, migrationTarget{queue: name})
+	}
+	if err == nil || KindOf(err) == KindInUse && box != nil && box.stats.consumers.Load() > 0 {
+		return errorf(KindInvalidArgument, op, "done")
+	}
+	return errorf(KindOf(err), op, "cannot keep its recipient: %v", err)
+}
+
+// answerMembers names the next persistent member of a shared MQTT subscription, or "" after the last one.
+func (c *localConn) answerMembers(group, name, after string) error {
+	const op = "list members"
 	box := c.r.durableBox(group, name)
 	filter, shared := strings.CutPrefix(name, session.SharedNamePrefix)
 	if box == nil || !shared || !IsShared(box.durable) || c.mayReadStored(box.dest) != nil {

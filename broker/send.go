@@ -71,6 +71,9 @@ func (c *localConn) SendTo(to *Subscription, m *message.Message, failed uint32, 
 	case box.durable == nil && box.dest != m.Destination, box.durable != nil && !box.subscribesToAny(m.Destination) && len(box.topicsOf(withoutReached(m))) == 0:
 		return errorf(KindInvalidDestination, "send", "a message to %s does not match the consumer of %s", m.Destination, to.spec.Destination)
 	}
+	if err := c.keepForBatch(box, tx); err != nil {
+		return err
+	}
 	unrecorded := textProperty(m, reached.Property) == reached.Unknown
 	return c.sendTo(outgoing{msg: m, only: box, unrecorded: unrecorded, noDrop: true, failed: failed}, tx, done)
 }

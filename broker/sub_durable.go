@@ -20,7 +20,7 @@ import (
 // The backlog of the old subscription goes to the bin, or the replacement is refused.
 func (s *Subscription) openDurable(all []message.Destination) error {
 	c := s.conn
-	if err := c.answerMembers(&s.spec); err != nil {
+	if err := c.answerMigration(&s.spec); err != nil {
 		return err
 	}
 	want, err := c.durableFor(&s.spec, all)
@@ -28,7 +28,7 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 		err = c.mayReadDurable(want) // includes the alias
 	}
 	if err == nil {
-		err = c.checkOutlivesMigration(&s.spec, &want)
+		err = c.keepOpened(&s.spec, &want)
 	}
 	if err != nil {
 		return err

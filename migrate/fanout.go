@@ -42,11 +42,6 @@ const maxBacklog = 100
 // checkFanOut finds the queues into which the new broker will copy a batch, and stores their names
 // in w.copies. It returns errCopies if an application could receive a copy before it is removed.
 func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageDispatch) error {
-	return m.findCopies(ctx, w, all, m.opt.AllowCopies)
-}
-
-// findCopies is checkFanOut with allow in place of Options.AllowCopies.
-func (m *mover) findCopies(ctx context.Context, w *writer, all []*wire.MessageDispatch, allow bool) error {
 	w.copies = nil
 	if !m.prober.enabled {
 		return nil
@@ -80,7 +75,7 @@ func (m *mover) findCopies(ctx context.Context, w *writer, all []*wire.MessageDi
 		switch origin := copies[d]; {
 		case err != nil:
 			return err
-		case obstacle != "" && !allow:
+		case obstacle != "" && !m.opt.AllowCopies:
 			return fmt.Errorf("%w: it copies %s to %s, %s, and run this again", errCopies, destinationURI(&origin), destinationURI(&d), obstacle)
 		case obstacle == "" && d.Kind == wire.TypeQueue:
 			w.copies = append(w.copies, d.Name)

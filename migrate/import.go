@@ -280,6 +280,9 @@ func (im *importer) createTarget(ctx context.Context, t content.Target) (*writer
 			return nil, errListQueue
 		}
 		w := &writer{conn: im.to, queue: &wire.Destination{Kind: wire.TypeQueue, Name: im.state.queueFor(t.Queue)}}
+		if err := im.to.keep(ctx, "", w.queue.Name); err != nil {
+			return nil, err
+		}
 		if err := im.to.Ask(ctx, &wire.DestinationInfo{ConnectionID: im.to.ID(), Destination: w.queue}); err != nil {
 			return nil, err
 		}

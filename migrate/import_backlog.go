@@ -279,27 +279,12 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 	return s.flush(ctx)
 }
 
-// checkExisting refuses an empty MQTT subscription that the broker has, but may delete while a client still needs it.
+// checkExisting keeps an empty MQTT subscription that the broker has, or refuses it if the broker may delete it while a
+// client still needs it.
 func (im *importer) checkExisting(ctx context.Context, t content.Target) error {
 	s := im.counterpart(&Subscription{Client: t.Client, Name: t.Name})
-	if !s.isMQTT() && !s.isShared() || im.state != nil && im.state.durables[[2]string{s.Client, s.Name}] && !s.isShared() {
-		return nil
-	}
-	if err := im.checkStoredMembers(ctx, s); err != nil {
-		return err
-	}
-	conn, err := im.client(ctx, s.Client)
-	var w *writer
-	if err == nil {
-		w, err = im.openAtQuorate(ctx, conn, *s)
-	}
-	if err == nil {
-		return w.close(ctx)
-	}
-	if _, refused := errors.AsType[*peer.Refused](err); refused && !isEnding(err) || errors.Is(err, errInUse) {
-		return nil // for example because its application is connected
-	}
-	return err
+	kept := im.to.keep(ctx, s.Client, s.Name)
+	return cmp.Or(im.checkStoredMembers(ctx, s), kept)
 }
 
 // targetKey returns the key which records that b was created. A salvage may have copied the plain key from another

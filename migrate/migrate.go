@@ -69,9 +69,8 @@ type mover struct {
 	removedIDs map[string]bool             // ids of the jobs that this run has removed at ActiveMQ
 	dueTimes   dueTimes                    // of ActiveMQ's endless jobs; nil if the old broker is Quorate
 	defined    map[[2]string]*Subscription // durable subscriptions of the new broker
-	unsafe     map[[2]string]error         // why the new broker may delete a subscription that a client still needs
+	unsafe     map[[2]string]error         // why the new broker may delete a subscription or queue that a client still needs
 	emptied    map[[2]string]bool          // durable subscriptions that need no record of an interrupted run any more
-	covered    map[[2]string]coverage      // see testCoverage
 	changedQoS map[[2]string]bool          // see checkQoS
 	topics     []string                    // topics of the new broker at the start of the pass
 	holds      []hold
@@ -319,7 +318,7 @@ func (m *mover) run(ctx context.Context) error {
 			return err
 		}
 	}
-	m.circular, m.covered = map[string]bool{}, map[[2]string]coverage{}
+	m.circular = map[string]bool{}
 	for first := true; ; first = false {
 		// Recover the branches before every pass, because the prepare command of a killed run may
 		// have reached the broker late.
@@ -466,7 +465,7 @@ func (m *mover) pass(ctx context.Context) error {
 	if len(m.plan.Subscriptions) > 0 {
 		m.detectBridge(state)
 	}
-	if err := m.findUnjoined(ctx); err != nil {
+	if err := m.keepRecipients(ctx, state); err != nil {
 		return err
 	}
 	for _, set := range groupByTopic(m.movable()) {

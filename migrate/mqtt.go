@@ -67,25 +67,30 @@ func (m *mover) checkMembers(ctx context.Context, s *Subscription, atSource func
 	return nil
 }
 
-// listMembers returns the sorted client ids of the persistent members of a shared MQTT subscription. Quorate
-// names each in the refusal of a request; see answerMembers in package broker.
-func (conn *connection) listMembers(ctx context.Context, s *Subscription) (all []string, err error) {
+// query returns Quorate's answer to a request, which is the text of a refusal; see answerMigration in package broker.
+func (conn *connection) query(ctx context.Context, format string, args ...any) (answer string, err error) {
 	temp, err := conn.createTemp(ctx, wire.TypeTempTopic)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	defer func() {
-		err = cmp.Or(err, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: temp, OperationType: wire.RemoveDestination}))
-	}()
+	_, err = conn.subscribe(ctx, &wire.ConsumerInfo{Destination: temp, SubscriptionName: fmt.Sprintf(format, args...)})
+	refusal, refused := errors.AsType[*peer.Refused](err)
+	if !refused {
+		return "", cmp.Or(err, errors.New("the broker has accepted a durable subscription to a temporary topic"))
+	}
+	return refusal.Message, conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: temp, OperationType: wire.RemoveDestination})
+}
+
+// listMembers returns the sorted client ids of the persistent members of a shared MQTT subscription.
+func (conn *connection) listMembers(ctx context.Context, s *Subscription) (all []string, err error) {
 	for member := ""; ; all = append(all, member) {
-		_, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: temp, SubscriptionName: fmt.Sprintf("member of %+q %+q after %+q", s.Client, s.Name, member)})
-		refusal, refused := errors.AsType[*peer.Refused](err)
-		if !refused {
-			return nil, cmp.Or(err, errors.New("the broker has accepted a durable subscription to a temporary topic"))
+		answer, err := conn.query(ctx, "member of %+q %+q after %+q", s.Client, s.Name, member)
+		if err != nil {
+			return nil, err
 		}
-		_, answer, _ := strings.Cut(refusal.Message, "the next member is ")
-		if _, err := fmt.Sscanf(answer, "%q", &member); err != nil {
-			return nil, &peer.Refused{Message: fmt.Sprintf("%s does not list the members of an MQTT shared subscription (%s): upgrade that broker, and run this again", conn, refusal.Message)}
+		_, next, _ := strings.Cut(answer, "the next member is ")
+		if _, err := fmt.Sscanf(next, "%q", &member); err != nil {
+			return nil, &peer.Refused{Message: fmt.Sprintf("%s does not list the members of an MQTT shared subscription (%s): upgrade that broker, and run this again", conn, answer)}
 		}
 		if member == "" {
 			return all, nil
@@ -93,18 +98,44 @@ func (conn *connection) listMembers(ctx context.Context, s *Subscription) (all [
 	}
 }
 
-// findUnjoined fills m.unsafe with the shared subscriptions that checkMembers refuses. It includes the excluded
-// ones, because they can await a job.
-func (m *mover) findUnjoined(ctx context.Context) error {
+// keep restarts the expiry of the MQTT sessions that own a subscription at Quorate, or a queue if client is empty. It
+// returns a refusal if the broker is about to delete that recipient. Release 0.3 ignores the request.
+func (conn *connection) keep(ctx context.Context, client, name string) error {
+	if s := (Subscription{Client: client, Name: name}); !s.isMQTT() && !s.isShared() && !session.IsQueue(name) {
+		return nil
+	}
+	answer, err := conn.query(ctx, "keep %+q %+q", client, name)
+	if _, why, refused := strings.Cut(answer, "cannot keep its recipient: "); refused && err == nil {
+		return &peer.Refused{Message: "at the new broker: " + why}
+	}
+	return err
+}
+
+// keepRecipients calls keep and checkMembers, and fills m.unsafe with their refusals. It includes the excluded
+// subscriptions and queues, because they can await a job.
+func (m *mover) keepRecipients(ctx context.Context, state *brokerState) error {
 	m.unsafe = map[[2]string]error{}
 	if !m.to.isQuorate() {
 		return nil
 	}
-	for _, s := range m.plan.allSubscriptions {
-		err := m.checkMembers(ctx, &s, func() ([]string, error) { return m.from.listMembers(ctx, &s) })
+	record := func(client, name string, err error) error {
 		if _, refused := errors.AsType[*peer.Refused](err); refused {
-			m.unsafe[[2]string{s.Client, s.Name}] = err
-		} else if err != nil {
+			m.unsafe[[2]string{client, name}], err = err, nil
+		}
+		return err
+	}
+	for _, s := range m.plan.allSubscriptions {
+		var kept error
+		if k := m.counterpart(&s); k != nil {
+			kept = m.to.keep(ctx, k.Client, k.Name)
+		}
+		joined := m.checkMembers(ctx, &s, func() ([]string, error) { return m.from.listMembers(ctx, &s) })
+		if err := cmp.Or(record(s.Client, s.Name, kept), record(s.Client, s.Name, joined)); err != nil {
+			return err
+		}
+	}
+	for _, q := range m.plan.allQueues {
+		if err := record("", q, m.to.keep(ctx, "", state.queueFor(q))); err != nil {
 			return err
 		}
 	}
@@ -148,6 +179,9 @@ var escapedSessionQueue = regexp.MustCompile(`^Consumer\.[^.]*[\x{2024}\x{FE50}]
 
 // checkSessionQueue refuses a queue that its MQTT client would not read at the new broker, or would read beside another.
 func (m *mover) checkSessionQueue(ctx context.Context, state *brokerState, name string) error {
+	if err := m.unsafe[[2]string{"", name}]; err != nil {
+		return err
+	}
 	if !m.to.isQuorate() && escapedSessionQueue.MatchString(name) {
 		return &peer.Refused{Message: "ActiveMQ's virtual topics do not serve an MQTT client whose id has a slash or a comma: " +
 			"let that client empty the queue at the old broker, delete the queue, and run this again"}
@@ -212,7 +246,7 @@ func (m *mover) openAtQuorate(ctx context.Context, conn *connection, s Subscript
 			"let its client subscribe once at the new broker and stop it, or keep the trimmed topic with 'quorate subscription create', and run this again"}
 	}
 	info := s.consumerInfo(conn)
-	info.Exclusive = true // makes the broker refuse a subscription that it is about to delete
+	info.Exclusive = true // makes the broker keep the subscription, or refuse one that it is about to delete
 	if w.target, err = conn.subscribe(ctx, info); err != nil {
 		return nil, err
 	}

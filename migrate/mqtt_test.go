@@ -8,11 +8,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/mqtt"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // inBothCommands gives test a function that brings the message "0" for the client c, and reports its success.
@@ -139,11 +141,14 @@ func TestRollbackKeepsBacklogAfterChangedQoS(t *testing.T) {
 }
 
 // leaveSession subscribes an MQTT 5 session that expires after the given number of seconds, and disconnects it.
+// A client id that begins with "virtual" selects virtual topics.
 func (s *testBroker) leaveSession(client, filter string, expiry byte) {
 	s.t.Helper()
 	near, far := net.Pipe()
 	ended := make(chan error, 1)
-	go func() { ended <- mqtt.Serve(s.t.Context(), far, s.node.Broker, mqtt.Options{}) }()
+	go func() {
+		ended <- mqtt.Serve(s.t.Context(), far, s.node.Broker, mqtt.Options{VirtualTopics: strings.HasPrefix(client, "virtual")})
+	}()
 	for _, p := range [][2]string{
 		{"\x10", "\x00\x04MQTT\x05\x00\x00\x00\x05\x11\x00\x00\x00" + string([]byte{expiry, 0, byte(len(client))}) + client},
 		{"\x82", "\x00\x01\x00\x00" + string([]byte{byte(len(filter))}) + filter + "\x01"},
@@ -229,4 +234,94 @@ func TestEmptySubscriptionDoesNotMoveIntoAnExpiredSession(t *testing.T) {
 			t.Errorf("expired %v: imported %+v, %v", expired, all[0], err)
 		}
 	}
+}
+
+// sessionTargets has a client and a filter for each kind of recipient that ends with a session.
+var sessionTargets = []struct {
+	client, filter string
+	target         content.Target
+}{
+	{"dev", "t", content.Target{Client: "dev", Name: "AT_LEAST_ONCE:t", Topic: "t"}},
+	{"dev", "$share/g/t", content.Target{Client: "$share/g", Name: "SHARED:t", Topic: "t"}},
+	{"virtual.a/b:c", "t", content.Target{Queue: "Consumer.virtual/a\u2024b:c:AT_LEAST_ONCE.VirtualTopic.t"}},
+}
+
+func startWithVirtualTopics(t *testing.T, name string) *testBroker {
+	cfg := broker.Config{Name: name}
+	cfg.Virtual.Topics = []broker.VirtualTopic{broker.DefaultVirtualTopic()}
+	return start(t, cfg)
+}
+
+// expectRestarted checks that the expiry of a session of leaveSession has not begun, and will take its whole interval.
+func (s *testBroker) expectRestarted(client string) {
+	s.t.Helper()
+	stored, later := session.Parse(s.node.Broker.Noted("")[client]), time.Now().Add(time.Hour).UnixMilli()
+	if stored.ExpiresAt(later) != later+255_000 {
+		s.t.Errorf("the session of %s is %+v", client, stored)
+	}
+}
+
+func TestMoveRestartsTheExpiryOfASession(t *testing.T) {
+	for _, c := range sessionTargets {
+		for _, how := range []string{"backlog", "excluded", "import", "empty import"} {
+			t.Run(c.client+" "+c.filter+" "+how, func(t *testing.T) {
+				from, to := startWithVirtualTopics(t, "old"), startWithVirtualTopics(t, "new")
+				o, d := Options{From: from.Broker, To: to.Broker}, topic("t")
+				if c.target.Queue != "" {
+					d = queue(c.target.Queue)
+				}
+				from.leaveSession(c.client, c.filter, 255)
+				to.leaveSession(c.client, c.filter, 255)
+				switch how {
+				case "backlog":
+					from.fill(d, 1)
+					if left := move(t, o).Left; len(left) > 0 {
+						t.Errorf("left %v", left)
+					}
+				case "excluded":
+					from.send(scheduledOrder(topic("t")))
+					o.Takes = func(string) bool { return false }
+					move(t, o)
+				default:
+					b := &content.Backlog{Target: c.target}
+					if how == "import" {
+						b.Messages = []content.Ref{{}}
+					}
+					all, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{{Reader: listStore{text(d, "0")}, Backlogs: []*content.Backlog{b}}}})
+					if err != nil || !all[0].Complete() {
+						t.Errorf("imported %+v, %v", all, err)
+					}
+				}
+				to.expectRestarted(c.client)
+			})
+		}
+	}
+}
+
+func TestExpiredSessionGetsNoQueueAndNoJob(t *testing.T) {
+	c := sessionTargets[2]
+	from, to := startWithVirtualTopics(t, "old"), startWithVirtualTopics(t, "new")
+	from.leaveSession(c.client, c.filter, 255)
+	from.send(text(topic("VirtualTopic.t"), "0"), scheduledOrder(topic("VirtualTopic.t")))
+	to.expireSession(c.client, c.filter)
+	left := move(t, Options{From: from.Broker, To: to.Broker}).Left
+	if len(left) != 2 || len(to.jobs()) > 0 || to.importOne(c.target) || len(to.drain(c.target.Queue)) > 0 {
+		t.Errorf("left %v", left)
+	}
+}
+
+func TestClientThatLeavesDuringAMoveGetsANewExpiry(t *testing.T) {
+	c := sessionTargets[2]
+	from, to := startWithVirtualTopics(t, "old"), startWithVirtualTopics(t, "new")
+	from.fill(queue(c.target.Queue), 1)
+	w := &writer{conn: to.clientWithPrefix(connectionIDPrefix, ""), queue: queue(c.target.Queue)}
+	if err := w.openTarget(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	to.leaveSession(c.client, c.filter, 255)
+	all := from.consumeAll(from.client(""), &wire.ConsumerInfo{Destination: w.queue})
+	if err := w.write(testContext(t), all, &record{name: newBatchName()}); err != nil {
+		t.Fatal(err)
+	}
+	to.expectRestarted(c.client)
 }

@@ -146,6 +146,8 @@ func (m *mover) holdForMissing(target *brokerState, firstPass bool) {
 	for _, list := range m.plan.allQueues {
 		for _, q := range members(message.Queue, list) {
 			switch d := (wire.Destination{Kind: wire.TypeQueue, Name: q}); {
+			case m.unsafe[[2]string{"", q}] != nil:
+				add("queue://"+q, m.opt.includes(&d), isTopic)
 			case target.hasQueue(q), target.hasQueue(activeMQName(q)) && !m.to.isQuorate():
 			case isConsumerQueue(q):
 				add("or create queue://"+q, m.opt.includes(&d), isTopic)

@@ -30,6 +30,15 @@ func (m *mover) needsOwner(s *Subscription) bool {
 	return strings.ContainsAny(s.Topic, "*>") && m.opt.To.hasLogin()
 }
 
+// warnOfUnreadTopics warns of a subscription that its owner has created at ActiveMQ. No request shows the topics that
+// ActiveMQ has omitted from it. A test message would reach applications, and wait behind a backlog.
+func (m *mover) warnOfUnreadTopics(s *Subscription) {
+	if m.needsOwner(s) {
+		m.warnOnce("ActiveMQ drops the messages for the subscription %s from any topic that its application could not read there when it subscribed, "+
+			"and this command cannot detect that: compare its permissions for topic://%s at both brokers", s, s.Topic)
+	}
+}
+
 // checkWildcards returns a refusal if the new broker lacks a subscription that needs its owner. It first creates the
 // subscription's topics, because ActiveMQ attaches a later topic without checking the subscriber's permissions.
 func (m *mover) checkWildcards(ctx context.Context, streams []*stream) error {
@@ -49,7 +58,8 @@ func (m *mover) checkWildcards(ctx context.Context, streams []*stream) error {
 		names = append(names, s.sub.String())
 	}
 	return &peer.Refused{Message: fmt.Sprintf("a wildcard subscription that this command creates at ActiveMQ would get topics that its application may not read: "+
-		"let the applications of these subscriptions subscribe once at the new broker, stop them, and run this again: %s", strings.Join(names, ", "))}
+		"let the applications of these subscriptions subscribe once at the new broker, stop them, and run this again. "+
+		"First permit them to read the same topics as at the old broker, or ActiveMQ drops those messages: %s", strings.Join(names, ", "))}
 }
 
 // touch opens and closes the subscription without receiving a message.
@@ -172,6 +182,11 @@ func (m *mover) attachJobs(ctx context.Context, jobs []*job) error {
 	topics, err := m.topicsOfJobs(ctx, jobs)
 	if err != nil {
 		return err
+	}
+	for _, s := range all {
+		if slices.ContainsFunc(topics, func(name string) bool { return topicsOverlap(s.Topic, name) }) {
+			m.warnOfUnreadTopics(s)
+		}
 	}
 	return m.attachAll(ctx, all, topics)
 }

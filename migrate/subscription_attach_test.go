@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -99,39 +100,34 @@ func TestWildcardSubscriptionIsNotRecreated(t *testing.T) {
 	to.expectPending("c", "s", "t.>", "1")
 }
 
-// ActiveMQ omits a topic that the owner may not read from the subscription, and confirms the messages to it.
-func TestMessageStaysUnlessItsTopicFeedsTheSubscription(t *testing.T) {
-	for _, c := range []struct {
-		omitted, refusal string
-		backlog          bool
-	}{{omitted: "t.unused"}, {omitted: "t.b", refusal: "has not reached"}, {omitted: "t.b", refusal: "prevents a test", backlog: true}} {
-		from, to, o := startBrokers(t)
-		to.send(text(topic("t.a"), ""), text(topic("t.b"), ""), text(topic("t.unused"), ""))
-		from.pending("c", "s", "t.>")
-		to.pending("c", "s", "t.>")
-		from.send(text(topic("t.a"), "1"), text(topic("t.b"), "2"), text(topic("t.new"), "3"))
-		var want []string
-		if c.backlog {
-			to.send(text(topic("t.a"), "0"))
-			want = []string{"0"}
-		}
-		o.asActiveMQ, o.To.User = true, "admin"
-		o.To.URL = proxy(to, func(near, far net.Conn) {
-			client, server := openWireEnd(solo.Foreign(near)), openWireEnd(far)
-			go client.relay(server, func(d wire.Data) []wire.Data {
-				if m, ok := d.(*wire.Message); ok && m.Destination.Name == c.omitted {
-					m.Destination, m.TargetConsumerID = topic("elsewhere"), nil
-				}
-				return []wire.Data{d}
-			})
-			server.relay(client, func(d wire.Data) []wire.Data { return []wire.Data{d} })
+func TestRollbackWithLoginResumesAndSendsNoProbe(t *testing.T) {
+	from, to, o := startBrokers(t)
+	var warnings []string
+	o.asActiveMQ, o.To.User, o.Say = true, "admin", func(text string) { warnings = append(warnings, text) }
+	to.send(text(topic("t.a"), ""), text(topic("t.other"), ""))
+	from.pending("c", "s", "t.>")
+	to.pending("c", "s", "t.>")
+	var probed atomic.Bool
+	o.To.URL = proxy(to, func(near, far net.Conn) {
+		client, server := openWireEnd(solo.Foreign(near)), openWireEnd(far)
+		go client.relay(server, func(d wire.Data) []wire.Data {
+			if m, ok := d.(*wire.Message); ok && m.Destination.Name == "t.other" {
+				probed.Store(true)
+			}
+			return []wire.Data{d}
 		})
-		left := move(t, o).Left
-		if (len(left) > 0) != (c.refusal != "") || len(left) > 0 && !strings.Contains(left[0].Why, c.refusal) {
-			t.Errorf("%+v: left %v", c, left)
-		}
-		if got := slices.Concat(to.pending("c", "s", "t.>"), from.pending("c", "s", "t.>")); !slices.Equal(got, append(want, "1", "2", "3")) {
-			t.Errorf("%+v: the brokers have %q", c, got)
-		}
+		server.relay(client, func(d wire.Data) []wire.Data { return []wire.Data{d} })
+	})
+	from.send(text(topic("t.a"), "1"))
+	if !runUntilKilled(t, o, "sent", 1) {
+		t.Fatal("no batch was sent")
+	}
+	from.send(text(topic("t.a"), "2"))
+	if left := move(t, o).Left; len(left) > 0 || probed.Load() {
+		t.Errorf("left %v, probed another topic: %v", left, probed.Load())
+	}
+	to.expectPending("c", "s", "t.>", "1", "2")
+	if !strings.Contains(strings.Join(warnings, "\n"), "could not read") {
+		t.Errorf("warnings: %q", warnings)
 	}
 }

@@ -93,9 +93,6 @@ func (m *mover) publish(ctx context.Context, streams []*stream, place string) er
 		if !more {
 			break
 		}
-		if err := m.testCoverage(ctx, streams); err != nil {
-			return err
-		}
 		if err := m.merge(ctx, w, streams, place); err != nil {
 			return err
 		}
@@ -130,6 +127,7 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 			if err := s.sub.checkSameDefinition(k); err != nil { // the application would discard the moved messages when it reconnects
 				return nil, err
 			}
+			m.warnOfUnreadTopics(k)
 			s.found, w.remembered = k, true
 			if idle || len(prepared) > 0 {
 				s.exists = true
@@ -280,9 +278,6 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 			return err
 		}
 		for _, s := range receivers {
-			if err := m.checkCovered(s, entry); err != nil {
-				return err
-			}
 			if err := s.create(ctx); err != nil {
 				return err
 			}

@@ -24,7 +24,6 @@ type stream struct {
 	whole   bool // pending holds the whole backlog; valid only while exists is false
 
 	attached map[string]bool // the topics that attach has confirmed
-	tested   bool            // see testCoverage
 
 	preloaded bool     // see preload
 	unwanted  []string // the keys of the messages to publish before the subscription is created

@@ -297,3 +297,45 @@ func TestMoveNeedsALastingSubscription(t *testing.T) {
 		})
 	}
 }
+
+// TestSessionOutlivesAMigration checks that a session cannot expire while a migration has opened its
+// subscription, and has its whole interval afterwards.
+func TestSessionOutlivesAMigration(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		for filter, spec := range map[string]broker.Spec{
+			"$share/g/t": {Destination: message.Destination{Kind: message.Topic, Name: "VirtualTopic.t"}, DurableName: "SHARED:t", Exclusive: true},
+			"t":          {Destination: message.Destination{Kind: message.Queue, Name: "Consumer.c:AT_LEAST_ONCE.VirtualTopic.t"}, Browser: true},
+		} {
+			n, address := serve(t, broker.Config{}, Options{VirtualTopics: true})
+			p, _ := login(t, address, "c", mqtt5(60))
+			p.subscribe(1, filter)
+			n.Failover()
+			login(t, address, "other", keepSession) // the login waits until the stored sessions are loaded
+			conn, err := n.Broker.Connect(broker.ConnInfo{ID: "ID:quorate-migrate-1", Protocol: "test", ClientID: "$share/g"}, discardingOutlet{})
+			if err == nil {
+				_, err = conn.Subscribe(spec)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			now := time.Now()
+			s := newSweeper(n.Broker, Options{Now: func() time.Time { return now }})
+			for i, want := range []bool{true, true, true, true, true, false} {
+				if i == 3 {
+					conn.Close()
+				}
+				s.sweep(t.Context())
+				if got := len(n.Broker.Noted("")["c"]) > 0; got != want {
+					t.Errorf("%s: after sweep %d, session exists = %v", filter, i, got)
+				}
+				now = now.Add(50 * time.Second)
+			}
+		}
+	})
+}
+
+// A discardingOutlet ignores the end of a browser's messages.
+type discardingOutlet struct{}
+
+func (discardingOutlet) Deliver(*broker.Delivery) {}
+func (discardingOutlet) Close(error)              {}
