@@ -109,7 +109,7 @@ func TestDurableSubscriber(t *testing.T) {
 	far.consume(ann, spec)
 	near.await("the durable subscription", func() bool {
 		all := near.durables()
-		return len(all) == 1 && all[0].Name == "NC-DS_near_@"+digest(*far.cluster.Load())+digest(far.address)+"_news"
+		return len(all) == 1 && all[0].Name == "NC-DS_near_@"+clusterDigest(*far.cluster.Load(), "far")+digest(far.address)+"_news"
 	})
 	ann.Close()
 	here := near.client()

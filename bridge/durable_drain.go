@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -79,7 +80,7 @@ func (d *drainer) takeLists() (changed bool) {
 // round starts and stops drains, and returns the leftovers that remain.
 func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) {
 	r, out := d.b.near.registry, d.flows[0]
-	all, namesakes := d.b.leftovers(out.remote.Broker(), d.remote)
+	all, foreign := d.b.leftovers(out.remote.Broker(), d.remote)
 	for l := range d.drains { // a drain may have just deleted its last subscription
 		if _, stored := all[l]; !stored {
 			all[l] = nil
@@ -87,10 +88,20 @@ func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) 
 	}
 	var problems []string
 	byClient := func(a, b leftover) int { return strings.Compare(a.client, b.client) }
-	for _, l := range slices.SortedFunc(maps.Keys(namesakes), byClient) {
+	for _, l := range slices.SortedFunc(maps.Keys(foreign), byClient) {
 		waiting = append(waiting, l)
-		problems = append(problems, "the subscriptions of client id "+l.client+" with "+namesakes[l]+" in their names collect messages for another cluster "+
-			"with the same brokerName: connect only that cluster under this name, or delete them")
+		subject := "the subscriptions of client id " + l.client + " with " + foreign[l] + " in their names collect messages for "
+		switch {
+		case l.former == "":
+			problems = append(problems, subject+"another cluster with the same brokerName: connect only that cluster under this name, or delete them")
+		case !reports:
+		case !l.inward:
+			problems = append(problems, subject+fmt.Sprintf("the brokerName %q, and the other broker was renamed or is a copy of that broker: "+
+				"connect to that broker under that name until they are empty, which can repeat newer messages, or delete them", l.former))
+		case !out.hasSeenConnected(l.client):
+			problems = append(problems, subject+fmt.Sprintf("the brokerName %q, and this broker was renamed or is a copy of that broker: "+
+				"run its duplex connector under that name until they are empty, which can repeat newer messages, or delete them at the other broker", l.former))
+		}
 	}
 	for _, l := range slices.SortedFunc(maps.Keys(all), byClient) {
 		owned, known := r.owner(l, r.connectors())
@@ -120,6 +131,18 @@ func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) 
 	}
 	d.b.reportLeftovers(strings.Join(problems, "; "))
 	return waiting
+}
+
+// hasSeenConnected reports whether the target has announced a durable subscriber with a client ID during this connection.
+func (f *flow) hasSeenConnected(client string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, info := range f.mu.demands.subscribers {
+		if info.ClientID == client && !isListed(info) {
+			return true
+		}
+	}
+	return false
 }
 
 // unreadBacklog returns one of the stored topics of l whose adopted subscription waits for a subscriber, or "".

@@ -14,13 +14,13 @@ import (
 
 // A leftover is a client ID under which a connector of this broker once created durable
 // subscriptions, and which may now be unused. This happens if the connector was renamed, points to
-// another broker or is no longer duplex, or if either broker was renamed.
+// another broker or is no longer duplex, or if this broker was renamed.
 type leftover struct {
 	client    string
 	far       string // name of the remote broker
 	connector string // empty if this broker had another name
 	inward    bool   // the subscriptions are at the remote broker
-	renamed   bool   // the client ID has a former name of the remote broker; connector is empty
+	former    string // if set, the target is renamed or a copy, and the subscriptions are for this brokerName
 }
 
 // A registry tracks which bridges use which client IDs.
@@ -74,14 +74,6 @@ func (r *registry) connectors() []string {
 // may belong to the connector NC_dc for the broker east, or to NC for dc_east. Every possible split
 // is checked.
 func (r *registry) owner(l leftover, configured []string) (owned, known bool) {
-	if l.renamed { // a copy of the cluster may still run under the former name
-		known = true
-		for _, b := range r.all() {
-			far := b.State().Broker
-			owned, known = owned || strings.Contains(l.client, "_"+far+inbound+"_"), known && far != ""
-		}
-		return owned, known || owned
-	}
 	if l.inward || l.connector == "" {
 		return r.uses(l, configured)
 	}
@@ -138,50 +130,56 @@ func (r *registry) release(l leftover) {
 
 // leftovers returns the client IDs under which connectors of this broker have durable subscriptions for a remote broker,
 // with their topics. remote lists that broker's subscriptions. The IDs may still be in use; see registry.owner.
-// The subscriptions for other clusters with the target's name are not in found. namesakes has one of their marks for each ID.
-func (b *Bridge) leftovers(info *wire.BrokerInfo, remote []*wire.ConsumerInfo) (found map[leftover][]message.Destination, namesakes map[leftover]string) {
+// The subscriptions for other clusters with the target's name, and those for another name of the target, are not in found.
+// foreign has one of their marks for each ID.
+func (b *Bridge) leftovers(info *wire.BrokerInfo, remote []*wire.ConsumerInfo) (found map[leftover][]message.Destination, foreign map[leftover]string) {
 	n, far := b.near, info.BrokerName
-	found, namesakes = map[leftover][]message.Destination{}, map[leftover]string{}
-	add := func(l leftover, name, topic string) {
-		if m := markOf(name, topic); m.differs(b.markFor(info, l.inward)) {
-			m.scope = scope{}
-			namesakes[l] = max(namesakes[l], m.String())
-		} else {
+	found, foreign = map[leftover][]message.Destination{}, map[leftover]string{}
+	add := func(l leftover, m mark, topic string) {
+		if l.former == "" && !m.differs(b.markFor(info, l.inward)) {
 			found[l] = append(found[l], message.Destination{Kind: message.Topic, Name: topic})
+		} else if l.inward || !n.registry.leadsTo(m) {
+			m.scope = scope{}
+			foreign[l] = max(foreign[l], m.String())
 		}
 	}
 	for _, d := range n.Durable() {
+		m := markOf(d.Name, d.Topic)
 		connector, broker, ok := strings.Cut(d.Client, "_"+far+inbound+"_")
-		if ok && strings.HasPrefix(d.Name, durablePrefix+broker+"_") {
+		if name := m.brokerName(clusterOf(info), d.Client); m.place != "" && name != "" && name != far {
+			add(leftover{client: d.Client, former: name}, m, d.Topic)
+		} else if ok && strings.HasPrefix(d.Name, durablePrefix+broker+"_") {
 			if broker != n.Name {
 				connector = ""
 			}
-			add(leftover{client: d.Client, far: far, connector: connector}, d.Name, d.Topic)
-		} else if b.collectsFor(info, d) {
-			add(leftover{client: d.Client, far: far, renamed: true}, d.Name, d.Topic)
+			add(leftover{client: d.Client, far: far, connector: connector}, m, d.Topic)
 		}
 	}
 	for _, s := range remote {
 		if s == nil || s.Destination == nil {
 			continue
 		}
+		m := markOf(s.SubscriptionName, s.Destination.Name)
 		connector, ok := strings.CutSuffix(s.ClientID, "_"+n.Name+inbound)
-		if ok && strings.HasPrefix(s.SubscriptionName, durablePrefix+n.Name+"_") {
-			add(leftover{client: s.ClientID, far: far, connector: connector, inward: true}, s.SubscriptionName, s.Destination.Name)
+		if name := m.brokerName(n.Cluster, s.ClientID); m.place == "" && name != "" && name != n.Name {
+			add(leftover{client: s.ClientID, former: name, inward: true}, m, s.Destination.Name)
+		} else if ok && strings.HasPrefix(s.SubscriptionName, durablePrefix+n.Name+"_") {
+			add(leftover{client: s.ClientID, far: far, connector: connector, inward: true}, m, s.Destination.Name)
 		}
 	}
-	return found, namesakes
+	return found, foreign
 }
 
-// collectsFor reports whether a connector of this broker has created a subscription for a remote cluster, whatever its name
-// was. Clusters that started from copies of one store share a digest, so the cluster must also have kept its addresses, or
-// have been promoted, restored or recovered.
-func (b *Bridge) collectsFor(remote *wire.BrokerInfo, d Durable) bool {
-	if !strings.HasSuffix(d.Client, inbound+"_"+b.near.Name) || !strings.HasPrefix(d.Name, durablePrefix+b.near.Name+"_") {
-		return false
-	}
-	stored, current := markOf(d.Name, d.Topic), b.markFor(remote, false)
-	return stored.place != "" && stored.cluster == current.cluster && (stored.place == current.place || networkProperty(remote, "quorateRecovery=") != "")
+// leadsTo reports whether a bridge was last connected to the target of a mark, or has never connected and has its addresses.
+func (r *registry) leadsTo(m mark) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.bridges, func(b *Bridge) bool {
+		if last, known := r.remotes[b]; known {
+			return b.markFor(last.BrokerInfo, false).cluster == m.cluster
+		}
+		return b.place() == m.place
+	})
 }
 
 // heirs returns the bridges that may have replaced the connector of a leftover: those that may lead to its broker and

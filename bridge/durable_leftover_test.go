@@ -308,7 +308,7 @@ func TestInheritedSubscriptionFollowsTheNewCluster(t *testing.T) {
 	b.receive(sub, "1", "2")
 	a.await("the new mark", func() bool {
 		all := a.durables()
-		return len(all) == 1 && markOf(all[0].Name, "t").cluster == digest("replacement")
+		return len(all) == 1 && markOf(all[0].Name, "t").cluster == clusterDigest("replacement", "b")
 	})
 	l.down()
 	a.send(a.client(), "/topic/t", "3")
@@ -341,52 +341,130 @@ func startMember(t *testing.T, name string, family int, recovery string) *testBr
 	s := start(t, name)
 	s.cluster.Store(new(fmt.Sprintf("ID:%s-%d-%013d-0:1", name, len(name), family)))
 	s.recovery.Store(&recovery)
+	s.resetNetwork()
 	return s
 }
 
-func TestBacklogFollowsARenamedCluster(t *testing.T) {
+// at returns a connector that reaches another broker at the same addresses.
+func (c Connector) at(s *testBroker) Connector {
+	far := c.Brokers[0]
+	far.dial = func(context.Context, string) (net.Conn, error) { return net.Dial("tcp", s.address) }
+	return Connector{c.Terms, []Far{far}}
+}
+
+// awaitFormerName waits until a bridge reports the backlog of a brokerName.
+func (s *testBroker) awaitFormerName(name string) {
+	s.t.Helper()
+	s.await("a report of the brokerName "+name, func() bool {
+		return slices.ContainsFunc(s.network.Bridges(), func(b State) bool { return strings.Contains(b.Trouble, fmt.Sprintf("for the brokerName %q", name)) })
+	})
+}
+
+// The other cluster is the renamed one, or was restored from its backup.
+func TestBacklogWaitsForItsBrokerName(t *testing.T) {
 	t.Parallel()
-	for name, recovery := range map[string]string{"promoted": "01", "same address": ""} {
-		t.Run(name, func(t *testing.T) {
+	for _, c := range []struct {
+		test, name, recovery string
+		sameAddress          bool
+	}{
+		{"restored copy", "copy", "01", false},
+		{"copy whose name is a suffix", "west", "01", false},
+		{"renamed", "north", "", true},
+		{"renamed to a suffix", "west", "", true},
+		{"renamed and moved", "north", "", false},
+	} {
+		t.Run(c.test, func(t *testing.T) {
 			t.Parallel()
-			hub, primary, renamed := start(t, "hub"), startMember(t, "primary", 1, ""), startMember(t, "new-name", 1, recovery)
-			primary.subscribe("ann", "t", wire.ConsumerInfo{})
-			sub := renamed.resume("ann", "t")
-			hub.network.Update([]Connector{connector(primary)})
+			hub, owner, other := start(t, "hub"), startMember(t, "dc_west", 1, ""), startMember(t, c.name, 1, c.recovery)
+			ann, bob := owner.resume("ann", "t"), other.resume("bob", "t")
+			hub.network.Update([]Connector{connector(owner)})
 			hub.awaitBridgeTopics("t")
 			hub.network.Update(nil)
-			hub.send(hub.client(), "/topic/t", "1", "2")
-			next := connector(renamed)
-			if recovery == "" {
-				next = connector(primary)
-				next.Brokers[0].dial = func(context.Context, string) (net.Conn, error) { return net.Dial("tcp", renamed.address) }
+			hub.send(hub.client(), "/topic/t", "1")
+			next := connector(other)
+			if c.sameAddress {
+				next = connector(owner).at(other)
 			}
 			hub.network.Update([]Connector{next})
-			renamed.receive(sub, "1", "2")
-			hub.await("the replacement", func() bool { d := hub.durables(); return len(d) == 1 && d[0].Client == "NC_new-name_inbound_hub" })
+			hub.awaitFormerName("dc_west")
+			hub.awaitBridgeTopics("t", "t")
+			hub.send(hub.client(), "/topic/t", "2")
+			other.receive(bob, "2")
+			hub.network.Update([]Connector{connector(owner)})
+			owner.receive(ann, "1", "2")
 		})
 	}
 }
 
-func TestBacklogFollowsNoOtherCluster(t *testing.T) {
-	info := func(name string, family int, recovery string) *wire.BrokerInfo {
-		return &wire.BrokerInfo{BrokerName: name, NetworkProperties: fmt.Sprintf("quorateCluster=ID:%s-1-%013d-0:1\nquorateRecovery=%s\n", name, family, recovery)}
-	}
-	first := &Bridge{terms: &Terms{Name: "NC"}, near: &Near{Name: "hub"}}
-	first.far.Target.Addresses = []string{"a"}
-	stored := Durable{Client: "old_a_inbound_hub", Name: "NC-DS_hub" + first.markFor(info("a", 1, ""), false).String() + "_t", Topic: "t"}
-	second := &Bridge{terms: first.terms, near: first.near}
-	second.mu.state.Broker = "b"
-	if second.collectsFor(info("b", 1, ""), stored) || first.collectsFor(info("b", 2, "01"), stored) {
-		t.Error("a copy of the store or an unrelated cluster gets the backlog")
-	}
-	r := &registry{bridges: []*Bridge{first, second}}
-	for name, want := range map[string][2]bool{"": {false, false}, "a": {true, true}, "c": {false, true}} {
-		first.mu.state.Broker = name
-		if owned, known := r.owner(leftover{client: stored.Client, far: "b", renamed: true}, nil); [2]bool{owned, known} != want {
-			t.Errorf("the other bridge leads to %q: owned %v, known %v, want %v", name, owned, known, want)
-		}
-	}
+func TestRenamedBrokerGetsNoEcho(t *testing.T) {
+	t.Parallel()
+	a, b, renamed := start(t, "a"), startMember(t, "b", 1, ""), startMember(t, "b2", 1, "")
+	twoHops := func(t *Terms) { t.MessageTTL, t.ConsumerTTL = 2, 2 }
+	b.resume("ann", "t")
+	ann, bob, toB := renamed.resume("ann", "t"), a.resume("bob", "t"), connector(b, twoHops)
+	a.network.Update([]Connector{toB})
+	a.awaitBridgeTopics("t")
+	b.connect(a, twoHops)
+	b.awaitBridgeTopics("t")
+	a.network.Update(nil)
+	b.send(b.client(), "/topic/t", "own")
+	a.receive(bob, "own")
+	a.network.Update([]Connector{toB.at(renamed)})
+	a.awaitFormerName("b")
+	a.awaitBridgeTopics("t", "t")
+	a.send(a.client(), "/topic/t", "new")
+	renamed.receive(ann, "new")
+}
+
+func TestBacklogIsReportedAfterBothBrokersAreRenamed(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), startMember(t, "b", 1, "")
+	b.resume("ann", "t")
+	a.connect(b)
+	a.awaitBridgeTopics("t")
+	a.network.Stop()
+	a.name = "a2"
+	a.resetNetwork()
+	a.network.Update([]Connector{connector(b).at(startMember(t, "b2", 1, ""))})
+	a.awaitFormerName("b")
+}
+
+func TestNeighbourHidesNoFormerName(t *testing.T) {
+	t.Parallel()
+	hub, former, west := start(t, "hub"), startMember(t, "dc_west", 1, ""), startMember(t, "west", 2, "")
+	former.resume("ann", "t")
+	hub.network.Update([]Connector{connector(former)})
+	hub.awaitBridgeTopics("t")
+	hub.network.Update([]Connector{connector(former).at(startMember(t, "north", 1, "")), connector(west, func(t *Terms) { t.Name = "other" })})
+	hub.awaitFormerName("dc_west")
+}
+
+func TestRenamedBrokerReportsTheBacklogThatItFetched(t *testing.T) {
+	t.Parallel()
+	hub, former, renamed := start(t, "hub"), startMember(t, "a", 1, ""), startMember(t, "a2", 1, "")
+	ann := former.resume("ann", "t")
+	former.connect(hub, duplex)
+	hub.awaitBridgeTopics("t")
+	former.network.Update(nil)
+	hub.send(hub.client(), "/topic/t", "1")
+	renamed.network.Update([]Connector{connector(hub, duplex)})
+	renamed.awaitFormerName("a")
+	former.network.Update([]Connector{connector(hub, duplex)})
+	former.receive(ann, "1")
+	renamed.await("the end of the report", func() bool { return renamed.network.Bridges()[0].Trouble == "" })
+}
+
+func TestCopyWithItsOwnBridgeIsNotReported(t *testing.T) {
+	t.Parallel()
+	hub, original := start(t, "hub"), startMember(t, "dc_west", 1, "")
+	toCopy := connector(startMember(t, "west", 1, "01"), func(t *Terms) { t.Name = "copy" })
+	original.resume("ann", "t")
+	hub.network.Update([]Connector{connector(original)})
+	hub.awaitBridgeTopics("t")
+	hub.network.Update([]Connector{toCopy})
+	hub.awaitFormerName("dc_west")
+	hub.network.Update([]Connector{toCopy, connector(original)})
+	hub.await("the end of the report", func() bool { return hub.network.Bridges()[0].Trouble == "" })
 }
 
 // The subscriptions of release 0.3 and ActiveMQ name no cluster.

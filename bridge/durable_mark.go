@@ -96,16 +96,38 @@ func (b *Bridge) markFor(remote *wire.BrokerInfo, inward bool) mark {
 	case cluster == "", inward && b.near.Cluster == "":
 		return mark{}
 	case inward:
-		return mark{cluster: clusterDigest(b.near.Cluster)}
+		return mark{cluster: clusterDigest(b.near.Cluster, b.near.Name)}
 	}
-	return mark{cluster: clusterDigest(cluster), place: digest(strings.Join(slices.Sorted(slices.Values(b.far.Target.Addresses)), ","))}
+	return mark{cluster: clusterDigest(cluster, remote.BrokerName), place: b.place()}
+}
+
+func (b *Bridge) place() string {
+	return digest(strings.Join(slices.Sorted(slices.Values(b.far.Target.Addresses)), ","))
 }
 
 // clusterName matches the part of a cluster's ID that depends on its brokerName.
 var clusterName = regexp.MustCompile(`(?s)^ID:.*-[0-9]+-([0-9]{13}-0:1)$`)
 
-// clusterDigest returns a digest of a cluster's ID that a rename does not change.
-func clusterDigest(id string) string { return digest(clusterName.ReplaceAllString(id, "$1")) }
+// clusterDigest identifies the cluster with an ID while it has a brokerName. The name counts, because the copies of one store
+// differ in nothing else. The ID may be from a time when the cluster had another name.
+func clusterDigest(id, name string) string {
+	return digest(clusterName.ReplaceAllString(id, "$1") + "\n" + name)
+}
+
+// brokerName returns the target's name in the client ID of a marked subscription. It returns "" unless the target was the
+// cluster with this ID, or a copy of its store. Names may contain underscores, so the digest selects the split.
+func (m mark) brokerName(cluster, client string) string {
+	end := strings.LastIndex(client, inbound)
+	if m.cluster == "" || cluster == "" || end < 0 {
+		return ""
+	}
+	for name, ok := client[:end], true; ok; {
+		if _, name, ok = strings.Cut(name, "_"); ok && clusterDigest(cluster, name) == m.cluster {
+			return name
+		}
+	}
+	return ""
+}
 
 func digest(text string) string {
 	sum := sha256.Sum256([]byte(text))
