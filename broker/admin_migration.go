@@ -71,17 +71,13 @@ type migrationTarget struct {
 	queue   string
 }
 
-// clientOfQueue reverses the conversion of a client id in the name of a session's queue.
-var clientOfQueue = strings.NewReplacer("\u2024", "/", "/", ".", "+", "*", "*", "+", "#", ">", ">", "#", "\uFE50", ",")
-
 // sessionsOf returns the client ids of the MQTT sessions whose end can delete t.
 func (r *master) sessionsOf(t migrationTarget) []string {
 	if t.durable == nil {
 		if !session.IsQueue(t.queue) {
 			return nil
 		}
-		element, _, _ := strings.Cut(strings.TrimPrefix(t.queue, "Consumer."), ".")
-		return []string{clientOfQueue.Replace(element[:max(strings.LastIndex(element, ":"), 0)])}
+		return []string{session.ClientOf(t.queue)}
 	}
 	if !namesMQTTSubscription(t.durable.Name) {
 		return nil

@@ -88,7 +88,7 @@ func (r *master) hasMQTTClient(id string) bool {
 func (r *master) originalQueue(ctx context.Context, op string, d message.Destination) (*mailbox, error) {
 	review, other := ReviewOf(ctx), session.OtherQoS(d.Name)
 	if box, _ := r.find(d); box == nil && session.IsQueue(other) && !review.Force {
-		client := strings.TrimPrefix(other[:strings.LastIndex(other[:strings.Index(other, ".VirtualTopic.")], ":")], "Consumer.")
+		client := session.ClientOf(d.Name)
 		if box, _ := r.find(message.Destination{Kind: message.Queue, Name: other}); box != nil {
 			return nil, errorf(KindInUse, op, "the MQTT session now uses the queue %s, and would get later messages twice from %s%s",
 				other, d.Name, review.forceHint("creates it all the same: then move its messages to the other queue, and delete it"))

@@ -103,6 +103,15 @@ func IsQueue(name string) bool {
 	return strings.HasPrefix(name, "Consumer.") && strings.Contains(name, "_ONCE.VirtualTopic.")
 }
 
+// ClientOf returns the client id in the name of a session's queue.
+func ClientOf(queue string) string {
+	element, _, _ := strings.Cut(strings.TrimPrefix(queue, "Consumer."), ".")
+	return unescapeClient.Replace(element[:max(strings.LastIndex(element, ":"), 0)])
+}
+
+// unescapeClient reverses the MQTT server's conversion of a client id.
+var unescapeClient = strings.NewReplacer("\u2024", "/", "/", ".", "+", "*", "*", "+", "#", ">", ">", "#", "\uFE50", ",")
+
 // OtherQoS returns the name that the durable subscription or queue of a session has with the other stored QoS.
 // It returns "" for any other name.
 func OtherQoS(name string) string {
