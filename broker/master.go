@@ -35,6 +35,8 @@ type master struct {
 	usage       usage
 	advisor     advisor
 	scheduler   scheduler
+	jobEndings  atomic.Pointer[[]jobEnding]
+	lastJob     store.JobID             // when this term began
 	ruleSet     atomic.Pointer[ruleSet] // see rules
 	reloading   sync.Mutex              // held during Broker.Reload
 	uncreated   sync.Map                // the configured destinations whose creation failed, as keys; a reload retries them
@@ -99,6 +101,9 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	r.advisor.init(r)
 	r.usage.init(r)
 	r.scheduler.init(r)
+	if st, ok := cfg.Store.(interface{ LastJob() store.JobID }); ok {
+		r.lastJob = st.LastJob()
+	}
 	for range cfg.Shards {
 		s := newShard(r)
 		r.shards = append(r.shards, s)

@@ -226,7 +226,7 @@ func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Pla
 			c.Properties = append(c.Properties, p)
 		}
 	}
-	c.Properties = append(c.Properties, message.Property{Name: propJob, Value: jobName(j.ID)})
+	c.Properties = append(c.Properties, message.Property{Name: propJob, Value: r.jobID(j.ID)})
 	if plan.Repeat != 0 || plan.Cron != "" {
 		c.ID, c.Identity = r.repeatID(), ""
 		c.Properties = slices.DeleteFunc(c.Properties, func(p message.Property) bool { return p.Name == propDuplicate })
@@ -243,16 +243,4 @@ func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Pla
 		c.Timestamp = now
 	}
 	return &c
-}
-
-// jobPrefix followed by the job number is the scheduledJobId.
-const jobPrefix = "ID:job-"
-
-func jobName(id store.JobID) string { return jobPrefix + strconv.FormatUint(uint64(id), 10) }
-
-// parseJobName is the inverse of jobName. It reports false if name is not a job id.
-func parseJobName(name string) (store.JobID, bool) {
-	text, ok := strings.CutPrefix(name, jobPrefix)
-	n, err := strconv.ParseUint(text, 10, 64)
-	return store.JobID(n), ok && err == nil
 }

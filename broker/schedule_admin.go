@@ -42,19 +42,19 @@ func (b *Broker) Jobs(after store.JobPos, n int) ([]Job, error) {
 	}
 	all := make([]Job, len(page))
 	for i := range page {
-		if all[i], err = describeJob(&page[i]); err != nil {
+		if all[i], err = r.describeJob(&page[i]); err != nil {
 			return nil, &Error{Kind: KindInternal, Op: "list jobs", Detail: jobName(page[i].ID), Err: err}
 		}
 	}
 	return all, nil
 }
 
-func describeJob(j *store.Job) (Job, error) {
+func (r *master) describeJob(j *store.Job) (Job, error) {
 	m, plan, err := readJob(j)
 	if err != nil {
 		return Job{}, err
 	}
-	return Job{At: j.JobPos, ID: jobName(j.ID), Message: withoutRecord(m), BodySize: j.BodySize, Asked: plan.Request, Left: plan.Left()}, nil
+	return Job{At: j.JobPos, ID: r.jobID(j.ID), Message: withoutRecord(m), BodySize: j.BodySize, Asked: plan.Request, Left: plan.Left()}, nil
 }
 
 // RemoveJob removes a job by its scheduledJobId, or by the JMSMessageID of its message.
@@ -205,7 +205,7 @@ func (b *Broker) job(op, id string) (*master, store.JobID, error) {
 	if r == nil {
 		return nil, 0, &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
-	if n, ok := parseJobName(id); ok {
+	if n, ok := r.parseJobID(id); ok {
 		return r, n, nil
 	}
 	n, err := r.jobOfMessage(op, id, func(*message.Message) error { return nil })
@@ -227,7 +227,7 @@ func jobError(op, id string, err error) error {
 // the job id.
 func (c *localConn) jobToRemove(name string) (store.JobID, error) {
 	const op = "remove job"
-	n, isJobID := parseJobName(name)
+	n, isJobID := c.r.parseJobID(name)
 	if isJobID && !c.authEnabled() {
 		return n, nil
 	}
@@ -661,7 +661,7 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 	}
 	m.Original, m.Destination = m.Destination, ask.ReplyTo
 	m.ID, m.Type, m.Persistent = r.name("ID:"), advisoryType, false
-	m = m.Without(propOwner).With(propJob, jobName(j.ID))
+	m = m.Without(propOwner).With(propJob, r.jobID(j.ID))
 	if _, asked := ask.Property(propDue); asked {
 		m = m.With(propDue, j.Due).With(propLeft, int32(plan.Left())).With(propJobExpiration, m.Expiration)
 		m.Expiration = 0

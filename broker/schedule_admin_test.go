@@ -3,6 +3,7 @@ package broker
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -252,4 +253,33 @@ func TestOrdinaryUserCannotMoveJobsToTheBin(t *testing.T) {
 	if len(r.b.InBin()) != 0 {
 		t.Error("the job is in the bin")
 	}
+}
+
+// A restored cluster may repeat the number of a job that its store lacks. The application's id of that job must not match.
+func TestJobIDsAfterARestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, q := newRig(t, nil), queueNamed("q")
+		for _, recovery := range []string{"a1", "b2", "b2"} {
+			r.connect("").send(delayed(q, "job", 60_000), nil)
+			r.cfg.RecoveryID = recovery
+			r.failover()
+			synctest.Wait()
+		}
+		c := r.connect("")
+		r.must(c.cancel("ID:job-2"))
+		r.must(c.cancel("ID:job-3-ra1"))
+		jobs, err := r.b.Jobs(store.JobPos{}, 10)
+		r.must(err)
+		var ids []string
+		for _, j := range jobs {
+			ids = append(ids, j.ID)
+			r.must(c.cancel(j.ID))
+		}
+		if got, want := strings.Join(ids, " "), "ID:job-1 ID:job-2-ra1 ID:job-3-rb2"; got != want {
+			t.Errorf("the jobs are %q, want %q", got, want)
+		}
+		if jobs, _ = r.b.Jobs(store.JobPos{}, 10); len(jobs) > 0 {
+			t.Errorf("%d jobs remain after their removal", len(jobs))
+		}
+	})
 }

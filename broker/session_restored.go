@@ -3,24 +3,27 @@ package broker
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/store"
 )
 
-// recoveryKey is the record with the Config.RecoveryID for which the sessions were last revised.
-const recoveryKey = "recovery"
+// recoveryPrefix and a Config.RecoveryID form the key of the record of a restore. Its value is the last job number before it.
+const recoveryPrefix = "recovery "
 
 // reviseSessions applies session.AfterRestore to each session, once after each restore of the cluster. It runs before
 // any client can read its notes.
 func (ret *retainedStore) reviseSessions() error {
 	r := ret.r
-	if id := r.cfg.RecoveryID; id == "" || id == ret.state.get(brokerRecords, recoveryKey) || r.ctx.Err() != nil {
+	defer r.loadJobEndings()
+	key, value := recoveryPrefix+r.cfg.RecoveryID, strconv.FormatUint(uint64(r.lastJob), 10)
+	if r.cfg.RecoveryID == "" || ret.state.get(brokerRecords, key) != "" || r.ctx.Err() != nil {
 		return nil
 	}
 	if ret.box == nil { // there are no sessions
-		ret.state.set(brokerRecords, recoveryKey, r.cfg.RecoveryID)
+		ret.state.set(brokerRecords, key, value)
 		return nil
 	}
 	changes := map[string]session.Change{}
@@ -43,7 +46,7 @@ func (ret *retainedStore) reviseSessions() error {
 		}
 	}
 	// The record must precede the notes of all clients, or the next master would revise those too.
-	record := (&stateRecord{queue: brokerRecords, key: recoveryKey, value: r.cfg.RecoveryID}).note()
+	record := (&stateRecord{queue: brokerRecords, key: key, value: value}).note()
 	b.batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: ret.box.id}}, Header: record.AppendHeader(nil)})
 	b.then(func(out *store.Outcome) {
 		if len(out.Seqs) > 0 {

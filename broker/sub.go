@@ -174,6 +174,11 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 	if err := c.mayConsume(all, 0); err != nil {
 		return nil, err
 	}
+	if c.migrates() {
+		if err := c.r.checkClientFinds("subscribe", spec.Destination); err != nil {
+			return nil, err
+		}
+	}
 	if err := cmp.Or(c.r.checkIntact(&spec), c.awaitEarlierSends()); err != nil {
 		return nil, err
 	}

@@ -42,24 +42,25 @@ func (r *master) isTransient(s *store.Subscription) bool {
 	if isNonDurableShared(s) || !namesMQTTSubscription(s.Name) {
 		return isNonDurableShared(s)
 	}
-	ret, now := &r.retained, r.now()
-	ret.mu.Lock()
-	defer ret.mu.Unlock()
-	lasts := func(client string) bool {
-		stored := session.Parse(slices.Collect(maps.Keys(ret.notes[client])))
-		return stored.ExpiresAt(now) > now
-	}
 	filter, shared := strings.CutPrefix(s.Name, session.SharedNamePrefix)
 	if !shared {
-		return !lasts(s.Client)
+		return r.sessionEnds(s.Client)
 	}
-	members := ret.notes[s.Client+"/"+filter]
-	for client := range members {
-		if client != session.TransientMember && lasts(client) {
-			return false
-		}
-	}
-	return len(members) > 0 // a restored or imported subscription waits for its first member
+	members := r.retained.notesOf(s.Client + "/" + filter)
+	lasts := func(client string) bool { return client != session.TransientMember && !r.sessionEnds(client) }
+	return len(members) > 0 && !slices.ContainsFunc(members, lasts) // a restored or imported subscription waits for its first member
+}
+
+// sessionEnds reports whether an MQTT session has expired, or ends with its connection.
+func (r *master) sessionEnds(client string) bool {
+	stored, now := session.Parse(r.retained.notesOf(client)), r.now()
+	return stored.ExpiresAt(now) <= now
+}
+
+func (ret *retainedStore) notesOf(owner string) []string {
+	ret.mu.Lock()
+	defer ret.mu.Unlock()
+	return slices.Collect(maps.Keys(ret.notes[owner]))
 }
 
 // checkNotEnding refuses to return messages to a subscription that may be deleted before its client finds them. box is nil
@@ -83,20 +84,35 @@ func (r *master) hasMQTTClient(id string) bool {
 	return c != nil && strings.HasPrefix(c.info.Protocol, "mqtt")
 }
 
-// originalQueue returns the queue to which an operator returns messages, and creates it again if necessary. It refuses to give
-// an MQTT session a second queue for one filter, which would double the later messages, or one that its connection lacks.
+// originalQueue returns the queue to which an operator returns messages, and creates it again if necessary. It refuses the queue
+// of an expired MQTT session, and a second queue for one filter, which would double the later messages.
 func (r *master) originalQueue(ctx context.Context, op string, d message.Destination) (*mailbox, error) {
-	review, other := ReviewOf(ctx), session.OtherQoS(d.Name)
-	if box, _ := r.find(d); box == nil && session.IsQueue(other) && !review.Force {
-		client := session.ClientOf(d.Name)
-		if box, _ := r.find(message.Destination{Kind: message.Queue, Name: other}); box != nil {
+	if review, other := ReviewOf(ctx), session.OtherQoS(d.Name); session.IsQueue(other) && !review.Force {
+		box, _ := r.find(d)
+		twin, _ := r.find(message.Destination{Kind: message.Queue, Name: other})
+		if box == nil && twin != nil {
 			return nil, errorf(KindInUse, op, "the MQTT session now uses the queue %s, and would get later messages twice from %s%s",
 				other, d.Name, review.forceHint("creates it all the same: then move its messages to the other queue, and delete it"))
-		} else if r.hasMQTTClient(client) {
-			return nil, errorf(KindInUse, op, "client %q is connected without the queue %s, and would not find it: disconnect the client first", client, d.Name)
+		}
+		if (box == nil || box.stats.consumers.Load() == 0) && r.sessionEnds(session.ClientOf(d.Name)) {
+			return nil, errorf(KindInUse, op, "the MQTT session of %s is not persistent, or has expired: start its client first", d.Name)
+		}
+		if err := r.checkClientFinds(op, d); err != nil {
+			return nil, err
 		}
 	}
 	return r.queueOrStandIn(ctx, op, d, creator{})
+}
+
+// checkClientFinds refuses to create the queue of a connected MQTT session, which finds its queues only at a login.
+func (r *master) checkClientFinds(op string, d message.Destination) error {
+	if d.Kind != message.Queue || !session.IsQueue(d.Name) {
+		return nil
+	}
+	if box, _ := r.find(d); box == nil && r.hasMQTTClient(session.ClientOf(d.Name)) {
+		return errorf(KindInUse, op, "client %q is connected without the queue %s, and would not find it: disconnect the client first", session.ClientOf(d.Name), d.Name)
+	}
+	return nil
 }
 
 // checkKept refuses to move a message that all its targets may discard.

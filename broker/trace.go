@@ -189,7 +189,7 @@ func (t *traceLog) published(to *topic, m *message.Message, from *localConn) {
 }
 
 func (t *traceLog) scheduled(m *message.Message, job store.JobID, from *localConn) {
-	t.add(traceRecord{kind: traceScheduled}, m, t.placeNamed(m.Destination), labelOf(from), jobName(job))
+	t.add(traceRecord{kind: traceScheduled}, m, t.placeNamed(m.Destination), labelOf(from), t.r.knownJobID(job))
 }
 
 func (t *traceLog) enqueued(box *mailbox, m *message.Message, seq store.Seq, from *localConn, at int64) {

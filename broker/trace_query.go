@@ -111,7 +111,7 @@ func (b *Broker) Trace(ctx context.Context, id string) (Trace, error) {
 	defer cancel()
 	chunks, term := r.trace.term.snapshot()
 	t := term.Trace
-	search := copySearch{store: r.cfg.Store, query: query, texts: texts}
+	search := copySearch{store: r.cfg.Store, jobID: r.jobID, query: query, texts: texts}
 	var err error
 	if t.SearchComplete, err = search.run(ctx); err != nil {
 		return t, &Error{Kind: KindInternal, Op: op, Err: err}
@@ -263,6 +263,7 @@ func (f *traceFilter) close(place *traceLabel, left func(pendingCopy) bool) (ids
 
 // A copySearch reads the headers of the stored messages to find the copies of one message.
 type copySearch struct {
+	jobID func(store.JobID) string
 	store Store
 	query traceQuery
 	texts [][]byte // the encoded header of each copy contains one of these, so that other headers need no decoding
@@ -320,7 +321,7 @@ func (s *copySearch) jobs(ctx context.Context) (complete bool, err error) {
 			return err == nil, err
 		}
 		for i := range page {
-			if err := s.consider(page[i].Header, StoredCopy{Job: jobName(page[i].ID), Due: time.UnixMilli(page[i].Due)}); err != nil {
+			if err := s.consider(page[i].Header, StoredCopy{Job: s.jobID(page[i].ID), Due: time.UnixMilli(page[i].Due)}); err != nil {
 				return false, err
 			}
 		}

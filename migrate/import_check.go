@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -76,8 +77,11 @@ func (g *ledger) jobKey(id string, to *wire.Destination, m *wire.Message) conten
 func (j *job) contentKey() content.Key {
 	m := j.listed
 	head := fmt.Sprint(m.OriginalDestination, m.Timestamp, j.delay, j.period, j.repeat)
-	return content.NewKey(append(j.sortedProperties(), "job content", j.id, head, j.cron, m.CorrelationID, m.GroupID, string(m.Content))...)
+	return content.NewKey(append(j.sortedProperties(), "job content", restoreEnding.ReplaceAllString(j.id, "$1"), head, j.cron, m.CorrelationID, m.GroupID, string(m.Content))...)
 }
+
+// restoreEnding matches the id of a job of a restored Quorate cluster. A salvage knows only its first part.
+var restoreEnding = regexp.MustCompile(`^(ID:job-[0-9]+)-r[0-9a-f]+$`)
 
 // storedContentKey returns the contentKey of a job of the current store.
 func (im *importer) storedContentKey(id string, m wire.Message) content.Key {

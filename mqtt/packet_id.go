@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -108,26 +107,6 @@ func (c *connection) reserveRange(s *subscription) {
 		s.firstID = 1<<15 + uint16(free)*rangeSize
 	}
 	c.mu.ranged = append(c.mu.ranged, s)
-}
-
-// releaseRanges makes a restored session send PUBREL for each identifier of its ranges that it does not know to be in
-// use. The client may hold one from an exchange that the cluster has forgotten, and would drop the next message with it.
-func releaseRanges(s *session.Session) {
-	if !s.Restored {
-		return
-	}
-	s.Restored = false
-	used := map[uint16]bool{}
-	for _, at := range slices.Concat(s.Sent, s.Released) {
-		used[at.ID] = true
-	}
-	for _, filter := range slices.Sorted(maps.Keys(s.Subscriptions)) {
-		for i, first := uint16(0), s.Subscriptions[filter].FirstID; first != 0 && i < rangeSize; i++ {
-			if id := first + i; !used[id] {
-				s.Released, used[id] = append(s.Released, position{ID: id}), true
-			}
-		}
-	}
 }
 
 // usesNotesOf reports whether loadSession restores s from the notes of o.

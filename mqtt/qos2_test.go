@@ -71,19 +71,24 @@ func TestSessionsAfterARecovery(t *testing.T) {
 		if !ack.Present {
 			t.Fatal("the session has expired")
 		}
-		released := map[uint16]bool{}
-		for range rangeSize {
-			released[sub.wantAck(wire.TypePubrel)] = true
-		}
-		for id := range uint16(rangeSize) {
-			sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: maxSequentialID + 1 + id})
-		}
-		for range 2 {
-			if p := want[*wire.Publish](sub); !released[p.ID] {
-				t.Errorf("identifier %d was not released", p.ID)
+		receive := func(n int) {
+			var released []uint16
+			for range n {
+				released = append(released, sub.wantAck(wire.TypePubrel))
 			}
+			for _, id := range released {
+				sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: id})
+				if p := want[*wire.Publish](sub); p.ID != id {
+					t.Errorf("the message has the identifier %d, want the released %d", p.ID, id)
+				}
+			}
+			sub.sync()
 		}
-		sub.sync()
+		receive(2)
+		sub.subscribe(2, "newer") // the client may have had this range before the recovery
+		pub, _ := login(t, address, "other")
+		pub.send(&wire.Publish{Topic: "newer", QoS: 2, ID: 1})
+		receive(1)
 	})
 }
 

@@ -172,7 +172,6 @@ func (c *connection) openSession(p *wire.Connect, old *storedSession) (err error
 	ack := &wire.Connack{Present: resumes && len(old.notes) > 0}
 	var next session.Session
 	if resumes {
-		releaseRanges(&old.Session)
 		next = old.Session
 	}
 	if old.Owner != "" && old.Owner != c.bc.OwnerNote() && !c.bc.OwnsSession(old.notes) {

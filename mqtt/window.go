@@ -49,6 +49,10 @@ type window struct {
 	released    map[position]*outbound // messages that earlier connections released, which may still be in their queues
 	maybeQueued int                    // number of entries of released with maybeQueued set
 
+	// The client of a restored session may hold any identifier from an exchange that the cluster has forgotten, and
+	// would drop a message with it. vacated has those that this connection has used. It is nil for other sessions.
+	vacated map[uint16]bool
+
 	// See flow.go.
 	yielded []*subscription
 	timer   *time.Timer
@@ -190,6 +194,11 @@ func (c *connection) dispatch(p *outbound) {
 		at, ok := w.sent[p.pos.ID]
 		if p.unrecorded = at != p.pos; ok && p.unrecorded {
 			c.releaseRemoved(at)
+		} else if !ok && w.vacated != nil && !w.vacated[p.pos.ID] && w.inFlight[p.pos.ID] == nil {
+			c.releaseRemoved(position{ID: p.pos.ID}) // p waits for the PUBCOMP
+		}
+		if w.vacated != nil {
+			w.vacated[p.pos.ID] = true
 		}
 	}
 	c.markOvertaken(p)
@@ -391,6 +400,9 @@ func (c *connection) markDequeued(p *outbound) {
 func (c *connection) resumeExchanges(s *session.Session) {
 	w := &c.mu.window
 	w.sent, w.released = map[uint16]position{}, map[position]*outbound{}
+	if s.Restored {
+		w.vacated = map[uint16]bool{}
+	}
 	for _, at := range s.Sent {
 		if w.sent[at.ID] = at; at.Queue == 0 { // such a message is sent again under a new identifier
 			c.releaseRemoved(at)

@@ -239,3 +239,10 @@ func (s *Store) JobBody(j *Job) ([]byte, error) {
 		}
 	}
 }
+
+// LastJob returns the highest ID that a job has had.
+func (s *Store) LastJob() JobID {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mu.lastJob
+}

@@ -73,10 +73,8 @@ func AfterRestore(notes []string, now int64) (c Change) {
 	if s.Left != nil && s.Left.At < now {
 		c.Add = append(c.Add, Departure{now, s.Left.Expiry}.Note())
 	}
-	for _, sub := range s.Subscriptions {
-		if sub.FirstID != 0 && !s.Restored {
-			c.Add, s.Restored = append(c.Add, restoredNote), true
-		}
+	if !s.Restored && (s.Expires || len(s.Subscriptions) > 0) {
+		c.Add = append(c.Add, restoredNote)
 	}
 	return c
 }

@@ -39,7 +39,7 @@ type Session struct {
 	Received map[uint16]string // the notes of the client's messages that await PUBREL
 	Sent     []Position        // the messages that await PUBREC
 	Released []Position        // the messages that await PUBCOMP, in order
-	Restored bool              // the client may hold any identifier of its ranges; see AfterRestore
+	Restored bool              // the client may hold any packet identifier; see AfterRestore
 }
 
 // A Departure is the end of a session's last connection. None is stored if the master fails first.

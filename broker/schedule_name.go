@@ -1,0 +1,72 @@
+package broker
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/store"
+)
+
+// jobPrefix followed by the job number is the scheduledJobId. A restored cluster assigns numbers again that applications
+// may know from other jobs, so the ids of its new jobs end with a part of Config.RecoveryID.
+const jobPrefix = "ID:job-"
+
+// jobName returns a job's id without that ending, for errors and the log.
+func jobName(id store.JobID) string { return jobPrefix + strconv.FormatUint(uint64(id), 10) }
+
+// A jobEnding applies to the job numbers above after, until the next one does.
+type jobEnding struct {
+	after store.JobID
+	text  string
+}
+
+// loadJobEndings reads the records of the cluster's restores; see reviseSessions.
+func (r *master) loadJobEndings() {
+	records := r.retained.state.list(recoveryPrefix)
+	slices.SortFunc(records, func(a, b stateRecord) int { return cmp.Compare(a.pos.Seq, b.pos.Seq) })
+	var all []jobEnding
+	for _, rec := range records {
+		if after, err := strconv.ParseUint(rec.value, 10, 64); err == nil {
+			id := strings.TrimPrefix(rec.key, recoveryPrefix)
+			all = append(all, jobEnding{store.JobID(after), "-r" + id[max(len(id)-8, 0):]})
+		}
+	}
+	r.jobEndings.Store(&all)
+}
+
+// jobID returns the scheduledJobId of a job. In a restored cluster, it waits for the records.
+func (r *master) jobID(n store.JobID) string {
+	if r.cfg.RecoveryID != "" {
+		<-r.retained.loaded // also closed when the broker stops
+	}
+	return r.knownJobID(n)
+}
+
+// knownJobID is jobID for a caller that must not wait.
+func (r *master) knownJobID(n store.JobID) string {
+	if all := r.jobEndings.Load(); all != nil {
+		for _, e := range slices.Backward(*all) {
+			if n > e.after {
+				return jobName(n) + e.text
+			}
+		}
+	}
+	return jobName(n)
+}
+
+// parseJobID is the inverse of jobID. It reports false if name is not a job id. The number is 0 if the id belongs to another
+// history of the cluster.
+func (r *master) parseJobID(name string) (store.JobID, bool) {
+	text, ok := strings.CutPrefix(name, jobPrefix)
+	number, _, _ := strings.Cut(text, "-r")
+	n, err := strconv.ParseUint(number, 10, 64)
+	if !ok || err != nil {
+		return 0, false
+	}
+	if r.jobID(store.JobID(n)) != name {
+		return 0, true
+	}
+	return store.JobID(n), true
+}
