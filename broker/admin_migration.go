@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -61,9 +63,8 @@ func (r *master) durableBox(client, name string) *mailbox {
 	return r.registry.subs[subscriber{client, name}]
 }
 
-// A migration or an import restarts the expiry of the MQTT sessions that it serves, because their clients may have
-// used the old broker since they left this one. It removes their departures from the log. The sweeper then counts the
-// interval from the end of the command's access, or from a later change of master.
+// A migration or an import suspends the expiry of the MQTT sessions that it serves, because their clients may still
+// use the old broker. It removes the intervals from the log, and each client's next connection stores its own again.
 
 // A migrationTarget is a durable subscription, or else a queue.
 type migrationTarget struct {
@@ -92,11 +93,11 @@ func (r *master) sessionsOf(t migrationTarget) []string {
 		func(member string) bool { return member == session.TransientMember })
 }
 
-// keepTarget restarts the expiry of the sessions of t. It refuses a target that would be deleted soon in any case.
+// keepTarget suspends the expiry of the sessions of t. It refuses a target that would be deleted soon in any case.
 func (c *localConn) keepTarget(op string, t migrationTarget) error {
 	name, ending := t.queue, false
 	for _, client := range c.r.sessionsOf(t) {
-		lasts, err := c.restartExpiry(op, client)
+		lasts, err := c.suspendExpiry(op, client)
 		if err != nil {
 			return err
 		}
@@ -112,8 +113,8 @@ func (c *localConn) keepTarget(op string, t migrationTarget) error {
 		"consume them at their source, or let its client subscribe here first", clip(name))
 }
 
-// restartExpiry restarts the expiry of a session. It reports false if the session has expired, or ends with its connection.
-func (c *localConn) restartExpiry(op, client string) (lasts bool, err error) {
+// suspendExpiry suspends the expiry of a session. It reports false if the session has expired, or ends with its connection.
+func (c *localConn) suspendExpiry(op, client string) (lasts bool, err error) {
 	if err := c.mayMigrate(); err != nil {
 		return false, err
 	}
@@ -131,17 +132,17 @@ func (c *localConn) restartExpiry(op, client string) (lasts bool, err error) {
 		return false, err
 	}
 	stored, now := session.Parse(notes), c.r.now()
-	if lasts = stored.ExpiresAt(now) > now; !lasts || stored.Left == nil {
+	if lasts = stored.ExpiresAt(now) > now; !lasts || stored.Left == nil && (!stored.Expires || stored.Expiry == math.MaxUint32) {
 		return lasts, nil
 	}
-	var change session.Change
-	change.Rewrite(slices.DeleteFunc(notes, func(note string) bool {
+	if err := c.mayKeepSession(client, notes); err != nil {
+		return false, err
+	}
+	b := &sessionBatch{c: c}
+	b.forget(client, slices.DeleteFunc(notes, func(note string) bool {
 		s := session.Parse([]string{note})
 		return s.Left == nil && !s.Expires
-	}), (&session.Session{Expires: true, Expiry: stored.Left.Expiry}).Notes())
-	b := &sessionBatch{c: c}
-	b.forget(client, change.Remove...)
-	b.note(client, change.Add...)
+	})...)
 	if b.batch.Len() == 0 { // the client has just returned
 		return true, nil
 	}
@@ -152,6 +153,25 @@ func (c *localConn) restartExpiry(op, client string) (lasts bool, err error) {
 		}
 		c.r.retained.end(client)
 	})
+}
+
+// mayKeepSession checks that the user owns a session, or may read all its subscriptions and queues.
+func (c *localConn) mayKeepSession(client string, notes []string) (err error) {
+	if !c.authEnabled() || c.OwnsSession(notes) {
+		return nil
+	}
+	for _, s := range c.r.registry.durablesOfClient(client) {
+		if namesMQTTSubscription(s.Name) {
+			err = cmp.Or(err, c.mayReadDurable(s))
+		}
+	}
+	for _, name := range c.QueuesWith(session.QueuePrefix(client)) {
+		err = cmp.Or(err, c.mayReadStored(message.Destination{Kind: message.Queue, Name: name}))
+	}
+	if err != nil {
+		return c.RefuseSession(err)
+	}
+	return nil
 }
 
 // keepOpened is keepTarget for a new consumer. The commands open a target with Spec.Exclusive, and a source without.
@@ -179,35 +199,6 @@ func (c *localConn) keepForBatch(box *mailbox, tx *Tx) error {
 		}
 	}
 	return c.keepTarget("send", migrationTarget{box.durable, box.name})
-}
-
-// MigratingClients returns the client ids of the MQTT sessions whose subscriptions or queues a migration or an import
-// has opened as its targets. These sessions must not expire.
-func (b *Broker) MigratingClients() map[string]bool {
-	r := b.current()
-	if r == nil {
-		return nil
-	}
-	r.conns.Lock()
-	conns := slices.Collect(maps.Keys(r.conns.all))
-	r.conns.Unlock()
-	clients := map[string]bool{}
-	for _, c := range conns {
-		if !c.isPermittedMigration() {
-			continue
-		}
-		c.mu.Lock()
-		subs := slices.Collect(maps.Keys(c.mu.subs))
-		c.mu.Unlock()
-		for _, s := range subs {
-			if box := s.storedMailbox(); box != nil && (s.spec.Exclusive || s.spec.Browser) {
-				for _, client := range r.sessionsOf(migrationTarget{box.durable, box.name}) {
-					clients[client] = true
-				}
-			}
-		}
-	}
-	return clients
 }
 
 // answerMigration answers a request of a migration or an import. The request is the name of a durable subscription to a
@@ -238,9 +229,11 @@ func (c *localConn) answerKeep(client, name string) error {
 	}
 	c.r.registry.mu.RUnlock()
 	var err error
-	if box != nil && c.mayReadStored(box.dest) == nil {
-		err = c.keepTarget(op, migrationTarget{box.durable, box.name})
-	} else if box == nil && client == "" {
+	if box != nil {
+		if err = c.mayReadStored(box.dest); err == nil {
+			err = c.keepTarget(op, migrationTarget{box.durable, box.name})
+		}
+	} else if client == "" {
 		err = c.keepTarget(op, migrationTarget{queue: name})
 	}
 	if err == nil || KindOf(err) == KindInUse && box != nil && box.stats.consumers.Load() > 0 {

@@ -727,3 +727,23 @@ func TestTopicsOfADurableListAreParsedOnce(t *testing.T) {
 	r.must(unsubscribe("t.a,topic://t.http://x"))
 	wantKind(t, unsubscribe("topic://temp-topic://a,topic://temp-topic://b"), KindSecurity)
 }
+
+func TestMigrationKeepsOnlyASessionThatItMayRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			p, root := c.Access().Permissions, []string{"root"}
+			p.Entries = append(p.Entries, access.Entry{Kind: access.Queue, Pattern: "Quorate.Migration", Write: []string{"w"}},
+				access.Entry{Kind: access.Topic, Pattern: "hidden.>", Read: root, Admin: root})
+		})
+		owner := r.connectAs(ConnInfo{User: "root", Password: "pw", ClientID: "c"})
+		owner.subscribe(Spec{Destination: topicNamed("hidden.t"), DurableName: "AT_LEAST_ONCE:hidden/t"})
+		r.must(wait(t, func(done func(error)) { r.must(owner.c.Note("c", "for 60", done)) }))
+		for _, user := range []string{"rwa", "root"} {
+			_, err := r.login(user).c.local().suspendExpiry("keep", "c")
+			if suspended := len(r.b.Noted("for")) == 0; suspended != (user == "root") || suspended != (err == nil) {
+				t.Errorf("%s: suspended %v, %v", user, suspended, err)
+			}
+		}
+	})
+}

@@ -98,7 +98,7 @@ func (conn *connection) listMembers(ctx context.Context, s *Subscription) (all [
 	}
 }
 
-// keep restarts the expiry of the MQTT sessions that own a subscription at Quorate, or a queue if client is empty. It
+// keep suspends the expiry of the MQTT sessions that own a subscription at Quorate, or a queue if client is empty. It
 // returns a refusal if the broker is about to delete that recipient. Release 0.3 ignores the request.
 func (conn *connection) keep(ctx context.Context, client, name string) error {
 	if s := (Subscription{Client: client, Name: name}); !s.isMQTT() && !s.isShared() && !session.IsQueue(name) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -252,16 +253,16 @@ func startWithVirtualTopics(t *testing.T, name string) *testBroker {
 	return start(t, cfg)
 }
 
-// expectRestarted checks that the expiry of a session of leaveSession has not begun, and will take its whole interval.
-func (s *testBroker) expectRestarted(client string) {
+// expectSuspended checks that the expiry of a session of leaveSession waits for its next connection.
+func (s *testBroker) expectSuspended(client string) {
 	s.t.Helper()
 	stored, later := session.Parse(s.node.Broker.Noted("")[client]), time.Now().Add(time.Hour).UnixMilli()
-	if stored.ExpiresAt(later) != later+255_000 {
+	if stored.ExpiresAt(later) != math.MaxInt64 {
 		s.t.Errorf("the session of %s is %+v", client, stored)
 	}
 }
 
-func TestMoveRestartsTheExpiryOfASession(t *testing.T) {
+func TestMoveSuspendsTheExpiryOfASession(t *testing.T) {
 	for _, c := range sessionTargets {
 		for _, how := range []string{"backlog", "excluded", "import", "empty import"} {
 			t.Run(c.client+" "+c.filter+" "+how, func(t *testing.T) {
@@ -292,7 +293,7 @@ func TestMoveRestartsTheExpiryOfASession(t *testing.T) {
 						t.Errorf("imported %+v, %v", all, err)
 					}
 				}
-				to.expectRestarted(c.client)
+				to.expectSuspended(c.client)
 			})
 		}
 	}
@@ -310,7 +311,7 @@ func TestExpiredSessionGetsNoQueueAndNoJob(t *testing.T) {
 	}
 }
 
-func TestClientThatLeavesDuringAMoveGetsANewExpiry(t *testing.T) {
+func TestClientThatLeavesDuringAMoveKeepsItsSession(t *testing.T) {
 	c := sessionTargets[2]
 	from, to := startWithVirtualTopics(t, "old"), startWithVirtualTopics(t, "new")
 	from.fill(queue(c.target.Queue), 1)
@@ -323,5 +324,5 @@ func TestClientThatLeavesDuringAMoveGetsANewExpiry(t *testing.T) {
 	if err := w.write(testContext(t), all, &record{name: newBatchName()}); err != nil {
 		t.Fatal(err)
 	}
-	to.expectRestarted(c.client)
+	to.expectSuspended(c.client)
 }

@@ -90,7 +90,7 @@ func TestRefusedUnsubscribeIsNotConfirmed(t *testing.T) {
 			p.subscribe(1, "t")
 			other, err := c.Broker.Connect(broker.ConnInfo{}, noOutlet{})
 			if err == nil {
-				_, err = other.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Queue, Name: other.QueuesWith(queuePrefix("device"))[0]}})
+				_, err = other.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Queue, Name: other.QueuesWith(session.QueuePrefix("device"))[0]}})
 			}
 			if err != nil {
 				c.t.Fatal(err)

@@ -37,14 +37,6 @@ type Keeper interface {
 	Came() map[string]bool
 }
 
-// A migrationKeeper is a Keeper that can be the target of a migration.
-type migrationKeeper interface {
-	// MigratingClients returns the offline clients whose sessions must not expire yet.
-	MigratingClients() map[string]bool
-}
-
-var _ migrationKeeper = (*broker.Broker)(nil)
-
 // ExpireSessions periodically deletes the expired sessions of offline clients. It returns when ctx
 // is done.
 func ExpireSessions(ctx context.Context, b Keeper, o Options) {
@@ -83,16 +75,12 @@ func (s *sweeper) sweep(ctx context.Context) {
 	now, reconnected := s.o.Now().UnixMilli(), s.recentClients()
 	s.came = map[string]bool{}
 	all, offline := s.b.Noted(""), map[string]int64{}
-	var migrating map[string]bool
-	if k, ok := s.b.(migrationKeeper); ok {
-		migrating = k.MigratingClients()
-	}
 	var weights [len(limitedNotes)]int
 	for owner, notes := range all {
 		if ctx.Err() != nil {
 			return
 		}
-		if s.b.HasClient(owner) || migrating[owner] {
+		if s.b.HasClient(owner) {
 			continue
 		}
 		offlineSince, ok := s.offlineSince[owner]

@@ -109,7 +109,7 @@ func TestDeletionOfSessionIsRetried(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer other.Close()
-		queue := other.QueuesWith(queuePrefix("device"))[0]
+		queue := other.QueuesWith(session.QueuePrefix("device"))[0]
 		sub, err := other.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Queue, Name: queue}})
 		if err != nil {
 			t.Fatal(err)

@@ -91,7 +91,7 @@ func (c *connection) durableSubscriptions() (all []*subscription) {
 
 // queueSubscriptions returns the client's subscriptions that are queues of virtual topics.
 func (c *connection) queueSubscriptions() (all []*subscription) {
-	for _, name := range c.bc.QueuesWith(queuePrefix(c.clientID)) {
+	for _, name := range c.bc.QueuesWith(session.QueuePrefix(c.clientID)) {
 		if filter, qos, ok := parseQueueName(c.clientID, name); ok {
 			all = append(all, &subscription{filter: filter, qos: qos, target: target{from: message.Destination{Kind: message.Queue, Name: name}}})
 		}
@@ -175,7 +175,7 @@ func (c *connection) convertedTopic(s *subscription) string {
 	if s.from.Kind != message.Queue || c.separators() == "" {
 		return ""
 	}
-	prefix := queuePrefix(c.clientID) + qosNames[s.qos]
+	prefix := session.QueuePrefix(c.clientID) + qosNames[s.qos]
 	if s.exists || c.dotted(prefix) != prefix { // the broker does not convert such a name
 		return strings.TrimPrefix(s.from.Name, prefix)
 	}

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"strings"
 
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
@@ -15,7 +16,6 @@ type strategy struct {
 
 const (
 	virtualTopicPrefix = "VirtualTopic."
-	consumerPrefix     = "Consumer."
 )
 
 // qosNames are the QoS levels as they appear in the names of stored subscriptions.
@@ -67,7 +67,7 @@ func (s strategy) target(client, filter string, qos byte, persistent bool) targe
 	case strings.HasPrefix(converted, virtualTopicPrefix):
 		return target{from: message.Destination{Kind: message.Topic, Name: converted}, durable: own}
 	}
-	return target{from: message.Destination{Kind: message.Queue, Name: queuePrefix(client) + qosNames[qos] + "." + virtualTopicPrefix + converted}}
+	return target{from: message.Destination{Kind: message.Queue, Name: session.QueuePrefix(client) + qosNames[qos] + "." + virtualTopicPrefix + converted}}
 }
 
 // bypasses reports whether sub is a durable subscription of the default strategy that misses the messages of
@@ -80,13 +80,7 @@ func (s strategy) bypasses(sub *subscription) bool {
 	return !strings.HasPrefix(name, virtualTopicPrefix) && !wildcard.Covers(sub.from.Name, virtualTopicPrefix+name)
 }
 
-// queuePrefix returns the name prefix of the queues that back a client's subscriptions to virtual
-// topics. The client identifier must stay one element of the name, so the one dot leader U+2024
-// replaces each dot.
-func queuePrefix(client string) string {
-	return consumerPrefix + strings.ReplaceAll(brokerName(client), ".", dotLeader) + ":"
-}
-
+// dotLeader replaces a dot of a client identifier; see session.QueuePrefix.
 const dotLeader = "\u2024"
 
 // splitSuffix is appended to the filter of a durable subscription that an earlier version or
@@ -114,7 +108,7 @@ func parseDurableName(name string) (filter string, qos byte, ok bool) {
 
 // parseQueueName is like parseDurableName for a virtual topic queue of a client.
 func parseQueueName(client, queue string) (filter string, qos byte, ok bool) {
-	rest, ok := strings.CutPrefix(queue, queuePrefix(client))
+	rest, ok := strings.CutPrefix(queue, session.QueuePrefix(client))
 	if !ok {
 		return "", 0, false
 	}

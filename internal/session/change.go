@@ -101,14 +101,20 @@ func IsQueue(name string) bool {
 	return strings.HasPrefix(name, "Consumer.") && strings.Contains(name, "_ONCE.VirtualTopic.")
 }
 
+// QueuePrefix returns the beginning of the names of a session's queues.
+func QueuePrefix(client string) string { return "Consumer." + escapeClient.Replace(client) + ":" }
+
 // ClientOf returns the client id in the name of a session's queue.
 func ClientOf(queue string) string {
 	element, _, _ := strings.Cut(strings.TrimPrefix(queue, "Consumer."), ".")
 	return unescapeClient.Replace(element[:max(strings.LastIndex(element, ":"), 0)])
 }
 
-// unescapeClient reverses the MQTT server's conversion of a client id.
-var unescapeClient = strings.NewReplacer("\u2024", "/", "/", ".", "+", "*", "*", "+", "#", ">", ">", "#", "\uFE50", ",")
+// A client id is converted like a topic name, but must remain one element of a queue's name.
+var (
+	escapeClient   = strings.NewReplacer("/", "\u2024", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#", ",", "\uFE50", "\uFE50", "\uFDD0")
+	unescapeClient = strings.NewReplacer("\u2024", "/", "/", ".", "+", "*", "*", "+", "#", ">", ">", "#", "\uFE50", ",", "\uFDD0", "\uFE50")
+)
 
 // OtherQoS returns the name that the durable subscription or queue of a session has with the other stored QoS.
 // It returns "" for any other name.
