@@ -128,7 +128,8 @@ func (t *table) restore(s *wire.ConsumerInfo, witnessed ...scope) *demand {
 	stored, current := markOf(s.SubscriptionName, s.Destination.Name), t.markOfNew(*s.Destination)
 	d.scopes, d.adopted = append([]scope{stored.scope}, witnessed...), current.otherCluster(stored)
 	// Without the mark of its cluster, a subscription would serve any broker of that name.
-	d.superseded = stored.cluster != current.cluster && current.cluster != "" || t.scoped && d.anyScope(func(s scope) bool { return s != current.scope })
+	// With outdated addresses, it would not serve a cluster that replaces its own.
+	d.superseded = current.cluster != "" && (stored.cluster != current.cluster || stored.place != current.place) || t.scoped && d.anyScope(func(s scope) bool { return s != current.scope })
 	d.relisted = t.scoped && d.anyScope(func(s scope) bool { return s != scope{} && s.lists != current.lists })
 	d.unscoped = !t.scoped || stored.scope == scope{} && hasWildcardChar(s.Destination.Name)
 	d.replaced = d.misnamed

@@ -316,6 +316,10 @@ func TestInheritedSubscriptionFollowsTheNewCluster(t *testing.T) {
 	moved.Brokers[0].Target.Addresses = []string{b.address, b.address}
 	a.network.Update([]Connector{moved})
 	b.receive(sub, "3")
+	a.await("the new addresses in the mark", func() bool {
+		all := a.durables()
+		return len(all) == 1 && markOf(all[0].Name, "t").place == digest(b.address+","+b.address)
+	})
 }
 
 // A flow has received a list just before the removed connector created its subscription.

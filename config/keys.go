@@ -47,7 +47,7 @@ var keys = slices.Concat(nodeKeys, clientsKeys, preferredKeys, reloadKeys, stand
 var nodeKeys = []Key{
 	{Name: "broker.name", Flag: "broker-name", Env: "QUORATE_BROKER_NAME", XML: []string{pathBroker + "@brokerName"},
 		Type: "text", Default: "localhost", Since: version01, set: setBrokerName,
-		Doc: "Name of the broker, the same on every node of a cluster. Nodes with different names form different clusters, even if they share a `zkPath`."},
+		Doc: "Name of the broker, the same on every node of a cluster. With ZooKeeper, nodes with different names form different clusters, even if they share a `zkPath`."},
 	{Name: "broker.data", Flag: "data", Env: "QUORATE_DATA", XML: []string{pathBroker + "@dataDirectory"},
 		Type: "path", Without: "`ACTIVEMQ_DATA`; otherwise `data` in `ACTIVEMQ_BASE` or next to the file's `conf` directory; otherwise `data`", Since: version01, set: path(func(t *target) *string { return &t.cfg.DataDir }),
 		Doc: "Data directory of the node. It contains the store, the PID file, the management socket and the log of a background node. The file refers to it as `${activemq.data}`. Two nodes must not share a data directory."},

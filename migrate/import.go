@@ -335,7 +335,7 @@ func (im *importer) client(ctx context.Context, id string) (*connection, error) 
 	const attempts = 10
 	for i := 1; im.clients[id] == nil; i++ {
 		if im.inUse[id] {
-			return nil, fmt.Errorf("%w: stop the application %q and run this again", errInUse, id)
+			return nil, fmt.Errorf("%w: stop the application or disconnect the bridge %q, and run this again", errInUse, id)
 		}
 		conn, err := im.opt.To.connect(ctx, peer.Options{Login: wire.ConnectionInfo{ClientID: id}})
 		if refused, ok := errors.AsType[*peer.Refused](err); ok && strings.Contains(refused.Class, "InvalidClientID") {

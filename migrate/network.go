@@ -100,7 +100,7 @@ func (m *mover) detectBridge(target *brokerState) {
 }
 
 var errUnforwarded = &peer.Refused{Message: "a bridge has not forwarded these messages to this broker's subscribers: " +
-	"run ActiveMQ with a bridge for only this topic until they are committed and have arrived, and import again. " +
+	"run the old broker with a bridge for only this topic until they are committed and have arrived, and import again. " +
 	"Alternatively, pass --merge, consume this subscription yourself, and delete it"}
 
 var errMaybeUnforwarded = &peer.Refused{Message: "the client id does not show whether this bridge leads to this broker. If it leads to another broker, pass --merge. Otherwise " +
@@ -135,13 +135,16 @@ func (m *mover) parseBridge(s *Subscription) bridgeID {
 	return id
 }
 
-// leadsHere reports whether t belongs to a bridge from ActiveMQ to the new broker, where no bridge would consume it.
+// leadsHere reports whether t belongs to a bridge from the old broker to the new one, where no bridge would consume it.
 func (im *importer) leadsHere(t content.Target) (possibly, certainly bool) {
 	s := &Subscription{Client: t.Client, Name: t.Name}
-	if !s.isBridge() || im.store.Format == "Quorate" {
+	if !s.isBridge() {
 		return false, false
 	}
 	id := im.parseBridge(s)
+	if im.store.Format == "Quorate" { // a salvage usually returns to the bridge's own broker
+		return id.certainly, id.certainly
+	}
 	return id.possibly, id.certainly
 }
 

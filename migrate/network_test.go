@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -69,6 +70,18 @@ func TestSuccessorOfABridgeMayHaveAList(t *testing.T) {
 		to.bridge(client)
 		if left := move(t, Options{From: from.Broker, To: to.asActiveMQ("old")}).Left; len(from.jobs()) != stay {
 			t.Errorf("%s: want %d jobs to stay; left %v", name, stay, left)
+		}
+	}
+}
+
+func TestSalvageRefusesTheBacklogOfABridgeToTheTarget(t *testing.T) {
+	for name, refused := range map[string]bool{"a": false, "b": true} {
+		to := start(t, broker.Config{Name: name})
+		backlog := &content.Backlog{Target: content.Target{Client: "n_b_inbound_a", Name: bridgePrefix + "a_t", Topic: "t"}, Messages: []content.Ref{{}}}
+		old := &content.Store{Format: "Quorate", Reader: listStore{text(topic("t"), "0")}, Backlogs: []*content.Backlog{backlog}}
+		all, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{old}})
+		if err != nil || all[0].Complete() == refused {
+			t.Errorf("into %s: %+v, %v", name, all, err)
 		}
 	}
 }
