@@ -101,12 +101,13 @@ func (c *connection) send(p *wire.Publish, done func(error)) error {
 	}
 	note := receivedNoteFor(p)
 	old := c.received[p.ID]
-	if old == note { // on an edge, the PUBREL would overtake a duplicate that waits behind a blocked message
+	repeated := old == note || p.Dup && old == note+session.Doubtful
+	if repeated { // on an edge, the PUBREL would overtake a duplicate that waits behind a blocked message
 		if err := c.awaitResult(c.bc.After); err != nil {
 			return err
 		}
 	}
-	if !c.takeRefusal(p.ID) && old == note { // after a refusal, this is a new message [MQTT-4.3.3-9]
+	if !c.takeRefusal(p.ID) && repeated { // after a refusal, this is a new message [MQTT-4.3.3-9]
 		done(nil)
 		return nil
 	}

@@ -60,13 +60,19 @@ func (c *Change) Rewrite(old, next []string) {
 
 const restoredNote = "restored"
 
+// Doubtful ends a ReceivedNote whose exchange may have ended before a restore.
+const Doubtful = " doubtful"
+
 // AfterRestore returns the change for a session whose cluster has returned to an older copy of its store. The client has
 // continued since that copy, so the notes may describe a departure and QoS 2 exchanges that are over, and lack others.
 // now is in Unix milliseconds.
 func AfterRestore(notes []string, now int64) (c Change) {
 	s := Parse(notes)
 	for _, n := range notes {
-		if kind, _, _ := strings.Cut(n, " "); kind == "in" || kind == "left" && s.Left != nil && s.Left.At < now {
+		switch kind, _, _ := strings.Cut(n, " "); {
+		case kind == "in" && !strings.HasSuffix(n, Doubtful):
+			c.Remove, c.Add = append(c.Remove, n), append(c.Add, n+Doubtful)
+		case kind == "left" && s.Left != nil && s.Left.At < now:
 			c.Remove = append(c.Remove, n)
 		}
 	}

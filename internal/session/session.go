@@ -10,7 +10,7 @@
 //	former QUEUE LAST QOS FILTER                         see Former
 //	owed FILTER                                          retained messages are pending
 //	owed #-FILTER                                        see Subscription.Ending
-//	in ID CHECKSUM                                       see Session.Received
+//	in ID CHECKSUM [doubtful]                            see Session.Received
 //	owed #QUEUE SEQ ID                                   see Session.Sent
 //	out QUEUE SEQ ID                                     see Session.Released
 //	restored                                             see Session.Restored

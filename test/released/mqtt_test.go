@@ -152,8 +152,16 @@ func checkQoS2(s *scene) {
 	release := expect[*wire.Ack](subscriber)
 	s.equal("repeated packet", release.Kind, wire.TypePubrel)
 	subscriber.write(&wire.Ack{Kind: wire.TypePubcomp, ID: release.ID})
-	subscriber.receive("not released")
-	subscriber.receive("new")
+	for _, payload := range []string{"not released", "new"} {
+		got := must(subscriber.reader.Read())(s)
+		for a, ok := got.(*wire.Ack); ok && s.node.restored && a.Kind == wire.TypePubrel && a.ID != release.ID; a, ok = got.(*wire.Ack) {
+			subscriber.write(&wire.Ack{Kind: wire.TypePubcomp, ID: a.ID}) // a restored cluster releases each identifier first
+			got = must(subscriber.reader.Read())(s)
+		}
+		if p, ok := got.(*wire.Publish); !ok || string(p.Payload) != payload {
+			s.Fatalf("got %+v, want the message %q", got, payload)
+		}
+	}
 }
 
 func writeRetained(s *scene) {

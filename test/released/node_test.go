@@ -35,6 +35,7 @@ type node struct {
 	cluster      *proc.Cluster
 	release      string
 	observations observations
+	restored     bool          // its store comes from a backup
 	clock        time.Duration // the offset of the node's clock from the real time
 }
 

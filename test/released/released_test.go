@@ -124,6 +124,7 @@ func checkData(t *testing.T, release, binary string, archive fs.FS, check func(*
 			unpack(t, "backup", backup)
 			n.command(t, "backup", "check", backup)
 			n.command(t, "restore", backup, "--config", n.Dir+".xml")
+			n.restored = true
 			checkAll(t, n)
 		})
 	}

@@ -19,8 +19,6 @@ type device struct {
 	conn       net.Conn // nil while it is disconnected
 	subscribed bool
 
-	knownRecoveries int // Workload.recoveries at the last connection
-
 	box      *model.Mailbox
 	received map[uint16]*model.Request // the QoS 2 deliveries that await PUBREL
 
@@ -208,9 +206,6 @@ func (d *device) resume() {
 	if d.qos < 2 {
 		d.inFlight = nil
 		d.stream++
-	} else if d.knownRecoveries != d.recoveries {
-		d.inFlight = slices.DeleteFunc(d.inFlight, func(p *publication) bool { return !p.released })
-		d.stream, d.knownRecoveries = d.stream+1, d.recoveries
 	}
 	for _, p := range slices.Clone(d.inFlight) {
 		d.send(p)

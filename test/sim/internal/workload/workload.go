@@ -48,21 +48,20 @@ type Config struct {
 // A Workload is the traffic of one round.
 type Workload struct {
 	Config
-	model      *model.Model
-	producing  map[string]bool // the clients that end by themselves after Finish has begun
-	consuming  map[string]bool // the other clients
-	finishing  chan struct{}
-	drained    chan struct{}
-	hurry      chan struct{} // closed and replaced by Hurry
-	busyUntil  time.Time
-	forwarded  *model.Mailbox // the queue that a bridge forwards to the remote broker; may be nil
-	recoveries int            // see ClusterRecovered
+	model     *model.Model
+	producing map[string]bool // the clients that end by themselves after Finish has begun
+	consuming map[string]bool // the other clients
+	finishing chan struct{}
+	drained   chan struct{}
+	hurry     chan struct{} // closed and replaced by Hurry
+	busyUntil time.Time
+	forwarded *model.Mailbox // the queue that a bridge forwards to the remote broker; may be nil
 }
 
-// ClusterRecovered lets the bridge repeat its messages of this round, and makes devices abandon their unconfirmed ones.
-// A recovered cluster cannot tell their resends from messages that it lacks, and so drops none.
+// ClusterRecovered lets the bridge repeat its messages of this round, because a recovered cluster cannot rule out
+// that it has lost their return.
 func (w *Workload) ClusterRecovered() {
-	if w.recoveries++; w.forwarded != nil {
+	if w.forwarded != nil {
 		w.forwarded.Repeats = true
 	}
 }
