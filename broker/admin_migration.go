@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -87,10 +86,7 @@ func (r *master) sessionsOf(t migrationTarget) []string {
 	if !shared {
 		return []string{t.durable.Client}
 	}
-	r.retained.mu.Lock()
-	defer r.retained.mu.Unlock()
-	return slices.DeleteFunc(slices.Collect(maps.Keys(r.retained.notes[t.durable.Client+"/"+filter])),
-		func(member string) bool { return member == session.TransientMember })
+	return slices.DeleteFunc(r.retained.notesOf(t.durable.Client+"/"+filter), func(member string) bool { return member == session.TransientMember })
 }
 
 // keepTarget suspends the expiry of the sessions of t. It refuses a target that would be deleted soon in any case.
