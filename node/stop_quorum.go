@@ -28,7 +28,7 @@ func (n *Node) keepQuorum(ctx context.Context) {
 	case lagging != "":
 		n.log.Warn("Stopping although the quorum needs a lagging node", "node", lagging)
 	case (report.Messages > 0 || report.Temporary+report.Subscriptions > 0) && endsQuorum(n.replica.Status()):
-		n.log.Warn("Stopping although the quorum needs this node: the next master can lose what it has taken over", "messages", report.Messages)
+		n.log.Warn("Stopping although the quorum needs this node: the next master can lose the transferred non-persistent messages", "messages", report.Messages)
 		report.NoQuorum = true
 	default:
 		return
