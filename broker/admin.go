@@ -192,7 +192,7 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 		o.UserID = userOf(ctx)
 	}
 	if action, _ := m.Property(propAction); (action == actionRemove || action == actionRemoveAll) && b.ChangesSchedules(m) {
-		return o.ID, b.discardJobs(ctx, r, m)
+		return o.ID, b.discardJobs(ctx, m)
 	}
 	// Send can block on flow control. The delay is for HTTP clients that close without reading the response.
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(5*time.Second, c.Close) })()

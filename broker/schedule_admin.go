@@ -109,15 +109,8 @@ func (r *master) removeJob(ctx context.Context, op, id string, n store.JobID, du
 }
 
 // discardJobs executes an operator's REMOVE or REMOVEALL request, which uses the bin like RemoveJob.
-func (b *Broker) discardJobs(ctx context.Context, r *master, request *message.Message) error {
-	const op = "remove jobs"
+func (b *Broker) discardJobs(ctx context.Context, request *message.Message) error {
 	ctx = WithReview(ctx, &Review{client: true}) // a message cannot force its request
-	unlessGone := func(err error) error {
-		if KindOf(err) == KindNotFound {
-			return nil
-		}
-		return err
-	}
 	if action, _ := request.Property(propAction); action == actionRemove {
 		id, _ := request.Property(propJob)
 		name, _ := id.(string)
@@ -127,9 +120,27 @@ func (b *Broker) discardJobs(ctx context.Context, r *master, request *message.Me
 	if err != nil {
 		return err
 	}
+	return b.RemoveJobs(ctx, from, to)
+}
+
+func unlessGone(err error) error {
+	if KindOf(err) == KindNotFound {
+		return nil
+	}
+	return err
+}
+
+// RemoveJobs is RemoveJob for the jobs that are due in an inclusive range of milliseconds since 1970.
+// It removes none unless the bin has space for all.
+func (b *Broker) RemoveJobs(ctx context.Context, from, to int64) error {
+	const op = "remove jobs"
+	r := b.current()
+	if r == nil {
+		return &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
+	}
 	var v volume
 	var ids []store.JobID
-	if err := r.eachJob(from, to, func(page []store.Job) error {
+	if err := r.eachJob(max(from, 1), to, func(page []store.Job) error {
 		for i := range page {
 			v, ids = v.plus(binnedVolume(&page[i])), append(ids, page[i].ID)
 		}
@@ -153,7 +164,7 @@ func (b *Broker) discardJobs(ctx context.Context, r *master, request *message.Me
 	})
 }
 
-// concurrentJobRemovals is how many removals of discardJobs share a flush of the log.
+// concurrentJobRemovals is how many removals of RemoveJobs share a flush of the log.
 const concurrentJobRemovals = 64
 
 // Reschedule moves the next delivery of a job to due. If the job's cron entry starts a series of

@@ -3,7 +3,6 @@ package jolokia
 import (
 	"encoding/hex"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -187,15 +186,6 @@ func formatJobTime(millis int64) string { return time.UnixMilli(millis).Format(t
 // ActiveMQ's scheduler. A zero time means no bound.
 func (v *view) jobs(from, to time.Time, limit int) (object, error) {
 	table := object{}
-	err := v.eachJob(from, to, limit, func(j *broker.Job) {
-		table = append(table, field{j.ID, object{{"jobId", j.ID}, {"cronEntry", j.Asked.Cron}, {"start", formatJobTime(j.Message.Timestamp)}, {"delay", j.Asked.Delay},
-			{"next", formatJobTime(j.At.Due)}, {"period", j.Asked.Period}, {"repeat", j.Left}, {"destinationName", j.Message.Destination.String()}}})
-	})
-	return table, err
-}
-
-// eachJob calls fn for the scheduled messages that jobs returns.
-func (v *view) eachJob(from, to time.Time, limit int, fn func(*broker.Job)) error {
 	after := store.JobPos{}
 	if !from.IsZero() {
 		after = store.JobPos{Due: from.UnixMilli() - 1, ID: 1<<64 - 1}
@@ -203,19 +193,20 @@ func (v *view) eachJob(from, to time.Time, limit int, fn func(*broker.Job)) erro
 	for limit > 0 {
 		page, err := v.b.Jobs(after, min(limit, 1000))
 		if err != nil || len(page) == 0 {
-			return err
+			return table, err
 		}
 		for i := range page {
 			j := &page[i]
 			if !to.IsZero() && j.At.Due > to.UnixMilli() {
-				return nil
+				return table, nil
 			}
-			fn(j)
+			table = append(table, field{j.ID, object{{"jobId", j.ID}, {"cronEntry", j.Asked.Cron}, {"start", formatJobTime(j.Message.Timestamp)}, {"delay", j.Asked.Delay},
+				{"next", formatJobTime(j.At.Due)}, {"period", j.Asked.Period}, {"repeat", j.Left}, {"destinationName", j.Message.Destination.String()}}})
 			after = j.At
 		}
 		limit -= len(page)
 	}
-	return nil
+	return table, nil
 }
 
 const maxJobs = 10_000
@@ -242,19 +233,7 @@ func (v *view) removeJobs(args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := v.s.May(model.Operator, "remove-job"); err != nil {
-		return nil, err
-	}
-	var ids []string // listed first, because producers can schedule messages faster than they are removed
-	if err := v.eachJob(from, to, math.MaxInt, func(j *broker.Job) { ids = append(ids, j.ID) }); err != nil {
-		return nil, err
-	}
-	for i, id := range ids {
-		if err := v.s.RemoveJob(v.ctx, id); err != nil && broker.KindOf(err) != broker.KindNotFound {
-			return nil, fmt.Errorf("%d of %d jobs were removed; job %s: %w", i, len(ids), id, err)
-		}
-	}
-	return nil, nil
+	return nil, v.s.RemoveJobs(v.ctx, from, to)
 }
 
 var (

@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/jolokia"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/testkit/station"
@@ -298,27 +296,21 @@ func TestPathEndsWithEscapedSlash(t *testing.T) {
 	}
 }
 
-// A hookedNode calls a function after each change.
-type hookedNode struct {
-	*station.Station
-	changed func()
-}
-
-func (n hookedNode) Changed(console.Change) { n.changed() }
-
-func TestRemoveAllJobsLeavesLaterJobs(t *testing.T) {
-	s, ask := open(t)
-	schedule := func() {
-		delay := []message.Property{{Name: "AMQ_SCHEDULED_DELAY", Value: time.Hour.Milliseconds()}}
-		if _, err := s.Broker.Post(t.Context(), &message.Message{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Properties: delay}); err != nil {
-			t.Error(err)
+func TestRemoveAllJobsRemovesAllOrNone(t *testing.T) {
+	for jobs, wantLeft := range map[int]int{2: 0, 5: 5} {
+		s := station.New(t, broker.Config{Name: "localhost", Bin: broker.Bin{Keep: time.Hour, Bytes: 30_000}})
+		server := httptest.NewServer(s.As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler()))
+		defer server.Close()
+		for range jobs {
+			m := &message.Message{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Body: make([]byte, 10_000)}
+			if _, err := s.Broker.Post(t.Context(), m.With("AMQ_SCHEDULED_DELAY", time.Hour.Milliseconds())); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	schedule()
-	s.Model.Node = hookedNode{s, sync.OnceFunc(schedule)}
-	status, _ := ask("/exec/" + bean + ",service=JobScheduler,name=JMS/removeAllJobs()")
-	if left := s.Broker.Usage().Jobs; status != 200 || left != 1 {
-		t.Errorf("status %d and %d jobs, want 200 and the later job", status, left)
+		got := string(ask(t, server.URL+"/api/jolokia", "/exec/"+bean+",service=JobScheduler,name=JMS/removeAllJobs()"))
+		if left := int(s.Broker.Usage().Jobs); left != wantLeft || strings.Contains(got, `"status":200`) != (left == 0) {
+			t.Errorf("%d of %d jobs are left, want %d: %s", left, jobs, wantLeft, got)
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -261,6 +262,15 @@ func (s *Session) Disconnect(id string) error {
 // RemoveJob removes a scheduled message.
 func (s *Session) RemoveJob(ctx context.Context, id string) error {
 	return s.onMaster(Operator, "remove-job", id+forceMark(broker.ReviewOf(ctx).Force), func(b *broker.Broker) error { return b.RemoveJob(s.withUser(ctx), id) })
+}
+
+// RemoveJobs removes the scheduled messages that are due in an inclusive range, or all of them if both times are zero.
+func (s *Session) RemoveJobs(ctx context.Context, from, to time.Time) error {
+	target, last := "all", int64(math.MaxInt64)
+	if !from.IsZero() || !to.IsZero() {
+		target, last = from.Format(time.RFC3339)+" to "+to.Format(time.RFC3339), to.UnixMilli()
+	}
+	return s.onMaster(Operator, "remove-job", target, func(b *broker.Broker) error { return b.RemoveJobs(s.withUser(ctx), from.UnixMilli(), last) })
 }
 
 // Reschedule changes the due time of a scheduled message.
