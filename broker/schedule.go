@@ -68,6 +68,9 @@ func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localCo
 	if err := from.createScheduled(ctx, s.msg); err != nil {
 		return err
 	}
+	if err := from.checkFormerOwner(ctx, s.msg); err != nil {
+		return err
+	}
 	if s.msg = from.withOwner(s.msg); from.isPermittedMigration() {
 		r.markImported(s.msg, *plan)
 	}

@@ -42,7 +42,7 @@ The command refuses a store that has no record of that master.
 	f.StringVar(&im.to.user, "to-user", "", "user name at the broker")
 	f.StringVar(&im.to.password, "to-password", "", "password at the broker")
 	f.StringVar(&im.to.tokenFile, "to-token-file", "", "`file` with an OAuth 2 token for the broker")
-	f.BoolVar(&im.merge, "merge", false, "send scheduled messages even if they could miss a recipient, or their migration is unfinished")
+	f.BoolVar(&im.merge, "merge", false, "send scheduled messages even if they could miss a recipient, their sender lacks a permission, or their migration is unfinished")
 	after := f.String("after", "", "log `entry` that the cluster has, such as 25-9f3a1c0b2d4e5f60; 0 selects all messages")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := interruptible(c.Context())

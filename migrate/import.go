@@ -19,7 +19,8 @@ type ImportOptions struct {
 	To     Broker
 	Stores []*content.Store
 	// Merge allows the import of a replica or a backup that is older than a previously imported
-	// copy. It also releases the scheduled messages that could miss a recipient, or wait in the queue [Waiting].
+	// copy. It also releases the scheduled messages that could miss a recipient, whose sender lacks a permission,
+	// or that wait in the queue [Waiting].
 	Merge bool
 	// Progress, if set, is called after each batch with the number of messages in the batch. place
 	// names the queue, subscription or XA branch, as in [Imported]. The number is 0 when the import

@@ -230,6 +230,8 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		return nil
 	case ofBridge(b) && im.store.Format != "Quorate":
 		im.warnOnce("the subscriptions of client id %s belong to a bridge: unless a network connector forwards their topics, they grow, so consume and delete them", b.Client)
+	case ofBridge(b) && !empty:
+		im.warnOnce("the subscriptions of client id %s belong to a bridge: if their messages are not forwarded, reconnect that bridge", b.Client)
 	case ofMigration && !im.options.Merge && im.store.Format != "Quorate": // a salvage returns the records to their own cluster
 		return &peer.Refused{Message: "a migration to this ActiveMQ was interrupted, so its last batch may also be at the broker that it came from: " +
 			"check that broker, and pass --merge to import this queue as it is"}
@@ -341,6 +343,9 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 			return err
 		}
 		rescheduled, err := reschedule(*m, stored, now)
+		if err == nil && im.options.Merge {
+			err = disown(rescheduled)
+		}
 		if err != nil {
 			s.refuse(m, err)
 			continue
@@ -364,6 +369,15 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 		}
 	}
 	return s.flush(ctx)
+}
+
+// disown removes the sender of a salvaged job, whose permissions the broker would otherwise check.
+func disown(m *wire.Message) error {
+	all, verbatim, err := wire.DecodeProperties(m.Properties)
+	if err == nil {
+		m.Properties, err = wire.AppendProperties(nil, slices.DeleteFunc(all, func(p wire.Property) bool { return p.Name == propOwner }), verbatim)
+	}
+	return err
 }
 
 // whyStoredJobIsHeld is heldBy for the message of a stored job.

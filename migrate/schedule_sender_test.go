@@ -1,16 +1,22 @@
 package migrate
 
 import (
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/store"
 )
 
-func TestJobOfRemovedUserStays(t *testing.T) {
+// startWithRemovedUser starts a broker with one job of the user bob, and one of the removed user ann.
+func startWithRemovedUser(t *testing.T) (*testBroker, func() *access.Guard) {
 	var guard atomic.Pointer[access.Guard]
 	setUsers := func(names ...string) {
 		users := access.NewUsers()
@@ -20,22 +26,65 @@ func TestJobOfRemovedUserStays(t *testing.T) {
 		guard.Store(&access.Guard{Login: users})
 	}
 	setUsers("admin", "ann", "bob")
-	from, to := start(t, broker.Config{Name: "old", Access: guard.Load}), start(t, broker.Config{Name: "new"})
+	b := start(t, broker.Config{Name: "old", Access: guard.Load})
 	for _, user := range []string{"ann", "bob"} {
-		from.User, from.Password = user, "pw"
-		from.send(text(queue("q"), user, wire.Property{Name: propDelay, Value: int64(3_600_000)}))
+		b.User, b.Password = user, "pw"
+		b.send(text(queue("q"), user, wire.Property{Name: propDelay, Value: int64(hourMillis)}))
 	}
 	setUsers("admin", "bob")
-	from.User = "admin"
+	b.User = "admin"
+	return b, guard.Load
+}
+
+func wantJobsOf(t *testing.T, b *testBroker, users ...string) {
+	t.Helper()
+	var got []string
+	err := b.client("").eachJob(testContext(t), func(j *job) {
+		body, _ := wire.DecodeText(j.listed.Content)
+		got = append(got, string(body))
+	})
+	if slices.Sort(got); err != nil || !slices.Equal(got, users) {
+		t.Errorf("the broker has the jobs of %q (%v), want %q", got, err, users)
+	}
+}
+
+func TestJobOfRemovedUserStays(t *testing.T) {
+	from, _ := startWithRemovedUser(t)
+	to := start(t, broker.Config{Name: "new"})
 	if p := move(t, Options{From: from.Broker, To: to.Broker}); !slices.Equal(p.Left, []Left{refusedJobs}) {
 		t.Errorf("Plan.Left = %v, want the refused job", p.Left)
 	}
-	var moved []string
-	err := to.client("").eachJob(testContext(t), func(j *job) {
-		body, _ := wire.DecodeText(j.listed.Content)
-		moved = append(moved, string(body))
-	})
-	if err != nil || !slices.Equal(moved, []string{"bob"}) {
-		t.Errorf("the new broker has the jobs %q (%v), want only bob's", moved, err)
+	wantJobsOf(t, to, "bob")
+}
+
+func TestJobOfRemovedUserIsSalvagedOnlyOnRequest(t *testing.T) {
+	from, guard := startWithRemovedUser(t)
+	jobs, err := from.node.Store.Jobs(store.JobPos{}, 2, 1<<20)
+	if err != nil {
+		t.Fatal(err)
 	}
+	files, messages := &content.Store{Format: "Quorate"}, listStore{}
+	for i, j := range jobs {
+		m, err := message.DecodeHeader(j.Header)
+		if err == nil {
+			m.Body, err = from.node.Store.JobBody(&j)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		messages = append(messages, openwire.Export(m, m.Destination))
+		files.Jobs, files.Reader = append(files.Jobs, content.Job{ID: fmt.Sprint(j.ID, "-0"), Next: j.Due, Message: content.Ref{Position: int64(i)}}), messages
+	}
+	to := start(t, broker.Config{Name: "new", Access: guard})
+	to.User, to.Password = "admin", "pw"
+	salvage := func(merge bool) {
+		results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{files}, Merge: merge})
+		if err != nil || results[0].Complete() != merge {
+			t.Fatalf("with Merge %t: %+v, %v", merge, results, err)
+		}
+	}
+	salvage(false)
+	wantJobsOf(t, to, "bob")
+	salvage(true)
+	wantJobsOf(t, to, "ann", "bob")
 }
