@@ -63,7 +63,6 @@ type mailbox struct {
 
 	backfilled  chan struct{} // closed when the backfill has ended; nil if there was none
 	backfillErr error         // why the subscription was refused; valid when backfilled is closed
-	recovering  atomic.Bool   // a consumer is in recoverUnused
 
 	topicLedger *ledger // the topic's ledger, for a subscription to exactly one topic; otherwise nil
 

@@ -297,9 +297,14 @@ func (b *sessionBatch) createDurable(t *session.Target, spec *Spec, all []messag
 			return err
 		}
 	}
-	b.batch.CreateQueue(store.KindSubscription, subscriptionName(subscriber{want.Client, want.Name}), &want)
-	b.then(func(out *store.Outcome) {
-		c.r.createdDurable(*out, nil, want, taken, nil)
+	var f *backfill
+	if t.Action == session.Create && t.Replaces == "" && c.r.rules().Policies.mayBuffer(want.Topic) {
+		spec.Retroactive = true
+		f = newBackfill(&Subscription{conn: c, spec: *spec}) // the session's consumer waits for it
+	}
+	created := c.r.logDurable(&b.batch, want, f)
+	b.effects = append(b.effects, func(outs []store.Outcome) {
+		created(outs, taken)
 		taken = charge{}
 	})
 	return nil

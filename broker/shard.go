@@ -185,7 +185,7 @@ func (s *shard) handle(ev *event) {
 				s.mark(l.box) // skipTurns ends the turn of a copy that is dropped here
 			}
 			if l.accepts(ev.msg, ev.from) {
-				if !ev.audit.repeats(l) {
+				if !ev.audit.repeats(l, ev.msg) {
 					s.volatile(l.box, ev.msg, ev.from)
 				}
 				if ev.from == nil {

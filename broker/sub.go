@@ -204,9 +204,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 			err = s.openBrowser(all)
 		}
 	case spec.durable():
-		if err = s.openDurable(all); err == nil {
-			s.recoverUnused()
-		}
+		err = s.openDurable(all)
 	default:
 		c.r.advisor.awaitQueued(c.ctx, s)
 		err = s.openRecorded(all)

@@ -65,6 +65,10 @@ type backfill struct {
 	bytes  int
 }
 
+func newBackfill(s *Subscription) *backfill {
+	return &backfill{r: s.conn.r, sub: s, principal: s.conn.principal.Load()}
+}
+
 type sourceLane struct {
 	from *mailbox
 	lane store.Lane
@@ -574,8 +578,8 @@ func (f *backfill) add(m *message.Message, header []byte) {
 	box, size := f.box, len(header)+len(m.Body)
 	if box.bounded(false) { // no other message is routed to the subscription yet
 		if o := box.full(volume{int64(len(f.copies)), int64(f.bytes)}, volume{1, int64(size)}); o != nil {
-			if strings.HasPrefix(box.durable.Name, bridgePrefix) { // a refusal would keep all new messages from the remote subscribers
-				if f.r.usage.shouldLog("bridge backfill") {
+			if box.ofBridge() || namesMQTTSubscription(box.durable.Name) { // these cannot decline the replay, so a refusal would keep all new messages from them
+				if f.r.usage.shouldLog("partial backfill") {
 					f.r.cfg.Logger.Warn("A retroactive durable subscription may lack earlier messages", "client", box.durable.Client, "subscription", box.durable.Name)
 				}
 				return

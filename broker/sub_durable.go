@@ -219,34 +219,47 @@ func (r *master) createTopicOf(sub *store.Subscription, by creator) (err error) 
 
 // createDurable logs a new durable subscription, and waits for its backfill if it needs one.
 func (s *Subscription) createDurable(want store.Subscription, taken charge) error {
-	c, name := s.conn, subscriptionName(subscriber{want.Client, want.Name})
-	var b store.Batch
+	c := s.conn
 	var f *backfill
 	if s.mayRecover() {
-		f = &backfill{r: c.r, sub: s, principal: c.principal.Load()}
+		f = newBackfill(s)
 		if err := c.mayReadDurable(want); err != nil { // a replacement has waited for the log since the last check
 			c.r.registry.resources.release(&taken)
 			return err
 		}
-		f.mark(&b, name)
 	}
-	b.CreateQueue(store.KindSubscription, name, &want)
+	var b store.Batch
+	created := c.r.logDurable(&b, want, f)
 	err := c.r.proposeThen(c.ctx, "subscribe", &b, func(res store.Result, err error) {
 		if err != nil {
 			c.r.registry.resources.release(&taken)
 			return
 		}
-		if f != nil {
-			f.marker = res.Ops[0].Queue
-		}
-		if c.r.createdDurable(res.Ops[len(res.Ops)-1], nil, want, taken, f); f != nil && f.box == nil { // another consumer was first
-			f.unmark()
-		}
+		created(res.Ops, taken)
 	})
 	if err != nil || f == nil || f.box == nil {
 		return err
 	}
 	return c.awaitBackfill(f.box)
+}
+
+// logDurable adds a new durable subscription to a batch. The caller passes the batch's outcomes and the subscription's
+// charge to created, which also starts f. f may be nil.
+func (r *master) logDurable(b *store.Batch, want store.Subscription, f *backfill) (created func([]store.Outcome, charge)) {
+	name := subscriptionName(subscriber{want.Client, want.Name})
+	if f != nil {
+		f.mark(b, name)
+	}
+	i := b.Len()
+	b.CreateQueue(store.KindSubscription, name, &want)
+	return func(outs []store.Outcome, taken charge) {
+		if f != nil {
+			f.marker = outs[i-1].Queue
+		}
+		if r.createdDurable(outs[i], nil, want, taken, f); f != nil && f.box == nil { // another consumer was first
+			f.unmark()
+		}
+	}
 }
 
 // createdDurable handles the outcome of the creation of a durable subscription. A subscription that

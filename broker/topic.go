@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
@@ -145,10 +146,19 @@ func newTopicAudit(topics int) *topicAudit {
 	return new(topicAudit)
 }
 
-// repeats reports whether l has the message already, and its policy allows only one copy. A bridge
-// needs the copy of each topic. a may be nil.
-func (a *topicAudit) repeats(l *source) bool {
-	return a != nil && l.box.policy().Audit && l.sub.isApplication() && a.has(l)
+// repeats reports whether l has the message already, and gets only one copy. a may be nil.
+func (a *topicAudit) repeats(l *source, m *message.Message) bool {
+	return a != nil && l.audits(m) && a.has(l)
+}
+
+// audits reports whether the copy m stands for the message's copies in other topics. A bridge needs the copy of each topic.
+func (l *source) audits(m *message.Message) bool {
+	return l.box.policy().Audit && l.sub.isApplication() && !l.sub.mayHide(m)
+}
+
+// mayHide reports whether the subscription's protocol may skip m because of its topic.
+func (s *Subscription) mayHide(m *message.Message) bool {
+	return reached.Reserved(m.Destination.Name) && !reached.Reserved(s.spec.Destination.Name) && strings.HasPrefix(s.conn.info.Protocol, "mqtt")
 }
 
 // has reports whether a source or mailbox has the message already, and records that it has. a may be nil.

@@ -514,19 +514,6 @@ func TestSharedSubscriptionReplaysOnce(t *testing.T) {
 	})
 }
 
-// MQTT creates a subscription before its consumer.
-func TestUnusedSubscriptionGetsBufferedMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, withPolicy(func(p *Policy) { p.Recovery = RecoverLast }))
-		a, spec := r.connect("a"), Spec{Destination: topicNamed("t"), DurableName: "d"}
-		a.sendVolatile(topicNamed("t"), "1")
-		a.subscribe(spec).Close(nil)
-		spec.Retroactive = true
-		a.subscribe(spec)
-		a.wantSettled("1")
-	})
-}
-
 // A message that is published during the replay is also in the backlog that the backfill copies afterwards.
 func TestMessageDuringReplayIsBackfilledOnce(t *testing.T) {
 	for _, retain := range []bool{false, true} {
@@ -620,6 +607,23 @@ func TestBufferedListIsReplayedOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReplayKeepsTheSelectedCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPolicy(func(p *Policy) { p.Recovery, p.Audit = RecoverCount, true })(c)
+			c.Virtual = forwardingTopic("in", "t.a")
+			c.Virtual.Composites = append(c.Virtual.Composites, forwardingTopic("t.a", "t.b").Composites...)
+			c.Virtual.Composites[1].ForwardOnly = false
+		})
+		a := r.connect("a")
+		a.send(persistent(topicNamed("in"), "1"), nil)
+		a.subscribe(Spec{Destination: topicNamed("t.a,t.b"), Retroactive: true, Selector: "JMSDestination = 'topic://t.a'"})
+		if got := a.settledBodies(); len(got) != 1 {
+			t.Errorf("got %q, want one copy", got)
+		}
+	})
 }
 
 // The replay gives a durable subscription one copy of a message that several of its topics retain.

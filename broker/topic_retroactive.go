@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/reached"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -193,7 +194,7 @@ func (l *source) replay(m *message.Message, admitted int64) {
 // replayBuffered is replay for the message of a buffer. Like topicAudit.repeats, it omits a message that another
 // topic has replayed. The registry's lock is held.
 func (l *source) replayBuffered(m *message.Message, admitted int64) {
-	if s := l.sub; strings.Contains(textProperty(m, reached.Property), ",") && l.box.policy().Audit && s.isApplication() {
+	if s := l.sub; strings.Contains(textProperty(m, reached.Property), ",") && l.audits(m) && selects(s.selector, m) {
 		digest := contentDigest(m)
 		if first, ok := s.replayedBy[digest]; ok && first != m.Destination.Name {
 			return
@@ -258,28 +259,15 @@ func (s *Subscription) mayRecover() bool {
 	})
 }
 
-// recoverUnused passes the buffered messages to a durable subscription that has never received a message.
-// An MQTT session needs it, because it creates its subscriptions without a consumer, and so without a backfill.
-func (s *Subscription) recoverUnused() {
-	box := s.storedMailbox()
-	if box == nil || !s.mayRecover() || s.conn.info.Protocol == internalProtocol || !box.recovering.CompareAndSwap(false, true) {
-		return
-	}
-	defer box.recovering.Store(false)
-	if info, ok := s.conn.r.cfg.Store.Queue(box.id); !ok || info.Last != 0 || box.pending() != 0 { // a handover enqueues nothing
-		return
-	}
-	if buffered := s.bufferedFor(box); box.stats.enqueued.Load() == 0 { // a message that arrived in the meantime may also be in a buffer
-		for _, m := range buffered {
-			box.enqueueVolatile(box.replayed(m), nil, 0)
-		}
-	}
-}
-
 // bufferedFor returns the messages that the buffers of its topics have for a durable subscription.
 func (s *Subscription) bufferedFor(box *mailbox) (all []*message.Message) {
+	var hidden []*message.Message // last, because a backfill keeps the first copy of each message
 	add := func(m *message.Message, _ int64) {
-		if selects(s.selector, m) {
+		switch {
+		case !selects(s.selector, m):
+		case s.mayHide(m):
+			hidden = append(hidden, m)
+		default:
 			all = append(all, m)
 		}
 	}
@@ -294,12 +282,22 @@ func (s *Subscription) bufferedFor(box *mailbox) (all []*message.Message) {
 		add(m, 0)
 	}
 	s.buffered = nil
-	return all
+	return append(all, hidden...)
 }
 
 // recovers reports whether any policy keeps messages for retroactive subscriptions.
 func (ps *Policies) recovers() bool {
 	return ps.any(func(p *Policy) bool { return p.Recovery != RecoverNothing })
+}
+
+// mayBuffer reports whether a topic that a pattern reaches can have a retroactiveBuffer.
+func (ps *Policies) mayBuffer(pattern string) bool {
+	for i := range ps.Entries {
+		if e := &ps.Entries[i]; e.Policy.Recovery != RecoverNothing && wildcard.Overlap(e.Pattern, pattern) {
+			return true
+		}
+	}
+	return ps.Default != nil && ps.Default.Policy.Recovery != RecoverNothing
 }
 
 // recovering returns the topics that one of the names reaches and that have a retroactiveBuffer.

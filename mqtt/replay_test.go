@@ -1,0 +1,64 @@
+package mqtt
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/mqtt/wire"
+)
+
+// serveBuffered starts a broker whose topics keep their messages for new subscribers.
+func serveBuffered(t *testing.T) (n *solo.Node, address string, post func(topics, body string)) {
+	p := broker.DefaultPolicy()
+	p.Recovery, p.Audit = broker.RecoverCount, true
+	n, address = serve(t, broker.Config{Policies: broker.Policies{Entries: []broker.Entry{{Pattern: ">", Policy: p}}}}, Options{})
+	return n, address, func(topics, body string) {
+		if _, err := n.Broker.Post(t.Context(), &message.Message{Destination: message.Topics(topics), Persistent: true, Body: []byte(body)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestReplayOfASessionSurvivesAFailover(t *testing.T) {
+	for _, filter := range []string{"t/#", "$share/g/t/#"} {
+		solo.Test(t, func(t *testing.T) {
+			n, address, post := serveBuffered(t)
+			post("t.a,t.b", "old")
+			sub, _ := login(t, address, "sub", keepSession)
+			sub.subscribe(2, filter)
+			first := want[*wire.Publish](sub)
+			sub.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
+			sub.wantEnd()
+			n.Crash()
+			post("t.a", "new")
+			sub, _ = login(t, address, "sub", keepSession)
+			if again := sub.receive(first.Topic, "old"); first.QoS == 2 && again.ID != first.ID {
+				t.Errorf("the identifier has changed from %d to %d", first.ID, again.ID)
+			}
+			sub.receive("t/a", "new")
+		})
+	}
+}
+
+// The copy that a wildcard hides must not count as the subscriber's one copy [MQTT-4.7.2-1].
+func TestHiddenCopyReplacesNoVisibleOne(t *testing.T) {
+	for _, clean := range []bool{true, false} {
+		solo.Test(t, func(t *testing.T) {
+			_, address, post := serveBuffered(t)
+			send := func() {
+				post("a.x,$app.x", "1")
+				post("$app.x,a.x", "2")
+			}
+			send()
+			sub, _ := login(t, address, "sub", func(c *wire.Connect) { c.Clean = clean })
+			sub.subscribe(1, "+/x")
+			send()
+			for _, body := range []string{"1", "2", "1", "2"} {
+				sub.receive("a/x", body)
+			}
+			sub.sync()
+		})
+	}
+}
