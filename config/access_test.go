@@ -321,3 +321,12 @@ func TestEmptyValuesAreReported(t *testing.T) {
 		}
 	}
 }
+
+func TestBlankVariableRemovesNoSetting(t *testing.T) {
+	if _, report := loadAccess(t, Sources{Environ: []string{"QUORATE_SECURITY_TOKEN=\n"}, document: []byte(`<broker/>`)}); !strings.Contains(report, "consists of white space") {
+		t.Errorf("a blank token is not refused: %s", report)
+	}
+	if _, report := loadAccess(t, Sources{Environ: []string{"QUORATE_BROKER_NAME= "}, document: []byte(`<broker/>`)}); strings.Contains(report, "QUORATE_BROKER_NAME") {
+		t.Errorf("a blank variable is applied: %s", report)
+	}
+}

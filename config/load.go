@@ -302,7 +302,7 @@ func (l *loader) environment() {
 		if k.Env == "" {
 			continue
 		}
-		if v, ok := l.env(k.Env); ok && v != "" {
+		if v, ok := l.env(k.Env); ok && v != "" && (k.Secret || strings.TrimSpace(v) != "") { // checkValue refuses a blank secret
 			l.setOverride(k, k.Env, v)
 		}
 	}

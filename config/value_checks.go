@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -44,6 +45,8 @@ func checkValue(k *Key, value string) error {
 	switch {
 	case wholeExpression.MatchString(value):
 		return errExpression
+	case k.Secret && value != "" && strings.TrimSpace(value) == "":
+		return errors.New("the secret consists of white space, which would protect nothing: give it a value, or remove the setting")
 	case k.Secret:
 		return nil
 	case innerExpression.MatchString(value):
