@@ -85,8 +85,8 @@ func Open(ctx context.Context, disk recovery.FS, dir string, known *replica.Land
 		r.Close()
 		return nil, 0, fmt.Errorf("read %s: %w", dir, err)
 	}
-	if r.hasJobs {
-		s.Warn("empty queues and subscriptions are included, because a scheduled message may be routed to them: delete again any that were deleted in the cluster")
+	if r.withEmpty {
+		s.Warn("empty queues and subscriptions are included, because a scheduled message or an earlier import may need them: delete again any that were deleted in the cluster")
 	}
 	if r.lost > 0 {
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: "damaged messages are left out", Messages: r.lost})
@@ -104,37 +104,6 @@ func historyOf(disk recovery.FS, dir string, log *wal.Log) []byte {
 		return history
 	}
 	return replica.StoredHistory(disk, dir, log)
-}
-
-// distrustLedger removes the record of earlier imports from an incomplete list. With that record, the cluster would
-// skip the missing messages when they are imported again from their source.
-func distrustLedger(s *content.Store) {
-	if i := slices.IndexFunc(s.Backlogs, func(b *content.Backlog) bool { return b.Queue == migrate.Ledger }); i >= 0 && len(s.Damage) > 0 {
-		s.Backlogs = slices.Delete(s.Backlogs, i, i+1)
-		s.Warn("the queue %s is left out, because messages may be missing: repeating an earlier import brings them back, and duplicates the others", migrate.Ledger)
-	}
-}
-
-// distrustBatches removes the batch records of a migration from an incomplete list. With such a record, the resumed
-// migration would delete the missing messages at its source. The records of staged jobs stay, because they prove no arrival.
-func distrustBatches(s *content.Store) {
-	i := slices.IndexFunc(s.Backlogs, func(b *content.Backlog) bool { return b.Queue == migrate.Records })
-	if i < 0 || len(s.Damage) == 0 {
-		return
-	}
-	b := s.Backlogs[i]
-	before := len(b.Messages)
-	b.Messages = slices.DeleteFunc(b.Messages, func(ref content.Ref) bool {
-		m, err := s.Read(ref)
-		if err != nil {
-			return true
-		}
-		properties, _ := wire.DecodeMap(m.Properties) // an unreadable record is removed too
-		return !slices.Contains(properties, wire.Property{Name: "place", Value: "staged"})
-	})
-	if len(b.Messages) < before {
-		s.Warn("the batch records in %s are left out, because messages may be missing: resuming the migration moves its last batch again, which can create duplicates", migrate.Records)
-	}
 }
 
 // unsearched lists the directories in which a node has set other data aside, with the next step for each.
@@ -171,7 +140,7 @@ type reader struct {
 	places []place
 	lost   int // messages whose entry or body is unreadable
 
-	hasJobs bool // includes the jobs that a migration has staged
+	withEmpty bool // see needsEmptyTargets
 
 	notes map[string][]string // by owner; nil until Members needs them
 }
@@ -188,17 +157,19 @@ func (r *reader) ref(p place) content.Ref {
 	return content.Ref{Position: int64(len(r.places) - 1)}
 }
 
-func (r *reader) list(ctx context.Context, s *content.Store) error {
+func (r *reader) list(ctx context.Context, s *content.Store) (err error) {
 	if err := r.listJobs(ctx, s); err != nil {
 		return err
 	}
-	r.hasJobs = len(s.Jobs) > 0 || slices.ContainsFunc(r.state.Queues(), func(q store.QueueInfo) bool { return q.Name == migrate.Waiting && q.Depth > 0 })
+	if r.withEmpty, err = r.needsEmptyTargets(ctx, s); err != nil {
+		return err
+	}
 	for _, q := range r.state.Queues() {
 		refs, err := r.listQueue(ctx, &q)
 		switch sub := q.Subscription; {
 		case err != nil:
 			return err
-		case len(refs) == 0 && (!r.hasJobs || !mayAwaitJob(&q)):
+		case len(refs) == 0 && (!r.withEmpty || !mayAwaitJob(&q)):
 		case sub == nil:
 			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: content.Target{Queue: q.Name}, Messages: refs})
 		case isOwnState(sub):
@@ -215,13 +186,29 @@ func (r *reader) list(ctx context.Context, s *content.Store) error {
 	if binned > 0 {
 		s.Warn("the %d messages in the bin are left out: keep this store if you may need them", binned)
 	}
+	var prepared []store.Xid
 	for _, b := range r.state.Branches() {
-		if b.Sends > 0 {
+		if prepared = append(prepared, b.Xid); b.Sends > 0 {
 			s.Warn("the %d messages of the prepared XA transaction %v are left out: keep this store unless the cluster has that transaction", b.Sends, b.Xid)
 		}
 	}
+	distrustBranches(s, prepared)
 	s.Normalize()
 	return nil
+}
+
+// needsEmptyTargets reports whether the list has jobs, which may be routed to any target, or records of an import. With those
+// records, a repeated import creates no target.
+func (r *reader) needsEmptyTargets(ctx context.Context, s *content.Store) (bool, error) {
+	if staged, _ := r.state.Lookup(store.KindQueue, migrate.Waiting); len(s.Jobs) > 0 || staged.Depth > 0 {
+		return true, nil
+	}
+	ledger, exists := r.state.Lookup(store.KindQueue, migrate.Ledger)
+	if !exists {
+		return false, nil
+	}
+	records, err := (&reader{state: r.state, after: r.after}).listQueue(ctx, &ledger)
+	return len(records) > 0, err
 }
 
 // mayAwaitJob reports whether q is an application's queue or durable subscription. Its name cannot rule out a

@@ -304,24 +304,27 @@ func TestMessageKeepsItsRecordedTopic(t *testing.T) {
 	}
 }
 
-func TestMembersOfASharedSubscription(t *testing.T) {
+// salvageOf creates queues, gives the first one some messages, and opens the store.
+func salvageOf(t *testing.T, create *store.Batch, messages ...*message.Message) *content.Store {
 	h, dir := lone.Start(t, vfs.NewMem()), t.TempDir()
-	apply := func(b *store.Batch) {
+	apply := func(b *store.Batch) (first store.QueueID) {
 		done := make(chan error, 1)
-		h.Store.Propose(b, func(_ store.Result, err error) { done <- err })
+		h.Store.Propose(b, func(res store.Result, err error) {
+			if err == nil && len(res.Ops) > 0 {
+				first = res.Ops[0].Queue
+			}
+			done <- err
+		})
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
+		return first
 	}
-	var create, notes store.Batch
-	create.CreateQueue(store.KindSubscription, ":own", &store.Subscription{Name: "own", Topic: "own"})
-	apply(&create)
-	q, _ := h.Store.Lookup(store.KindSubscription, ":own")
-	for _, n := range [][2]string{{"$share/g/t", "worker"}, {"$share/g/t", "\x00"}, {"$share/g/t", "expired"}, {"expired", "left 1 1"}, {"$share/g/u", "other"}} {
-		m := &message.Message{Destination: message.Destination{Kind: message.TempQueue, Name: n[0]}, ID: n[1]}
-		notes.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: q.ID}}, Header: m.AppendHeader(nil)})
+	q, fill := apply(create), new(store.Batch)
+	for _, m := range messages {
+		fill.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: q}}, Header: m.AppendHeader(nil)})
 	}
-	apply(&notes)
+	apply(fill)
 	h.Stop()
 	if _, err := vfs.Clone(h.FS, vfs.Default, lone.Dir, dir); err != nil {
 		t.Fatal(err)
@@ -330,8 +333,37 @@ func TestMembersOfASharedSubscription(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.Close()
-	if got, err := s.Reader.(*reader).Members("$share/g", "SHARED:t"); err != nil || !reflect.DeepEqual(got, []string{"worker"}) {
+	t.Cleanup(func() { s.Close() })
+	return s
+}
+
+func TestMembersOfASharedSubscription(t *testing.T) {
+	var create store.Batch
+	create.CreateQueue(store.KindSubscription, ":own", &store.Subscription{Name: "own", Topic: "own"})
+	var notes []*message.Message
+	for _, n := range [][2]string{{"$share/g/t", "worker"}, {"$share/g/t", "\x00"}, {"$share/g/t", "expired"}, {"expired", "left 1 1"}, {"$share/g/u", "other"}} {
+		notes = append(notes, &message.Message{Destination: message.Destination{Kind: message.TempQueue, Name: n[0]}, ID: n[1]})
+	}
+	if got, err := salvageOf(t, &create, notes...).Reader.(*reader).Members("$share/g", "SHARED:t"); err != nil || !reflect.DeepEqual(got, []string{"worker"}) {
 		t.Errorf("Members = %q, %v", got, err)
+	}
+}
+
+func TestLedgerBringsTheEmptyQueues(t *testing.T) {
+	for first, want := range map[string]int{"q": 1, migrate.Ledger: 2} {
+		var create store.Batch
+		create.CreateQueue(store.KindQueue, first, nil)
+		create.CreateQueue(store.KindQueue, "empty", nil)
+		if s := salvageOf(t, &create, new(message.Message)); len(s.Backlogs) != want {
+			t.Errorf("with a message in %s: %v, want %d queues", first, s.Backlogs, want)
+		}
+	}
+}
+
+func TestRecordsOfPreparedBranchesAreLeftOut(t *testing.T) {
+	b := &content.Backlog{Target: content.Target{Queue: migrate.Ledger}, Messages: []content.Ref{{}, {Position: 1}}}
+	s := content.Store{Backlogs: []*content.Backlog{b}, Reader: recordPlaces{"XA branch 1:67:62", "XA branch 2:67:62"}}
+	if distrustBranches(&s, []store.Xid{{Format: 1, Global: "g", Branch: "b"}}); len(b.Messages) != 1 || b.Messages[0].Position != 1 {
+		t.Errorf("records %v, want only that of the completed branch", b.Messages)
 	}
 }
