@@ -321,7 +321,7 @@ func (r *master) sweep() {
 	}
 	if r.cfg.IdleDurables > 0 {
 		for _, b := range r.registry.boxes() {
-			if b.timedOut() {
+			if b.timedOut() && b.lastUse.idle(r.now()-r.offlineTime(b.durable)) {
 				r.collectDurable(b)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -253,7 +254,8 @@ func (b *mailbox) fateOf(e *queue.Entry, m *message.Message, cause queue.Cause) 
 		if len(names) == 0 && p.discards(volatile, cause) { // the rules have changed, so the topic is unknown
 			p = DefaultPolicy().DeadLetter
 		}
-		for _, name := range names {
+		ordinary := slices.DeleteFunc(slices.Clone(names), reached.Reserved) // first, because the subscriber may skip a retry under another name
+		for _, name := range append(ordinary, names...) {
 			if own := b.topicDeadLetter(name, cause); !own.discards(volatile, cause) && (!found || own.keepsLonger(&p)) {
 				if p, found = own, true; !from.Composite() { // the list of a bridge's subscription stays whole
 					from = message.Destination{Kind: message.Topic, Name: name}

@@ -31,10 +31,10 @@ func (b *mailbox) hides(m *message.Message) bool {
 		(slices.ContainsFunc(b.shard.r.reachedTopics(m), reached.Reserved) || !m.Destination.Kind.IsTopic() && reached.Reserved(m.Original.Name))
 }
 
-// timedOut reports whether the next sweep deletes a durable subscription.
+// timedOut reports whether the next sweep may delete a durable subscription, or its MQTT session.
 func (b *mailbox) timedOut() bool {
 	r := b.shard.r
-	return r.cfg.IdleDurables > 0 && b.durable != nil && !b.active.Load() && b.lastUse.idle(r.now()-r.offlineTime(b.durable))
+	return r.cfg.IdleDurables > 0 && b.durable != nil && !b.active.Load() && b.lastUse.idle(r.now()-r.cfg.IdleDurables.Milliseconds())
 }
 
 // isTransient reports whether a stored subscription is deleted soon unless it has a consumer.
@@ -74,7 +74,21 @@ func (r *master) checkNotEnding(op string, s *store.Subscription, box *mailbox) 
 		return errorf(KindInUse, op, "client %q is connected without the subscription %q, and would not find it: disconnect the client, "+
 			"or let it subscribe with QoS 1 or 2 in a persistent session", s.Client, s.Name)
 	}
+	for _, client := range r.sessionsOf(migrationTarget{durable: s}) {
+		r.restartOfflineTime(client)
+	}
 	return nil
+}
+
+// restartOfflineTime makes offlineDurableSubscriberTimeout begin again for an MQTT session. It returns the connection that
+// holds the client id, or nil. The sweeper checks the time again after it has taken that id.
+func (r *master) restartOfflineTime(client string) (holder *localConn) {
+	r.conns.Lock()
+	defer r.conns.Unlock()
+	if r.conns.connected != nil {
+		r.conns.connected[client] = true
+	}
+	return r.conns.clients[clientKey{id: client}]
 }
 
 func (r *master) hasMQTTClient(id string) bool {
@@ -100,6 +114,9 @@ func (r *master) originalQueue(ctx context.Context, op string, d message.Destina
 		if err := r.checkClientFinds(op, d); err != nil {
 			return nil, err
 		}
+	}
+	if session.IsQueue(d.Name) {
+		r.restartOfflineTime(session.ClientOf(d.Name))
 	}
 	return r.queueOrStandIn(ctx, op, d, creator{})
 }

@@ -58,14 +58,36 @@ func TestMoveToASessionQueueThatSkipsTheTopic(t *testing.T) {
 }
 
 func TestMoveToASubscriptionBeyondItsOfflineTimeout(t *testing.T) {
+	for _, name := range []string{"s", "AT_LEAST_ONCE:t"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) { c.IdleDurables, c.GCPeriod = time.Minute, time.Hour })
+			c := r.connect("c")
+			r.must(wait(t, c.subscribe(Spec{Destination: topicNamed("t"), DurableName: name}).Close))
+			c.sends(queueNamed("q"), 1, 1)
+			time.Sleep(2 * time.Minute) // simulated time
+			if change, err := r.b.Move(t.Context(), "q", Selection{}, topicNamed("t")); change.Done != 0 || change.Left != 1 {
+				t.Errorf("Move = %+v, %v", change, err)
+			}
+		})
+	}
+}
+
+func TestRetryUsesATopicThatTheSessionSees(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(c *Config) { c.IdleDurables, c.GCPeriod = time.Minute, time.Hour })
+		r := newRig(t, nil)
 		c := r.connect("c")
-		r.must(wait(t, c.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"}).Close))
-		c.sends(queueNamed("q"), 1, 1)
-		time.Sleep(2 * time.Minute) // simulated time
-		if change, err := r.b.Move(t.Context(), "q", Selection{}, topicNamed("t")); change.Done != 0 || change.Left != 1 {
-			t.Errorf("Move = %+v, %v", change, err)
+		c.subscribe(Spec{Destination: topicNamed("*.b"), DurableName: "AT_LEAST_ONCE:+/b"})
+		for _, topics := range []string{"$a.b,t.b", "$a.b"} {
+			c.send(persistent(topicNamed(topics), "1"), nil)
+			r.settleAs(c.expect("1")[0], Outcome{Result: Rejected})
+		}
+		synctest.Wait()
+		r.b.Came()
+		if change, err := r.b.SendBack(t.Context(), sharedDLQ.Name, Selection{}); change.Done != 1 || change.Left != 1 {
+			t.Fatalf("SendBack = %+v, %v", change, err)
+		}
+		if c.expectAt(t, topicNamed("t.b")); !r.b.Came()["c"] {
+			t.Error("the session's offline time has not restarted")
 		}
 	})
 }

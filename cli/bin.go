@@ -52,7 +52,7 @@ func binRestoreCommand() *cobra.Command {
 		Use: "restore ID", Short: "Restore the messages of a bin entry to their original destination", Args: cobra.ExactArgs(1),
 		Long: `Restores the entry that 'quorate bin list' shows as ID. The messages are added after those
 that are in the queue now. A deleted queue is created again. An interrupted restore can be
-repeated and creates no duplicates.`,
+repeated and creates no duplicates. A restored scheduled message gets a new job id.`,
 	}
 	s := reviewOf(c, false)
 	c.RunE = func(c *cobra.Command, args []string) error {

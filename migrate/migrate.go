@@ -482,7 +482,10 @@ func (m *mover) pass(ctx context.Context) error {
 	if err := m.passSchedule(ctx); err != nil {
 		return err
 	}
-	return m.moveQueues(ctx, state)
+	if err := m.moveQueues(ctx, state); err != nil {
+		return err
+	}
+	return m.reportExchanges(ctx)
 }
 
 func (m *mover) moveQueues(ctx context.Context, state *brokerState) error {

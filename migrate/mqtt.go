@@ -142,6 +142,47 @@ func (m *mover) keepRecipients(ctx context.Context, state *brokerState) error {
 	return nil
 }
 
+// reportExchanges adds to Plan.Left the MQTT sessions with unfinished QoS 2 deliveries. Only the old broker can release them.
+// Until then, a client may withhold such a message from its application, or drop a new one with its packet identifier.
+func (m *mover) reportExchanges(ctx context.Context) error {
+	if !m.from.isQuorate() {
+		return nil
+	}
+	asked := map[string]bool{}
+	ask := func(owner, place, client, name string) error {
+		if asked[owner] || slices.ContainsFunc(m.plan.Left, func(l Left) bool { return l.Place == place }) {
+			return nil
+		}
+		asked[owner] = true
+		answer, err := m.from.query(ctx, "exchanges %+q %+q", client, name)
+		switch _, n, known := strings.Cut(answer, "unfinished deliveries: "); {
+		case err != nil:
+			return m.recordRefusal(place, err)
+		case !known:
+			m.warnOnce("the old broker does not report unfinished MQTT QoS 2 deliveries: connect each QoS 2 subscriber to it once more, before that client uses the new broker")
+		case n != "0":
+			m.plan.Left = append(m.plan.Left, Left{place, "its MQTT client has unfinished QoS 2 deliveries, which cannot move: connect that client to the old broker once more " +
+				"before it uses the new one, or delete its subscriptions there to give them up, and run this again"})
+		}
+		return nil
+	}
+	for _, s := range m.plan.Subscriptions {
+		if s.isMQTT() {
+			if err := ask(s.Client, s.place(), s.Client, s.Name); err != nil {
+				return err
+			}
+		}
+	}
+	for _, q := range m.plan.Queues {
+		if session.IsQueue(q.Name) {
+			if err := ask(session.ClientOf(q.Name), "queue://"+q.Name, "", q.Name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // A memberLister is the content.Reader of a store that can have shared MQTT subscriptions.
 type memberLister interface {
 	// Members returns the client ids of the persistent members of a subscription.

@@ -170,6 +170,12 @@ func (s *testBroker) leaveSession(client, filter string, expiry byte) {
 func (s *testBroker) expireSession(client, filter string) {
 	s.t.Helper()
 	s.leaveSession(client, filter, 255)
+	s.replaceNotes(client, "left ", session.Departure{At: 1, Expiry: 1}.Note())
+}
+
+// replaceNotes replaces the notes of a session that have a prefix.
+func (s *testBroker) replaceNotes(client, prefix, note string) {
+	s.t.Helper()
 	conn, err := s.node.Broker.Connect(broker.ConnInfo{Protocol: "test"}, nil)
 	if err != nil {
 		s.t.Fatal(err)
@@ -177,9 +183,23 @@ func (s *testBroker) expireSession(client, filter string) {
 	defer conn.Close()
 	notes, err := conn.Notes(client)
 	done := make(chan error, 2)
-	conn.Forget(client, slices.DeleteFunc(notes, func(n string) bool { return !strings.HasPrefix(n, "left ") }), func(err error) { done <- err })
-	if err := errors.Join(err, conn.Note(client, session.Departure{At: 1, Expiry: 1}.Note(), func(err error) { done <- err }), <-done, <-done); err != nil {
+	conn.Forget(client, slices.DeleteFunc(notes, func(n string) bool { return !strings.HasPrefix(n, prefix) }), func(err error) { done <- err })
+	if err := errors.Join(err, conn.Note(client, note, func(err error) { done <- err }), <-done, <-done); err != nil {
 		s.t.Fatal(err)
+	}
+}
+
+func TestUnfinishedQoS2DeliveryIsReported(t *testing.T) {
+	at := session.Position{Queue: 9, Seq: 1, ID: 40000}
+	for _, client := range []string{"dev", "virtual"} {
+		from, _, o := startBrokers(t)
+		from.leaveSession(client, "t", 255)
+		for note, want := range map[string]int{at.SentNote(): 1, at.ReleasedNote(): 1, session.RetainedNote("t"): 0} {
+			from.replaceNotes(client, "o", note) // the prefix of all three
+			if left := move(t, o).Left; len(left) != want {
+				t.Errorf("%s with the note %q: left %v", client, note, left)
+			}
+		}
 	}
 }
 

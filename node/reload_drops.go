@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/store"
 )
 
@@ -187,6 +188,8 @@ func retentionDrops(st *store.Store, queues []store.QueueInfo, old, next *retent
 	for _, q := range queues {
 		if q.Depth > 0 && isClientSubscription(q.Subscription) { // the restart disconnects the active ones too
 			backlogs = append(backlogs, q.Subscription.Client+":"+q.Subscription.Name)
+		} else if q.Depth > 0 && session.IsQueue(q.Name) {
+			backlogs = append(backlogs, q.Name)
 		}
 	}
 	if t := next.IdleDurables; len(backlogs) > 0 && t > 0 && (old.IdleDurables <= 0 || t < old.IdleDurables) {
