@@ -109,6 +109,9 @@ func (d *drainer) round(ctx context.Context, reports bool) (waiting []leftover) 
 		if !owned && len(all[l]) > 0 {
 			mine, obstacle = d.b.inherits(l, all[l], known)
 		}
+		if owned && len(all[l]) > 0 && r.seeksElsewhere(l, out.address) {
+			owned, obstacle = false, "their connector "+l.connector+" cannot reach this broker at its own addresses: correct or remove that connector"
+		}
 		if problem := d.advance(ctx, l, all[l], mine); problem != "" {
 			obstacle = problem
 		}

@@ -110,6 +110,15 @@ func (r *registry) uses(l leftover, configured []string) (owned, known bool) {
 	return false, known
 }
 
+// seeksElsewhere reports whether the owner of l is disconnected, and lacks the address at which its broker now runs.
+// A promotion causes that if each site has its own connector.
+func (r *registry) seeksElsewhere(l leftover, address string) bool {
+	owners := slices.DeleteFunc(r.all(), func(b *Bridge) bool { return b.terms.Name != l.connector || b.State().Broker != l.far })
+	return len(owners) > 0 && !slices.ContainsFunc(owners, func(b *Bridge) bool {
+		return b.State().Connected || slices.Contains(b.far.Target.Addresses, address)
+	})
+}
+
 // reserve reports whether the caller may drain a leftover, which only one bridge may do at a time.
 // If so, the caller must call release.
 func (r *registry) reserve(l leftover) bool {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -456,6 +457,39 @@ func TestRenamedBrokerReportsTheBacklogThatItFetched(t *testing.T) {
 	former.network.Update([]Connector{connector(hub, duplex)})
 	former.receive(ann, "1")
 	renamed.await("the end of the report", func() bool { return renamed.network.Bridges()[0].Trouble == "" })
+}
+
+func TestConnectorOfTheFormerSiteIsReported(t *testing.T) {
+	t.Parallel()
+	hub, primary, promoted := start(t, "hub"), startMember(t, "west", 1, ""), startMember(t, "west", 1, "01")
+	toPrimary, toStandby := connector(primary), connector(promoted, func(t *Terms) { t.Name = "standby" })
+	running, fail := context.WithCancel(t.Context())
+	defer fail()
+	toPrimary.Brokers[0].dial = func(context.Context, string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(running, "tcp", primary.address)
+		if err == nil {
+			context.AfterFunc(running, func() { conn.Close() })
+		}
+		return conn, err
+	}
+	var serves atomic.Bool
+	toStandby.Brokers[0].dial = func(context.Context, string) (net.Conn, error) {
+		if !serves.Load() {
+			return nil, net.ErrClosed
+		}
+		return net.Dial("tcp", promoted.address)
+	}
+	primary.resume("ann", "t")
+	hub.network.Update([]Connector{toPrimary, toStandby})
+	hub.awaitBridgeTopics("t")
+	fail()
+	hub.await("the outage", func() bool { return !hub.network.Bridges()[0].Connected })
+	hub.send(hub.client(), "/topic/t", "1")
+	ann := promoted.resume("ann", "t")
+	serves.Store(true)
+	hub.await("the report", func() bool { return strings.Contains(hub.network.Bridges()[1].Trouble, "remove that connector") })
+	hub.network.Update([]Connector{toStandby})
+	promoted.receive(ann, "1")
 }
 
 func TestCopyWithItsOwnBridgeIsNotReported(t *testing.T) {

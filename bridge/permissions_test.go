@@ -113,6 +113,19 @@ func TestRefusedPatternLeavesPermittedNames(t *testing.T) {
 	}
 }
 
+func TestRefusedPatternGetsItsReadablePart(t *testing.T) {
+	t.Parallel()
+	forEachGuarded(t, "one hop", "shop.orders", func(t *testing.T, l guardedLink) {
+		sub := l.subscribe("wide", "/topic/shop.>", "d")
+		l.upUntilRefused("shop.>")
+		l.source.awaitBridgeTopics("shop.orders")
+		here := l.source.app("")
+		l.source.send(here, "/topic/shop.secret", "secret")
+		l.source.send(here, "/topic/shop.orders", "m")
+		l.target.receive(sub, "m")
+	})
+}
+
 // The messages wait in a stored subscription that the bridge may no longer read. The narrower subscriber gets
 // its own subscription only if an operator deletes that one.
 func TestWithdrawnPattern(t *testing.T) {

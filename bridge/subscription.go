@@ -338,7 +338,7 @@ const readableProperty = "quorateReadable="
 // askReadable asks the source which parts of a refused topic pattern the flow may read. Release 0.3 takes that for a
 // request for its durable subscriptions. mu is held.
 func (f *flow) askReadable(d *demand) {
-	if dest := d.info.Destination; dest.Kind == wire.TypeTopic && wildcard.IsPattern(dest.Name) && (f.terms.ConsumerTTL != 1 || f.terms.VirtualDemand) && isQuorate(f.from) {
+	if dest := d.info.Destination; dest.Kind == wire.TypeTopic && wildcard.IsPattern(dest.Name) && isQuorate(f.from) {
 		_ = f.from.Send(&wire.BrokerInfo{NetworkConnection: true, NetworkProperties: readableProperty + dest.Name}, nil) // Bridge.watch notices a closed connection
 	}
 }
