@@ -245,5 +245,8 @@ func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Pla
 		c.Expiration = addMillis(c.Expiration, now-c.Timestamp)
 		c.Timestamp = now
 	}
+	if r.precedesRestore(j.Due) {
+		return asResent(&c)
+	}
 	return &c
 }

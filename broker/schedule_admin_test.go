@@ -283,3 +283,26 @@ func TestJobIDsAfterARestore(t *testing.T) {
 		}
 	})
 }
+
+// The former cluster may have delivered a job that was due before the restore, and may have committed a prepared branch.
+func TestDeferredMessagesAreFlaggedAfterARestore(t *testing.T) {
+	for _, recovery := range []string{"", "a1"} {
+		synctest.Test(t, func(t *testing.T) {
+			r, q := newRig(t, nil), queueNamed("q")
+			c := r.recoverBranch(func(c *client, tx *Tx) { c.send(persistent(q, "prepared"), tx) })
+			c.send(delayed(q, "overdue", 1000), nil)
+			c.send(delayed(q, "later", 3000), nil)
+			r.b.Stop(ErrUnknown)
+			time.Sleep(2 * time.Second) // simulated time
+			r.cfg.RecoveryID = recovery
+			r.startMaster()
+			c = r.connect("")
+			c.subscribe(Spec{Destination: q})
+			jobs := c.expect("overdue", "later")
+			c.mustCommit()
+			if sent, want := c.expect("prepared")[0], recovery != ""; jobs[0].Redelivered != want || jobs[1].Redelivered || sent.Redelivered != want {
+				t.Errorf("recovery %q: the flags are %t, %t and %t", recovery, jobs[0].Redelivered, jobs[1].Redelivered, sent.Redelivered)
+			}
+		})
+	}
+}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,7 @@ func jobName(id store.JobID) string { return jobPrefix + strconv.FormatUint(uint
 type jobEnding struct {
 	after store.JobID
 	text  string
+	since int64 // time of the restore in Unix milliseconds
 }
 
 // loadJobEndings reads the records of the cluster's restores; see reviseSessions.
@@ -28,9 +30,10 @@ func (r *master) loadJobEndings() {
 	slices.SortFunc(records, func(a, b stateRecord) int { return cmp.Compare(a.pos.Seq, b.pos.Seq) })
 	var all []jobEnding
 	for _, rec := range records {
-		if after, err := strconv.ParseUint(rec.value, 10, 64); err == nil {
-			id := strings.TrimPrefix(rec.key, recoveryPrefix)
-			all = append(all, jobEnding{store.JobID(after), "-r" + id[max(len(id)-8, 0):]})
+		id := strings.TrimPrefix(rec.key, recoveryPrefix)
+		e := jobEnding{text: "-r" + id[max(len(id)-8, 0):]}
+		if n, _ := fmt.Sscan(rec.value, &e.after, &e.since); n > 0 {
+			all = append(all, e)
 		}
 	}
 	r.jobEndings.Store(&all)

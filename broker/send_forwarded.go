@@ -231,10 +231,13 @@ func (r *master) storedFor(s *outgoing, d message.Destination) bool {
 	return ok && !d.IsZero() && r.storedBefore(Producer{Name: producer + " " + d.String(), Sequence: p.Sequence})
 }
 
-func (s *outgoing) flagResent() {
-	w := wireOf(s.msg)
+func (s *outgoing) flagResent() { s.msg = asResent(s.msg) }
+
+// asResent returns a copy of m that consumers receive with the redelivered flag.
+func asResent(m *message.Message) *message.Message {
+	w := wireOf(m)
 	w.Resent = true
-	s.msg = withWire(s.msg, w)
+	return withWire(m, w)
 }
 
 // unserved returns the keys of a stored copy of a forwarded topic message, or nil, and the recipients that may still need

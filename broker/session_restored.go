@@ -1,16 +1,17 @@
 package broker
 
 import (
+	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/store"
 )
 
-// recoveryPrefix and a Config.RecoveryID form the key of the record of a restore. Its value is the last job number before it.
+// recoveryPrefix and a Config.RecoveryID form the key of the record of a restore. Its value is the last job number before it,
+// and its time.
 const recoveryPrefix = "recovery "
 
 // reviseSessions applies session.AfterRestore to each session, once after each restore of the cluster. It runs before
@@ -18,7 +19,7 @@ const recoveryPrefix = "recovery "
 func (ret *retainedStore) reviseSessions() error {
 	r := ret.r
 	defer r.loadJobEndings()
-	key, value := recoveryPrefix+r.cfg.RecoveryID, strconv.FormatUint(uint64(r.lastJob), 10)
+	key, value := recoveryPrefix+r.cfg.RecoveryID, fmt.Sprint(uint64(r.lastJob), r.now())
 	if r.cfg.RecoveryID == "" || ret.state.get(brokerRecords, key) != "" || r.ctx.Err() != nil {
 		return nil
 	}
@@ -54,6 +55,17 @@ func (ret *retainedStore) reviseSessions() error {
 		}
 	})
 	return b.logNow()
+}
+
+// precedesRestore reports whether a time in Unix milliseconds precedes the cluster's last restore. The former cluster may then
+// have delivered a job that was due, or committed a branch that was prepared.
+func (r *master) precedesRestore(at int64) bool {
+	if r.cfg.RecoveryID == "" {
+		return false
+	}
+	<-r.retained.loaded // also closed when the broker stops
+	all := r.jobEndings.Load()
+	return all != nil && slices.ContainsFunc(*all, func(e jobEnding) bool { return at < e.since })
 }
 
 // logNow proposes the batch of an internal connection, and waits until it is applied.

@@ -551,9 +551,7 @@ func (f *backfill) repeatsRetry(from *mailbox, m *message.Message) bool {
 // Another source may have the original.
 func (f *backfill) flaggedIfDoubtful(from *mailbox, m *message.Message, header []byte) (*message.Message, []byte) {
 	if len(f.from) > 1 && strings.HasPrefix(m.Identity, message.CopyPrefix) && m.OriginIn(from.destination(m)).Key == m.Key() {
-		w := wireOf(m)
-		w.Resent = true
-		flagged := withWire(m, w)
+		flagged := asResent(m)
 		if h := flagged.AppendHeader(nil); len(h) <= store.MaxHeader {
 			return flagged, h
 		}
@@ -617,9 +615,7 @@ func keyDigest(m *message.Message) [16]byte {
 
 // contentDigest omits the fields in which a copy from a retroactiveBuffer differs from the stored message.
 func contentDigest(m *message.Message) [16]byte {
-	w := wireOf(m)
-	w.Resent = true
-	c := withWire(withoutReached(m), w).WithIdentity(m.Key())
+	c := asResent(withoutReached(m)).WithIdentity(m.Key())
 	c.Destination, c.Original = message.Destination{}, message.Destination{}
 	body := backfillDigest(m.Body) // the sender may have reused its id
 	return backfillDigest(c.AppendHeader(body[:]))

@@ -164,9 +164,7 @@ func (v *retroactiveBuffer) replay(s *Subscription, topic string, deliver func(m
 		switch {
 		case s.spec.NoLocal && s.conn.localID() == k.from:
 		case s.spec.Via != "": // an earlier subscription of the bridge may have forwarded the message
-			w := wireOf(k.msg)
-			w.Resent = true
-			deliver(withWire(k.msg, w), 0)
+			deliver(asResent(k.msg), 0)
 		default:
 			deliver(k.msg, 0)
 		}

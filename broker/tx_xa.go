@@ -634,7 +634,7 @@ func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error
 	case v.commit && prepared != nil:
 		sends, err = prepared.reloadPrepared(r, touches)
 	case v.commit:
-		sends, err = r.recoverSends(op, touches)
+		sends, err = r.recoverSends(op, b.xid, touches)
 	}
 	if err == nil {
 		err = r.checkGrowth(op, sends)

@@ -39,7 +39,11 @@ func (r *master) recoverBranches() {
 // recoverSends rebuilds the sends of a recovered branch with their volatile targets. The result has one
 // element for each touch. Its msg is nil for a removal or an unreadable header. It fails if a later commit may be able
 // to read a body.
-func (r *master) recoverSends(op string, touches []store.Touch) ([]outgoing, error) {
+func (r *master) recoverSends(op string, xid store.Xid, touches []store.Touch) ([]outgoing, error) {
+	var failed uint32 // the header is stored already, so only a count can flag the message
+	if r.precedesRestore(r.cfg.Store.Branch(xid).Wall) {
+		failed = 1
+	}
 	bodies, readable := r.cfg.Store.(preparedBodies)
 	sends := make([]outgoing, len(touches))
 	for i := range touches {
@@ -49,7 +53,7 @@ func (r *master) recoverSends(op string, touches []store.Touch) ([]outgoing, err
 		}
 		m, err := message.DecodeHeader(t.Header)
 		if err == nil {
-			sends[i] = outgoing{msg: m, missing: t.BodySize}
+			sends[i] = outgoing{msg: m, missing: t.BodySize, failed: failed}
 			if t.Due != 0 {
 				sends[i].scheduled = &scheduledSend{due: t.Due}
 			} else if readable && slices.Contains(t.Targets, volatileTarget) {

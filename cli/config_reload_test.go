@@ -132,12 +132,14 @@ rejectDurableConsumers="${reject:false}" useVirtualDestSubs="true" useVirtualDes
 	defer must(t, "stop", "--data", data)
 	must(t, "subscription", "create", "c", "s", "t", "--data", data)
 	must(t, "message", "send", "topic://t", "text", "--data", data)
+	const sessionQueue = "Consumer.dev:AT_LEAST_ONCE.VirtualTopic.t"
+	must(t, "message", "send", sessionQueue, "text", "--data", data)
 	must(t, "message", "send", "later", "text", "--property", "AMQ_SCHEDULED_DELAY=3600000", "--data", data)
 	for range 12 {
 		must(t, "message", "send", "q", strings.Repeat("x", 100_000), "--data", data)
 	}
 	must(t, "queue", "purge", "q", "--data", data)
-	for flag, want := range map[string]string{"-Didle=60000": "c:s", "-Dkeep=0": "12 messages in the bin", "-Dlimit=1mb": "12 messages in the bin", "-Djobs=false": "scheduled messages",
+	for flag, want := range map[string]string{"-Didle=60000": "c:s", "-Didle=50000": sessionQueue, "-Dkeep=0": "12 messages in the bin", "-Dlimit=1mb": "12 messages in the bin", "-Djobs=false": "scheduled messages",
 		"-Dreject=true": "no client can read", "-Ddemand=false": "can miss a backlog", "-Dadvise=false": "can miss a backlog"} {
 		if _, text, code := quorate(t, "restart", "--data", data, flag); code != 1 || !strings.Contains(text, want) {
 			t.Errorf("restart %s: status %d: %s", flag, code, text)
