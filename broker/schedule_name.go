@@ -32,7 +32,7 @@ func (r *master) loadJobEndings() {
 	for _, rec := range records {
 		id := strings.TrimPrefix(rec.key, recoveryPrefix)
 		e := jobEnding{text: "-r" + id[max(len(id)-8, 0):]}
-		if n, _ := fmt.Sscan(rec.value, &e.after, &e.since); n > 0 {
+		if n, _ := fmt.Sscanf(rec.value, "%d,%d", &e.after, &e.since); n > 0 {
 			all = append(all, e)
 		}
 	}

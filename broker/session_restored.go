@@ -19,7 +19,7 @@ const recoveryPrefix = "recovery "
 func (ret *retainedStore) reviseSessions() error {
 	r := ret.r
 	defer r.loadJobEndings()
-	key, value := recoveryPrefix+r.cfg.RecoveryID, fmt.Sprint(uint64(r.lastJob), r.now())
+	key, value := recoveryPrefix+r.cfg.RecoveryID, fmt.Sprintf("%d,%d", r.lastJob, r.now())
 	if r.cfg.RecoveryID == "" || ret.state.get(brokerRecords, key) != "" || r.ctx.Err() != nil {
 		return nil
 	}

@@ -82,7 +82,7 @@ func TestDivergedStore(t *testing.T) {
 	expect(2, "does not identify", "store", "salvage", storeA, "--after", "3")
 	salvage := append([]string{"store", "salvage", storeA}, strings.Fields(after)...)
 	expect(0, "3 messages after", salvage...)
-	expect(0, "may be routed to them", salvage...)
+	expect(0, "may need them", salvage...)
 	run(b, func() {
 		expect(0, "3 imported now", append(salvage, "--to", "tcp://"+openwire)...)
 		expect(0, "0 imported now, 3 imported before", append(salvage, "--to", "tcp://"+openwire)...)
