@@ -271,6 +271,8 @@ func (l *loader) permission(e *element, path string) {
 	l.attributesAndChildren(e, path)
 	p := l.target.access.permissions
 	switch entry := *l.target.permission; {
+	case (isDefault || path == pathTemporary) && l.hasNarrowPattern(e):
+		l.finding(e, Refused, "this entry ignores its pattern, and would grant access to other destinations too: remove the pattern, or write the entry in <authorizationEntries>")
 	case path == pathTemporary:
 		p.Temp = &entry
 	case isDefault:
@@ -283,6 +285,13 @@ func (l *loader) permission(e *element, path string) {
 		if len(p.Entries) > maxPolicies {
 			l.finding(e, Refused, fmt.Sprintf("more than %d entries", maxPolicies))
 		}
+	}
+}
+
+// temporaryPermissions reads the element around a tempDestinationAuthorizationEntry.
+func (l *loader) temporaryPermissions(e *element, path string) {
+	if l.attributesAndChildren(e, path); len(e.children) == 0 {
+		l.finding(e, Refused, "without an inner <tempDestinationAuthorizationEntry>, temporary destinations stay open to every user: add one, or remove this element")
 	}
 }
 

@@ -322,11 +322,27 @@ func TestEmptyValuesAreReported(t *testing.T) {
 	}
 }
 
-func TestBlankVariableRemovesNoSetting(t *testing.T) {
-	if _, report := loadAccess(t, Sources{Environ: []string{"QUORATE_SECURITY_TOKEN=\n"}, document: []byte(`<broker/>`)}); !strings.Contains(report, "consists of white space") {
-		t.Errorf("a blank token is not refused: %s", report)
+func TestBlankVariableIsRefused(t *testing.T) {
+	for _, name := range []string{"QUORATE_SECURITY_TOKEN", "QUORATE_PEERS", "QUORATE_CERTIFICATE_NAME", "ACTIVEMQ_WEB_PASSWORD"} {
+		environ := []string{"ACTIVEMQ_WEB_USER=a", "ACTIVEMQ_WEB_PASSWORD=b", name + "=\n"}
+		if _, report := loadAccess(t, Sources{Environ: environ, document: []byte(`<broker/>`)}); !strings.Contains(report, "refused: "+name) {
+			t.Errorf("%s is not refused: %s", name, report)
+		}
 	}
-	if _, report := loadAccess(t, Sources{Environ: []string{"QUORATE_BROKER_NAME= "}, document: []byte(`<broker/>`)}); strings.Contains(report, "QUORATE_BROKER_NAME") {
-		t.Errorf("a blank variable is applied: %s", report)
+}
+
+func TestRestrictionWithoutEffectIsReported(t *testing.T) {
+	permissions := func(inside string) string {
+		return `<plugins><simpleAuthenticationPlugin anonymousAccessAllowed="true"/><authorizationPlugin><map><authorizationMap>` + inside + `</authorizationMap></map></authorizationPlugin></plugins>`
+	}
+	for _, c := range [][2]string{
+		{permissions(`<defaultEntry><authorizationEntry queue="pub.>" read="e"/></defaultEntry>`), "would grant access to other destinations"},
+		{permissions(`<tempDestinationAuthorizationEntry/>`), "stay open to every user"},
+		{`<transportConnectors><transportConnector uri="auto://127.0.0.1:61616/auto.protocols=stomp"/></transportConnectors>`, "begin them with a question mark"},
+		{`<destinationPolicy><policyMap><defaultEntry><policyEntry queue="a.>"/></defaultEntry></policyMap></destinationPolicy>`, "applies to every destination"},
+	} {
+		if _, report := loadAccess(t, Sources{document: []byte(`<broker>` + c[0] + `</broker>`)}); !strings.Contains(report, c[1]) {
+			t.Errorf("%s\ngot  %s\nwant %s", c[0], report, c[1])
+		}
 	}
 }

@@ -81,7 +81,10 @@ func hostPort(text, defaultPort string) (string, error) {
 			return "", fmt.Errorf("%q uses an unsupported protocol: expected host:port or tcp://host:port", text)
 		}
 		rest, _, _ = strings.Cut(address, "?")
-		rest, _, _ = strings.Cut(rest, "/")
+		var path string
+		if rest, path, _ = strings.Cut(rest, "/"); strings.Contains(path, "=") { // do not quote the options: they may contain a password
+			return "", fmt.Errorf("the options after %s/ would have no effect: begin them with a question mark", rest)
+		}
 	}
 	host, port, err := splitPort(rest, defaultPort)
 	if err == nil {

@@ -186,7 +186,7 @@ var policyKeys = []Key{
 	onPolicy(Key{Name: "subscriptionRecoveryPolicy", XML: []string{pathRecovery + "/" + recoverNothing, pathRecovery + "/lastImageSubscriptionRecoveryPolicy",
 		pathRecovery + "/" + recoverCount, pathRecovery + "/" + recoverBytes, pathRecovery + "/" + recoverTimed},
 		Type: "element", Default: recoverNothing, set: setRecovery,
-		Doc: "Which earlier messages a retroactive subscriber receives: none, the last message, or the recent messages up to a count, a size or an age."}),
+		Doc: "Which earlier messages a retroactive subscriber receives: none, the last message, or the recent messages up to a count, a size or an age. Each topic keeps at most memoryLimit. The queues of virtual topics get no replay."}),
 	onPolicy(Key{Name: "recoverySize", XML: []string{pathRecovery + "/" + recoverCount + "@maximumSize", pathRecovery + "/" + recoverBytes + "@maximumSize"},
 		Type: "size", Without: "100 messages, 64 kb", set: size(func(t *target) *int64 { return &t.policy.RecoverySize }, 1, gib),
 		Doc: "Number of messages or bytes that the recovery policy keeps."}),

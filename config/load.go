@@ -302,7 +302,7 @@ func (l *loader) environment() {
 		if k.Env == "" {
 			continue
 		}
-		if v, ok := l.env(k.Env); ok && v != "" && (k.Secret || strings.TrimSpace(v) != "") { // checkValue refuses a blank secret
+		if v, ok := l.env(k.Env); ok && v != "" {
 			l.setOverride(k, k.Env, v)
 		}
 	}
@@ -371,6 +371,9 @@ func (l *loader) setOverride(k *Key, name, value string) {
 	}
 	note := ""
 	text, err := l.decrypt("", text)
+	if isBlank(text) && k.Type == "text" { // it would erase the file's setting
+		err = errBlank
+	}
 	if err == nil {
 		err = checkValue(k, text)
 	}

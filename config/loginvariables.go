@@ -54,6 +54,8 @@ func (l *loader) login(v loginVariables) (name, password string, ok bool) {
 		refuse(v.password, fmt.Sprintf(incomplete, v.user))
 	case password == "":
 		refuse(v.user, fmt.Sprintf(incomplete, v.password))
+	case isBlank(password):
+		refuse(v.password, errBlank.Error())
 	case access.CheckHash(password) != nil:
 		refuse(v.password, access.CheckHash(password).Error())
 	default:

@@ -31,6 +31,7 @@ func (l *loader) policyEntry(e *element, path string) {
 	l.checkDependencies(e, &p)
 	m := &l.target.cfg.Messaging
 	if isDefault {
+		l.warnOfDefaultPattern(e)
 		m.DefaultPolicy = &p
 		m.setInterceptor(&p, l.target.chain)
 		return
@@ -129,6 +130,7 @@ func (l *loader) redeliveryPolicy(e *element, path string) {
 	r.limitBackOff()
 	m := &l.target.cfg.Messaging
 	if isDefault {
+		l.warnOfDefaultPattern(e)
 		m.DefaultRedelivery = &r
 		return
 	}
@@ -139,6 +141,20 @@ func (l *loader) redeliveryPolicy(e *element, path string) {
 	}
 	if len(m.Redeliveries) > maxPolicies {
 		l.finding(e, Refused, fmt.Sprintf("more than %d policies", maxPolicies))
+	}
+}
+
+// hasNarrowPattern reports whether a map entry names only some queues or topics.
+func (l *loader) hasNarrowPattern(e *element) bool {
+	return slices.ContainsFunc([]Kind{Queue, Topic}, func(kind Kind) bool {
+		pattern, _ := l.expand(e.attr(string(kind))) // an undefined placeholder names nothing
+		return strings.Trim(pattern, "> ") != ""
+	})
+}
+
+func (l *loader) warnOfDefaultPattern(e *element) {
+	if l.hasNarrowPattern(e) {
+		l.report.add(Finding{Line: e.line, What: "defaultEntry", Warning: true, Reason: "as in ActiveMQ, it ignores its pattern, and applies to every destination without an entry"})
 	}
 }
 

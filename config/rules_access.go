@@ -26,7 +26,7 @@ func accessElements() map[string]rule {
 
 		pathPermissions + "/authorizationEntries":              group(),
 		pathPermissions + "/defaultEntry":                      group(),
-		pathPermissions + "/tempDestinationAuthorizationEntry": group(),
+		pathPermissions + "/tempDestinationAuthorizationEntry": honoured((*loader).temporaryPermissions),
 		pathDirectory: honoured((*loader).ldapAuthorizationMap),
 		pathAuthorization + "/map/lDAPAuthorizationMap":   refused("not supported: use cachedLDAPAuthorizationMap"),
 		pathAuthorization + "/map/simpleAuthorizationMap": refused("not supported: use authorizationMap"),

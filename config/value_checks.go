@@ -45,8 +45,8 @@ func checkValue(k *Key, value string) error {
 	switch {
 	case wholeExpression.MatchString(value):
 		return errExpression
-	case k.Secret && value != "" && strings.TrimSpace(value) == "":
-		return errors.New("the secret consists of white space, which would protect nothing: give it a value, or remove the setting")
+	case k.Secret && isBlank(value):
+		return errBlank
 	case k.Secret:
 		return nil
 	case innerExpression.MatchString(value):
@@ -107,3 +107,7 @@ func unquoted(s string) (string, bool) {
 	}
 	return s, false
 }
+
+var errBlank = errors.New("the value consists of white space: give the setting a value, or remove it")
+
+func isBlank(value string) bool { return value != "" && strings.TrimSpace(value) == "" }

@@ -12,6 +12,13 @@ These checks and values.schema.json refuse such values first.
 {{- if not (and .Values.persistence.size .Values.image.repository) }}
 {{- fail "persistence.size and image.repository must be set" }}
 {{- end }}
+{{- $restrictions := include "quorate.restrictions" .Values | fromJsonArray }}
+{{- if and .Values.securityToken (not (has "securityToken" $restrictions)) }}
+{{- fail "env.QUORATE_SECURITY_TOKEN is empty, and would replace securityToken: remove one of them" }}
+{{- end }}
+{{- if and (or .Values.users .Values.usersSecret .Values.broker) (include "quorate.replacesConfig" .Values.env) (not (has "env.QUORATE_CONFIG" $restrictions)) }}
+{{- fail "env.QUORATE_CONFIG is empty, so the pods would ignore users, usersSecret and broker: remove the variable, or those values" }}
+{{- end }}
 {{- $resources := .Values.resources | default dict }}
 {{- range $kind, $limit := $resources.limits }}
 {{- $request := get ($resources.requests | default dict) $kind }}
