@@ -343,7 +343,9 @@ func claimsUser(p message.Property) bool {
 // connection, the sender that the broker has set is kept. The message is copied only if it changes.
 func (c *localConn) withUserID(m *message.Message) *message.Message {
 	user := m.UserID
-	if c.info.Protocol != internalProtocol {
+	if c.isPermittedMigration() { // consumers must not take the administrator for the sender
+		user = ""
+	} else if c.info.Protocol != internalProtocol {
 		user = c.UserID()
 	}
 	if user == m.UserID && !slices.ContainsFunc(m.Properties, claimsUser) {

@@ -667,6 +667,16 @@ func TestConsumerQueueWithWildcardsNeedsAdminOnAllMatches(t *testing.T) {
 	})
 }
 
+func TestMovedMessageNamesNoSender(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.UserIDs = true })
+	c := r.connectAs(ConnInfo{Protocol: "test", ID: migrationConnPrefix + "1", User: "root"})
+	c.subscribe(Spec{Destination: queueNamed("q")})
+	c.send(persistent(queueNamed("q"), "1"), nil)
+	if got := c.expect("1")[0].Message.UserID; got != "" {
+		t.Errorf("JMSXUserID is %q", got)
+	}
+}
+
 func TestReplyToAWillNamesItsUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { withPermissions(c); c.UserIDs = true })

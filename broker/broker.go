@@ -252,6 +252,9 @@ type ConnInfo struct {
 	// decision to Conn.Info().Login.
 	Provisional bool
 
+	// Polls means that a delivery waits in the protocol until the client asks for it, and is then acknowledged at once.
+	Polls bool
+
 	// OutlivesToken means that the protocol checks a token for each request, so the connection stays open
 	// when the token of its login expires.
 	OutlivesToken bool

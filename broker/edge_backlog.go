@@ -89,18 +89,18 @@ func (rl *relay) backlog(wait time.Duration) (int64, error) {
 	if err := rl.r.countArrivals(rl.ctx); err != nil {
 		return 0, err
 	}
-	goals := map[*mailbox]uint64{}
+	goals := map[*mailbox]backlogMark{}
 	for _, rc := range rl.connections() {
 		if c := rc.conn.Load(); c != nil {
 			for _, box := range c.endingMailboxes() {
-				goals[box] = box.stats.dequeued.Load() + uint64(max(box.stats.volatile.Load(), 0))
+				goals[box] = box.markBacklog()
 			}
 		}
 	}
 	for end := time.Now().Add(wait); ; {
 		var total int64
 		for box, goal := range goals {
-			if n := box.undeliveredVolatile(); n > 0 && box.stats.dequeued.Load() < goal && !box.deleted.Load() {
+			if n := box.undeliveredVolatile(); n > 0 && !box.hasPassed(goal) && !box.deleted.Load() {
 				total += n
 			} else {
 				delete(goals, box)

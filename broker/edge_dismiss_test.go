@@ -266,6 +266,39 @@ func TestMessagesInFlightAreNoBacklog(t *testing.T) {
 	}
 }
 
+func TestNothingHidesABacklog(t *testing.T) {
+	for _, by := range []string{"later messages", "another queue", "a waiting delivery"} {
+		simulate(t, by, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			c, err := dial(t, k.Broker, broker.ConnInfo{Polls: by == "a waiting delivery"})
+			check(t, err)
+			to, err := c.TempDestination(message.TempQueue, "")
+			check(t, err)
+			spec := broker.Spec{Destination: to, Prefetch: 1}
+			switch by {
+			case "later messages":
+				spec.Selector = "later"
+			case "another queue":
+				spec.Destination, to = queue("q,topic://t"), topic("t")
+				c.send(nil, stored(queue("q"), "held"))
+			}
+			c.subscribe(spec)
+			synctest.Wait()
+			c.send(nil, volatile(to, "backlog"))
+			synctest.Wait()
+			watch := k.Broker.WatchHandover()
+			if watch(); spec.Selector != "" {
+				c.send(nil, volatile(to, "later").With("later", true))
+				check(t, await(t, startAck(c.expect("later")[0], nil)))
+			}
+			synctest.Wait()
+			if _, complete := watch(); complete {
+				t.Error("a transfer would discard the backlog")
+			}
+		})
+	}
+}
+
 func TestReplayedTransactionDoesNotRepeatARequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, broker.Config{})

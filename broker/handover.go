@@ -225,7 +225,7 @@ func (s *Subscription) noteUnacknowledged() {
 		defer h.mu.Unlock()
 		h.unacknowledged = append(h.unacknowledged, name)
 	} else if c.r.usage.shouldLog("unacknowledged") {
-		c.r.cfg.Logger.Warn("A consumer was disconnected with unacknowledged messages: those that it has already processed can become dead letters", "consumer", name)
+		c.r.cfg.Logger.Warn("A consumer was disconnected with unacknowledged messages: those that it has seen can become dead letters, or be discarded", "consumer", name)
 	}
 }
 
@@ -303,28 +303,30 @@ func (b *Broker) HandoverSize() (size int64, complete bool) { return b.WatchHand
 // WatchHandover returns a HandoverSize that tells a backlog from messages in flight, which a busy broker
 // always has. A mailbox or prepared branch counts only until it is done with the messages of the first call.
 func (b *Broker) WatchHandover() func() (size int64, complete bool) {
-	var waiting map[any]uint64 // for a mailbox, the count of dequeued messages at which it is done
+	var waiting map[any]backlogMark
 	return func() (size int64, complete bool) {
 		r := b.current()
 		if r == nil || r.countArrivals(r.ctx) != nil {
 			return 0, true
 		}
-		still := map[any]uint64{}
-		note := func(holder any, done, left uint64) {
-			if waiting == nil {
-				still[holder] = done + left
-			} else if goal := waiting[holder]; done < goal {
-				still[holder] = goal
+		still := map[any]backlogMark{}
+		note := func(holder any, box *mailbox) {
+			mark, marked := waiting[holder]
+			if waiting == nil && box != nil {
+				mark = box.markBacklog()
+			}
+			if waiting == nil || marked && (box == nil || !box.hasPassed(mark)) {
+				still[holder] = mark
 			}
 		}
 		for e := range r.branches.preparedVolatileAcks() {
-			note(e, 0, 1)
+			note(e, nil)
 		}
-		r.eachEndangeredSend(func(s *outgoing, _ *mailbox) { note(s, 0, 1) })
+		r.eachEndangeredSend(func(s *outgoing, _ *mailbox) { note(s, nil) })
 		for _, box := range r.volatileMailboxes() {
 			size += box.stats.volatileBytes.Load()
 			if r.losesBacklog(box, (*localConn).mayEndAtTransfer) {
-				note(box, box.stats.dequeued.Load(), uint64(max(box.stats.volatile.Load(), 0)))
+				note(box, box)
 			}
 		}
 		waiting = still
@@ -368,17 +370,6 @@ func (r *master) losesBacklog(box *mailbox, ends func(*localConn) bool) bool {
 	}
 	d := r.detached.holder(owner)
 	return d == nil || d.parked[box.dest] == box
-}
-
-// undeliveredVolatile returns the number of messages of an unstored mailbox that no consumer has received.
-func (b *mailbox) undeliveredVolatile() int64 {
-	n := b.stats.volatile.Load()
-	for _, l := range b.allSources() {
-		if c := l.sub.conn; c.room == nil || l.sub.room.Used() == 0 && (c.room.Used() == 0 || c.relayed()) { // otherwise some deliveries may not be sent
-			n -= int64(l.sub.unsettled())
-		}
-	}
-	return n
 }
 
 // endsAtTransfer reports whether an edge will dismiss the connection, and its client would not return to its objects.

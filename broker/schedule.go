@@ -245,7 +245,7 @@ func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Pla
 		c.Expiration = addMillis(c.Expiration, now-c.Timestamp)
 		c.Timestamp = now
 	}
-	if r.precedesRestore(j.Due) {
+	if r.precedesRestore(j.Due) || plan.Cron == "" && plan.Repeat > 0 && r.isRestoredJob(j.ID) { // such a series resumes where it was
 		return asResent(&c)
 	}
 	return &c

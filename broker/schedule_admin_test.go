@@ -290,7 +290,7 @@ func TestDeferredMessagesAreFlaggedAfterARestore(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r, q := newRig(t, nil), queueNamed("q")
 			c := r.recoverBranch(func(c *client, tx *Tx) { c.send(persistent(q, "prepared"), tx) })
-			c.send(delayed(q, "overdue", 1000), nil)
+			c.send(delayed(q, "overdue", 1000).With(propPeriod, int64(100)).With(propRepeat, int32(1)), nil)
 			c.send(delayed(q, "later", 3000), nil)
 			r.b.Stop(ErrUnknown)
 			time.Sleep(2 * time.Second) // simulated time
@@ -298,7 +298,7 @@ func TestDeferredMessagesAreFlaggedAfterARestore(t *testing.T) {
 			r.startMaster()
 			c = r.connect("")
 			c.subscribe(Spec{Destination: q})
-			jobs := c.expect("overdue", "later")
+			jobs := c.expect("overdue", "overdue", "later")[1:]
 			c.mustCommit()
 			if sent, want := c.expect("prepared")[0], recovery != ""; jobs[0].Redelivered != want || jobs[1].Redelivered || sent.Redelivered != want {
 				t.Errorf("recovery %q: the flags are %t, %t and %t", recovery, jobs[0].Redelivered, jobs[1].Redelivered, sent.Redelivered)

@@ -73,3 +73,9 @@ func (r *master) parseJobID(name string) (store.JobID, bool) {
 	}
 	return store.JobID(n), true
 }
+
+// isRestoredJob reports whether a job is older than the cluster's last restore.
+func (r *master) isRestoredJob(n store.JobID) bool {
+	all := r.jobEndings.Load()
+	return all != nil && slices.ContainsFunc(*all, func(e jobEnding) bool { return n <= e.after })
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/brokerpath"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
@@ -355,6 +356,9 @@ func (s *Subscription) open(all []message.Destination) error {
 		err := checkName("subscribe", d)
 		if err != nil {
 			return err
+		}
+		if s.spec.Retroactive && !session.IsQueue(d.Name) && r.rules().virtualTopics().feed(d) && r.usage.shouldLog("retroactive queue") {
+			r.cfg.Logger.Warn("The queue of a virtual topic gets no earlier messages: subscribe to the topic for a retroactive replay", "queue", clip(d.Name))
 		}
 		if retained && d.Kind == message.Topic && !isAdvisory(d) {
 			err = s.takeWithRetained(d, all[:i], audit)

@@ -44,7 +44,7 @@ type backfill struct {
 	marker store.QueueID // see mark
 	err    error         // the first failure; no further message is stored
 
-	principal *principal // whose permissions select the messages, from the first to the last
+	principal *principal // whose permissions select the retained messages and those of backlogs, from the first to the last
 
 	dryRun  bool                     // only collect keys
 	from    []*mailbox               // the subscriptions whose backlogs are copied
@@ -195,10 +195,10 @@ func (f *backfill) run() error {
 	if err := f.catchUp(p); err != nil {
 		return err
 	}
-	if !limit.Stop() {
+	if !limit.Stop() && !f.tolerateGap() {
 		return errorf(KindResourceLimit, "subscribe", "messages arrive faster than the broker can copy them to the retroactive subscription %s: subscribe again later", clip(box.durable.Name))
 	}
-	if now := f.sub.conn.principal.Load(); now != f.principal || now != nil && now.closing {
+	if now := f.sub.conn.principal.Load(); now != nil && now.closing || now != f.principal && (len(f.from) > 0 || f.sub.mayWantRetained() || f.sub.conn.mayReadDurable(*box.durable) != nil) {
 		return errorf(KindResourceLimit, "subscribe", "the logins or permissions changed while the broker copied messages to the retroactive subscription %s: subscribe again", clip(box.durable.Name))
 	}
 	f.last = true
@@ -236,7 +236,7 @@ func (f *backfill) catchUp(p *retainedReplay) error {
 // would have earlier messages.
 func (s *Subscription) checkBackfillSpace(want *store.Subscription, old *mailbox) error {
 	r := s.conn.r
-	if !s.mayRecover() || !r.usage.nearlyFull(0) {
+	if !s.mayRecover() || cannotDeclineReplay(want) || !r.usage.nearlyFull(0) {
 		return nil
 	}
 	box := r.standIn(message.Topics(want.Topic), want)
@@ -250,6 +250,20 @@ func (s *Subscription) checkBackfillSpace(want *store.Subscription, old *mailbox
 		return err
 	}
 	return noBackfillSpace(box)
+}
+
+// cannotDeclineReplay reports whether s belongs to a bridge or an MQTT session. A refusal would keep all new messages from it.
+func cannotDeclineReplay(s *store.Subscription) bool {
+	return strings.HasPrefix(s.Name, bridgePrefix) || namesMQTTSubscription(s.Name)
+}
+
+// tolerateGap reports whether the subscription begins even without some earlier messages, and then logs the gap.
+func (f *backfill) tolerateGap() bool {
+	s := f.box.durable
+	if cannotDeclineReplay(s) && f.r.usage.shouldLog("partial backfill") {
+		f.r.cfg.Logger.Warn("A retroactive durable subscription may lack earlier messages", "client", s.Client, "subscription", s.Name)
+	}
+	return cannotDeclineReplay(s)
 }
 
 func noBackfillSpace(box *mailbox) error {
@@ -291,13 +305,27 @@ func (f *backfill) retainedReplay(deliver func(*message.Message, int64)) *retain
 }
 
 func (f *backfill) replayBuffered(all []*message.Message, deliver func(*message.Message, int64)) error {
-	for _, m := range all {
+	for _, m := range f.newestThatFit(all) {
 		deliver(m, 0)
 		if err := f.flushIfFull(); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// newestThatFit omits the oldest messages of a replay that exceeds the subscription's limit and cannot be refused.
+func (f *backfill) newestThatFit(all []*message.Message) []*message.Message {
+	var v volume
+	for i := len(all) - 1; i >= 0 && f.box.bounded(false); i-- {
+		if v = v.plus(volume{1, int64(storedSize(all[i], len(all[i].Body)))}); !v.fits(f.box.policy()) && f.tolerateGap() {
+			for _, m := range all[:i+1] {
+				f.remember(m)
+			}
+			return all[i+1:]
+		}
+	}
+	return all
 }
 
 // replay adds a retained or buffered message to the batch, unless the subscription has it. It does not block.
@@ -576,10 +604,7 @@ func (f *backfill) add(m *message.Message, header []byte) {
 	box, size := f.box, len(header)+len(m.Body)
 	if box.bounded(false) { // no other message is routed to the subscription yet
 		if o := box.full(volume{int64(len(f.copies)), int64(f.bytes)}, volume{1, int64(size)}); o != nil {
-			if box.ofBridge() || namesMQTTSubscription(box.durable.Name) { // these cannot decline the replay, so a refusal would keep all new messages from them
-				if f.r.usage.shouldLog("partial backfill") {
-					f.r.cfg.Logger.Warn("A retroactive durable subscription may lack earlier messages", "client", box.durable.Client, "subscription", box.durable.Name)
-				}
+			if f.tolerateGap() {
 				return
 			}
 			f.err = o.refuse("subscribe")
@@ -653,11 +678,15 @@ func (f *backfill) flush() error {
 	}
 	if size := int64(f.bytes + len(f.copies)*backfillOverhead); size > 0 {
 		defer r.usage.backfills.Add(-size)
-		if r.usage.nearlyFull(r.usage.backfills.Add(size)) {
+		switch {
+		case !r.usage.nearlyFull(r.usage.backfills.Add(size)):
+			r.usage.take(size)
+		case f.tolerateGap():
+			f.batch, f.copies, f.bytes = nil, nil, 0
+		default:
 			f.err = noBackfillSpace(box)
 			return f.err
 		}
-		r.usage.take(size)
 	}
 	if f.bytes >= backfillBytes {
 		const logCopies = 4 // the batch, the log entry, its record and the store's copy

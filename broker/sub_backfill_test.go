@@ -141,6 +141,12 @@ func TestBackfillLeavesATenthOfTheStore(t *testing.T) {
 		if _, err := c.Subscribe(spec); broker.KindOf(err) != broker.KindResourceLimit {
 			t.Errorf("got %v, want a refusal", err)
 		}
+		for _, spec.DurableName = range []string{"NC-DS_far_t", "AT_LEAST_ONCE:t"} { // these begin without the replay
+			c.subscribe(spec)
+		}
+		if used := n.Store.Usage().Used; used > 13<<20*9/10 {
+			t.Errorf("the store has %d bytes", used)
+		}
 	})
 }
 

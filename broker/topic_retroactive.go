@@ -30,6 +30,7 @@ type retroactiveBuffer struct {
 	count  int
 	bytes  int
 	maxAge time.Duration // 0: unlimited
+	capped func()        // warns that bytes has dropped a message which the recovery policy wants; may be nil
 	now    func() time.Time
 	memory *atomic.Int64 // the broker's memory usage
 
@@ -71,6 +72,13 @@ func newRetroactiveBuffer(r *master, d message.Destination, p *Policy) *retroact
 	if isAdvisory(d) || d.Kind.IsTemp() {
 		return nil
 	}
+	if p.Recovery != RecoverBytes || v.bytes < or(defaultRecoverBytes) {
+		v.capped = func() {
+			if r.usage.shouldLog("recovery memory") {
+				r.cfg.Logger.Warn("Retroactive subscribers will miss earlier messages: raise memoryLimit in the topic's policyEntry", "topic", clip(d.Name))
+			}
+		}
+	}
 	return v
 }
 
@@ -98,7 +106,7 @@ func (t *topic) setRetroactive(next *retroactiveBuffer) {
 			v.kept[i].at = v.now()
 		}
 	}
-	v.count, v.bytes, v.maxAge = next.count, next.bytes, next.maxAge
+	v.count, v.bytes, v.maxAge, v.capped = next.count, next.bytes, next.maxAge, next.capped
 	v.trim()
 }
 
@@ -125,8 +133,12 @@ func (v *retroactiveBuffer) trim() {
 	}
 	for ; n < len(v.kept); n++ {
 		k := &v.kept[n]
-		if len(v.kept)-n <= v.count && v.size <= v.bytes && (v.maxAge == 0 || k.at.After(oldest)) {
+		wanted := len(v.kept)-n <= v.count && (v.maxAge == 0 || k.at.After(oldest))
+		if wanted && v.size <= v.bytes {
 			break
+		}
+		if wanted && v.capped != nil {
+			v.capped()
 		}
 		v.grow(-k.msg.Size())
 		*k = bufferedMessage{}

@@ -53,6 +53,9 @@ func (r *master) recoverSends(op string, xid store.Xid, touches []store.Touch) (
 		}
 		m, err := message.DecodeHeader(t.Header)
 		if err == nil {
+			if failed > 0 { // for the copies that are not stored yet
+				m = asResent(m)
+			}
 			sends[i] = outgoing{msg: m, missing: t.BodySize, failed: failed}
 			if t.Due != 0 {
 				sends[i].scheduled = &scheduledSend{due: t.Due}

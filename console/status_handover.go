@@ -35,7 +35,7 @@ func (h *Handover) Warnings() (all []string) {
 		all = append(all, fmt.Sprintf("clients that were still sending when they were disconnected: %d; their last asynchronous sends may be lost", h.Cut))
 	}
 	if h.Unacknowledged != "" {
-		all = append(all, "these consumers had unacknowledged messages, which can become dead letters although they were processed: "+h.Unacknowledged)
+		all = append(all, "these consumers had unacknowledged messages, which the client can reject as duplicates, so that they become dead letters or are discarded: "+h.Unacknowledged)
 	}
 	if h.Lagging != "" {
 		all = append(all, h.Lagging+" did not catch up within broker.stopTimeout, so the master can lose its quorum, its non-persistent messages and its non-durable backlogs")

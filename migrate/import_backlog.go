@@ -325,7 +325,10 @@ func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, e
 func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	s := &batchSender{im: im, result: r, independent: true, open: func() (*writer, error) { return &writer{conn: im.to}, im.checkScheduler(ctx) }}
 	s.crons, s.contents = map[*wire.Message]content.Job{}, map[*wire.Message]content.Key{}
-	im.warnOfJobOwner()
+	salvaged := im.store.Format == "Quorate"
+	if im.warnOfMovedJobs(salvaged); salvaged && im.options.Merge {
+		im.warnOnce("--merge includes the scheduled messages of users who may no longer send them: review quorate job list")
+	}
 	im.holdForSelectors(ctx)
 	uses := map[string]int{}
 	if im.records.consumer != nil { // a migration was interrupted

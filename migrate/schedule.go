@@ -276,7 +276,7 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	if err := m.attachJobs(ctx, jobs); err != nil {
 		return err
 	}
-	m.warnOfJobOwner()
+	m.warnOfMovedJobs(m.from != nil && m.from.isQuorate())
 	if len(m.stagedHolds()) > 0 && !m.to.isQuorate() && !jobs[0].typeKnown { // the old broker reports no reach either
 		m.warnOnce("scheduled messages move before some durable subscriptions or queues: if a routing rule that ActiveMQ still lacks leads to one of those, move it before they are due")
 	}
@@ -572,8 +572,11 @@ func (m *mover) moveStagedJobs(ctx context.Context, r *consumer, resumed bool) e
 	}
 }
 
-// warnOfJobOwner warns that the command's user will own the jobs at the new broker.
-func (m *mover) warnOfJobOwner() {
+// warnOfMovedJobs warns of the new ids and the new owner of the jobs.
+func (m *mover) warnOfMovedJobs(fromQuorate bool) {
+	if fromQuorate && m.to.isQuorate() {
+		m.warnOnce("the scheduled messages get new job ids, and a former id can name another job: applications must browse again, or cancel by JMSMessageID")
+	}
 	if user := m.opt.To.User; user != "" && m.to.isQuorate() {
 		m.warnOnce("the scheduled messages now belong to the user %s: keep that user and its write permission until they are delivered, or they become dead letters", user)
 	}

@@ -16,7 +16,7 @@ import (
 
 // startWithUser starts a broker that sets JMSXUserID. All its test clients log in as user.
 func startWithUser(t *testing.T, name, user string) *testBroker {
-	n := solo.Start(t, broker.Config{Name: name, UserIDs: true})
+	n := solo.Start(t, broker.Config{Name: name})
 	return &testBroker{t, Broker{User: user, URL: "tcp://" + n.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = openwire.Serve(ctx, conn, n.Broker, openwire.Options{BrokerName: name, UserIDs: true}) // the client reports any error
 	})}, n}

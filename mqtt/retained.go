@@ -205,7 +205,10 @@ func (c *connection) sendRetained(in subscriptionStart, m *message.Message) bool
 	if c.Broken || s.closed.Load() {
 		return false
 	}
-	if in.renewed || !slices.ContainsFunc(s.deferred, func(p *outbound) bool { return p.message.Key() == m.Key() }) { // [MQTT-3.8.4-3]
+	same := func(p *outbound) bool {
+		return p.message.Key() == m.Key() && c.strategy.name(p.topic()) == c.strategy.name(m.Destination)
+	}
+	if in.renewed || !slices.ContainsFunc(s.deferred, same) { // [MQTT-3.8.4-3]
 		c.mu.retainedBytes += m.Size()
 		p := &outbound{sub: s, message: m, retained: true, qos: min(s.currentQoS, publishedQoS(m))}
 		if p.qos > 0 && s.pendingRetained.stored {

@@ -235,13 +235,14 @@ func (c *connection) resume(s *subscription) error {
 	return nil
 }
 
-// open starts the consumer of a subscription. admitted exempts it from the limits.
+// open starts the consumer of a subscription. admitted means that the session has had the filter, which
+// exempts it from the limits and from a replay.
 func (c *connection) open(s *subscription, admitted bool) error {
 	s.closed.Store(false)
 	c.mu.Lock()
 	c.applyOptions(s)
 	c.mu.Unlock()
-	spec := broker.Spec{Destination: s.from, DurableName: s.durable, Group: s.group, Prefetch: c.opt.Prefetch, Retroactive: true, Ordered: s.group == "", Resumed: admitted, NoLocal: s.createdNoLocal(), Value: s}
+	spec := broker.Spec{Destination: s.from, DurableName: s.durable, Group: s.group, Prefetch: c.opt.Prefetch, Retroactive: !admitted, Ordered: s.group == "", Resumed: admitted, NoLocal: s.createdNoLocal(), Value: s}
 	sub, err := c.bc.Subscribe(spec)
 	for tries := 0; broker.KindOf(err) == broker.KindInUse && tries < 1000; tries++ {
 		select { // the client's previous connection is still closing, or the last member of a shared subscription has just left

@@ -188,13 +188,7 @@ func (c *connection) tooLarge(p *outbound) {
 
 // outgoing returns the PUBLISH packet for p, whose converted message is m.
 func (c *connection) outgoing(p *outbound, m *message.Message) wire.Publish {
-	from := p.message.Destination
-	if d := p.delivery; d != nil {
-		to, original := d.Addresses()
-		if from = to; from.Kind == message.Queue && !original.IsZero() {
-			from = original
-		}
-	}
+	from := p.topic()
 	if from != c.lastDestination {
 		c.lastDestination, c.lastTopic = from, c.strategy.name(from)
 	}
@@ -203,6 +197,18 @@ func (c *connection) outgoing(p *outbound, m *message.Message) wire.Publish {
 		pub.Properties = c.exportProperties(p, m)
 	}
 	return pub
+}
+
+// topic returns the destination that names the topic of the PUBLISH.
+func (p *outbound) topic() message.Destination {
+	from := p.message.Destination
+	if d := p.delivery; d != nil {
+		to, original := d.Addresses()
+		if from = to; from.Kind == message.Queue && !original.IsZero() {
+			from = original
+		}
+	}
+	return from
 }
 
 // asPublished reports whether the Retain As Published option sets the RETAIN flag of a message

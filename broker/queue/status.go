@@ -1,5 +1,7 @@
 package queue
 
+import "slices"
+
 // Status is a summary of a machine's state for monitoring.
 type Status struct {
 	Ready, Parked, Delayed, Delivered, Held int
@@ -88,6 +90,14 @@ func (m *Machine) Volatile(after, upTo Place) []*Entry {
 		}
 	}
 	return out
+}
+
+// LastVolatile returns the Sub of the latest volatile message.
+func (m *Machine) LastVolatile() uint64 { return m.sub }
+
+// VolatileWaits reports whether a volatile message with a Sub up to last may still wait for a consumer.
+func (m *Machine) VolatileWaits(last uint64) bool {
+	return !m.source[Spilled].complete || slices.ContainsFunc(m.window.live(), func(e *Entry) bool { return e.Volatile && e.Sub <= last && e.state.waiting() })
 }
 
 // A GroupStatus describes one message group.

@@ -170,7 +170,7 @@ func (r *reader) connect(s *model.Session) error {
 		return s.Elsewhere(err)
 	}
 	conn, err := b.Connect(broker.ConnInfo{Protocol: "http", User: s.User.Name, Password: s.User.Password, Remote: s.User.Source, Trusted: !s.User.OfBroker,
-		OutlivesToken: r.grant != ""}, r)
+		Polls: true, OutlivesToken: r.grant != ""}, r)
 	if err != nil {
 		return err
 	}

@@ -88,6 +88,10 @@ func Open(ctx context.Context, disk recovery.FS, dir string, known *replica.Land
 	if r.withEmpty {
 		s.Warn("empty queues and subscriptions are included, because a scheduled message or an earlier import may need them: delete again any that were deleted in the cluster")
 	}
+	if r.overdue > 0 {
+		s.Warn("%d earlier scheduled messages are left out, and are already due. Queues and subscriptions that the cluster lacked at that time have missed them: "+
+			"if there are any, --after 0 includes those messages, with duplicates of others", r.overdue)
+	}
 	if r.lost > 0 {
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: "damaged messages are left out", Messages: r.lost})
 	} else if d := state.Damage(); d.Files > 0 || d.Repairs > 0 {
@@ -140,7 +144,8 @@ type reader struct {
 	places []place
 	lost   int // messages whose entry or body is unreadable
 
-	withEmpty bool // see needsEmptyTargets
+	sharedJobs, overdue int  // the jobs that the cluster has too, and those of them that are due
+	withEmpty           bool // see needsEmptyTargets
 
 	notes map[string][]string // by owner; nil until Members needs them
 }
@@ -197,10 +202,10 @@ func (r *reader) list(ctx context.Context, s *content.Store) (err error) {
 	return nil
 }
 
-// needsEmptyTargets reports whether the list has jobs, which may be routed to any target, or records of an import. With those
+// needsEmptyTargets reports whether the store has jobs, which may be routed to any target, or new records of an import. With those
 // records, a repeated import creates no target.
 func (r *reader) needsEmptyTargets(ctx context.Context, s *content.Store) (bool, error) {
-	if staged, _ := r.state.Lookup(store.KindQueue, migrate.Waiting); len(s.Jobs) > 0 || staged.Depth > 0 {
+	if staged, _ := r.state.Lookup(store.KindQueue, migrate.Waiting); len(s.Jobs)+r.sharedJobs > 0 || staged.Depth > 0 {
 		return true, nil
 	}
 	ledger, exists := r.state.Lookup(store.KindQueue, migrate.Ledger)
@@ -253,7 +258,13 @@ func (r *reader) listJobs(ctx context.Context, s *content.Store) error {
 			return err
 		}
 		for _, j := range page {
-			if at = j.JobPos; j.Index <= r.after || !r.intact(r.state.JobBody(&j)) {
+			if at = j.JobPos; j.Index <= r.after {
+				if r.sharedJobs++; j.Due <= time.Now().UnixMilli() {
+					r.overdue++
+				}
+				continue
+			}
+			if !r.intact(r.state.JobBody(&j)) {
 				continue
 			}
 			plan, err := schedule.Decode(j.Spec)

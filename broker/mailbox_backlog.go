@@ -1,0 +1,57 @@
+package broker
+
+// A transfer or a drain refuses to discard the backlog of an unstored mailbox. A busy mailbox is never empty, so
+// only the messages from before the request count.
+
+// undeliveredVolatile returns the number of messages of an unstored mailbox that no consumer has received.
+func (b *mailbox) undeliveredVolatile() int64 {
+	n := b.stats.volatile.Load()
+	for _, l := range b.allSources() {
+		c := l.sub.conn
+		if written := c.room == nil || l.sub.room.Used() == 0 && (c.room.Used() == 0 || c.relayed()); written && !c.info.Polls {
+			n -= l.unsettled()
+		}
+	}
+	return n
+}
+
+// unsettled is Subscription.unsettled for one mailbox.
+func (l *source) unsettled() (n int64) {
+	s := l.sub
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, d := range s.pending[s.head:] {
+		if !d.taken && d.source == l {
+			n++
+		}
+	}
+	return n
+}
+
+// A backlogMark stands for the messages that an unstored mailbox had at some time.
+type backlogMark struct {
+	dequeued uint64 // the mailbox's count after as many messages have left
+	last     uint64 // see queue.Machine.LastVolatile
+}
+
+func (b *mailbox) markBacklog() backlogMark {
+	marks := make(chan backlogMark, 1)
+	if b.shard.runAndWait(b.shard.r.ctx, func() {
+		mark := backlogMark{dequeued: b.stats.dequeued.Load() + uint64(max(b.stats.volatile.Load(), 0))}
+		if b.machine != nil {
+			mark.last = b.machine.LastVolatile()
+		}
+		marks <- mark
+	}) != nil {
+		return backlogMark{} // the term has ended
+	}
+	return <-marks
+}
+
+// hasPassed reports whether consumers have taken the marked messages. The count alone does not show that, because selectors,
+// priorities and delays let later messages overtake them.
+func (b *mailbox) hasPassed(mark backlogMark) bool {
+	var waits bool
+	return b.stats.dequeued.Load() >= mark.dequeued &&
+		b.shard.runAndWait(b.shard.r.ctx, func() { waits = b.machine != nil && b.machine.VolatileWaits(mark.last) }) == nil && !waits
+}
