@@ -157,7 +157,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			if sub.hides(back.msg) {
 				return nil, errorf(KindInvalidDestination, op, "the subscription %q skips names with $, such as %s: move the message to one of its other topics", sub.durable.Name, m.Original)
 			}
-			return back, cmp.Or(checkVerified(op, m, true), r.checkNotEnding(op, sub.durable, sub))
+			return back, cmp.Or(checkVerified(op, m, true), r.checkNotEnding(ctx, op, sub.durable, sub))
 		}
 		if !unrouted && !m.Original.Kind.IsTopic() && r.isTarget(m.Original) {
 			rt, err := r.plannedRoute(m.Original)

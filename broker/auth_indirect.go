@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -319,14 +320,8 @@ func (c *localConn) mayUseClientID() error {
 func (c *localConn) sharesClientID() bool {
 	all := append(c.OwnDurables(), c.r.registry.durablesOfClient(SharedBy(c.info.ClientID, true))...)
 	return slices.ContainsFunc(all, func(s store.Subscription) bool {
-		return !namesMQTTSubscription(s.Name) && !strings.HasPrefix(s.Name, bridgePrefix) && c.mayReadDurable(s) == nil
+		return !session.IsSubscription(s.Name) && !strings.HasPrefix(s.Name, bridgePrefix) && c.mayReadDurable(s) == nil
 	})
-}
-
-// namesMQTTSubscription reports whether MQTT treats a durable subscription of this name as its own.
-func namesMQTTSubscription(name string) bool {
-	kind, _, _ := strings.Cut(name, ":")
-	return slices.Contains([]string{"AT_MOST_ONCE", "AT_LEAST_ONCE", "EXACTLY_ONCE", "SHARED"}, kind)
 }
 
 func (c *localConn) mayReadDurable(s store.Subscription) error {
@@ -341,9 +336,9 @@ func (c *localConn) mayAddDurable(want *store.Subscription) error {
 		return nil
 	}
 	notes, err := c.r.ownerNotes(want.Client)
-	if len(notes) == 0 && namesMQTTSubscription(want.Name) { // an imported session has no owner
+	if len(notes) == 0 && session.IsSubscription(want.Name) { // an imported session has no owner
 		for _, s := range c.r.registry.durablesOfClient(want.Client) {
-			if !namesMQTTSubscription(s.Name) {
+			if !session.IsSubscription(s.Name) {
 				continue
 			}
 			if err := c.mayReadDurable(s); err != nil {
@@ -351,7 +346,7 @@ func (c *localConn) mayAddDurable(want *store.Subscription) error {
 			}
 		}
 	}
-	if len(notes) == 0 || c.OwnsSession(notes) || !namesMQTTSubscription(want.Name) && c.sharesClientID() {
+	if len(notes) == 0 || c.OwnsSession(notes) || !session.IsSubscription(want.Name) && c.sharesClientID() {
 		return err
 	}
 	if notes, err = c.Notes(want.Client); err != nil || c.OwnsSession(notes) { // unlike ownerNotes, Notes waits for a change of owner that is in progress

@@ -103,7 +103,7 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 		return reg.subs[key], slices.Contains(reg.backfilling, reg.subs[key])
 	}
 	box, backfilling := find()
-	if other := session.OtherQoS(want.Name); box == nil && namesMQTTSubscription(want.Name) { // a second subscription would double the messages
+	if other := session.OtherQoS(want.Name); box == nil && session.IsSubscription(want.Name) { // a second subscription would double the messages
 		key.name = other
 		if box, backfilling = find(); box != nil && box.durable.Topic == want.Topic {
 			want = *box.durable
@@ -114,7 +114,7 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 	if box == nil && r.conflictingDurable(&want) != nil {
 		return nil, errorf(KindInUse, op, "a shared and an unshared subscription cannot both have the name %q: delete the other one first", want.Name)
 	}
-	if err := r.checkNotEnding(op, &want, box); err != nil {
+	if err := r.checkNotEnding(ctx, op, &want, box); err != nil {
 		return nil, err
 	}
 	if box == nil && ReviewOf(ctx).DryRun {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -334,7 +335,7 @@ const sessionGrace = 5 * time.Minute
 
 // offlineTime is how long sweep keeps a durable subscription without a consumer, in milliseconds.
 func (r *master) offlineTime(s *store.Subscription) int64 {
-	if namesMQTTSubscription(s.Name) {
+	if session.IsSubscription(s.Name) {
 		return r.cfg.IdleDurables.Milliseconds() + sessionGrace.Milliseconds()
 	}
 	return r.cfg.IdleDurables.Milliseconds()

@@ -242,7 +242,7 @@ func (b *sessionBatch) create(t *session.Target) error {
 func (b *mailbox) checkStrategy(topic string, used bool) error {
 	const virtual = "VirtualTopic."
 	s := b.durable
-	if s == nil || !IsShared(s) || !namesMQTTSubscription(s.Name) || strings.Contains(s.Topic, ",") || slices.Contains(strings.Split(b.matchedTopics(), ","), topic) {
+	if s == nil || !IsShared(s) || !session.IsSubscription(s.Name) || strings.Contains(s.Topic, ",") || slices.Contains(strings.Split(b.matchedTopics(), ","), topic) {
 		return nil
 	}
 	if otherStrategy := topic == virtual+s.Topic || s.Topic == virtual+topic; b.pending() == 0 && (!used || !otherStrategy) {

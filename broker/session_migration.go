@@ -39,7 +39,7 @@ func (r *master) sessionsOf(t migrationTarget) []string {
 		}
 		return []string{session.ClientOf(t.queue)}
 	}
-	if !namesMQTTSubscription(t.durable.Name) {
+	if !session.IsSubscription(t.durable.Name) {
 		return nil
 	}
 	filter, shared := strings.CutPrefix(t.durable.Name, session.SharedNamePrefix)
@@ -112,7 +112,7 @@ func (c *localConn) mayKeepSession(client string, notes []string) (err error) {
 		return nil
 	}
 	for _, s := range c.r.registry.durablesOfClient(client) {
-		if namesMQTTSubscription(s.Name) {
+		if session.IsSubscription(s.Name) {
 			err = cmp.Or(err, c.mayReadDurable(s))
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/reached"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -254,7 +255,7 @@ func (s *Subscription) checkBackfillSpace(want *store.Subscription, old *mailbox
 
 // cannotDeclineReplay reports whether s belongs to a bridge or an MQTT session. A refusal would keep all new messages from it.
 func cannotDeclineReplay(s *store.Subscription) bool {
-	return strings.HasPrefix(s.Name, bridgePrefix) || namesMQTTSubscription(s.Name)
+	return strings.HasPrefix(s.Name, bridgePrefix) || session.IsSubscription(s.Name)
 }
 
 // tolerateGap reports whether the subscription begins even without some earlier messages, and then logs the gap.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -598,7 +599,7 @@ func (r *master) sharedCleanupLoop() {
 // and an unshared subscription cannot have the same name and client id [JMS 2.0 §8.3.4].
 // The groups of MQTT are no client ids.
 func (r *master) conflictingDurable(want *store.Subscription) *mailbox {
-	if namesMQTTSubscription(want.Name) {
+	if session.IsSubscription(want.Name) {
 		return nil
 	}
 	client, shared := strings.CutPrefix(want.Client, sharedPrefix)

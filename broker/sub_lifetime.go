@@ -25,7 +25,7 @@ func noneKeeps(targets []*mailbox, m *message.Message) bool {
 // hides reports whether the consumer of a session's subscription or queue may skip m [MQTT-4.7.2-1].
 func (b *mailbox) hides(m *message.Message) bool {
 	if b.durable != nil {
-		return namesMQTTSubscription(b.durable.Name) && !reached.Reserved(b.durable.Topic) && reached.Reserved(b.subscribedTopic(m).Name)
+		return session.IsSubscription(b.durable.Name) && !reached.Reserved(b.durable.Topic) && reached.Reserved(b.subscribedTopic(m).Name)
 	}
 	return session.IsQueue(b.name) && !strings.Contains(b.name, "VirtualTopic.$") &&
 		(slices.ContainsFunc(b.shard.r.reachedTopics(m), reached.Reserved) || !m.Destination.Kind.IsTopic() && reached.Reserved(m.Original.Name))
@@ -39,7 +39,7 @@ func (b *mailbox) timedOut() bool {
 
 // isTransient reports whether a stored subscription is deleted soon unless it has a consumer.
 func (r *master) isTransient(s *store.Subscription) bool {
-	if isNonDurableShared(s) || !namesMQTTSubscription(s.Name) {
+	if isNonDurableShared(s) || !session.IsSubscription(s.Name) {
 		return isNonDurableShared(s)
 	}
 	filter, shared := strings.CutPrefix(s.Name, session.SharedNamePrefix)
@@ -64,15 +64,21 @@ func (ret *retainedStore) notesOf(owner string) []string {
 }
 
 // checkNotEnding refuses to return messages to a subscription that may be deleted before its client finds them. box is nil
-// if it does not exist.
-func (r *master) checkNotEnding(op string, s *store.Subscription, box *mailbox) error {
+// if it does not exist. Otherwise the offline time of the subscription begins again.
+func (r *master) checkNotEnding(ctx context.Context, op string, s *store.Subscription, box *mailbox) error {
 	unused := box == nil || box.stats.consumers.Load() == 0
 	if unused && r.isTransient(s) || box != nil && box.timedOut() {
 		return errorf(KindInUse, op, "the subscription %q is not durable, or has expired: start one of its consumers first", s.Name)
 	}
-	if unused && namesMQTTSubscription(s.Name) && r.hasMQTTClient(s.Client) {
+	if unused && session.IsSubscription(s.Name) && r.hasMQTTClient(s.Client) {
 		return errorf(KindInUse, op, "client %q is connected without the subscription %q, and would not find it: disconnect the client, "+
 			"or let it subscribe with QoS 1 or 2 in a persistent session", s.Client, s.Name)
+	}
+	if ReviewOf(ctx).DryRun {
+		return nil
+	}
+	if box != nil {
+		box.lastUse.use(r.now())
 	}
 	for _, client := range r.sessionsOf(migrationTarget{durable: s}) {
 		r.restartOfflineTime(client)
@@ -80,9 +86,22 @@ func (r *master) checkNotEnding(op string, s *store.Subscription, box *mailbox) 
 	return nil
 }
 
-// restartOfflineTime makes offlineDurableSubscriberTimeout begin again for an MQTT session. It returns the connection that
-// holds the client id, or nil. The sweeper checks the time again after it has taken that id.
+// restartOfflineTime makes offlineDurableSubscriberTimeout begin again for an MQTT session and all its subscriptions. It returns the
+// connection that holds the client id, or nil. The sweeper checks the time again after it has taken that id.
 func (r *master) restartOfflineTime(client string) (holder *localConn) {
+	if r.cfg.IdleDurables > 0 {
+		all := r.registry.durablesOfClient(client)
+		for filter, s := range session.Parse(r.retained.notesOf(client)).Subscriptions {
+			if group, topics, _ := strings.Cut(strings.TrimPrefix(filter, sharedPrefix), "/"); s.Member {
+				all = append(all, store.Subscription{Client: sharedPrefix + group, Name: session.SharedNamePrefix + topics})
+			}
+		}
+		for _, s := range all {
+			if box := r.recipient(s.Client, s.Name); box != nil && session.IsSubscription(s.Name) {
+				box.lastUse.use(r.now())
+			}
+		}
+	}
 	r.conns.Lock()
 	defer r.conns.Unlock()
 	if r.conns.connected != nil {
@@ -115,7 +134,7 @@ func (r *master) originalQueue(ctx context.Context, op string, d message.Destina
 			return nil, err
 		}
 	}
-	if session.IsQueue(d.Name) {
+	if session.IsQueue(d.Name) && !ReviewOf(ctx).DryRun {
 		r.restartOfflineTime(session.ClientOf(d.Name))
 	}
 	return r.queueOrStandIn(ctx, op, d, creator{})

@@ -100,3 +100,21 @@ func TestImportNeedsASubscriptionThatOutlivesTheImporter(t *testing.T) {
 	r.must(c.c.SendTo(c.subscribe(Spec{Destination: topic, DurableName: "d", Exclusive: true}), persistent(topic, "kept"), 0, nil, nil))
 	c.expect("kept")
 }
+
+func TestSessionAndItsSubscriptionsTimeOutTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.IdleDurables = time.Hour })
+		c := r.connect("c")
+		r.must(wait(t, func(done func(error)) { r.must(c.c.Note("c", "share 1 $share/g/t", done)) }))
+		for _, spec := range []Spec{{DurableName: "AT_LEAST_ONCE:t"}, {DurableName: "SHARED:t", Group: "$share/g"}, {DurableName: "jms"}} {
+			spec.Destination = topicNamed("t")
+			r.must(wait(t, c.subscribe(spec).Close))
+		}
+		time.Sleep(50 * time.Minute) // simulated time
+		r.b.current().restartOfflineTime("c")
+		time.Sleep(50 * time.Minute)
+		if left := c.c.Durables(); len(left) != 2 {
+			t.Errorf("the subscriptions are %v, want both of the session", left)
+		}
+	})
+}

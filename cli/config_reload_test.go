@@ -124,7 +124,8 @@ func TestShorterRetentionNeedsForce(t *testing.T) {
 	data, file := t.TempDir(), filepath.Join(t.TempDir(), "broker.xml")
 	const xml = `<broker schedulerSupport="${jobs:true}" offlineDurableSubscriberTimeout="${idle:3600000}"
 rejectDurableConsumers="${reject:false}" useVirtualDestSubs="true" useVirtualDestSubsOnCreation="${demand:true}" advisorySupport="${advise:true}">
-<systemUsage><systemUsage binTime="${keep:24h}" binLimit="${limit:10mb}"/></systemUsage></broker>`
+<systemUsage><systemUsage binTime="${keep:24h}" binLimit="${limit:10mb}"/></systemUsage>
+<transportConnectors><transportConnector uri="mqtt://127.0.0.1:0?transport.subscriptionStrategy=mqtt-${strategy:virtual-topic}-subscriptions"/></transportConnectors></broker>`
 	if err := os.WriteFile(file, []byte(xml), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +141,7 @@ rejectDurableConsumers="${reject:false}" useVirtualDestSubs="true" useVirtualDes
 	}
 	must(t, "queue", "purge", "q", "--data", data)
 	for flag, want := range map[string]string{"-Didle=60000": "c:s", "-Didle=50000": sessionQueue, "-Dkeep=0": "12 messages in the bin", "-Dlimit=1mb": "12 messages in the bin", "-Djobs=false": "scheduled messages",
-		"-Dreject=true": "no client can read", "-Ddemand=false": "can miss a backlog", "-Dadvise=false": "can miss a backlog"} {
+		"-Dstrategy=default": "stored MQTT sessions", "-Dreject=true": "no client can read", "-Ddemand=false": "can miss a backlog", "-Dadvise=false": "can miss a backlog"} {
 		if _, text, code := quorate(t, "restart", "--data", data, flag); code != 1 || !strings.Contains(text, want) {
 			t.Errorf("restart %s: status %d: %s", flag, code, text)
 		}

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
@@ -59,6 +60,27 @@ func TestHiddenCopyReplacesNoVisibleOne(t *testing.T) {
 				sub.receive("a/x", body)
 			}
 			sub.sync()
+		})
+	}
+}
+
+func TestSessionQueueOutlivesItsRoutingRule(t *testing.T) {
+	for filter, topic := range map[string]string{"out": "out", "#": "$in"} {
+		solo.Test(t, func(t *testing.T) {
+			plain := broker.Virtual{Topics: []broker.VirtualTopic{broker.DefaultVirtualTopic()}}
+			cfg, in := broker.Config{Virtual: plain}, message.Topics("$in")
+			cfg.Virtual.Composites = []broker.Composite{{Destination: in, Forward: []broker.Forward{{Destination: message.Topics("VirtualTopic.out")}}}}
+			n, address := serve(t, cfg, Options{VirtualTopics: true})
+			sub, _ := login(t, address, "sub", keepSession)
+			sub.subscribe(1, filter)
+			sub.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
+			sub.wantEnd()
+			_, err := n.Broker.Post(t.Context(), &message.Message{Destination: in, Persistent: true, Body: []byte("1")})
+			if err := errors.Join(err, n.Broker.Reload(broker.Rules{Virtual: plain})); err != nil {
+				t.Fatal(err)
+			}
+			sub, _ = login(t, address, "sub", keepSession)
+			sub.receive(topic, "1")
 		})
 	}
 }

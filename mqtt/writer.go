@@ -155,7 +155,7 @@ func (w *writer) deliver(p *outbound) error {
 	}
 	defer memory.Release()
 	pub, from := c.outgoing(p, m), len(c.Buf)
-	if hidden(p.sub.topics(), pub.Topic) {
+	if hidden(p.sub.topics(), pub.Topic) && !p.sub.isForeign(p.topic()) {
 		c.skip(p, broker.Outcome{Skipped: true, Cause: "a wildcard at the start of an MQTT filter does not match a topic that begins with $"})
 		return nil
 	}
@@ -208,7 +208,16 @@ func (p *outbound) topic() message.Destination {
 			from = original
 		}
 	}
+	if p.sub.isForeign(from) && !strings.ContainsAny(p.sub.filter, "+#") {
+		return p.sub.from
+	}
 	return from
+}
+
+// isForeign reports whether s is a queue, and a message in it names no virtual topic. An operator has then moved the message,
+// or its routing rule has changed. Its name says nothing about the filter, and must not hide it.
+func (s *subscription) isForeign(from message.Destination) bool {
+	return s.from.Kind == message.Queue && (from.Kind != message.Topic || !strings.HasPrefix(from.Name, virtualTopicPrefix))
 }
 
 // asPublished reports whether the Retain As Published option sets the RETAIN flag of a message

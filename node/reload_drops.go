@@ -35,6 +35,7 @@ type retentionSettings struct {
 	BinLimit                    int64
 	Scheduler, NoDurables       bool
 	ConsumerDemand, QueueDemand bool
+	MQTTQueues                  bool // a connector has the subscriptionStrategy of virtual topics
 }
 
 type connectorRoute struct {
@@ -47,7 +48,8 @@ func (r *running) dropSettings() *dropSettings {
 	binLimit := cmp.Or(u.BinLimit, cmp.Or(u.Store, math.MaxInt64)/10)
 	demand := m.Virtual.ConsumerDemand && m.Advisories
 	out := &dropSettings{Policies: r.messaging.Policies, Retention: &retentionSettings{m.IdleDurables, u.BinTime, binLimit,
-		m.Scheduler, r.messaging.NoDurables, demand, demand && m.Virtual.QueueDemand}}
+		m.Scheduler, r.messaging.NoDurables, demand, demand && m.Virtual.QueueDemand,
+		slices.ContainsFunc(r.cfg.Transports, func(c config.Connector) bool { return c.VirtualTopics })}}
 	out.Routes = r.cfg.Fingerprints()["virtual destinations"]
 	for _, network := range r.cfg.Networks {
 		c := connectorRoute{Terms: *bridgeTerms(&network)}
@@ -197,6 +199,15 @@ func retentionDrops(st *store.Store, queues []store.QueueInfo, old, next *retent
 	}
 	if next.NoDurables && !old.NoDurables && slices.ContainsFunc(queues, func(q store.QueueInfo) bool { return isClientSubscription(q.Subscription) }) {
 		lines = append(lines, "with rejectDurableConsumers, the existing durable subscriptions would collect messages that no client can read")
+	}
+	ofSession := func(q store.QueueInfo) bool {
+		if q.Subscription == nil {
+			return session.IsQueue(q.Name) && old.MQTTQueues
+		}
+		return session.IsSubscription(q.Subscription.Name)
+	}
+	if old.MQTTQueues != next.MQTTQueues && slices.ContainsFunc(queues, ofSession) {
+		lines = append(lines, "with another subscriptionStrategy, stored MQTT sessions can miss messages, and a connector without virtual topics does not deliver their queues")
 	}
 	if old.ConsumerDemand && !next.ConsumerDemand || old.QueueDemand && !next.QueueDemand {
 		lines = append(lines, "without advisorySupport, useVirtualDestSubs or useVirtualDestSubsOnCreation, virtual topics can miss a backlog at another broker, "+

@@ -2,6 +2,7 @@ package session
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -144,3 +145,9 @@ const SharedNamePrefix = "SHARED:"
 // ExpiryOf is the property with the ID of the message for which the MQTT connector has set message.DiscardOnExpiry.
 // An application that forwards both properties has not asked for its own message to be discarded.
 const ExpiryOf = "ActiveMQ.MQTT.ExpiryOf"
+
+// IsSubscription reports whether MQTT treats a durable subscription of this name as its own.
+func IsSubscription(name string) bool {
+	kind, _, _ := strings.Cut(name, ":")
+	return slices.Contains([]string{"AT_MOST_ONCE", "AT_LEAST_ONCE", "EXACTLY_ONCE", "SHARED"}, kind)
+}
