@@ -319,8 +319,10 @@ func (f *flow) onSubscribed(d *demand, err error) {
 		f.askReadable(d)
 		next = f.near.claims.release(f, d.has) // another connector may have the permission
 	} else if d.refused && hasWildcardChar(d.info.Destination.Name) {
-		f.relistAt(f.from)      // an operator may have deleted the subscription
-		d.delay = minRetryDelay // nothing would then collect its readable parts during a long backoff
+		f.relistAt(f.from) // an operator may have deleted the subscription
+	}
+	if d.refused && isTopic(*d.info.Destination) {
+		d.delay = minRetryDelay // during a long backoff, nothing would collect the messages that have become readable
 	}
 	f.mu.demands.invalidate(d)
 	f.applyChanges()
@@ -357,7 +359,11 @@ func (f *flow) onReadable(info *wire.BrokerInfo) {
 // pause closes a subscription and retries it with backoff, after the subscription or one of its
 // messages was refused. mu is held.
 func (f *flow) pause(d *demand, cause error) {
-	f.reportProblemLocked(destination(d.info.Destination).String() + ": " + cause.Error())
+	problem := destination(d.info.Destination).String() + ": " + cause.Error()
+	if d.refused { // a refusal is logged once, although several demands take turns
+		f.mu.problem = problem
+	}
+	f.reportProblemLocked(problem)
 	if d.drained, d.mustClose = false, true; d.paused {
 		return
 	}
