@@ -82,6 +82,23 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 	return &o
 }
 
+// checkMovedOrigin refuses a migration's message that would lose its origin to stripForgedOrigin. A retry needs that origin,
+// and so does the topic of an MQTT subscriber.
+func (c *localConn) checkMovedOrigin(m *message.Message) error {
+	if m.Original.IsZero() || !c.authEnabled() || !c.isPermittedMigration() {
+		return nil
+	}
+	original := c.r.dotted(m.Original)
+	err := cmp.Or(c.mayAll(access.Write, original), c.mayRoute(original, withoutDeadLetterFields(m)))
+	if topic := originalTopic(m); err == nil && !topic.IsZero() {
+		err = c.mayAll(access.Write, topic)
+	}
+	if err == nil || KindOf(err) != KindSecurity {
+		return nil
+	}
+	return errorf(KindInvalidArgument, "send", "the message would lose its original destination: grant this permission, and run this again: %v", err)
+}
+
 // claimsRouting reports whether a retry could store m in one queue or subscription without routing it. A message that
 // names a subscription needs no original destination yet, because a move or a bridge can add one.
 func claimsRouting(m *message.Message) bool {

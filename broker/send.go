@@ -182,6 +182,9 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 	if err := c.maySend(m.Destination); err != nil {
 		return false, err
 	}
+	if err := c.checkMovedOrigin(m); err != nil {
+		return false, err
+	}
 	if m = c.stripForgedAdvisory(c.stripForgedOrigin(m)); c.r.cfg.UserIDs {
 		m = c.withUserID(m)
 	}

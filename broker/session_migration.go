@@ -52,6 +52,11 @@ func (r *master) sessionsOf(t migrationTarget) []string {
 // keepTarget suspends the expiry of the sessions of t. It refuses a target that would be deleted soon in any case.
 func (c *localConn) keepTarget(op string, t migrationTarget) error {
 	name, ending := t.queue, false
+	if t.durable == nil {
+		if err := c.r.checkClientFinds(op, message.Destination{Kind: message.Queue, Name: name}); err != nil {
+			return err
+		}
+	}
 	for _, client := range c.r.sessionsOf(t) {
 		lasts, err := c.suspendExpiry(op, client)
 		if err != nil {
@@ -83,18 +88,24 @@ func (c *localConn) suspendExpiry(op, client string) (lasts bool, err error) {
 		return false, err
 	}
 	stored, now := session.Parse(notes), c.r.now()
-	if lasts = stored.ExpiresAt(now) > now; !lasts || stored.Left == nil && (!stored.Expires || stored.Expiry == math.MaxUint32) {
-		return lasts, nil
-	}
-	if err := c.mayKeepSession(client, notes); err != nil {
-		return false, err
+	if stored.ExpiresAt(now) <= now {
+		return false, nil
 	}
 	b := &sessionBatch{c: c}
-	b.forget(client, slices.DeleteFunc(notes, func(note string) bool {
-		s := session.Parse([]string{note})
-		return s.Left == nil && !s.Expires
-	})...)
-	if b.batch.Len() == 0 { // the client has just returned
+	if stored.Left != nil || stored.Expires && stored.Expiry != math.MaxUint32 {
+		if err := c.mayKeepSession(client, notes); err != nil {
+			return false, err
+		}
+		b.forget(client, slices.DeleteFunc(notes, func(note string) bool {
+			s := session.Parse([]string{note})
+			return s.Left == nil && !s.Expires
+		})...)
+	}
+	// The client will resume this session, and may still hold packet identifiers of the old broker.
+	if offline := holder == nil || holder.migrates(); offline && !stored.Restored && (len(stored.Subscriptions) > 0 || stored.Owner != "" || stored.Expiry == math.MaxUint32) {
+		b.note(client, (&session.Session{Restored: true}).Notes()...)
+	}
+	if b.batch.Len() == 0 {
 		return true, nil
 	}
 	c.r.retained.begin(client)
@@ -191,7 +202,8 @@ func (c *localConn) answerKeep(client, name string) error {
 	return errorf(KindOf(err), op, "cannot keep its recipient: %v", err)
 }
 
-// answerExchanges counts the unfinished QoS 2 deliveries in the MQTT session of a subscription or queue.
+// answerExchanges counts the QoS 2 deliveries that await PUBCOMP in the MQTT session of a subscription or queue. Their
+// messages have left the backlog.
 func (c *localConn) answerExchanges(client, name string) error {
 	n := 0
 	if box := c.r.recipient(client, name); box != nil && c.mayReadStored(box.dest) == nil {
@@ -201,7 +213,7 @@ func (c *localConn) answerExchanges(client, name string) error {
 				return err
 			}
 			stored := session.Parse(notes)
-			n += len(stored.Sent) + len(stored.Released)
+			n += len(stored.Released)
 		}
 	}
 	return errorf(KindInvalidArgument, "count exchanges", "unfinished deliveries: %d", n)

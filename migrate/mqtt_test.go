@@ -194,12 +194,37 @@ func TestUnfinishedQoS2DeliveryIsReported(t *testing.T) {
 	for _, client := range []string{"dev", "virtual"} {
 		from, _, o := startBrokers(t)
 		from.leaveSession(client, "t", 255)
-		for note, want := range map[string]int{at.SentNote(): 1, at.ReleasedNote(): 1, session.RetainedNote("t"): 0} {
+		for note, want := range map[string]int{at.SentNote(): 0, at.ReleasedNote(): 1, session.RetainedNote("t"): 0} {
 			from.replaceNotes(client, "o", note) // the prefix of all three
 			if left := move(t, o).Left; len(left) != want {
 				t.Errorf("%s with the note %q: left %v", client, note, left)
 			}
 		}
+	}
+}
+
+func TestExistingSessionDoubtsItsIdentifiers(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.leaveSession("known", "t", 255)
+	from.leaveSession("new", "t", 255)
+	to.leaveSession("known", "t", 255)
+	move(t, o)
+	if notes := to.node.Broker.Noted(""); !session.Parse(notes["known"]).Restored || len(notes["new"]) > 0 {
+		t.Errorf("the sessions have the notes %q", notes)
+	}
+}
+
+func TestConnectedSessionGetsNoNewQueue(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.leaveSession("virtual", "t", 255)
+	conn, err := to.node.Broker.Connect(broker.ConnInfo{Protocol: "mqtt", ClientID: "virtual"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	connected := move(t, o).Left
+	conn.Close()
+	if offline := move(t, o).Left; len(connected) != 1 || len(offline) != 0 {
+		t.Errorf("left %v while the client is connected, and %v afterwards", connected, offline)
 	}
 }
 

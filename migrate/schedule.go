@@ -267,6 +267,9 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	if err := m.to.checkScheduler(ctx, jobs); err != nil {
 		return err
 	}
+	if err := m.checkStaging(ctx, jobs[0]); err != nil {
+		return err
+	}
 	if err := m.tryJobs(ctx, jobs); err != nil {
 		return err
 	}
@@ -311,6 +314,25 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 		return err
 	}
 	return m.afterStep("held")
+}
+
+// checkStaging refuses a staging queue whose messages ActiveMQ copies, because other users could read the jobs there.
+// Quorate routes nothing from that queue, and its wildcard consumers skip it.
+func (m *mover) checkStaging(ctx context.Context, sample *job) error {
+	if m.to.isQuorate() {
+		return nil
+	}
+	m.warnOnce("until this command has succeeded, run no wildcard consumer at ActiveMQ that matches the queue %s, or it can take scheduled messages", Waiting)
+	reached, err := m.prober.send(ctx, &writer{conn: m.to}, newProbe(*stagingQueue, sample.listed, nil))
+	if err != nil {
+		return err
+	}
+	for _, d := range reached[0] {
+		if d != *stagingQueue && !m.opt.AllowCopies {
+			return &peer.Refused{Message: fmt.Sprintf("they pass through the queue %s, which ActiveMQ copies to %s: remove that rule temporarily, or pass --allow-copies", Waiting, destinationURI(&d))}
+		}
+	}
+	return nil
 }
 
 // recordJob adds a record to a transaction.

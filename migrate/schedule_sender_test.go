@@ -88,3 +88,23 @@ func TestJobOfRemovedUserIsSalvagedOnlyOnRequest(t *testing.T) {
 	salvage(true)
 	wantJobsOf(t, to, "ann", "bob")
 }
+
+func TestMessageStaysUnlessItKeepsItsOrigin(t *testing.T) {
+	users, all := access.NewUsers(), []string{"all"}
+	users.Add("admin", "pw", "all")
+	guard := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{
+		{Kind: access.Queue, Pattern: ">", Read: all, Write: all, Admin: all},
+		{Kind: access.Topic, Pattern: "ActiveMQ.>", Read: all, Write: all, Admin: all},
+	}}}
+	from, to := start(t, broker.Config{Name: "old"}), start(t, broker.Config{Name: "new", Access: func() *access.Guard { return guard }})
+	to.User, to.Password = "admin", "pw"
+	for name, original := range map[string]*wire.Destination{"permitted": queue("in"), "forbidden": topic("in")} {
+		m := text(queue(name), "1")
+		m.OriginalDestination = original
+		from.send(m)
+	}
+	left := move(t, Options{From: from.Broker, To: to.Broker}).Left
+	if len(left) != 1 || len(from.drain("forbidden")) != 1 || len(to.drain("permitted")) != 1 {
+		t.Errorf("left %v, want only the queue forbidden", left)
+	}
+}
