@@ -537,6 +537,8 @@ func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
 		arrived, bytes = s.arrive(out, c), 0
 	}
 	rest := s.boxes[s.stored:]
+	each := bytes / int64(max(len(rest)+min(len(s.topics), 1), 1)) // a copy counts until its own shard has handled it
+	bytes -= each * int64(len(rest))
 	enqueued, targets := arrived > 0 || len(rest)+len(s.late) > 0, append(slices.Clip(s.boxes), s.late...)
 	audit, published := newTopicAudit(len(s.topics)), forReplay(s.msg, s.topics)
 	for i := len(s.topics) - 1; i >= 0; i-- {
@@ -545,13 +547,9 @@ func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
 			bytes = 0
 		}
 	}
-	for i, box := range rest {
-		admitted := int64(0)
-		if i == len(rest)-1 {
-			admitted, bytes = bytes, 0
-		}
+	for _, box := range rest {
 		c.adviseQueue(s, box)
-		box.enqueueVolatile(s.msg, c, admitted)
+		box.enqueueVolatile(s.msg, c, each)
 	}
 	if bytes > 0 {
 		c.r.admission.release(bytes)
