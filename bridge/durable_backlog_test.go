@@ -389,7 +389,7 @@ func TestOversizedRetroactiveBufferBlocksNoBridge(t *testing.T) {
 		l.source = startWith(t, cfg, 0)
 		sub := l.target.resume("ann", "t")
 		l.outage("t", numbers(1, 3))
-		l.target.receive(sub, "1", "2")
+		l.target.receive(sub, "2", "3")
 		l.source.awaitPending(l.source.durables()[0].Client, 0)
 		l.source.sendNames("t")
 		l.target.receive(sub, "t")

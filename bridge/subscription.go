@@ -321,9 +321,6 @@ func (f *flow) onSubscribed(d *demand, err error) {
 	} else if d.refused && hasWildcardChar(d.info.Destination.Name) {
 		f.relistAt(f.from) // an operator may have deleted the subscription
 	}
-	if d.refused && isTopic(*d.info.Destination) {
-		d.delay = minRetryDelay // during a long backoff, nothing would collect the messages that have become readable
-	}
 	f.mu.demands.invalidate(d)
 	f.applyChanges()
 }
@@ -366,6 +363,9 @@ func (f *flow) pause(d *demand, cause error) {
 	f.reportProblemLocked(problem)
 	if d.drained, d.mustClose = false, true; d.paused {
 		return
+	}
+	if d.refused && isTopic(*d.info.Destination) {
+		d.delay = minRetryDelay // during a long backoff, nothing would collect the messages that have become readable
 	}
 	d.paused, d.delay = true, nextDelay(d.delay)
 	f.later(d.delay, d, func() { d.paused = false })
