@@ -17,6 +17,11 @@ func (c *localConn) Create(d message.Destination) error {
 	if err := c.MayCreate(d); err != nil {
 		return err
 	}
+	if c.migrates() {
+		if err := c.r.checkClientFinds(op, d); err != nil {
+			return err
+		}
+	}
 	if err := c.createAll(op, d); err != nil || d.Kind != message.Topic {
 		return err
 	}

@@ -141,8 +141,12 @@ func (c *localConn) keepOpened(spec *Spec, want *store.Subscription) error {
 	if !spec.Exclusive || !c.migrates() {
 		return nil
 	}
-	if box := c.r.recipient(want.Client, want.Name); box != nil && box.stats.consumers.Load() > 0 && c.r.isTransient(want) {
+	box := c.r.recipient(want.Client, want.Name)
+	if box != nil && box.stats.consumers.Load() > 0 && c.r.isTransient(want) {
 		return inUse(want)
+	}
+	if other := session.OtherQoS(want.Name); box == nil && other != "" && c.r.recipient(want.Client, other) != nil {
+		return errorf(KindInUse, "subscribe", "client %q has just subscribed with another QoS, and would get each message twice: run this again", clip(want.Client))
 	}
 	return c.keepTarget("subscribe", migrationTarget{durable: want})
 }
@@ -202,8 +206,7 @@ func (c *localConn) answerKeep(client, name string) error {
 	return errorf(KindOf(err), op, "cannot keep its recipient: %v", err)
 }
 
-// answerExchanges counts the QoS 2 deliveries that await PUBCOMP in the MQTT session of a subscription or queue. Their
-// messages have left the backlog.
+// answerExchanges counts the unfinished QoS 2 deliveries in the MQTT session of a subscription or queue.
 func (c *localConn) answerExchanges(client, name string) error {
 	n := 0
 	if box := c.r.recipient(client, name); box != nil && c.mayReadStored(box.dest) == nil {
@@ -213,7 +216,7 @@ func (c *localConn) answerExchanges(client, name string) error {
 				return err
 			}
 			stored := session.Parse(notes)
-			n += len(stored.Released)
+			n += len(stored.Sent) + len(stored.Released)
 		}
 	}
 	return errorf(KindInvalidArgument, "count exchanges", "unfinished deliveries: %d", n)

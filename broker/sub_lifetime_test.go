@@ -118,3 +118,14 @@ func TestSessionAndItsSubscriptionsTimeOutTogether(t *testing.T) {
 		}
 	})
 }
+
+// A client can return between a migration's list of the subscriptions and its move.
+func TestMigrationCreatesNothingBehindASession(t *testing.T) {
+	r := newRig(t, nil)
+	r.connectAs(ConnInfo{Protocol: "mqtt", ClientID: "online"})
+	c := r.connectAs(ConnInfo{Protocol: "test", ID: migrationConnPrefix + "1", ClientID: "c"})
+	wantKind(t, c.c.Create(queueNamed("Consumer.online:AT_LEAST_ONCE.VirtualTopic.t")), KindInUse)
+	c.subscribe(Spec{Destination: topicNamed("t"), DurableName: "EXACTLY_ONCE:t"})
+	_, err := c.c.Subscribe(Spec{Destination: topicNamed("t"), DurableName: "AT_LEAST_ONCE:t", Exclusive: true})
+	wantKind(t, err, KindInUse)
+}

@@ -65,6 +65,10 @@ If the source is an ActiveMQ, the command sends probes to its first 10,000 topic
 wildcard consumer queues that --dry-run may not list. A partial move probes only VirtualTopic.>
 and the routes of scheduled messages. The side effects of probes are listed below.
 
+While the command runs, even with --dry-run, ActiveMQ shows the listed scheduled messages to
+wildcard subscribers of temporary topics. It shows the properties of probes to subscribers of
+ActiveMQ.Advisory.Expired.>. Disconnect those clients if they may not read all messages.
+
 If the target is an ActiveMQ:
   - The command tests the route of each distinct message with a probe, which ActiveMQ counts as
     expired. A dead letter queue can keep a probe, which has the property QuorateMigrationProbe.

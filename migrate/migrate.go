@@ -92,7 +92,8 @@ type mover struct {
 
 	cronTimes map[cronQuery]int64 // see nextCron
 
-	binRefusal string // see isBinRefusal; the remaining jobs then stay for the rest of the run
+	deniedIDs  map[string]string // why the old broker has refused to remove a job
+	binRefusal string            // see isBinRefusal; the remaining jobs then stay for the rest of the run
 
 	warned  []string // the texts that warnOnce has printed
 	bridged bool     // see detectBridge
@@ -453,6 +454,9 @@ func (m *mover) pass(ctx context.Context) error {
 	}
 	if err := m.readImported(ctx, state); err != nil {
 		return err
+	}
+	if !m.from.isQuorate() && m.opt.From.User != "" || !m.to.isQuorate() && m.opt.To.User != "" {
+		m.warnOnce("during the move, ActiveMQ can show parts of any message to subscribers of its advisories or of all temporary topics: see quorate migrate --help")
 	}
 	m.busy, m.topics, m.defined = state.durables, state.topics(), map[[2]string]*Subscription{}
 	defined, unlisted := m.targetSubscriptions(ctx)

@@ -143,7 +143,7 @@ func (m *mover) keepRecipients(ctx context.Context, state *brokerState) error {
 }
 
 // reportExchanges adds to Plan.Left the MQTT sessions with unfinished QoS 2 deliveries. Only the old broker can release them.
-// Until then, a client may withhold such a message from its application.
+// Until then, a client may withhold such a message from its application, or drop a new one with its packet identifier.
 func (m *mover) reportExchanges(ctx context.Context) error {
 	if !m.from.isQuorate() {
 		return nil

@@ -194,7 +194,7 @@ func TestUnfinishedQoS2DeliveryIsReported(t *testing.T) {
 	for _, client := range []string{"dev", "virtual"} {
 		from, _, o := startBrokers(t)
 		from.leaveSession(client, "t", 255)
-		for note, want := range map[string]int{at.SentNote(): 0, at.ReleasedNote(): 1, session.RetainedNote("t"): 0} {
+		for note, want := range map[string]int{at.SentNote(): 1, at.ReleasedNote(): 1, session.RetainedNote("t"): 0} {
 			from.replaceNotes(client, "o", note) // the prefix of all three
 			if left := move(t, o).Left; len(left) != want {
 				t.Errorf("%s with the note %q: left %v", client, note, left)

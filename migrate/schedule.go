@@ -140,7 +140,7 @@ func (m *mover) leave(why Left) {
 func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jobs []*job, err error) {
 	m.dueSoon, m.lastPosition, m.listedJobs = 0, 0, map[string]*listing{}
 	if m.sharedIDs == nil {
-		m.sharedIDs, m.removedIDs = map[string]bool{}, map[string]bool{}
+		m.sharedIDs, m.removedIDs, m.deniedIDs = map[string]bool{}, map[string]bool{}, map[string]string{}
 	}
 	knownShared := len(m.sharedIDs)
 	bytes := 0
@@ -170,6 +170,8 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			m.leave(Left{"scheduled message " + j.id, "ActiveMQ still lists this id after the move, so it may have removed another message with that id: compare the jobs of both brokers, and delete a duplicate"})
 		case j.unreadable != nil:
 			m.leave(Left{"scheduled message " + j.id, fmt.Sprintf("it is unreadable: let the old broker deliver it, or delete it there, and run this again (%v)", j.unreadable)})
+		case m.deniedIDs[j.id] != "":
+			m.leave(Left{"scheduled messages", "the old broker refuses to remove some: grant this permission, and run this again (" + m.deniedIDs[j.id] + ")"})
 		case j.refused:
 			m.leave(refusedJobs)
 		case m.binRefusal != "":
@@ -395,7 +397,7 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 	if l == nil || resumed && !l.claim(j) { // a newer copy was made from the listing
 		salvaged := m.imported != nil && m.imported.hadJobs // a newer store may have had the job in its schedule
 		hidden := !m.from.isQuorate() && j.expiration > 0   // ActiveMQ does not list a job that is older than its time to live
-		if l != nil || untouched != nil || salvaged || hidden {
+		if l != nil || untouched != nil || salvaged || hidden || m.plan.hidden {
 			m.flagUnproven(j)
 		}
 		return true, nil
@@ -431,6 +433,10 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 	}
 	if m.isRemovalFault(err) {
 		return true, m.stopRemoving(ctx, j, err)
+	}
+	if r, refused := errors.AsType[*peer.Refused](err); refused && strings.Contains(r.Class, "Security") { // as for the bin
+		m.deniedIDs[j.id] = r.Message
+		return false, nil
 	}
 	if err != nil {
 		return false, fmt.Errorf("remove scheduled message %s from the old broker: %w", j.id, err)

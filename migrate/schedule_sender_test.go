@@ -108,3 +108,25 @@ func TestMessageStaysUnlessItKeepsItsOrigin(t *testing.T) {
 		t.Errorf("left %v, want only the queue forbidden", left)
 	}
 }
+
+func TestDeniedRemovalStrandsNoJob(t *testing.T) {
+	users, root, all := access.NewUsers(), []string{"root"}, []string{"root", "mover"}
+	users.Add("root", "pw", "root")
+	users.Add("mover", "pw", "mover")
+	guard := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{
+		{Kind: access.Queue, Pattern: ">", Read: all, Write: all, Admin: root},
+		{Kind: access.Queue, Pattern: "open", Admin: all},
+		{Kind: access.Topic, Pattern: ">", Read: all, Write: all, Admin: all},
+	}}}
+	from, to := start(t, broker.Config{Name: "old", Access: func() *access.Guard { return guard }}), start(t, broker.Config{Name: "new"})
+	from.User, from.Password = "root", "pw"
+	for i, name := range []string{"open", "closed", "open"} {
+		from.send(text(queue(name), name, wire.Property{Name: propDelay, Value: int64(hourMillis + i)}))
+	}
+	from.User = "mover"
+	if left := move(t, Options{From: from.Broker, To: to.Broker}).Left; len(left) != 1 || len(to.drain(Waiting)) > 0 {
+		t.Errorf("left %v, want one refusal and no staged job", left)
+	}
+	wantJobsOf(t, from, "closed")
+	wantJobsOf(t, to, "open", "open")
+}
