@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"mime"
@@ -347,6 +348,12 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			w.Header().Set("Retry-After", "1")
 			closeWith(w, fmt.Errorf("the console serves at most %d connections at a time", s.cfg.MaxConnections), http.StatusServiceUnavailable)
 			return
+		}
+		if r.ContentLength != 0 {
+			ctx, cancel := context.WithCancel(r.Context())
+			defer cancel()
+			r = r.WithContext(ctx)
+			r.Body = s.recheckedBody(r, session.User.Role, cancel)
 		}
 		if r = forward.WithCaller(r, caller); !forwarded(s.cfg.Model, w, r) {
 			next.ServeHTTP(w, r.WithContext(session.Into(r.Context())))
