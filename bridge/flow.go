@@ -54,6 +54,7 @@ type flow struct {
 		forwarded      uint64
 		inFlight       int
 		inFlightTo     map[inFlightKey]int
+		lastRetry      time.Time // see afterRefusal
 		problem        string
 		warned         map[string]bool             // the reasons that warnOnce has logged
 		remoteDurables []*wire.ConsumerInfo        // durable subscriptions at the remote broker
@@ -167,7 +168,7 @@ func (f *flow) watchConsumers(lastDelay time.Duration) {
 			if f.relistAt(f.to); f.mu.replay.running {
 				f.awaitReplay()
 			}
-		} else if delay := nextDelay(lastDelay); f.to.Err() == nil {
+		} else if delay := f.afterRefusal(lastDelay); f.to.Err() == nil {
 			f.mu.replay.running = false
 			f.reportProblemLocked(refusal + err.Error())
 			time.AfterFunc(delay, func() { f.watchConsumers(delay) })

@@ -230,3 +230,16 @@ func TestActiveMQIsAskedForASecondList(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyManyRefusalsSlowTheirRetries(t *testing.T) {
+	var f flow
+	if got := f.afterRefusal(maxRetryDelay); got != 2*minRetryDelay {
+		t.Errorf("a single refusal waits for %v", got)
+	}
+	for range 10_000 {
+		f.afterRefusal(0)
+	}
+	if got := f.afterRefusal(0); got <= 2*minRetryDelay || got > maxRetryDelay {
+		t.Errorf("one of many refusals waits for %v", got)
+	}
+}

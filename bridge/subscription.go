@@ -53,6 +53,17 @@ func nextDelay(last time.Duration) time.Duration {
 	return min(max(2*last, minRetryDelay), maxRetryDelay)
 }
 
+// refusalSpacing is the least time between the retries of two refused requests, because each one scans the flow's demands.
+const refusalSpacing = 15 * time.Millisecond
+
+// afterRefusal returns the delay until a refused request is repeated. It stays short unless many are refused, because
+// nothing collects the messages that have become readable meanwhile. mu is held.
+func (f *flow) afterRefusal(last time.Duration) time.Duration {
+	delay := min(max(nextDelay(min(last, minRetryDelay)), time.Until(f.mu.lastRetry)+refusalSpacing), maxRetryDelay)
+	f.mu.lastRetry = time.Now().Add(delay)
+	return delay
+}
+
 // applyChanges opens and closes subscriptions to match the changed demands. mu is held.
 func (f *flow) applyChanges() {
 	t := &f.mu.demands
@@ -80,8 +91,13 @@ func (f *flow) createQueue(q joinedQueue, lastDelay time.Duration) {
 		return
 	}
 	_ = f.from.Send(&wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: &q.dest}, func(err error) { // Bridge.watch notices a closed connection
-		if delay := nextDelay(lastDelay); err != nil && f.from.Err() == nil {
-			f.reportProblem(destination(&q.dest).String() + ": " + err.Error())
+		if err != nil && f.from.Err() == nil {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			if lastDelay == 0 {
+				f.reportProblemLocked(destination(&q.dest).String() + ": " + err.Error())
+			}
+			delay := f.afterRefusal(lastDelay)
 			f.later(delay, q.demand, func() { f.createQueue(q, delay) })
 		}
 	})
@@ -364,10 +380,11 @@ func (f *flow) pause(d *demand, cause error) {
 	if d.drained, d.mustClose = false, true; d.paused {
 		return
 	}
-	if d.refused && isTopic(*d.info.Destination) {
-		d.delay = minRetryDelay // during a long backoff, nothing would collect the messages that have become readable
+	if d.paused = true; d.refused {
+		d.delay = f.afterRefusal(d.delay)
+	} else {
+		d.delay = nextDelay(d.delay)
 	}
-	d.paused, d.delay = true, nextDelay(d.delay)
 	f.later(d.delay, d, func() { d.paused = false })
 }
 
