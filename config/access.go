@@ -276,6 +276,9 @@ func (l *loader) permission(e *element, path string) {
 	case path == pathTemporary:
 		p.Temp = &entry
 	case isDefault:
+		if e.attr("queue")+e.attr("topic")+e.attr("tempQueue")+e.attr("tempTopic") != "" {
+			l.report.add(Finding{Line: e.line, What: "defaultEntry", Warning: true, Reason: "as in ActiveMQ, it grants access to both queues and topics: remove its destination, or write it in <authorizationEntries>"})
+		}
 		p.Default = &entry
 	default:
 		for _, d := range l.permissionDestinations(e) {

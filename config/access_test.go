@@ -337,6 +337,7 @@ func TestRestrictionWithoutEffectIsReported(t *testing.T) {
 	}
 	for _, c := range [][2]string{
 		{permissions(`<defaultEntry><authorizationEntry queue="pub.>" read="e"/></defaultEntry>`), "would grant access to other destinations"},
+		{permissions(`<defaultEntry><authorizationEntry topic=">" read="e"/></defaultEntry>`), "both queues and topics"},
 		{permissions(`<tempDestinationAuthorizationEntry/>`), "stay open to every user"},
 		{`<transportConnectors><transportConnector uri="auto://127.0.0.1:61616/auto.protocols=stomp"/></transportConnectors>`, "begin them with a question mark"},
 		{`<destinationPolicy><policyMap><defaultEntry><policyEntry queue="a.>"/></defaultEntry></policyMap></destinationPolicy>`, "applies to every destination"},

@@ -147,8 +147,8 @@ func (l *loader) redeliveryPolicy(e *element, path string) {
 // hasNarrowPattern reports whether a map entry names only some queues or topics.
 func (l *loader) hasNarrowPattern(e *element) bool {
 	return slices.ContainsFunc([]Kind{Queue, Topic}, func(kind Kind) bool {
-		pattern, _ := l.expand(e.attr(string(kind))) // an undefined placeholder names nothing
-		return strings.Trim(pattern, "> ") != ""
+		pattern, err := l.expand(e.attr(string(kind)))
+		return err != nil || strings.Trim(pattern, "> ") != ""
 	})
 }
 
