@@ -260,7 +260,9 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		if changed, err := im.hasChanged(ctx, b); err != nil || changed {
 			return err
 		}
-		if b.Queue == "" && len(b.Messages) == 0 && im.counterpart(&Subscription{Client: b.Client, Name: b.Name}) != nil {
+		if im.needsNothing(ctx, b) {
+			s.writer = &writer{conn: im.to}
+		} else if b.Queue == "" && len(b.Messages) == 0 && im.counterpart(&Subscription{Client: b.Client, Name: b.Name}) != nil {
 			if err := im.checkExisting(ctx, b.Target); err != nil {
 				return err
 			}
@@ -281,6 +283,18 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 	return s.flush(ctx)
 }
 
+// needsNothing reports whether a salvage has neither a message nor a job for a target that the broker has. Opening it would
+// suspend the expiry of its session.
+func (im *importer) needsNothing(ctx context.Context, b *content.Backlog) bool {
+	if im.store.Format != "Quorate" || len(b.Messages)+len(im.store.Jobs) > 0 || hasStagedJobs(im.store) {
+		return false
+	}
+	if b.Queue != "" {
+		return im.state.hasQueue(b.Queue)
+	}
+	return im.listDefinitions(ctx) == nil && im.counterpart(&Subscription{Client: b.Client, Name: b.Name}) != nil
+}
+
 // checkExisting keeps an empty MQTT subscription that the broker has, or refuses it if the broker may delete it while a
 // client still needs it.
 func (im *importer) checkExisting(ctx context.Context, t content.Target) error {
@@ -290,13 +304,15 @@ func (im *importer) checkExisting(ctx context.Context, t content.Target) error {
 }
 
 // targetKey returns the key which records that b was created. A salvage may have copied the plain key from another
-// store's ledger without the empty b, so salvaged jobs get a key of their own.
+// store's ledger without the empty b, so a salvage gets a key of its own.
 func (im *importer) targetKey(b *content.Backlog) content.Key {
 	kind := "target"
 	if jobs := im.store.Jobs; im.store.Format == "Quorate" && len(jobs) > 0 {
 		kind += " of " + jobs[len(jobs)-1].ID
 	} else if im.store.Format == "Quorate" && hasStagedJobs(im.store) {
 		kind += " of staged jobs"
+	} else if im.store.After > 0 {
+		kind += fmt.Sprint(" after ", im.store.After)
 	}
 	return content.NewKey(kind, b.Queue, b.Client, b.Name, b.Topic, b.Selector)
 }

@@ -88,6 +88,14 @@ func (c *connection) publish(l *sessionQueue, r request, w *wire.Message) {
 			return
 		}
 	}
+	if report := done; err == nil && tx != nil && !r.response && c.wireCache.quorateClient && !broker.IsRequest(m.Destination) {
+		done = func(err error) {
+			if kind := broker.KindOf(err); kind == broker.KindInvalidArgument || kind == broker.KindSecurity {
+				err = nil // an edge reports a refusal late. The commit repeats it, whereas a ConnectionError would make the client reconnect
+			}
+			report(err)
+		}
+	}
 	if err == nil {
 		c.blocking(l, func() { err = c.sendToTarget(l, w, m, tx, done) })
 	}

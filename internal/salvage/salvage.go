@@ -72,7 +72,7 @@ func Open(ctx context.Context, disk recovery.FS, dir string, known *replica.Land
 		}
 	}
 	r := &reader{state: state, after: after}
-	s := &content.Store{Format: "Quorate", Dir: dir, Reader: r}
+	s := &content.Store{Format: "Quorate", Dir: dir, Reader: r, After: uint64(after)}
 	if _, err := replica.VerifyLog(disk, dir); err != nil {
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: fmt.Sprintf("the list may be incomplete, so keep this store: %v", err)})
 	}
@@ -86,11 +86,11 @@ func Open(ctx context.Context, disk recovery.FS, dir string, known *replica.Land
 		return nil, 0, fmt.Errorf("read %s: %w", dir, err)
 	}
 	if r.withEmpty {
-		s.Warn("empty queues and subscriptions are included, because a scheduled message or an earlier import may need them: delete again any that were deleted in the cluster")
+		s.Warn("empty queues and subscriptions are included, because a scheduled message, a prepared transaction or an earlier import may need them: delete again any that were deleted in the cluster")
 	}
-	if r.overdue > 0 {
-		s.Warn("%d earlier scheduled messages are left out, and are already due. Queues and subscriptions that the cluster lacked at that time have missed them: "+
-			"if there are any, --after 0 includes those messages, with duplicates of others", r.overdue)
+	if r.sharedJobs > 0 {
+		s.Warn("%d earlier scheduled messages are left out. If the cluster has delivered one, the queues and subscriptions that it lacked then have missed it: "+
+			"if there are any, --after 0 includes those messages, with duplicates of others", r.sharedJobs)
 	}
 	if r.lost > 0 {
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: "damaged messages are left out", Messages: r.lost})
@@ -144,8 +144,8 @@ type reader struct {
 	places []place
 	lost   int // messages whose entry or body is unreadable
 
-	sharedJobs, overdue int  // the jobs that the cluster has too, and those of them that are due
-	withEmpty           bool // see needsEmptyTargets
+	sharedJobs int  // the jobs that the cluster has too
+	withEmpty  bool // see needsEmptyTargets
 
 	notes map[string][]string // by owner; nil until Members needs them
 }
@@ -202,10 +202,11 @@ func (r *reader) list(ctx context.Context, s *content.Store) (err error) {
 	return nil
 }
 
-// needsEmptyTargets reports whether the store has jobs, which may be routed to any target, or new records of an import. With those
+// needsEmptyTargets reports whether the store has jobs or prepared sends, which may reach any target, or new records of an import. With those
 // records, a repeated import creates no target.
 func (r *reader) needsEmptyTargets(ctx context.Context, s *content.Store) (bool, error) {
-	if staged, _ := r.state.Lookup(store.KindQueue, migrate.Waiting); len(s.Jobs)+r.sharedJobs > 0 || staged.Depth > 0 {
+	if staged, _ := r.state.Lookup(store.KindQueue, migrate.Waiting); len(s.Jobs)+r.sharedJobs > 0 || staged.Depth > 0 ||
+		slices.ContainsFunc(r.state.Branches(), func(b store.Branch) bool { return b.Sends > 0 }) {
 		return true, nil
 	}
 	ledger, exists := r.state.Lookup(store.KindQueue, migrate.Ledger)
@@ -259,9 +260,7 @@ func (r *reader) listJobs(ctx context.Context, s *content.Store) error {
 		}
 		for _, j := range page {
 			if at = j.JobPos; j.Index <= r.after {
-				if r.sharedJobs++; j.Due <= time.Now().UnixMilli() {
-					r.overdue++
-				}
+				r.sharedJobs++
 				continue
 			}
 			if !r.intact(r.state.JobBody(&j)) {

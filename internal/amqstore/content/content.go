@@ -39,6 +39,8 @@ type Store struct {
 	OldSubscriptions bool
 
 	Reader
+
+	After uint64 // in a salvage, the last log entry that the cluster has too
 }
 
 // A Reader reads the messages of a store. It is not safe for concurrent use.
