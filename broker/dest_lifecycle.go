@@ -349,9 +349,9 @@ func (r *master) offlineTime(s *store.Subscription) int64 {
 // inactiveTime is how long a destination may be unused, in milliseconds.
 func inactiveTime(p *Policy) int64 { return max(p.InactiveTimeout, minInactive).Milliseconds() }
 
-// inactive reports whether a queue may be deleted.
+// inactive reports whether a queue may be deleted. The queue of an MQTT session is a subscription, and ends with that session.
 func (r *master) inactive(b *mailbox) bool {
-	if b.dest.Kind != message.Queue || b.id == 0 || !b.policy().GCInactive || !b.unused() || !b.lastUse.idle(r.now()-inactiveTime(b.policy())) {
+	if b.dest.Kind != message.Queue || b.id == 0 || session.IsQueue(b.name) || !b.policy().GCInactive || !b.unused() || !b.lastUse.idle(r.now()-inactiveTime(b.policy())) {
 		return false
 	}
 	info, ok := r.cfg.Store.Queue(b.id)

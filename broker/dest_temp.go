@@ -34,7 +34,7 @@ func (c *localConn) createTemp(kind message.Kind, name string) (message.Destinat
 	if !kind.IsTemp() {
 		return message.Destination{}, errorf(KindInvalidArgument, op, "%v is not a kind of temporary destination", kind)
 	}
-	if err := c.may(access.Create, message.Destination{Kind: kind, Name: name}); err != nil {
+	if err := c.mayOwnTemp(message.Destination{Kind: kind, Name: name}, false); err != nil {
 		return message.Destination{}, err
 	}
 	if name == "" {
@@ -71,6 +71,24 @@ func (c *localConn) createTemp(kind message.Kind, name string) (message.Destinat
 	c.r.addTempLocked(d, c.main, taken)
 	c.r.observe(Event{Kind: DestinationAdded, Destination: d, Conn: c.main.public()})
 	return d, nil
+}
+
+// mayOwnTemp checks the permission to create a temporary destination. A client that has had it before a planned disconnect,
+// or at the previous master, keeps it while it may read it, as an open connection does.
+func (c *localConn) mayOwnTemp(d message.Destination, had bool) error {
+	err := c.may(access.Create, d)
+	if err == nil || c.may(access.Read, d) != nil {
+		return err
+	}
+	c.r.registry.mu.RLock()
+	defer c.r.registry.mu.RUnlock()
+	if detached := c.r.detached.of(c); detached != nil && !had {
+		_, had = detached.temps[d]
+	}
+	if had {
+		return nil
+	}
+	return err
 }
 
 // addTempLocked registers a temporary destination, and returns its *mailbox or *topic.
@@ -328,7 +346,7 @@ func (d *detachedClient) restoreTemp(dest message.Destination) (any, error) {
 	if err := checkName(op, dest); err != nil {
 		return nil, err
 	}
-	if err := c.may(access.Create, dest); err != nil {
+	if err := c.mayOwnTemp(dest, true); err != nil {
 		return nil, err
 	}
 	reg := &c.r.registry

@@ -159,7 +159,12 @@ func (s *shard) addDeadLetter(b dlqMove) {
 	} else if b.box.durable != nil && !b.box.isOriginOf(letter) { // the rule that led to the subscription is gone
 		letter.Properties = append(letter.Properties, message.Property{Name: propTopic, Value: b.box.dest.Name})
 	} else if b.box.dest.Kind == message.Queue && hasWildcard(b.box.dest.Name) {
-		if from := s.r.asDelivered(b.box.dest, b.msg).Original; from.Kind == message.Topic {
+		seen := s.r.asDelivered(b.box.dest, b.msg)
+		from := seen.Original
+		if seen.Destination.Kind == message.Topic && session.IsQueue(b.box.dest.Name) { // see VirtualTopic.Original
+			from = seen.Destination
+		}
+		if from.Kind == message.Topic {
 			letter.Properties = append(letter.Properties, message.Property{Name: propTopic, Value: from.Name})
 		}
 	}

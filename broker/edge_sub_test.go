@@ -4,11 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 )
 
@@ -203,6 +206,43 @@ func TestSelectorsOnEdgesAcrossMasters(t *testing.T) {
 			}
 		}
 		until(t, "only unselected messages are pending", k.has("q", depth-3*depth/step))
+	})
+}
+
+// The detached subscription fills the limit, and the user may no longer create temporary destinations.
+func TestReturningClientNeedsNoNewAllowance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var guard atomic.Pointer[access.Guard]
+		users, all := access.NewUsers(), []string{"all"}
+		users.Add("ann", "pw", "all")
+		permit := func(admin []string) {
+			guard.Store(&access.Guard{Login: users, Permissions: &access.Permissions{
+				Default: &access.Entry{Read: all, Write: all, Admin: all}, Temp: &access.Entry{Read: all, Write: all, Admin: admin}}})
+		}
+		permit(all)
+		k := newCluster(t, broker.Config{Access: guard.Load, Limits: broker.Limits{Quotas: &limits.Quotas{WildcardMatches: 1}}})
+		connect := func() *client {
+			c, err := dial(t, k.Broker, broker.ConnInfo{ID: "ID:c", Resumes: true, User: "ann", Password: "pw"})
+			check(t, err)
+			c.subscribe(broker.Spec{ID: "s", Destination: topic("t.>")})
+			_, err = c.TempDestination(message.TempQueue, "ID:c:1")
+			check(t, err)
+			return c
+		}
+		c := connect()
+		for i := range limits.TopicsPerMatch {
+			c.send(nil, stored(topic(fmt.Sprint("t.", i)), fmt.Sprint(i)))
+		}
+		c.ExpectReconnect()
+		c.Conn.Close()
+		synctest.Wait()
+		permit(nil)
+		k.Transfer()
+		c = connect()
+		c.expect("0")
+		if _, err := c.TempDestination(message.TempQueue, "ID:c:2"); broker.KindOf(err) != broker.KindSecurity {
+			t.Errorf("a new temporary queue gets %v", err)
+		}
 	})
 }
 

@@ -200,17 +200,33 @@ func (s *Subscription) takeOverDetached() {
 	}
 	r.registry.mu.Lock()
 	defer r.registry.mu.Unlock()
-	d := r.detached.of(c)
-	if d == nil {
+	old := c.detachedLocked(&s.spec)
+	if old == nil {
 		return
 	}
-	old := d.subs[s.spec.ID]
-	if old == nil || old.spec.Destination != s.spec.Destination || old.spec.Selector != s.spec.Selector || old.spec.NoLocal != s.spec.NoLocal || !c.mayReadTopicsOf(old) {
-		return
-	}
-	delete(d.subs, s.spec.ID)
+	delete(r.detached.of(c).subs, s.spec.ID)
 	s.inherited = s.inheritLocked(old, false)
 	s.carriedOver = s.inherited && old.carriedOver
+}
+
+// detachedLocked returns the subscription that takeOverDetached would continue, or nil. The registry's lock is held.
+func (c *localConn) detachedLocked(spec *Spec) *Subscription {
+	d := c.r.detached.of(c)
+	if d == nil {
+		return nil
+	}
+	old := d.subs[spec.ID]
+	if old == nil || old.spec.Destination != spec.Destination || old.spec.Selector != spec.Selector || old.spec.NoLocal != spec.NoLocal || !c.mayReadTopicsOf(old) {
+		return nil
+	}
+	return old
+}
+
+// continuesDetached reports whether a new consumer replaces a detached one. No limit refuses it, because its backlog would be lost.
+func (c *localConn) continuesDetached(spec *Spec) bool {
+	c.r.registry.mu.RLock()
+	defer c.r.registry.mu.RUnlock()
+	return !spec.durable() && !spec.Browser && c.detachedLocked(spec) != nil
 }
 
 // inheritLocked moves the mailbox and the topics of a non-durable topic subscription to s. No

@@ -73,6 +73,9 @@ func (c *localConn) chargeConsumer(spec *Spec, all []message.Destination, virtua
 	if spec.Resumed {
 		return rs.takeReserved(c, want), nil
 	}
+	if c.continuesDetached(spec) {
+		return rs.force(want), nil
+	}
 	// The first advisory consumer of a connection is exempt from the limits, because each Java
 	// client subscribes to advisories and cannot connect if that is refused.
 	advisories := !slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind != message.Topic || !isAdvisory(d) })

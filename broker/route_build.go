@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/internal/reached"
 	"github.com/quorate/quorate/internal/session"
@@ -406,6 +407,9 @@ func (p *planner) copyToQueues(v *VirtualTopic, topic leg) {
 		if p.listed[box.dest] {
 			continue // the queue gets every message directly
 		}
+		if reached.Reserved(topic.to.Name) && session.IsQueue(box.dest.Name) && !strings.Contains(box.dest.Name, "_ONCE.VirtualTopic.$") {
+			continue // [MQTT-4.7.2-1]; a queued message no longer shows reliably which topic has led to it
+		}
 		if r.confines(topic.to.Name) && !v.feeds(box.dest.Name) {
 			continue
 		}
@@ -451,6 +455,11 @@ func (r *master) planRoute(op string, d message.Destination) (*route, []*Virtual
 			put(&rt.indirect, l.to, append(rt.indirect[l.to], l))
 		}
 	}
+	for _, l := range rt.legs { // a session prefers the topic that the sender has named
+		if others := rt.indirect[l.to]; l.from == d && len(others) > 0 && others[0].from != d && session.IsQueue(l.to.Name) {
+			rt.indirect[l.to] = slices.Insert(others, 0, l)
+		}
+	}
 	return rt, p.virtual, err
 }
 
@@ -492,10 +501,6 @@ func (r *master) addressed(d message.Destination, m *message.Message, client boo
 	}
 	last := leg{from: sent}
 	if i := slices.IndexFunc(rt.indirect[d], func(l leg) bool { return l.takes(m) }); i >= 0 {
-		visible := func(l leg) bool { return !reached.Reserved(cmp.Or(l.named, l.from).Name) && l.takes(m) }
-		if session.IsQueue(d.Name) {
-			i = max(i, slices.IndexFunc(rt.indirect[d], visible))
-		}
 		last = rt.indirect[d][i]
 	} else if m.Original.IsZero() {
 		return m, false

@@ -312,6 +312,9 @@ func (b *sessionBatch) createDurable(t *session.Target, spec *Spec, all []messag
 
 func (b *sessionBatch) createQueue(t *session.Target) error {
 	r, reg := b.c.r, &b.c.r.registry
+	if !r.rules().virtualTopics().feed(t.From) && r.usage.shouldLog("unfed session") {
+		r.cfg.Logger.Warn("No virtual topic feeds the queue of an MQTT session: add the default virtual topic, or remove the connector's subscriptionStrategy", "queue", clip(t.From.Name))
+	}
 	if _, owned := reg.beginCreate(t.From.Name); !owned {
 		return nil // another request is creating the queue
 	}

@@ -22,13 +22,9 @@ func noneKeeps(targets []*mailbox, m *message.Message) bool {
 	})
 }
 
-// hides reports whether the consumer of a session's subscription or queue may skip m [MQTT-4.7.2-1].
+// hides reports whether the consumer of a session's durable subscription may skip m [MQTT-4.7.2-1].
 func (b *mailbox) hides(m *message.Message) bool {
-	if b.durable != nil {
-		return session.IsSubscription(b.durable.Name) && !reached.Reserved(b.durable.Topic) && reached.Reserved(b.subscribedTopic(m).Name)
-	}
-	return session.IsQueue(b.name) && !strings.Contains(b.name, "VirtualTopic.$") &&
-		(slices.ContainsFunc(b.shard.r.reachedTopics(m), reached.Reserved) || !m.Destination.Kind.IsTopic() && reached.Reserved(m.Original.Name))
+	return b.durable != nil && session.IsSubscription(b.durable.Name) && !reached.Reserved(b.durable.Topic) && reached.Reserved(b.subscribedTopic(m).Name)
 }
 
 // timedOut reports whether the next sweep may delete a durable subscription, or its MQTT session.

@@ -129,3 +129,19 @@ func TestMigrationCreatesNothingBehindASession(t *testing.T) {
 	_, err := c.c.Subscribe(Spec{Destination: topicNamed("t"), DurableName: "AT_LEAST_ONCE:t", Exclusive: true})
 	wantKind(t, err, KindInUse)
 }
+
+func TestQueueOfASessionIsNeverInactive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPolicy(func(p *Policy) { p.GCInactive = true })(c)
+			c.GCPeriod = time.Second
+		})
+		for name, want := range map[string]bool{"Consumer.c:AT_LEAST_ONCE.VirtualTopic.t": true, "Consumer.c.VirtualTopic.t": false} {
+			r.visit(name, "")
+			time.Sleep(2 * time.Minute) // simulated time
+			if _, exists := r.b.Destination(queueNamed(name)); exists != want {
+				t.Errorf("%s exists: %t", name, exists)
+			}
+		}
+	})
+}

@@ -84,3 +84,19 @@ func TestSessionQueueOutlivesItsRoutingRule(t *testing.T) {
 		})
 	}
 }
+
+func TestSessionQueueGetsTheTopicOfThePublisher(t *testing.T) {
+	for _, copied := range []string{"VirtualTopic.$audit", "VirtualTopic.audit"} {
+		solo.Test(t, func(t *testing.T) {
+			v := broker.Virtual{Topics: []broker.VirtualTopic{broker.DefaultVirtualTopic()}}
+			v.Composites = []broker.Composite{{Destination: message.Topics("VirtualTopic.a"), Forward: []broker.Forward{{Destination: message.Topics(copied)}}}}
+			_, address := serve(t, broker.Config{Virtual: v}, Options{VirtualTopics: true, DollarTopics: true})
+			sub, _ := login(t, address, "sub", keepSession)
+			sub.subscribe(1, "#")
+			pub, _ := login(t, address, "pub")
+			pub.publish("$audit", "hidden")
+			pub.publish("a", "1")
+			sub.receive("a", "1")
+		})
+	}
+}

@@ -206,7 +206,7 @@ func (c *connection) sendRetained(in subscriptionStart, m *message.Message) bool
 		return false
 	}
 	same := func(p *outbound) bool {
-		return p.message.Key() == m.Key() && c.strategy.name(p.topic()) == c.strategy.name(m.Destination)
+		return p.message.Key() == m.Key() && c.strategy.name(c.sourceOf(p)) == c.strategy.name(m.Destination)
 	}
 	if in.renewed || !slices.ContainsFunc(s.deferred, same) { // [MQTT-3.8.4-3]
 		c.mu.retainedBytes += m.Size()

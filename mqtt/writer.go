@@ -155,7 +155,7 @@ func (w *writer) deliver(p *outbound) error {
 	}
 	defer memory.Release()
 	pub, from := c.outgoing(p, m), len(c.Buf)
-	if hidden(p.sub.topics(), pub.Topic) && !p.sub.isForeign(p.topic()) {
+	if hidden(p.sub.topics(), pub.Topic) && p.sub.from.Kind != message.Queue { // the broker routes no such message to a queue
 		c.skip(p, broker.Outcome{Skipped: true, Cause: "a wildcard at the start of an MQTT filter does not match a topic that begins with $"})
 		return nil
 	}
@@ -188,7 +188,7 @@ func (c *connection) tooLarge(p *outbound) {
 
 // outgoing returns the PUBLISH packet for p, whose converted message is m.
 func (c *connection) outgoing(p *outbound, m *message.Message) wire.Publish {
-	from := p.topic()
+	from := c.sourceOf(p)
 	if from != c.lastDestination {
 		c.lastDestination, c.lastTopic = from, c.strategy.name(from)
 	}
@@ -199,8 +199,8 @@ func (c *connection) outgoing(p *outbound, m *message.Message) wire.Publish {
 	return pub
 }
 
-// topic returns the destination that names the topic of the PUBLISH.
-func (p *outbound) topic() message.Destination {
+// sourceOf returns the destination that names the topic of the PUBLISH.
+func (c *connection) sourceOf(p *outbound) message.Destination {
 	from := p.message.Destination
 	if d := p.delivery; d != nil {
 		to, original := d.Addresses()
@@ -208,16 +208,10 @@ func (p *outbound) topic() message.Destination {
 			from = original
 		}
 	}
-	if p.sub.isForeign(from) && !strings.ContainsAny(p.sub.filter, "+#") {
+	if p.sub.from.Kind == message.Queue && !strings.ContainsAny(p.sub.filter, "+#") && c.separators() == "" { // also after a move, or a change of the rules
 		return p.sub.from
 	}
 	return from
-}
-
-// isForeign reports whether s is a queue, and a message in it names no virtual topic. An operator has then moved the message,
-// or its routing rule has changed. Its name says nothing about the filter, and must not hide it.
-func (s *subscription) isForeign(from message.Destination) bool {
-	return s.from.Kind == message.Queue && (from.Kind != message.Topic || !strings.HasPrefix(from.Name, virtualTopicPrefix))
 }
 
 // asPublished reports whether the Retain As Published option sets the RETAIN flag of a message

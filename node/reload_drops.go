@@ -35,7 +35,7 @@ type retentionSettings struct {
 	BinLimit                    int64
 	Scheduler, NoDurables       bool
 	ConsumerDemand, QueueDemand bool
-	MQTTQueues                  bool // a connector has the subscriptionStrategy of virtual topics
+	MQTTQueues                  string // the names of the connectors that have the subscriptionStrategy of virtual topics
 }
 
 type connectorRoute struct {
@@ -48,8 +48,12 @@ func (r *running) dropSettings() *dropSettings {
 	binLimit := cmp.Or(u.BinLimit, cmp.Or(u.Store, math.MaxInt64)/10)
 	demand := m.Virtual.ConsumerDemand && m.Advisories
 	out := &dropSettings{Policies: r.messaging.Policies, Retention: &retentionSettings{m.IdleDurables, u.BinTime, binLimit,
-		m.Scheduler, r.messaging.NoDurables, demand, demand && m.Virtual.QueueDemand,
-		slices.ContainsFunc(r.cfg.Transports, func(c config.Connector) bool { return c.VirtualTopics })}}
+		m.Scheduler, r.messaging.NoDurables, demand, demand && m.Virtual.QueueDemand, ""}}
+	for _, c := range r.cfg.Transports {
+		if c.VirtualTopics {
+			out.Retention.MQTTQueues += c.Name + ","
+		}
+	}
 	out.Routes = r.cfg.Fingerprints()["virtual destinations"]
 	for _, network := range r.cfg.Networks {
 		c := connectorRoute{Terms: *bridgeTerms(&network)}
@@ -202,7 +206,7 @@ func retentionDrops(st *store.Store, queues []store.QueueInfo, old, next *retent
 	}
 	ofSession := func(q store.QueueInfo) bool {
 		if q.Subscription == nil {
-			return session.IsQueue(q.Name) && old.MQTTQueues
+			return session.IsQueue(q.Name) && old.MQTTQueues != ""
 		}
 		return session.IsSubscription(q.Subscription.Name)
 	}

@@ -95,6 +95,8 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	if err != nil {
 		if mustNotAnswer(err) {
 			c.End(err) // before a waiting pull takes a change of master for a refusal
+		} else if mayBeRestored { // the Java client does not report this to its application
+			c.opt.Logger.Warn("A reconnected client's consumer is refused, and receives nothing until it reconnects again", "consumer", k.id.String(), "error", err)
 		}
 		c.removeConsumer(k)
 	}
