@@ -347,6 +347,11 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) err
 		release(len(c.subs) > 0)
 	}()
 	d, err := c.receive(r.Context(), subKey, s.Now(), wait)
+	if d != nil && !s.User.OfBroker { // the broker itself closes the connections of its users
+		if err := webaccess.RequestOf(r.Context()).Lapsed(); err != nil {
+			return err
+		}
+	}
 	written := false
 	if d != nil && r.Context().Err() == nil {
 		memory := w.Respond(c.conn.Budget(), budget.Convert)

@@ -349,11 +349,11 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			closeWith(w, fmt.Errorf("the console serves at most %d connections at a time", s.cfg.MaxConnections), http.StatusServiceUnavailable)
 			return
 		}
-		if r.ContentLength != 0 {
-			ctx, cancel := context.WithCancel(r.Context())
-			defer cancel()
-			r = r.WithContext(ctx)
-			r.Body = s.recheckedBody(r, session.User.Role, cancel)
+		ctx, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		recheck := s.recheck(r, session.User, caller, cancel)
+		if r, webaccess.RequestOf(ctx).Recheck = r.WithContext(ctx), recheck; r.ContentLength != 0 {
+			r.Body = recheckedBody{r.Body, recheck}
 		}
 		if r = forward.WithCaller(r, caller); !forwarded(s.cfg.Model, w, r) {
 			next.ServeHTTP(w, r.WithContext(session.Into(r.Context())))

@@ -14,6 +14,16 @@ type Request struct {
 	Destination string   `json:"destination,omitempty"` // for /api/message: the name, with dots as separators
 	MBean       MBean    `json:"mbean,omitzero"`        // for Jolokia
 	Operation   []string `json:"operation,omitempty"`   // for Jolokia: the name and the signature
+
+	Recheck func() error `json:"-"` // see Lapsed; may be nil
+}
+
+// Lapsed returns an error if the sender may no longer make the request. A handler calls it after it has waited.
+func (r *Request) Lapsed() error {
+	if r.Recheck == nil {
+		return nil
+	}
+	return r.Recheck()
 }
 
 type requestKey struct{}
