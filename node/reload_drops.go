@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"math"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -35,7 +37,7 @@ type retentionSettings struct {
 	BinLimit                    int64
 	Scheduler, NoDurables       bool
 	ConsumerDemand, QueueDemand bool
-	MQTTQueues                  string // the names of the connectors that have the subscriptionStrategy of virtual topics
+	MQTTQueues                  map[string]bool // by port of an MQTT connector: whether it has the subscriptionStrategy of virtual topics
 }
 
 type connectorRoute struct {
@@ -48,10 +50,10 @@ func (r *running) dropSettings() *dropSettings {
 	binLimit := cmp.Or(u.BinLimit, cmp.Or(u.Store, math.MaxInt64)/10)
 	demand := m.Virtual.ConsumerDemand && m.Advisories
 	out := &dropSettings{Policies: r.messaging.Policies, Retention: &retentionSettings{m.IdleDurables, u.BinTime, binLimit,
-		m.Scheduler, r.messaging.NoDurables, demand, demand && m.Virtual.QueueDemand, ""}}
+		m.Scheduler, r.messaging.NoDurables, demand, demand && m.Virtual.QueueDemand, map[string]bool{}}}
 	for _, c := range r.cfg.Transports {
-		if c.VirtualTopics {
-			out.Retention.MQTTQueues += c.Name + ","
+		if _, port, _ := net.SplitHostPort(c.Bind); slices.Contains(c.Speaks, "mqtt") || slices.Contains(c.Speaks, "ws") {
+			out.Retention.MQTTQueues[port] = c.VirtualTopics
 		}
 	}
 	out.Routes = r.cfg.Fingerprints()["virtual destinations"]
@@ -185,9 +187,19 @@ func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies
 	return err != nil || len(jobs) > 0 && jobs[0].Due < n.env.Now().Add(-time.Second).UnixMilli()
 }
 
+// changesStrategy reports whether the MQTT clients of a port get another strategy there, or at every remaining port.
+func changesStrategy(old, next map[string]bool) bool {
+	for port, virtual := range old {
+		if now, kept := next[port]; kept && now != virtual || len(next) > 0 && !slices.Contains(slices.Collect(maps.Values(next)), virtual) {
+			return true
+		}
+	}
+	return false
+}
+
 // retentionDrops describes the stored messages that next would delete sooner than old, or never deliver.
 func retentionDrops(st *store.Store, queues []store.QueueInfo, old, next *retentionSettings, now time.Time) (lines []string) {
-	if next == nil || *next == *old {
+	if next == nil {
 		return nil
 	}
 	var backlogs []string
@@ -206,11 +218,11 @@ func retentionDrops(st *store.Store, queues []store.QueueInfo, old, next *retent
 	}
 	ofSession := func(q store.QueueInfo) bool {
 		if q.Subscription == nil {
-			return session.IsQueue(q.Name) && old.MQTTQueues != ""
+			return session.IsQueue(q.Name)
 		}
 		return session.IsSubscription(q.Subscription.Name)
 	}
-	if old.MQTTQueues != next.MQTTQueues && slices.ContainsFunc(queues, ofSession) {
+	if changesStrategy(old.MQTTQueues, next.MQTTQueues) && slices.ContainsFunc(queues, ofSession) {
 		lines = append(lines, "with another subscriptionStrategy, stored MQTT sessions can miss messages, and a connector without virtual topics does not deliver their queues")
 	}
 	if old.ConsumerDemand && !next.ConsumerDemand || old.QueueDemand && !next.QueueDemand {
