@@ -28,7 +28,7 @@ func (l *source) unsettled() (n int64) {
 	return n
 }
 
-// A backlogMark stands for the messages that an unstored mailbox had at some time.
+// A backlogMark identifies the messages that an unstored mailbox had at some time.
 type backlogMark struct {
 	dequeued uint64 // the mailbox's count after as many messages have left
 	last     uint64 // see queue.Machine.LastVolatile

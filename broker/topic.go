@@ -151,7 +151,7 @@ func (a *topicAudit) repeats(l *source, m *message.Message) bool {
 	return a != nil && l.audits(m) && a.has(l)
 }
 
-// audits reports whether the copy m stands for the message's copies in other topics. A bridge needs the copy of each topic.
+// audits reports whether the copy m replaces the message's copies in other topics. A bridge needs the copy of each topic.
 func (l *source) audits(m *message.Message) bool {
 	return l.box.policy().Audit && l.sub.isApplication() && !l.sub.mayHide(m)
 }

@@ -260,9 +260,7 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		if changed, err := im.hasChanged(ctx, b); err != nil || changed {
 			return err
 		}
-		if im.needsNothing(ctx, b) {
-			s.writer = &writer{conn: im.to}
-		} else if b.Queue == "" && len(b.Messages) == 0 && im.counterpart(&Subscription{Client: b.Client, Name: b.Name}) != nil {
+		if b.Queue == "" && len(b.Messages) == 0 && im.counterpart(&Subscription{Client: b.Client, Name: b.Name}) != nil {
 			if err := im.checkExisting(ctx, b.Target); err != nil {
 				return err
 			}
@@ -281,18 +279,6 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		}
 	}
 	return s.flush(ctx)
-}
-
-// needsNothing reports whether a salvage has neither a message nor a job for a target that the broker has. Opening it would
-// suspend the expiry of its session.
-func (im *importer) needsNothing(ctx context.Context, b *content.Backlog) bool {
-	if im.store.Format != "Quorate" || len(b.Messages)+len(im.store.Jobs) > 0 || hasStagedJobs(im.store) {
-		return false
-	}
-	if b.Queue != "" {
-		return im.state.hasQueue(b.Queue)
-	}
-	return im.listDefinitions(ctx) == nil && im.counterpart(&Subscription{Client: b.Client, Name: b.Name}) != nil
 }
 
 // checkExisting keeps an empty MQTT subscription that the broker has, or refuses it if the broker may delete it while a

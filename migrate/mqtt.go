@@ -161,7 +161,7 @@ func (m *mover) reportExchanges(ctx context.Context) error {
 		case !known:
 			m.warnOnce("the old broker does not report unfinished MQTT QoS 2 deliveries: connect each QoS 2 subscriber to it once more, before that client uses the new broker")
 		case n != "0":
-			m.plan.Left = append(m.plan.Left, Left{place, "its MQTT client has unfinished QoS 2 deliveries, which cannot move: connect that client to the old broker once more " +
+			m.plan.Left = append(m.plan.Left, Left{place, "its backlog has moved, but not the unfinished QoS 2 deliveries of its MQTT client: connect that client to the old broker once more " +
 				"before it uses the new one, or delete its subscriptions there to give them up, and run this again"})
 		}
 		return nil

@@ -86,7 +86,8 @@ func Open(ctx context.Context, disk recovery.FS, dir string, known *replica.Land
 		return nil, 0, fmt.Errorf("read %s: %w", dir, err)
 	}
 	if r.withEmpty {
-		s.Warn("empty queues and subscriptions are included, because a scheduled message, a prepared transaction or an earlier import may need them: delete again any that were deleted in the cluster")
+		s.Warn("empty queues and subscriptions are included, because a scheduled message, a prepared transaction or an earlier import may need them: delete again any that were deleted in the cluster. " +
+			"Their MQTT sessions do not expire until their clients return")
 	}
 	if r.sharedJobs > 0 {
 		s.Warn("%d earlier scheduled messages are left out. If the cluster has delivered one, the queues and subscriptions that it lacked then have missed it: "+
