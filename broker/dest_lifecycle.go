@@ -351,11 +351,11 @@ func inactiveTime(p *Policy) int64 { return max(p.InactiveTimeout, minInactive).
 
 // inactive reports whether a queue may be deleted. The queue of an MQTT session is a subscription, and ends with that session.
 func (r *master) inactive(b *mailbox) bool {
-	if b.dest.Kind != message.Queue || b.id == 0 || session.IsQueue(b.name) || !b.policy().GCInactive || !b.unused() || !b.lastUse.idle(r.now()-inactiveTime(b.policy())) {
+	if b.dest.Kind != message.Queue || b.id == 0 || !b.policy().GCInactive || !b.unused() || !b.lastUse.idle(r.now()-inactiveTime(b.policy())) {
 		return false
 	}
 	info, ok := r.cfg.Store.Queue(b.id)
-	return ok && info.Depth == 0 && b.intake.prepared.Load().orZero().messages == 0
+	return ok && info.Depth == 0 && b.intake.prepared.Load().orZero().messages == 0 && !r.hasSession(b.name)
 }
 
 // unused reports whether a queue has neither consumers nor messages in memory.

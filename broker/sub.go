@@ -172,7 +172,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 	if err := c.checkInternalConsumer(&spec, all); err != nil {
 		return nil, err
 	}
-	if err := c.mayConsume(all, 0); err != nil {
+	if err := c.mayConsume(all, 0); err != nil && !c.continuesDetached(&spec) {
 		return nil, err
 	}
 	if c.migrates() {
@@ -356,6 +356,9 @@ func (s *Subscription) open(all []message.Destination) error {
 		err := checkName("subscribe", d)
 		if err != nil {
 			return err
+		}
+		if s.spec.Via != "" && r.hasSession(d.Name) && r.usage.shouldLog("roaming session") {
+			r.cfg.Logger.Warn("An MQTT client has sessions at two bridged brokers: the end of this broker's session deletes the queue that collects for both", "queue", clip(d.Name))
 		}
 		if s.spec.Retroactive && !session.IsQueue(d.Name) && r.rules().virtualTopics().feed(d) && r.usage.shouldLog("retroactive queue") {
 			r.cfg.Logger.Warn("The queue of a virtual topic gets no earlier messages: subscribe to the topic for a retroactive replay", "queue", clip(d.Name))

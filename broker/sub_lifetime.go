@@ -53,6 +53,11 @@ func (r *master) sessionEnds(client string) bool {
 	return stored.ExpiresAt(now) <= now
 }
 
+// hasSession reports whether a queue is named after an MQTT session of this broker.
+func (r *master) hasSession(queue string) bool {
+	return session.IsQueue(queue) && len(r.retained.notesOf(session.ClientOf(queue))) > 0
+}
+
 func (ret *retainedStore) notesOf(owner string) []string {
 	ret.mu.Lock()
 	defer ret.mu.Unlock()

@@ -136,7 +136,8 @@ func TestQueueOfASessionIsNeverInactive(t *testing.T) {
 			withPolicy(func(p *Policy) { p.GCInactive = true })(c)
 			c.GCPeriod = time.Second
 		})
-		for name, want := range map[string]bool{"Consumer.c:AT_LEAST_ONCE.VirtualTopic.t": true, "Consumer.c.VirtualTopic.t": false} {
+		r.must(wait(t, func(done func(error)) { r.must(r.connect("c").c.Note("c", "for 3600", done)) }))
+		for name, want := range map[string]bool{"Consumer.c:AT_LEAST_ONCE.VirtualTopic.t": true, "Consumer.gone:AT_LEAST_ONCE.VirtualTopic.t": false, "Consumer.c:AUDIT_ONCE.VirtualTopic.t": false} {
 			r.visit(name, "")
 			time.Sleep(2 * time.Minute) // simulated time
 			if _, exists := r.b.Destination(queueNamed(name)); exists != want {

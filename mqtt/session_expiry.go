@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/session"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
@@ -104,6 +105,10 @@ func (s *sweeper) sweep(ctx context.Context) {
 				if s.recentClients()[owner] {
 					return nil
 				}
+				old.subs = slices.DeleteFunc(old.subs, func(sub *subscription) bool { // a bridge may collect in it for another user
+					_, subscribed := old.Subscriptions[strings.TrimRight(sub.filter, splitSuffix)]
+					return !subscribed && sub.from.Kind == message.Queue && old.Expires // a refused expiry leaves only the owner's note
+				})
 				return c.replaceSession(old, session.Session{})
 			})
 			continue

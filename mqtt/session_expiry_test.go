@@ -259,6 +259,21 @@ func TestAbandonedSessionEndsWithItsMessages(t *testing.T) {
 	}
 }
 
+func TestAbandonedSessionLeavesAQueueThatItNeverHad(t *testing.T) {
+	inCluster(t, "queue", broker.Config{}, func(c *cluster) {
+		go ExpireSessions(c.t.Context(), c.Broker, Options{Abandoned: time.Second})
+		c.login(c.a, "device", keepSession).Close()
+		q := message.Destination{Kind: message.Queue, Name: "Consumer.device:AT_LEAST_ONCE.VirtualTopic.t"}
+		if _, err := c.Broker.Post(c.t.Context(), &message.Message{Destination: q, Persistent: true}); err != nil {
+			c.t.Fatal(err)
+		}
+		pass(time.Minute)
+		if _, exists := c.Broker.Destination(q); !exists || len(c.Broker.Noted("")["device"]) > 0 {
+			c.t.Errorf("the queue exists: %t; the notes are %q", exists, c.Broker.Noted(""))
+		}
+	})
+}
+
 func TestMoveNeedsALastingSubscription(t *testing.T) {
 	for _, c := range []struct {
 		filter, topic   string

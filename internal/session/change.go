@@ -105,7 +105,7 @@ func (c *Change) Empty() bool { return len(c.Add)+len(c.Remove)+len(c.Targets) =
 
 // IsQueue reports whether a queue has the name of a session's subscription to a virtual topic.
 func IsQueue(name string) bool {
-	return strings.HasPrefix(name, "Consumer.") && strings.Contains(name, "_ONCE.VirtualTopic.")
+	return strings.HasPrefix(name, "Consumer.") && (strings.Contains(name, ":AT_LEAST_ONCE.VirtualTopic.") || strings.Contains(name, ":EXACTLY_ONCE.VirtualTopic."))
 }
 
 // QueuePrefix returns the beginning of the names of a session's queues.
