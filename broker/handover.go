@@ -64,6 +64,20 @@ type handoverProgress struct {
 	mu             sync.Mutex
 	unacknowledged []string         // see noteUnacknowledged
 	atEdges        map[string]int64 // see EdgeBacklogs
+	inherited      map[string]int64 // messages from the previous master, by the id of the connection that they end with, or ""
+}
+
+// Inherited returns the number of messages that this master has kept from the handover of its predecessor.
+// The number is final when AwaitEdges has returned.
+func (b *Broker) Inherited() (messages int64) {
+	if r := b.current(); r != nil {
+		r.handover.mu.Lock()
+		defer r.handover.mu.Unlock()
+		for _, n := range r.handover.inherited {
+			messages += n
+		}
+	}
+	return messages
 }
 
 // holds reports whether the handover has stopped the deliveries from a mailbox. A mailbox that

@@ -492,7 +492,7 @@ func (im *importer) queues(all []*handover.Queue) {
 	}
 	for _, q := range all {
 		if box := boxes[store.QueueID(q.ID)]; box != nil {
-			im.messages(box, q.Messages)
+			im.messages("", box, q.Messages)
 		} else {
 			im.discard(q.Messages)
 		}
@@ -549,7 +549,7 @@ func (im *importer) client(c *handover.Client) *detachedClient {
 		if box, ok := temp.(*mailbox); ok {
 			box.owner.carriedOver.Store(!t.Partial)
 			box.owner.persistent.Store(slices.ContainsFunc(t.Messages, func(c queue.Carried) bool { return c.Value.(*message.Message).Persistent }))
-			im.messages(box, t.Messages)
+			im.messages(c.ID, box, t.Messages)
 		}
 	}
 	return d
@@ -574,18 +574,23 @@ func (im *importer) subscription(d *detachedClient, carried *handover.Subscripti
 	}
 	im.report.Subscriptions++
 	im.discard(forbidden)
-	im.messages(box, readable)
+	im.messages(d.conn.info.ID, box, readable)
 }
 
 // messages adds messages to a mailbox at their old places. The balance counts them as recovered.
-func (im *importer) messages(box *mailbox, list []queue.Carried) {
+// owner is the id of the connection with which the mailbox ends, if any.
+func (im *importer) messages(owner string, box *mailbox, list []queue.Carried) {
 	if len(list) == 0 {
 		return
 	}
 	im.report.Messages += int64(len(list))
+	h := &im.r.handover
+	h.mu.Lock()
+	put(&h.inherited, owner, h.inherited[owner]+int64(len(list)))
+	h.mu.Unlock()
 	for i := range list {
 		box.keepLane(list[i].Lane)
-		im.r.handover.imported.Add(int64(list[i].Value.(*message.Message).Size()))
+		h.imported.Add(int64(list[i].Value.(*message.Message).Size()))
 	}
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		box.countRecovered(uint64(len(list)))

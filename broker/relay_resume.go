@@ -86,6 +86,11 @@ func (r *master) restoreEdges(edges []*relay) error {
 		}
 		c.restoreWill()
 		c.closeIfFailed()
+		if c.err != nil && !c.Login.Resumes {
+			r.handover.mu.Lock()
+			delete(r.handover.inherited, c.Login.ID)
+			r.handover.mu.Unlock()
+		}
 	}
 	return nil
 }

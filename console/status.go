@@ -69,6 +69,7 @@ type Status struct {
 	Integrity Integrity `json:"integrity,omitzero"`
 
 	LastTransfer *Handover `json:"lastTransfer,omitempty"` // the last planned transfer from this node to another
+	Inherited    *int64    `json:"inherited,omitempty"`    // on the master: the messages that it has kept from the planned transfer before its term
 
 	ConfigMismatches []ConfigMismatch `json:"configMismatches,omitempty"` // connected nodes whose configurations differ from this node's
 }

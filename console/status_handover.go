@@ -27,6 +27,8 @@ type Handover struct {
 	Lagging string `json:"lagging,omitempty"`
 	// NoQuorum means that the node stopped although the next master needs it for a quorum.
 	NoQuorum bool `json:"noQuorum,omitempty"`
+	// Unconfirmed says why the next master has not reported how many of the messages it has kept.
+	Unconfirmed string `json:"unconfirmed,omitempty"`
 }
 
 // Warnings describes the effects of the transfer on clients and nodes that did not finish in time.
@@ -42,6 +44,9 @@ func (h *Handover) Warnings() (all []string) {
 	}
 	if h.NoQuorum {
 		all = append(all, "the other nodes have no quorum, so everything that was passed on is lost unless a node returns at once")
+	}
+	if h.Unconfirmed != "" {
+		all = append(all, "only the log of the next master shows whether it has kept the messages: "+h.Unconfirmed)
 	}
 	return all
 }

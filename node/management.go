@@ -55,7 +55,7 @@ func (n *Node) newManagement() replica.StreamHandler {
 		}
 		return h
 	})}
-	n.model.Dial = m.dial
+	n.management, n.model.Dial = m, m.dial
 	return m.serve
 }
 

@@ -89,6 +89,7 @@ type Node struct {
 	failed    chan error    // failures that make the master step down
 
 	transfers    chan transferRequest // served by the role loop
+	management   *management
 	lastTransfer atomic.Pointer[console.Handover]
 
 	preferenceDelay, slowMasterDelay atomic.Pointer[string] // set by transferAutomatically

@@ -190,10 +190,12 @@ func (f *roleLoop) shutdown(ctx context.Context) {
 	if f.master != nil {
 		f.master.stopBridgesAndExpiry() // stop the bridges first, while their messages in flight can still be acknowledged
 	}
+	term := n.replica.Status().Term
 	electing := f.resign(ctx)
 	f.demote(n.replica.Status(), broker.ErrUnknown)
 	if electing {
 		n.outlastElection(ctx)
+		_ = n.checkReceipt(ctx, term) // the report of the stop has the loss
 	}
 }
 

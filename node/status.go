@@ -41,6 +41,9 @@ func (n *Node) Status() console.Status {
 	n.mu.Lock()
 	serving, connectors, networks, stopping, failure := n.mu.broker != nil, n.mu.connectors, n.mu.networks, n.mu.stopping, n.mu.failure
 	s.Console = n.mu.console
+	if serving {
+		s.Inherited = new(n.mu.broker.Inherited())
+	}
 	n.mu.Unlock()
 	s.Role, s.Ready, s.Reason = n.state(st, serving, stopping, failure)
 	n.addFaults(&s, &st, serving)

@@ -73,6 +73,7 @@ func (n *Node) transferTo(ctx context.Context, to string, byOperator bool) error
 	}
 	request := transferRequest{to: target, done: make(chan error, 1), byOperator: byOperator, lossless: !broker.ReviewOf(ctx).Force}
 	request.deadline, _ = ctx.Deadline()
+	term := n.replica.Status().Term
 	select {
 	case n.transfers <- request:
 	case <-n.stop:
@@ -90,7 +91,13 @@ func (n *Node) transferTo(ctx context.Context, to string, byOperator bool) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(transferTimeout))
 	defer cancel()
-	return n.awaitSuccessor(ctx)
+	if err := n.awaitSuccessor(ctx); err != nil {
+		return err
+	}
+	if err := n.checkReceipt(ctx, term); request.lossless {
+		return err
+	}
+	return nil
 }
 
 // reviewTransfer returns an error if an operator's transfer must not begin.

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/stomp/frame"
 )
@@ -91,7 +93,7 @@ func TestPlannedTransfer(t *testing.T) {
 	if err := master.admin.Ask(t.Context(), "POST", "/api/v1/cluster/transfer?force=true", api.Target{}, &st); err != nil {
 		t.Fatal(err)
 	}
-	if h := st.LastTransfer; h == nil || h.Messages != 2 || h.Discarded != 1 || !strings.Contains(h.Reason, "handoverLimit") {
+	if h := st.LastTransfer; h == nil || h.Messages != 2 || h.Discarded != 1 || h.Unconfirmed != "" || !strings.Contains(h.Reason, "handoverLimit") {
 		t.Errorf("the report is %+v", h)
 	}
 	expectReferral(t, device, byRole(all)[0].sources.Flags["mqtt"])
@@ -192,4 +194,30 @@ func TestStopHandsOver(t *testing.T) {
 		t.Errorf("the report is %+v", h)
 	}
 	expectQueue(all[1:], "/queue/a", "one", "two")
+}
+
+// The successor denies the subscription, so it discards that backlog.
+func TestReportCountsWhatTheSuccessorDiscards(t *testing.T) {
+	t.Parallel()
+	all := startEdges(t, nil, "all", "all", "all")
+	master, next := all[0], all[1]
+	master.expectElections(1)
+	conn := dialTCP(t, all[2].address)
+	l := &stompLine{t, conn, frame.NewReader(conn)}
+	l.write("CONNECT\naccept-version:1.2\nhost:x\nlogin:ann\npasscode:secret\n\n")
+	l.read()
+	l.write("SUBSCRIBE\nid:1\ndestination:/topic/t\nack:client\nactivemq.prefetchSize:1\n\n")
+	l.send("/queue/a", "kept")
+	l.send("/topic/t", "1", "2")
+	l.read() // two receipts and one message
+
+	dir := filepath.Dir(next.sources.File)
+	ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, strings.Replace(edgeFile, "ann", "bob", 1), dir, next.address))
+	if _, err := next.ReloadConfig(); err != nil {
+		t.Fatal(err)
+	}
+	err := master.Transfer(t.Context(), next.Status().Node)
+	if h := master.lastTransfer.Load(); err == nil || h.Messages != 1 || h.Discarded != 2 {
+		t.Errorf("the transfer returned %v, and reported %+v", err, h)
+	}
 }

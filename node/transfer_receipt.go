@@ -1,0 +1,77 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/forward"
+	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/internal/sleep"
+)
+
+// receiptTimeout limits the wait for a new master to import the handover and to resume the edges.
+const receiptTimeout = 5 * time.Second
+
+// checkReceipt asks the new master how many messages of the last transfer it has kept, and corrects the report.
+// term is the term that the transfer has ended. The error describes the messages that the new master has discarded.
+func (n *Node) checkReceipt(ctx context.Context, term uint64) error {
+	last := n.lastTransfer.Load()
+	if last == nil || last.Messages == 0 {
+		return nil
+	}
+	report := *last
+	defer n.lastTransfer.CompareAndSwap(last, &report)
+	next, err := n.masterStatus(ctx)
+	if err == nil && (next.Term != term+1 || next.Inherited == nil) {
+		err = errors.New("another election has followed")
+	}
+	if err != nil {
+		report.Unconfirmed = err.Error()
+		n.log.Warn("Planned transfer: the next master has not confirmed the messages", "reason", err)
+		return nil
+	}
+	lost := report.Messages - *next.Inherited
+	if lost <= 0 {
+		return nil
+	}
+	if report.Reason != "" {
+		report.Reason += "; "
+	}
+	report.Reason += next.Node + " could not restore their queues, subscriptions or connections: see its log, and compare the nodes' configurations"
+	report.Messages, report.Discarded = report.Messages-lost, report.Discarded+lost
+	n.log.Warn("Planned transfer: messages were discarded", "discarded", report.Discarded, "reason", report.Reason)
+	return fmt.Errorf("leadership was transferred, but %d messages were discarded: %s", report.Discarded, report.Reason)
+}
+
+// masterStatus waits until a master serves, and returns its status. Unlike management.dial, it also waits during a stop.
+func (n *Node) masterStatus(ctx context.Context) (s console.Status, err error) {
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(receiptTimeout))
+	defer cancel()
+	stream, again, err := n.management.dialOnce(ctx, forward.Master)
+	for again && sleep.For(ctx, redialInterval) == nil {
+		stream, again, err = n.management.dialOnce(ctx, forward.Master)
+	}
+	if stream == nil {
+		return n.Status(), err
+	}
+	defer stream.Close()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "/api/v1/cluster", nil)
+	if err != nil {
+		return s, err
+	}
+	response, err := forward.Over(stream).RoundTrip(forward.WithCaller(request, forward.Caller{Name: "transfer", Source: "node", Port: forward.Socket}))
+	if err != nil {
+		return s, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return s, fmt.Errorf("status %s", response.Status)
+	}
+	err = json.NewDecoder(response.Body).Decode(&s)
+	return s, err
+}
