@@ -26,8 +26,21 @@ var hashes = regexp.MustCompile(`^\$2[aby]\$([0-9]{2})\$[./A-Za-z0-9]{53}$`)
 // IsHash reports whether a stored password is a bcrypt hash.
 func IsHash(text string) bool { return hashes.MatchString(text) }
 
-// CheckHash returns an error if text is a bcrypt hash whose cost exceeds MostCost.
+// These mistakes would otherwise become plain passwords, which anybody could guess or read.
+var (
+	hashStart   = regexp.MustCompile(`^['"\s\\]*\$+2[aby]\\?\$+[0-9]{2}`)
+	placeholder = regexp.MustCompile(`^\$(\{[\w.:-]+\}|\(\w+\))$`)
+)
+
+// CheckHash returns an error if a stored password is a damaged bcrypt hash, a hash whose cost exceeds
+// MostCost, or a placeholder that nothing has replaced.
 func CheckHash(text string) error {
+	if hashStart.MatchString(text) && !IsHash(text) {
+		return errors.New("the password is a damaged bcrypt hash: give all its 60 characters, without quotes, blanks or escapes")
+	}
+	if placeholder.MatchString(text) {
+		return errors.New("the password is a placeholder, which is not replaced here: give the password or its hash")
+	}
 	if n := costOf(text); n > MostCost {
 		return fmt.Errorf("a hash of cost %d makes logins too slow: use a cost from %d to %d", n, LeastCost, MostCost)
 	}

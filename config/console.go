@@ -144,8 +144,10 @@ func addConsoleUser(users *access.Users, name, password, roles string) string {
 			return fmt.Sprintf("the password hash of %q is fast to crack: replace it with the output of `quorate password hash`", clip(name))
 		}
 	} else if password, err = unobfuscate(password); err == nil {
-		users.Add(name, password, roles)
-		return ""
+		if err = access.CheckHash(password); err == nil {
+			users.Add(name, password, roles)
+			return ""
+		}
 	}
 	return fmt.Sprintf("the user %q cannot log in: %v", clip(name), err)
 }
