@@ -58,7 +58,10 @@ func Restricted(policy *webaccess.Jolokia, secure bool) http.Handler {
 			body = a.appendJSON(nil, a.failure(object{}, err, http.StatusBadRequest), 0)
 		case bulk:
 			body = append(body, '[')
-			for i := 0; i < len(list) && r.Context().Err() == nil && webaccess.RequestOf(r.Context()).Lapsed() == nil; i++ {
+			for i := 0; i < len(list) && (a.refusal != nil || r.Context().Err() == nil); i++ {
+				if a.refusal == nil {
+					a.refusal = webaccess.RequestOf(r.Context()).Lapsed()
+				}
 				if i > 0 {
 					body = append(body, ',')
 				}

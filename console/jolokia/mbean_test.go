@@ -1,8 +1,10 @@
 package jolokia_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"github.com/quorate/quorate/console/jolokia"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/testkit/station"
+	"github.com/quorate/quorate/internal/webaccess"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -321,5 +324,17 @@ func TestRemoveAllJobsChecksTheRoleFirst(t *testing.T) {
 	defer server.Close()
 	if got := ask(t, server.URL+"/api/jolokia", "/exec/"+bean+",service=JobScheduler,name=JMS/removeAllJobs()"); !strings.Contains(string(got), `"status":403`) {
 		t.Errorf("got %s, want a refusal", got)
+	}
+}
+
+func TestBulkRequestAnswersAllAfterItsLoginLapses(t *testing.T) {
+	handler := station.New(t, broker.Config{Name: "localhost"}).As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler())
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ctx = (&webaccess.Request{Recheck: func() error { cancel(); return model.ErrForbidden }}).Into(ctx)
+	w := httptest.NewRecorder()
+	handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/api/jolokia", strings.NewReader(`[{"type":"version"},{"type":"version"}]`)))
+	if got := w.Body.String(); strings.Count(got, `"status":403`) != 2 {
+		t.Errorf("got %s, want two refusals", got)
 	}
 }
