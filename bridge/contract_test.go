@@ -316,3 +316,15 @@ func TestRetroactiveMessageOfANonDurableSubscriptionIsFlagged(t *testing.T) {
 	l.source.sendNames("t")
 	l.target.receiveFlagged(sub, "t", false)
 }
+
+func TestApplicationSetsNoBrokerPath(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), start(t, "b")
+	properties, err := wire.AppendProperties(nil, []wire.Property{{Name: message.BrokerPath, Value: "[b]"}}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.sendRaw("", false, queue("q"), "m", wire.Message{Properties: properties})
+	a.connect(b, func(*Terms) {})
+	b.receive(b.consume(b.client(), client.Spec{Destination: "/queue/q"}), "m")
+}

@@ -44,6 +44,8 @@ func (c *connection) incoming(w *wire.Message) (*message.Message, error) {
 	}
 	if w.BrokerPath != nil {
 		m = m.With(message.BrokerPath, formatPath(w.BrokerPath))
+	} else if _, forged := m.Property(message.BrokerPath); forged {
+		m = m.Without(message.BrokerPath)
 	}
 	return m, nil
 }

@@ -101,8 +101,9 @@ func (s *session) message(f *frame.Frame) (*message.Message, error) {
 
 // isProperty reports whether a SEND header becomes a message property. Non-standard headers do. So
 // does a reply-to that is not a destination name, which consumers then receive unchanged.
+// Only bridges set the broker path.
 func isProperty(h frame.Header) bool {
-	return !isStandardHeader(h.Name) || h.Name == "reply-to" && !isDestination(h.Value)
+	return !isStandardHeader(h.Name) && h.Name != message.BrokerPath || h.Name == "reply-to" && !isDestination(h.Value)
 }
 
 func addProperties(m *message.Message, f *frame.Frame) {

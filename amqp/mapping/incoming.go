@@ -23,7 +23,7 @@ func (i incoming) add(name string, v any) {
 	if i.m.Properties == nil {
 		i.m.Properties = make([]message.Property, 0, 2+min(len(i.w.ApplicationProperties), 30))
 	}
-	if len(name) <= jms.LongestField {
+	if len(name) <= jms.LongestField && name != message.BrokerPath { // only bridges set the path
 		i.m.Properties = append(i.m.Properties, message.Property{Name: name, Value: v})
 	}
 }

@@ -178,3 +178,10 @@ func TestOverflowedExpiryNeverExpires(t *testing.T) {
 		}
 	}
 }
+
+func TestSenderSetsNoBrokerPath(t *testing.T) {
+	payload := wire.AppendMessage(nil, &wire.Message{ApplicationProperties: wire.Map{{Key: message.BrokerPath, Value: "[a]"}}, Body: wire.Value{Value: "x"}})
+	if path, found := JMS.Message(payload, 0, now).Property(message.BrokerPath); found {
+		t.Errorf("the message has the path %v", path)
+	}
+}
