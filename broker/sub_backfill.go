@@ -318,10 +318,19 @@ func (f *backfill) replayBuffered(all []*message.Message, deliver func(*message.
 // newestThatFit omits the oldest messages of a replay that exceeds the subscription's limit and cannot be refused.
 func (f *backfill) newestThatFit(all []*message.Message) []*message.Message {
 	var v volume
+	counted := map[[16]byte]bool{} // a message for several topics is stored once
 	for i := len(all) - 1; i >= 0 && f.box.bounded(false); i-- {
+		key := keyDigest(all[i])
+		if counted[key] {
+			continue
+		}
+		counted[key] = true
 		if v = v.plus(volume{1, int64(storedSize(all[i], len(all[i].Body)))}); !v.fits(f.box.policy()) && f.tolerateGap() {
+			delete(counted, key)
 			for _, m := range all[:i+1] {
-				f.remember(m)
+				if !counted[keyDigest(m)] {
+					f.remember(m)
+				}
 			}
 			return all[i+1:]
 		}
