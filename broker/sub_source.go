@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"context"
 	"fmt"
 	"iter"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -10,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
@@ -274,6 +277,28 @@ func (s localSub) setNoLocal(on bool) {
 		reg.mu.Lock()
 		reg.generation.Add(1) // cached routes depend on the setting
 		reg.mu.Unlock()
+	}
+}
+
+// restoreNoLocal applies the options of an MQTT session whose client has not yet connected to this master.
+func (r *master) restoreNoLocal(ctx context.Context, client string) {
+	select {
+	case <-r.retained.loaded:
+	case <-ctx.Done():
+		return
+	}
+	r.retained.mu.Lock()
+	stored := session.Parse(slices.Collect(maps.Keys(r.retained.notes[client])))
+	r.retained.mu.Unlock()
+	reg := &r.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	for _, box := range reg.clients[client] {
+		_, filter, _ := strings.Cut(box.durable.Name, ":")
+		if s, ok := stored.Subscriptions[session.UnescapeCommas(filter)]; ok && session.IsSubscription(box.durable.Name) && s.NoLocal != box.noLocal() {
+			box.noLocalChanged.Store(s.NoLocal != box.durable.NoLocal)
+			reg.generation.Add(1)
+		}
 	}
 }
 

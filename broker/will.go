@@ -321,6 +321,9 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 	m.Timestamp = now
 	err, mayBeSent := ctx.Err(), false
 	if err == nil {
+		if w.from == nil {
+			r.restoreNoLocal(ctx, w.client)
+		}
 		err = r.sendDeferred(ctx, record, w.client, m)
 		mayBeSent = KindOf(err) == KindUnknown
 	}

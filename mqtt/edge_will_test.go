@@ -189,6 +189,17 @@ func TestPendingWillInTransfer(t *testing.T) {
 		c.login(nil, "returns", mqtt5(3600))
 		watcher.wantWillAfter(20 * time.Second)
 	})
+	inCluster(t, "No Local was switched off", broker.Config{}, func(c *cluster) {
+		own := c.login(c.a, "absent", offlineAfter(30))
+		own.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "status", QoS: 1, NoLocal: true}}})
+		want[*wire.Suback](own)
+		own.subscribe(1, "status")
+		own.Close()
+		pass(time.Second)
+		c.Transfer()
+		pass(time.Minute)
+		c.login(nil, "absent", mqtt5(3600)).wantWillAfter(0)
+	})
 	inCluster(t, "lost edge", broker.Config{}, func(c *cluster) {
 		watcher := c.watcher()
 		c.login(c.a, "absent", offlineAfter(0))

@@ -89,6 +89,12 @@ func TestSessionsAfterARecovery(t *testing.T) {
 		pub, _ := login(t, address, "other")
 		pub.send(&wire.Publish{Topic: "newer", QoS: 2, ID: 1})
 		receive(1)
+
+		pub.wantAck(wire.TypePubrec)
+		pub.send(&wire.Publish{Topic: "retained", QoS: 2, ID: 2, Retain: true, Payload: []byte("r")})
+		pub.wantAck(wire.TypePubrec)
+		sub.subscribe(2, "retained") // the message has a sequential identifier
+		receive(1)
 	})
 }
 

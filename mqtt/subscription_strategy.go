@@ -53,7 +53,7 @@ type target struct {
 // QoS 1 or 2 gets a durable subscription or a queue.
 func (s strategy) target(client, filter string, qos byte, persistent bool) target {
 	persistent = persistent && qos > 0
-	own := qosNames[qos] + ":" + escapeCommas(filter)
+	own := qosNames[qos] + ":" + session.EscapeCommas(filter)
 	converted := brokerName(filter)
 	switch {
 	case !s.virtual:
@@ -103,7 +103,7 @@ func parseDurableName(name string) (filter string, qos byte, ok bool) {
 	if strings.Contains(filter, ",") {
 		return filter + splitSuffix, qos, ok
 	}
-	return unescapeCommas(filter), qos, ok
+	return session.UnescapeCommas(filter), qos, ok
 }
 
 // parseQueueName is like parseDurableName for a virtual topic queue of a client.

@@ -3,41 +3,19 @@ package mqtt
 import (
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/internal/session"
 )
 
 // separatorSwapper swaps the separators and wildcards of MQTT with those of ActiveMQ, for example
 // "/" with ".". It is its own inverse.
 var separatorSwapper = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#")
 
-// A comma separates destinations in the broker, but is an ordinary character in MQTT. In broker
-// names, a comma is therefore replaced by the small comma U+FE50. A small comma in the MQTT name is
-// in turn replaced by U+FDD0, which no MQTT topic can contain.
-const smallComma, escapedSmallComma = "\uFE50", "\uFDD0"
-
-var (
-	commaEscaper   = strings.NewReplacer(",", smallComma, smallComma, escapedSmallComma)
-	commaUnescaper = strings.NewReplacer(smallComma, ",", escapedSmallComma, smallComma)
-)
-
-func escapeCommas(name string) string {
-	if !strings.Contains(name, ",") && !strings.Contains(name, smallComma) {
-		return name
-	}
-	return commaEscaper.Replace(name)
-}
-
 // brokerName converts a topic name or a filter to a name of the broker.
-func brokerName(name string) string { return escapeCommas(separatorSwapper.Replace(name)) }
+func brokerName(name string) string { return session.EscapeCommas(separatorSwapper.Replace(name)) }
 
 // filterOf is the reverse of brokerName.
-func filterOf(name string) string { return unescapeCommas(separatorSwapper.Replace(name)) }
-
-func unescapeCommas(name string) string {
-	if !strings.Contains(name, smallComma) && !strings.Contains(name, escapedSmallComma) {
-		return name
-	}
-	return commaUnescaper.Replace(name)
-}
+func filterOf(name string) string { return session.UnescapeCommas(separatorSwapper.Replace(name)) }
 
 // wildcardReplacer keeps MQTT wildcards out of a topic name [MQTT-3.3.2-2]. Names of advisory
 // topics contain wildcards, and other protocols allow * and > within a name.

@@ -109,6 +109,10 @@ func (c *connection) start(p *outbound) {
 	}
 	if p.qos == 2 && c.persistent && p.pos == (position{}) { // the client keeps a sequential identifier until PUBREL, too
 		p.pos.ID, p.unrecorded = p.id, true
+		if vacated := c.mu.window.vacated; vacated != nil && !vacated[p.id] { // handleAck ignores the PUBCOMP, which precedes the PUBREC
+			vacated[p.id] = true
+			c.add(item{ack: wire.TypePubrel, id: p.id})
+		}
 	}
 	if p.unrecorded {
 		c.mu.window.unrecorded = append(c.mu.window.unrecorded, p)
