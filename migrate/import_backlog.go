@@ -317,7 +317,10 @@ func (im *importer) hasChanged(ctx context.Context, b *content.Backlog) (bool, e
 		return false, nil
 	}
 	if im.warnOfDefinition(s); !im.options.Merge {
-		im.holds = append(im.holds, hold{why: "the broker has another definition of " + b.String() + ": if that definition is the current one, pass --merge"})
+		why := "the broker has another definition of " + b.String() + ": if that definition is the current one, pass --merge"
+		if im.holds = append(im.holds, hold{why: why}); im.store.After > 0 { // no hold stops the jobs that the broker has already
+			return true, &peer.Refused{Message: why}
+		}
 	}
 	return true, nil
 }

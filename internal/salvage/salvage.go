@@ -93,6 +93,10 @@ func Open(ctx context.Context, disk recovery.FS, dir string, known *replica.Land
 		s.Warn("%d earlier scheduled messages are left out. If the cluster has delivered one, the queues and subscriptions that it lacked then have missed it: "+
 			"if there are any, --after 0 includes those messages, with duplicates of others", r.sharedJobs)
 	}
+	if r.sharedOfSessions > 0 {
+		s.Warn("%d earlier messages of MQTT sessions are left out, and those sessions do not expire until their clients return. "+
+			"If one has already expired in the cluster, --after 0 includes its messages, with duplicates of others", r.sharedOfSessions)
+	}
 	if r.lost > 0 {
 		s.Damage = append(s.Damage, content.Damage{File: dir, Reason: "damaged messages are left out", Messages: r.lost})
 	} else if d := state.Damage(); d.Files > 0 || d.Repairs > 0 {
@@ -145,8 +149,9 @@ type reader struct {
 	places []place
 	lost   int // messages whose entry or body is unreadable
 
-	sharedJobs int  // the jobs that the cluster has too
-	withEmpty  bool // see needsEmptyTargets
+	sharedJobs       int  // the jobs that the cluster has too
+	sharedOfSessions int  // the pending messages of MQTT sessions that the cluster has too
+	withEmpty        bool // see needsEmptyTargets
 
 	notes map[string][]string // by owner; nil until Members needs them
 }
@@ -172,10 +177,14 @@ func (r *reader) list(ctx context.Context, s *content.Store) (err error) {
 	}
 	for _, q := range r.state.Queues() {
 		refs, err := r.listQueue(ctx, &q)
+		renewed := ofSession(&q) && int(q.Depth) > len(refs) // the cluster may know only an earlier expiry or membership
+		if renewed {
+			r.sharedOfSessions += int(q.Depth) - len(refs)
+		}
 		switch sub := q.Subscription; {
 		case err != nil:
 			return err
-		case len(refs) == 0 && (!r.withEmpty || !mayAwaitJob(&q)):
+		case len(refs) == 0 && !renewed && (!r.withEmpty || !mayAwaitJob(&q)):
 		case sub == nil:
 			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: content.Target{Queue: q.Name}, Messages: refs})
 		case isOwnState(sub):
@@ -216,6 +225,14 @@ func (r *reader) needsEmptyTargets(ctx context.Context, s *content.Store) (bool,
 	}
 	records, err := (&reader{state: r.state, after: r.after}).listQueue(ctx, &ledger)
 	return len(records) > 0, err
+}
+
+// ofSession reports whether q ends with an MQTT session.
+func ofSession(q *store.QueueInfo) bool {
+	if q.Subscription == nil {
+		return session.IsQueue(q.Name)
+	}
+	return session.IsSubscription(q.Subscription.Name) && mayAwaitJob(q)
 }
 
 // mayAwaitJob reports whether q is an application's queue or durable subscription. Its name cannot rule out a

@@ -367,3 +367,20 @@ func TestRecordsOfPreparedBranchesAreLeftOut(t *testing.T) {
 		t.Errorf("records %v, want only that of the completed branch", b.Messages)
 	}
 }
+
+// The client may have renewed its session after the entries that the cluster has.
+func TestSessionWithAnEarlierBacklogIsListed(t *testing.T) {
+	state, _, apply := withBacklog(t, "t")
+	const name = "Consumer.c:AT_LEAST_ONCE.VirtualTopic.t"
+	var create, send store.Batch
+	create.CreateQueue(store.KindQueue, name, nil)
+	apply(&create)
+	q, _ := state.Lookup(store.KindQueue, name)
+	send.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: q.ID}}, Header: []byte("h")})
+	apply(&send)
+	var s content.Store
+	err := (&reader{state: &recovery.State{Store: state}, after: 1 << 20}).list(t.Context(), &s)
+	if err != nil || len(s.Backlogs) != 1 || s.Backlogs[0].Queue != name || len(s.Backlogs[0].Messages) > 0 {
+		t.Error(s.Backlogs, err)
+	}
+}
