@@ -33,7 +33,7 @@ stringData:
   groups.properties: |
     {{- range $group, $members := .Values.groups }}
     {{- range $members }}
-    {{- if and (contains "," .) (hasKey $.Values.users .) }}
+    {{- if and (contains "," .) (contains "," (keys $.Values.users | join "")) }}
     {{- fail (printf "groups: %s would read the user %q as a list of other users: use a name without a comma" $group .) }}
     {{- end }}
     {{- end }}
