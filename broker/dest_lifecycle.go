@@ -350,12 +350,13 @@ func (r *master) offlineTime(s *store.Subscription) int64 {
 func inactiveTime(p *Policy) int64 { return max(p.InactiveTimeout, minInactive).Milliseconds() }
 
 // inactive reports whether a queue may be deleted. The queue of an MQTT session is a subscription, and ends with that session.
+// The session may be unknown here, because it is at a bridged broker or its client has not yet followed a migration.
 func (r *master) inactive(b *mailbox) bool {
-	if b.dest.Kind != message.Queue || b.id == 0 || !b.policy().GCInactive || !b.unused() || !b.lastUse.idle(r.now()-inactiveTime(b.policy())) {
+	if b.dest.Kind != message.Queue || b.id == 0 || session.IsQueue(b.name) || !b.policy().GCInactive || !b.unused() || !b.lastUse.idle(r.now()-inactiveTime(b.policy())) {
 		return false
 	}
 	info, ok := r.cfg.Store.Queue(b.id)
-	return ok && info.Depth == 0 && b.intake.prepared.Load().orZero().messages == 0 && !r.hasSession(b.name)
+	return ok && info.Depth == 0 && b.intake.prepared.Load().orZero().messages == 0
 }
 
 // unused reports whether a queue has neither consumers nor messages in memory.

@@ -137,7 +137,7 @@ func TestQueueOfASessionIsNeverInactive(t *testing.T) {
 			c.GCPeriod = time.Second
 		})
 		r.must(wait(t, func(done func(error)) { r.must(r.connect("c").c.Note("c", "for 3600", done)) }))
-		for name, want := range map[string]bool{"Consumer.c:AT_LEAST_ONCE.VirtualTopic.t": true, "Consumer.gone:AT_LEAST_ONCE.VirtualTopic.t": false, "Consumer.c:AUDIT_ONCE.VirtualTopic.t": false} {
+		for name, want := range map[string]bool{"Consumer.c:AT_LEAST_ONCE.VirtualTopic.t": true, "Consumer.remote:AT_LEAST_ONCE.VirtualTopic.t": true, "Consumer.c:AUDIT_ONCE.VirtualTopic.t": false} {
 			r.visit(name, "")
 			time.Sleep(2 * time.Minute) // simulated time
 			if _, exists := r.b.Destination(queueNamed(name)); exists != want {

@@ -6,7 +6,5 @@ import "github.com/quorate/quorate/broker"
 // kept only in the master's memory. With QoS 1 or 2, its client must learn that messages may be lost
 // [MQTT-4.3.2], and MQTT can report that only by ending the session.
 func (c *connection) NeedsBacklog(sub *broker.Subscription) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return sub.Value().(*subscription).currentQoS > 0
+	return sub.Value().(*subscription).acknowledges.Load() // a backlog can precede a lowered QoS
 }

@@ -107,7 +107,11 @@ func (s *sweeper) sweep(ctx context.Context) {
 				}
 				old.subs = slices.DeleteFunc(old.subs, func(sub *subscription) bool { // a bridge may collect in it for another user
 					_, subscribed := old.Subscriptions[strings.TrimRight(sub.filter, splitSuffix)]
-					return !subscribed && sub.from.Kind == message.Queue && old.Expires // a refused expiry leaves only the owner's note
+					stays := !subscribed && sub.from.Kind == message.Queue && old.Expires // a refused expiry leaves only the owner's note
+					if stays {
+						s.o.Logger.Warn("A queue outlives the abandoned MQTT session of its name: delete it unless a bridge needs it", "queue", sub.from.Name)
+					}
+					return stays
 				})
 				return c.replaceSession(old, session.Session{})
 			})
