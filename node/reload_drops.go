@@ -187,10 +187,13 @@ func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies
 	return err != nil || len(jobs) > 0 && jobs[0].Due < n.env.Now().Add(-time.Second).UnixMilli()
 }
 
-// changesStrategy reports whether the MQTT clients of a port get another strategy there, or at every remaining port.
+// changesStrategy reports whether the MQTT clients of a port can get another strategy: there, at a new port, or at every remaining port.
 func changesStrategy(old, next map[string]bool) bool {
-	for port, virtual := range old {
-		if now, kept := next[port]; kept && now != virtual || len(next) > 0 && !slices.Contains(slices.Collect(maps.Values(next)), virtual) {
+	uses := func(ports map[string]bool, virtual bool) bool {
+		return slices.Contains(slices.Collect(maps.Values(ports)), virtual)
+	}
+	for port, virtual := range next {
+		if was, known := old[port]; uses(old, !virtual) && (!known || was != virtual || !uses(next, !virtual)) {
 			return true
 		}
 	}

@@ -74,3 +74,21 @@ func TestDropsCountPreparedSends(t *testing.T) {
 		}
 	}
 }
+
+func TestChangesStrategy(t *testing.T) {
+	type ports = map[string]bool
+	for _, c := range []struct {
+		old, next ports
+		want      bool
+	}{
+		{ports{"1": true}, ports{"2": true}, false},
+		{ports{"1": true, "2": false}, ports{"1": true, "2": false}, false},
+		{ports{"1": true, "2": false}, ports{"1": false, "2": true}, true},
+		{ports{"1": true, "2": false}, ports{"2": false}, true},
+		{ports{"1": true, "2": true}, ports{"3": false, "2": true}, true},
+	} {
+		if got := changesStrategy(c.old, c.next); got != c.want {
+			t.Errorf("from %v to %v: %t", c.old, c.next, got)
+		}
+	}
+}
