@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -195,7 +196,7 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 		return o.ID, b.discardJobs(ctx, m)
 	}
 	// Send can block on flow control. The delay is for HTTP clients that close without reading the response.
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(5*time.Second, c.Close) })()
+	defer sleep.AfterGrace(ctx, 5*time.Second, c.Close)()
 	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(&o, nil, done) })
 }
 

@@ -10,6 +10,7 @@
 package jolokia
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -58,7 +59,7 @@ func Restricted(policy *webaccess.Jolokia, secure bool) http.Handler {
 			body = a.appendJSON(nil, a.failure(object{}, err, http.StatusBadRequest), 0)
 		case bulk:
 			body = append(body, '[')
-			for i := 0; i < len(list) && (a.refusal != nil || r.Context().Err() == nil); i++ {
+			for i := 0; i < len(list) && !errors.Is(context.Cause(r.Context()), context.Canceled); i++ {
 				if a.refusal == nil {
 					a.refusal = webaccess.RequestOf(r.Context()).Lapsed()
 				}

@@ -329,9 +329,9 @@ func TestRemoveAllJobsChecksTheRoleFirst(t *testing.T) {
 
 func TestBulkRequestAnswersAllAfterItsLoginLapses(t *testing.T) {
 	handler := station.New(t, broker.Config{Name: "localhost"}).As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler())
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	ctx = (&webaccess.Request{Recheck: func() error { cancel(); return model.ErrForbidden }}).Into(ctx)
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	ctx = (&webaccess.Request{Recheck: func() error { cancel(model.ErrForbidden); return model.ErrForbidden }}).Into(ctx)
 	w := httptest.NewRecorder()
 	handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/api/jolokia", strings.NewReader(`[{"type":"version"},{"type":"version"}]`)))
 	if got := w.Body.String(); strings.Count(got, `"status":403`) != 2 {

@@ -26,6 +26,7 @@ import (
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/payload"
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/internal/webaccess"
 	"github.com/quorate/quorate/message"
 )
@@ -194,7 +195,7 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 	}
 	defer c.conn.Close()
 	// A blocked send occupies one of the port's connections. The delay is for clients that close without reading the response.
-	defer context.AfterFunc(r.Context(), func() { time.AfterFunc(abandonDelay, c.conn.Close) })()
+	defer sleep.AfterGrace(r.Context(), abandonDelay, c.conn.Close)()
 	c.conn.AddProducer(c.conn.ID()+":1:1", message.Destination{}) // anonymous, as in ActiveMQ
 	m.ID = c.conn.ID() + ":1:1:1"
 	confirmed := make(chan error, 1)
@@ -347,8 +348,10 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) err
 		release(len(c.subs) > 0)
 	}()
 	d, err := c.receive(r.Context(), subKey, s.Now(), wait)
-	if d != nil && !s.User.OfBroker { // the broker itself closes the connections of its users
+	if d != nil || errors.Is(context.Cause(r.Context()), model.ErrForbidden) {
 		if err := webaccess.RequestOf(r.Context()).Lapsed(); err != nil {
+			c.abandon(subKey, d)
+			served = true // the user may return with another password
 			return err
 		}
 	}

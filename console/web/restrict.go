@@ -2,7 +2,6 @@ package web
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"mime"
@@ -334,12 +333,18 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r = r.WithContext((&webaccess.Request{Method: r.Method, Path: r.URL.EscapedPath()}).Into(r.Context()))
 		kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
-		if kind == "multipart/form-data" && r.Method != http.MethodPost && r.Method != http.MethodPut { // FormValue would store a body of any size
-			r.Body = http.MaxBytesReader(w, r.Body, int64(s.http.MaxHeaderBytes))
+		if kind == "multipart/form-data" && r.Method != http.MethodPost && r.Method != http.MethodPut {
+			r.Header.Del("Content-Type") // FormValue would wait for a body of any size, and ignore its errors
 		}
+		rules := s.accessRules()
 		session, caller := s.enter(w, r, nil)
-		if session != nil && strings.HasPrefix(r.URL.Path, jolokiaPath) && len(s.patternsBelow(jolokiaPath)) > 0 {
-			session, caller = s.enter(w, r, jolokia.Commands(r)) // only now, so that the body of a refused client takes no memory
+		var commands []string
+		if session != nil && strings.HasPrefix(r.URL.Path, jolokiaPath) {
+			commands = []string{""} // any pattern that a reload adds may apply
+			if len(s.patternsBelow(jolokiaPath)) > 0 {
+				commands = jolokia.Commands(r) // only now, so that the body of a refused client takes no memory
+				session, caller = s.enter(w, r, commands)
+			}
 		}
 		if session == nil {
 			return
@@ -349,12 +354,8 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			closeWith(w, fmt.Errorf("the console serves at most %d connections at a time", s.cfg.MaxConnections), http.StatusServiceUnavailable)
 			return
 		}
-		ctx, cancel := context.WithCancel(r.Context())
-		defer cancel()
-		recheck := s.recheck(r, session.User, caller, cancel)
-		if r, webaccess.RequestOf(ctx).Recheck = r.WithContext(ctx), recheck; r.ContentLength != 0 {
-			r.Body = recheckedBody{r.Body, recheck}
-		}
+		r, end := s.supervise(r, &admission{commands: commands, user: session.User, jolokia: caller.Jolokia}, rules)
+		defer end()
 		if r = forward.WithCaller(r, caller); !forwarded(s.cfg.Model, w, r) {
 			next.ServeHTTP(w, r.WithContext(session.Into(r.Context())))
 		}

@@ -1,35 +1,84 @@
 package web
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/console/model"
-	"github.com/quorate/quorate/internal/forward"
+	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/internal/webaccess"
 )
 
 // recheckAfter is the age at which the admission of a request is checked again.
 const recheckAfter = 100 * time.Millisecond
 
-// recheck returns the webaccess.Request.Recheck of an admitted request. A client could otherwise begin a request early, and
-// complete it after the removal of its user. A failed check also calls cancel, because FormValue ignores the error of a read.
-func (s *Server) recheck(r *http.Request, user model.User, caller forward.Caller, cancel func()) func() error {
-	head, checked := r.Clone(r.Context()), time.Now()
-	head.Body = http.NoBody
-	return func() error {
-		if time.Since(checked) < recheckAfter {
-			return nil
-		}
-		now, by := s.enter(noResponse{}, head, nil)
-		if now == nil || now.User.Role < user.Role || user.Client && !now.User.Client || now.User.OfBroker != user.OfBroker || by.Jolokia != caller.Jolokia {
-			cancel()
-			return fmt.Errorf("%w: the login or its permissions have changed during the request", model.ErrForbidden)
-		}
-		checked = time.Now()
-		return nil
+// An admission is the right of a running request. A client could otherwise begin a request early, and complete it after
+// the removal of its user.
+type admission struct {
+	s        *Server
+	head     *http.Request // without its body
+	commands []string      // of Jolokia
+	user     model.User
+	jolokia  string
+	cancel   context.CancelCauseFunc
+
+	mu      sync.Mutex
+	checked time.Time
+	lapsed  error
+}
+
+// supervise returns r with a context and a body that fail once its admission has lapsed. rules preceded that admission.
+// The caller calls end after the request.
+func (s *Server) supervise(r *http.Request, a *admission, rules accessRules) (_ *http.Request, end func()) {
+	ctx, cancel := context.WithCancelCause(r.Context())
+	request := webaccess.RequestOf(ctx)
+	a.s, a.head, a.cancel, a.checked = s, r.Clone(new(*request).Into(ctx)), cancel, time.Now()
+	a.head.Body = http.NoBody
+	request.Recheck = func() error { return a.check(recheckAfter) }
+	if r = r.WithContext(ctx); r.ContentLength != 0 {
+		r.Body = recheckedBody{r.Body, request.Recheck}
 	}
+	var watch sync.WaitGroup
+	watch.Go(func() {
+		for sleep.For(ctx, recheckAfter) == nil {
+			if now := s.accessRules(); now != rules { // an expiring token alone must not end a backup or a long move
+				rules = now
+				_ = a.check(0) // ctx has the error
+			}
+		}
+	})
+	return r, func() { cancel(nil); watch.Wait() }
+}
+
+// accessRules identifies the loaded users and restrictions.
+type accessRules struct {
+	guard, realm *access.Guard
+	policy       *webaccess.Policy
+}
+
+func (s *Server) accessRules() accessRules {
+	return accessRules{s.guard(), s.cfg.Realm(), s.cfg.LatestPolicy()}
+}
+
+// check admits the request again, unless the last check is younger than age.
+func (a *admission) check(age time.Duration) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.lapsed != nil || time.Since(a.checked) < age {
+		return a.lapsed
+	}
+	now, by := a.s.enter(noResponse{}, a.head, a.commands)
+	if now == nil || now.User.Role < a.user.Role || a.user.Client && !now.User.Client || now.User.OfBroker != a.user.OfBroker || by.Jolokia != a.jolokia {
+		a.lapsed = fmt.Errorf("%w: the login or its permissions have changed during the request", model.ErrForbidden)
+		a.cancel(a.lapsed)
+	}
+	a.checked = time.Now()
+	return a.lapsed
 }
 
 // A recheckedBody fails once its sender has lost the permission for the request.

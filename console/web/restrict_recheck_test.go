@@ -1,12 +1,14 @@
 package web
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,13 +29,19 @@ func TestLateBodyNeedsACurrentLogin(t *testing.T) {
 	const groups = "operators,user"
 	for later, want := range map[[2]string]error{{"ann", groups}: nil, {"ann", "user"}: model.ErrForbidden, {"ann", "operators"}: model.ErrForbidden, {"bob", groups}: model.ErrForbidden} {
 		synctest.Test(t, func(t *testing.T) {
-			realm, served := realmOf("ann", groups), false
-			s := New(Config{Scheme: "http", Logger: slog.New(slog.DiscardHandler), Model: station.New(t, broker.Config{}).Model, Realm: func() *access.Guard { return realm }})
+			var realm atomic.Pointer[access.Guard]
+			realm.Store(realmOf("ann", groups))
+			served := false
+			s := New(Config{Scheme: "http", Logger: slog.New(slog.DiscardHandler), Model: station.New(t, broker.Config{}).Model, Realm: realm.Load})
 			r := httptest.NewRequest(http.MethodPost, "/api/jolokia", strings.NewReader("{}"))
 			r.SetBasicAuth("ann", "secret")
 			s.guarded(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-				realm, served = realmOf(later[0], later[1]), true
-				time.Sleep(recheckAfter) // simulated time
+				served = true
+				realm.Store(realmOf(later[0], later[1]))
+				time.Sleep(time.Minute) // simulated time
+				if cause := context.Cause(r.Context()); !errors.Is(cause, want) {
+					t.Errorf("with the user %q: the context has ended with %v, want %v", later, cause, want)
+				}
 				_, read := io.ReadAll(r.Body)
 				if lapsed := webaccess.RequestOf(r.Context()).Lapsed(); !errors.Is(read, want) || !errors.Is(lapsed, want) {
 					t.Errorf("with the user %q: %v and %v, want %v", later, read, lapsed, want)

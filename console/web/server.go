@@ -78,6 +78,9 @@ type Server struct {
 
 func (cfg Config) withDefaults() Config {
 	cfg.Policy = cmp.Or(cfg.Policy, &webaccess.Policy{})
+	if cfg.Realm == nil {
+		cfg.Realm = func() *access.Guard { return nil }
+	}
 	if cfg.LatestPolicy == nil {
 		cfg.LatestPolicy = func() *webaccess.Policy { return nil }
 	}

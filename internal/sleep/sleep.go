@@ -3,6 +3,7 @@ package sleep
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -14,4 +15,14 @@ func For(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// AfterGrace is like context.AfterFunc, but calls f only after grace, unless ctx has ended with a cause of its own.
+func AfterGrace(ctx context.Context, grace time.Duration, f func()) (stop func() bool) {
+	return context.AfterFunc(ctx, func() {
+		if !errors.Is(context.Cause(ctx), ctx.Err()) {
+			grace = 0
+		}
+		time.AfterFunc(grace, f)
+	})
 }
