@@ -1,9 +1,11 @@
 package web
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"mime"
 	"net/http"
 	"net/netip"
@@ -332,10 +334,6 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request, commands []string
 func (s *Server) guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r = r.WithContext((&webaccess.Request{Method: r.Method, Path: r.URL.EscapedPath()}).Into(r.Context()))
-		kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
-		if kind == "multipart/form-data" && r.Method != http.MethodPost && r.Method != http.MethodPut {
-			r.Header.Del("Content-Type") // FormValue would wait for a body of any size, and ignore its errors
-		}
 		rules := s.accessRules()
 		session, caller := s.enter(w, r, nil)
 		var commands []string
@@ -356,10 +354,29 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 		}
 		r, end := s.supervise(r, &admission{commands: commands, user: session.User, jolokia: caller.Jolokia}, rules)
 		defer end()
+		if err := s.preloadForm(w, r); err != nil {
+			closeWith(w, err, model.Status(err))
+			return
+		}
 		if r = forward.WithCaller(r, caller); !forwarded(s.cfg.Model, w, r) {
 			next.ServeHTTP(w, r.WithContext(session.Into(r.Context())))
 		}
 	})
+}
+
+// preloadForm reads the multipart body of a request that sends no message. FormValue would store a body of any size, and
+// ignore its errors.
+func (s *Server) preloadForm(w http.ResponseWriter, r *http.Request) error {
+	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	if kind != "multipart/form-data" || r.Method == http.MethodPost || r.Method == http.MethodPut {
+		return nil
+	}
+	form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, int64(s.http.MaxHeaderBytes)))
+	if err != nil && !errors.Is(err, model.ErrForbidden) {
+		err = fmt.Errorf("%w: read a form of at most %d bytes: %w", model.ErrBad, s.http.MaxHeaderBytes, err)
+	}
+	r.Body = io.NopCloser(bytes.NewReader(form))
+	return err
 }
 
 // closeWith refuses a request and closes its connection.
