@@ -28,18 +28,18 @@ func IsHash(text string) bool { return hashes.MatchString(text) }
 
 // These mistakes would otherwise become plain passwords, which anybody could guess or read.
 var (
-	hashStart   = regexp.MustCompile(`^['"\s\\]*\$+2[aby]\\?\$+[0-9]{2}`)
-	placeholder = regexp.MustCompile(`^\$(\{[\w.:-]+\}|\(\w+\))$`)
+	hashPart    = regexp.MustCompile(`\$2[aby]\\?\$+[0-9]{2}(\\?\$|['"\s]*$)`)
+	placeholder = regexp.MustCompile(`^['"\s]*([$#]\{.+\}|\$\([A-Z_][A-Z0-9_]*\))['"\s]*$`)
 )
 
 // CheckHash returns an error if a stored password is a damaged bcrypt hash, a hash whose cost exceeds
 // MostCost, or a placeholder that nothing has replaced.
 func CheckHash(text string) error {
-	if hashStart.MatchString(text) && !IsHash(text) {
-		return errors.New("the password is a damaged bcrypt hash: give all its 60 characters, without quotes, blanks or escapes")
+	if hashPart.MatchString(text) && !IsHash(text) {
+		return errors.New("the value is a damaged bcrypt hash: give all its 60 characters, without a prefix, quotes, blanks or escapes")
 	}
 	if placeholder.MatchString(text) {
-		return errors.New("the password is a placeholder, which is not replaced here: give the password or its hash")
+		return errors.New("the value is a placeholder, which is not replaced here: give the secret itself")
 	}
 	if n := costOf(text); n > MostCost {
 		return fmt.Errorf("a hash of cost %d makes logins too slow: use a cost from %d to %d", n, LeastCost, MostCost)

@@ -112,12 +112,13 @@ func TestLoginCache(t *testing.T) {
 
 func TestCheckHashRefusesMistakes(t *testing.T) {
 	hash := "$2a$10$" + strings.Repeat("a", 53)
-	for _, text := range []string{"$2a$10", hash[:59], hash + "\n", "'" + hash + "'", strings.ReplaceAll(hash, "$", "$$"), strings.ReplaceAll(hash, "$", `\$`), "${PW}", "$(PW)"} {
+	for _, text := range []string{"$2a$10", hash[:59], hash + "\n", "'" + hash + "'", strings.ReplaceAll(hash, "$", "$$"), strings.ReplaceAll(hash, "$", `\$`), "{bcrypt}" + hash, "ann:" + hash,
+		"${PW}", "$(PW)", `"${PW}"`, "${PW} ", "${PW:?must be set}", "#{systemEnvironment['PW']}"} {
 		if CheckHash(text) == nil {
 			t.Errorf("%q is accepted", text)
 		}
 	}
-	for _, text := range []string{hash, "$2a", "$ecret", "a${b}"} {
+	for _, text := range []string{hash, "$2a", "$ecret", "a${b}", "$2a$10off!", "$(money)"} {
 		if err := CheckHash(text); err != nil {
 			t.Errorf("%q: %v", text, err)
 		}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/quorate/quorate/access"
 )
 
 // invisible lists zero-width and formatting characters that are copied by accident from web pages
@@ -47,6 +49,8 @@ func checkValue(k *Key, value string) error {
 		return errExpression
 	case k.Secret && isBlank(value):
 		return errBlank
+	case k.Secret && strings.HasPrefix(k.Name, "store."): // the other nodes would accept the same mistake
+		return access.CheckHash(value)
 	case k.Secret:
 		return nil
 	case innerExpression.MatchString(value):

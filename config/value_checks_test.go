@@ -68,7 +68,7 @@ func TestDeceptiveValues(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		`zkPassword="ENC(q83vEjRWeJA=)"`: "QUORATE_ZK_PASSWORD", `securityToken="ENC(x)"`: "QUORATE_SECURITY_TOKEN", `securityToken="#{x}"`: "is not supported", `securityToken="$HOME&#x200b;%A%"`: "",
+		`zkPassword="ENC(q83vEjRWeJA=)"`: "QUORATE_ZK_PASSWORD", `securityToken="ENC(x)"`: "QUORATE_SECURITY_TOKEN", `securityToken="#{x}"`: "is not supported", `securityToken="$(TOKEN)"`: "is a placeholder", `securityToken="$HOME&#x200b;%A%"`: "",
 	} {
 		_, report := reportOf(t, `<broker><persistenceAdapter><replicatedLevelDB `+text+`/></persistenceAdapter></broker>`)
 		if refused := strings.Contains(report, "refused: "); refused != (want != "") || !strings.Contains(report, want) {
