@@ -356,7 +356,7 @@ func (z *bulkOp) await(ctx context.Context, op string, turn *turns) (_ Change, e
 			}
 			return c, err
 		case <-ctx.Done():
-			return z.interrupt(), &Error{Kind: KindInternal, Op: op, Detail: "interrupted before all messages were processed", Err: ctx.Err()}
+			return z.interrupt(), &Error{Kind: KindInternal, Op: op, Detail: "interrupted before all messages were processed", Err: context.Cause(ctx)}
 		case <-r.ctx.Done():
 			return Change{}, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker is stopping"}
 		}

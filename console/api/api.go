@@ -109,7 +109,7 @@ func (r *route) serve(client http.ResponseWriter, req *http.Request) {
 	case out == nil:
 		w.WriteHeader(http.StatusNoContent)
 	case r.out == rawBody:
-		streamBody(w, out.(io.ReadCloser))
+		streamBody(c.Context(), w, out.(io.ReadCloser))
 	default:
 		writeJSON(w, http.StatusOK, out)
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"encoding/hex"
 	"errors"
 	"io"
@@ -113,12 +114,12 @@ func readLog(c *call) (any, error) {
 	return io.NopCloser(bytes.NewReader(part.Append(nil))), nil
 }
 
-// streamBody copies r to the response. If the copy fails, it aborts the connection, so that the
+// streamBody copies r to the response until the user loses the permission. If the copy fails, it aborts the connection, so that the
 // client cannot mistake a truncated body for a complete one.
-func streamBody(w http.ResponseWriter, r io.ReadCloser) {
+func streamBody(ctx context.Context, w http.ResponseWriter, r io.ReadCloser) {
 	defer r.Close()
 	w.Header().Set("Content-Type", "application/octet-stream")
-	if _, err := io.Copy(&deadlineWriter{w, http.NewResponseController(w)}, struct{ io.Reader }{r}); err != nil {
+	if _, err := io.Copy(&deadlineWriter{ctx, w, http.NewResponseController(w)}, struct{ io.Reader }{r}); err != nil {
 		panic(http.ErrAbortHandler)
 	}
 }
@@ -128,12 +129,16 @@ func streamBody(w http.ResponseWriter, r io.ReadCloser) {
 const writeIdleTimeout = 5 * time.Minute
 
 type deadlineWriter struct {
-	to io.Writer
-	c  *http.ResponseController
+	ctx context.Context
+	to  io.Writer
+	c   *http.ResponseController
 }
 
 // Write implements io.Writer.
 func (p *deadlineWriter) Write(b []byte) (int, error) {
+	if err := context.Cause(p.ctx); errors.Is(err, model.ErrForbidden) { // closing only the sending side ends the context too
+		return 0, err
+	}
 	_ = p.c.SetWriteDeadline(time.Now().Add(writeIdleTimeout)) // the error is ignored, because all connections of a node support deadlines
 	return p.to.Write(b)
 }

@@ -1,11 +1,15 @@
 package api
 
 import (
+	"context"
 	"io"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/console/model"
 )
 
 // deadlineRecorder counts the writes that were preceded by a fresh write deadline.
@@ -32,8 +36,20 @@ func (w *deadlineRecorder) Write(b []byte) (int, error) {
 // take any time on a slow network, and only a stalled client is disconnected.
 func TestStreamBodyExtendsDeadline(t *testing.T) {
 	w := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
-	streamBody(w, io.NopCloser(strings.NewReader(strings.Repeat("x", 1<<20))))
+	streamBody(t.Context(), w, io.NopCloser(strings.NewReader(strings.Repeat("x", 1<<20))))
 	if w.Body.Len() != 1<<20 || w.parts < 2 {
 		t.Errorf("got %d bytes, and %d writes with a fresh deadline", w.Body.Len(), w.parts)
 	}
+}
+
+func TestStreamBodyEndsWithThePermission(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(model.ErrForbidden)
+	w := httptest.NewRecorder()
+	defer func() {
+		if p := recover(); p != http.ErrAbortHandler || w.Body.Len() > 0 {
+			t.Errorf("the response has %d bytes, and ended with %v", w.Body.Len(), p)
+		}
+	}()
+	streamBody(ctx, w, io.NopCloser(strings.NewReader("secret")))
 }

@@ -42,7 +42,7 @@ type cachedLogin struct {
 	guard                 *access.Guard // the broker's users when the login was verified
 	realm                 *access.Guard // the console's users when the login was verified
 	verifiedAt, auditedAt time.Time
-	expires               time.Time // the token's expiry; zero for a password
+	identity              *access.Identity // nil for defaultAdmin and without a login
 }
 
 var digestKey = func() []byte {
@@ -181,8 +181,7 @@ var defaultAdmin = cachedLogin{user: model.User{Name: "admin", Role: model.Admin
 
 // identify sets the user of a login.
 func (k *cachedLogin) identify(id *access.Identity, inRealm bool) {
-	k.groups = id.Groups
-	k.expires, _ = id.Expiry()
+	k.groups, k.identity = id.Groups, id
 	if inRealm {
 		k.user = roleOf(id, realmRoles)
 		k.user.Record = ofRealm + id.Record()
@@ -192,6 +191,33 @@ func (k *cachedLogin) identify(id *access.Identity, inRealm bool) {
 	}
 	k.user = roleOf(id, groupRoles)
 	k.user.Client, k.user.OfBroker, k.user.Record = true, true, id.Record()
+}
+
+// expiry is access.Identity.Expiry.
+func (k *cachedLogin) expiry() (at time.Time, closes bool) {
+	if k.identity == nil {
+		return at, false
+	}
+	return k.identity.Expiry()
+}
+
+// renewLogin returns the current permissions of an earlier login, by the rules for a client's open connection. It verifies no
+// credential, so failed logins and slow servers cannot delay a revocation.
+func (s *Server) renewLogin(earlier *cachedLogin) (cachedLogin, error) {
+	k := cachedLogin{guard: s.guard(), realm: s.cfg.Realm()}
+	guard, inRealm := k.guard, strings.HasPrefix(earlier.user.Record, ofRealm)
+	if inRealm {
+		guard = k.realm
+	}
+	if earlier.identity != nil && guard != nil {
+		if id := guard.Login.Again(earlier.identity); id != nil {
+			k.identify(id, inRealm)
+			return k, nil
+		}
+	} else if earlier.user.Name == defaultAdmin.user.Name && earlier.identity == nil && k.guard == nil && k.realm == nil {
+		return defaultAdmin, nil
+	}
+	return k, errLogin
 }
 
 // resume sets the user from a model.User.Record, and reports whether that user can still log in.
@@ -289,10 +315,11 @@ func (l *loginCache) lookup(id digest, by, realm *access.Guard, now time.Time) (
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := l.entries[id]
-	if k == nil || k.guard != by || k.realm != realm || now.Sub(k.verifiedAt) > loginCacheTTL || !k.expires.IsZero() {
+	if k == nil || k.guard != by || k.realm != realm || now.Sub(k.verifiedAt) > loginCacheTTL {
 		return cachedLogin{}, false
 	}
-	return *k, true
+	expires, _ := k.expiry()
+	return *k, expires.IsZero()
 }
 
 // add caches a login, and reports whether the login was already audited within loginAuditInterval.

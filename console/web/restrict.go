@@ -290,8 +290,9 @@ func (s *Server) withoutLogin(r *http.Request) model.User {
 }
 
 // enter authenticates a request and applies its restrictions. If it refuses the request, it responds and returns no session.
-func (s *Server) enter(w http.ResponseWriter, r *http.Request, commands []string) (*model.Session, forward.Caller) {
-	re, caller := s.restrict(r, commands), forward.CallerOf(r.Context())
+// It records the login in a, and only renews that login once the request runs.
+func (s *Server) enter(w http.ResponseWriter, r *http.Request, a *admission) (*model.Session, forward.Caller) {
+	re, caller := s.restrict(r, a.commands), forward.CallerOf(r.Context())
 	if re.refusal != nil {
 		closeWith(w, re.refusal, http.StatusForbidden)
 		return nil, caller
@@ -303,12 +304,17 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request, commands []string
 	case caller.Via != "":
 		k, err = s.resumeLogin(caller)
 		k.user.Role = min(k.user.Role, model.Role(caller.Role))
+	case a.head != nil:
+		if k, err = s.renewLogin(&a.login); err != nil {
+			return nil, caller
+		}
 	default:
 		if k, err = s.authenticate(r); err != nil {
 			challenge(w, r, err)
 			return nil, caller
 		}
 	}
+	a.login = k
 	caller = forward.Caller{Name: k.user.Name, Source: r.RemoteAddr, Port: s.cfg.Scheme, Record: k.user.Record, Via: caller.Via,
 		Role: int(k.user.Role), Jolokia: re.jolokia, Connection: s.connectionOf(r)}
 	k.user.Source, k.user.Foreign = caller.Origin(), checkOrigin(r)
@@ -334,14 +340,13 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request, commands []string
 func (s *Server) guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r = r.WithContext((&webaccess.Request{Method: r.Method, Path: r.URL.EscapedPath()}).Into(r.Context()))
-		rules := s.accessRules()
-		session, caller := s.enter(w, r, nil)
-		var commands []string
+		rules, a := s.accessRules(), new(admission)
+		session, caller := s.enter(w, r, a)
 		if session != nil && strings.HasPrefix(r.URL.Path, jolokiaPath) {
-			commands = []string{""} // any pattern that a reload adds may apply
+			a.commands = []string{""} // any pattern that a reload adds may apply
 			if len(s.patternsBelow(jolokiaPath)) > 0 {
-				commands = jolokia.Commands(r) // only now, so that the body of a refused client takes no memory
-				session, caller = s.enter(w, r, commands)
+				a.commands = jolokia.Commands(r) // only now, so that the body of a refused client takes no memory
+				session, caller = s.enter(w, r, a)
 			}
 		}
 		if session == nil {
@@ -352,7 +357,8 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			closeWith(w, fmt.Errorf("the console serves at most %d connections at a time", s.cfg.MaxConnections), http.StatusServiceUnavailable)
 			return
 		}
-		r, end := s.supervise(r, &admission{commands: commands, user: session.User, jolokia: caller.Jolokia}, rules)
+		a.user, a.jolokia = session.User, caller.Jolokia
+		r, end := s.supervise(r, a, rules)
 		defer end()
 		if err := s.preloadForm(w, r); err != nil {
 			closeWith(w, err, model.Status(err))

@@ -21,13 +21,14 @@ const recheckAfter = 100 * time.Millisecond
 // the removal of its user.
 type admission struct {
 	s        *Server
-	head     *http.Request // without its body
+	head     *http.Request // without its body; nil until the request runs
 	commands []string      // of Jolokia
 	user     model.User
 	jolokia  string
 	cancel   context.CancelCauseFunc
 
 	mu      sync.Mutex
+	login   cachedLogin
 	checked time.Time
 	lapsed  error
 }
@@ -39,16 +40,16 @@ func (s *Server) supervise(r *http.Request, a *admission, rules accessRules) (_ 
 	request := webaccess.RequestOf(ctx)
 	a.s, a.head, a.cancel, a.checked = s, r.Clone(new(*request).Into(ctx)), cancel, time.Now()
 	a.head.Body = http.NoBody
-	request.Recheck = func() error { return a.check(recheckAfter) }
+	request.Recheck = func() error { return a.check(true) }
 	if r = r.WithContext(ctx); r.ContentLength != 0 {
 		r.Body = recheckedBody{r.Body, request.Recheck}
 	}
 	var watch sync.WaitGroup
 	watch.Go(func() {
 		for sleep.For(ctx, recheckAfter) == nil {
-			if now := s.accessRules(); now != rules { // an expiring token alone must not end a backup or a long move
+			if now := s.accessRules(); now != rules {
 				rules = now
-				_ = a.check(0) // ctx has the error
+				_ = a.check(false) // ctx has the error
 			}
 		}
 	})
@@ -65,15 +66,18 @@ func (s *Server) accessRules() accessRules {
 	return accessRules{s.guard(), s.cfg.Realm(), s.cfg.LatestPolicy()}
 }
 
-// check admits the request again, unless the last check is younger than age.
-func (a *admission) check(age time.Duration) error {
+// check admits the request again. The token's expiry counts only after a wait that the client controls, because it must not
+// end a backup or a long move.
+func (a *admission) check(afterWait bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.lapsed != nil || time.Since(a.checked) < age {
+	if a.lapsed != nil || afterWait && time.Since(a.checked) < recheckAfter {
 		return a.lapsed
 	}
-	now, by := a.s.enter(noResponse{}, a.head, a.commands)
-	if now == nil || now.User.Role < a.user.Role || a.user.Client && !now.User.Client || now.User.OfBroker != a.user.OfBroker || by.Jolokia != a.jolokia {
+	now, by := a.s.enter(noResponse{}, a.head, a)
+	expires, closes := a.login.expiry()
+	if now == nil || afterWait && closes && !time.Now().Before(expires) ||
+		now.User.Role < a.user.Role || a.user.Client && !now.User.Client || now.User.OfBroker != a.user.OfBroker || by.Jolokia != a.jolokia {
 		a.lapsed = fmt.Errorf("%w: the login or its permissions have changed during the request", model.ErrForbidden)
 		a.cancel(a.lapsed)
 	}
