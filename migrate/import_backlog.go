@@ -220,6 +220,11 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 			return err
 		}
 	}
+	if b.IfPresent {
+		if missing, err := im.lacks(ctx, b.Target); err != nil || missing {
+			return err
+		}
+	}
 	ofMigration := b.Queue == Records || b.Queue == Waiting
 	_, leadsHere := im.leadsHere(b.Target)
 	switch empty := len(b.Messages) == 0; {
@@ -279,6 +284,15 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		}
 	}
 	return s.flush(ctx)
+}
+
+// lacks reports whether the broker is known to lack a queue or subscription, with either QoS of an MQTT session.
+func (im *importer) lacks(ctx context.Context, t content.Target) (bool, error) {
+	if t.Queue != "" {
+		return im.state != nil && !im.state.hasQueue(im.state.queueFor(t.Queue)), nil
+	}
+	err := im.listDefinitions(ctx)
+	return im.counterpart(&Subscription{Client: t.Client, Name: t.Name}) == nil, err
 }
 
 // checkExisting keeps an empty MQTT subscription that the broker has, or refuses it if the broker may delete it while a

@@ -181,17 +181,18 @@ func (r *reader) list(ctx context.Context, s *content.Store) (err error) {
 		if renewed {
 			r.sharedOfSessions += int(q.Depth) - len(refs)
 		}
+		needed := len(refs) > 0 || r.withEmpty && mayAwaitJob(&q)
 		switch sub := q.Subscription; {
 		case err != nil:
 			return err
-		case len(refs) == 0 && !renewed && (!r.withEmpty || !mayAwaitJob(&q)):
+		case !needed && !renewed:
 		case sub == nil:
-			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: content.Target{Queue: q.Name}, Messages: refs})
+			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: content.Target{Queue: q.Name}, Messages: refs, IfPresent: !needed})
 		case isOwnState(sub):
 			s.Warn("%d records of the broker's own state, such as retained messages, are left out", len(refs))
 		default:
 			target := content.Target{Client: sub.Client, Name: sub.Name, Topic: message.Topics(sub.Topic).Name, Selector: sub.Selector, NoLocal: sub.NoLocal}
-			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: target, Messages: refs})
+			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: target, Messages: refs, IfPresent: !needed})
 		}
 	}
 	var binned uint64

@@ -380,7 +380,7 @@ func TestSessionWithAnEarlierBacklogIsListed(t *testing.T) {
 	apply(&send)
 	var s content.Store
 	err := (&reader{state: &recovery.State{Store: state}, after: 1 << 20}).list(t.Context(), &s)
-	if err != nil || len(s.Backlogs) != 1 || s.Backlogs[0].Queue != name || len(s.Backlogs[0].Messages) > 0 {
+	if err != nil || len(s.Backlogs) != 1 || s.Backlogs[0].Queue != name || len(s.Backlogs[0].Messages) > 0 || !s.Backlogs[0].IfPresent {
 		t.Error(s.Backlogs, err)
 	}
 }

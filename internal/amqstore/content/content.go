@@ -79,6 +79,8 @@ type Backlog struct {
 	Target
 	Messages []Ref
 	Skipped  []Skipped // one element for each topic; Verify resolves them
+	// IfPresent means that an import only protects the empty target from expiring, and does not create it.
+	IfPresent bool
 }
 
 func (b *Backlog) size() int {
