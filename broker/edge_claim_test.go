@@ -51,6 +51,28 @@ func TestClaimOfAPurgedMessage(t *testing.T) {
 	}
 }
 
+// The purge has already freed the space of the claimed message.
+func TestPurgedClaimFreesNoSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limited := broker.DefaultPolicy()
+		limited.QueueMessages, limited.ProducerFlowControl = 1, false
+		k := newCluster(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}, Policies: broker.Policies{Entries: []broker.Entry{{Pattern: "q", Policy: limited}}}})
+		c := k.connect(k.a, "c")
+		c.consume("q")
+		c.send(nil, stored(q, "1"))
+		d := c.expect("1")
+		check(t, k.Broker.Purge(t.Context(), "q"))
+		c.send(nil, stored(q, "2"))
+		k.Transfer()
+		tx := c.begin()
+		c.ack(tx, d...)
+		c.send(tx, stored(q, "3"))
+		if err := finish(t, tx.Commit); broker.KindOf(err) != broker.KindResourceLimit || k.pending("q") != 1 {
+			t.Errorf("the commit returned %v, and %d messages are pending", err, k.pending("q"))
+		}
+	})
+}
+
 func TestWeakClaimYields(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, broker.Config{})

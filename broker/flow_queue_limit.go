@@ -96,8 +96,31 @@ type intake struct {
 	entering, deleting atomic.Int32 // see entered
 }
 
-// cannotDrop reports whether the mailbox has an excess that its dead letter queue has refused.
-func (in *intake) cannotDrop() bool { return in.overflowPaused.Load() || in.stalled.Load() }
+// A queueFinder is a Store that finds a queue by its name.
+type queueFinder interface {
+	Lookup(kind store.Kind, name string) (store.QueueInfo, bool)
+}
+
+// cannotDrop reports whether the dead letter queue has refused an excess of the mailbox, or is already full. The
+// latter also holds for a new master, and before a burst. It takes no lock of the registry.
+func (b *mailbox) cannotDrop() bool {
+	if b.intake.overflowPaused.Load() || b.intake.stalled.Load() {
+		return true
+	}
+	r, p := b.shard.r, b.policy()
+	volatile := b.id == 0 || b.stats.volatile.Load() > 0
+	queues, ok := r.cfg.Store.(queueFinder)
+	if !ok || p.Overflow != OverflowDropOldest || p.DeadLetter.discards(volatile, queue.Overflow) || r.rules().Policies.Drop.All {
+		return false
+	}
+	to := r.confined(p.DeadLetter.destinationFor(b, b.dest.Name))
+	dlq, _ := queues.Lookup(store.KindQueue, to.Name)
+	if to.Kind != message.Queue || dlq.Depth == 0 {
+		return false
+	}
+	limits := r.policy(to)
+	return limits.Overflow != OverflowDropOldest && !volume{int64(dlq.Depth) + 1, int64(dlq.Bytes) + 1}.fits(limits)
+}
 
 // volume returns the pending messages of the mailbox, stored and non-persistent.
 func (b *mailbox) volume() volume {
@@ -116,7 +139,7 @@ func (b *mailbox) bounded(noDrop bool) bool {
 	case p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() || b.retained != nil:
 		return false
 	case p.Overflow == OverflowDropOldest:
-		return noDrop || b.intake.cannotDrop()
+		return noDrop || b.cannotDrop()
 	case b.durable != nil: // a full subscription blocks its whole topic, so a default entry does not suffice
 		all := &b.shard.r.rules().Policies
 		return all.entry(b.dest) != all.Default
@@ -340,7 +363,7 @@ func (o *queueFull) usage() (string, int64) {
 
 func (o *queueFull) describeUsage(*master) string {
 	text := fmt.Sprintf("%d messages of %d bytes in total are pending, and the queue has %d consumers", o.used.messages, o.used.bytes, o.box.stats.consumers.Load())
-	if o.box.intake.cannotDrop() {
+	if o.box.cannotDrop() {
 		text += "; its dead letter queue is full too"
 	}
 	return text

@@ -203,16 +203,16 @@ func TestQueueLimitAtEveryEntrance(t *testing.T) {
 			c.nothing(r)
 		},
 		"dead letter": func(t *testing.T, r *rig, c *client) {
-			for i := 1; i <= 9; i++ {
+			for i := 1; i <= 8; i++ {
 				c.sends(source, i, i)
 				synctest.Wait()
 			}
 			time.Sleep(3 * holdTime)
-			wantKind(t, c.trySend(persistent(source, "10"), nil), KindResourceLimit)
+			wantKind(t, c.trySend(persistent(source, "9"), nil), KindResourceLimit)
 			r.wantBodies("small", "1", "2", "3")
 			r.must(r.b.Purge(t.Context(), "small"))
 			time.Sleep(2 * holdTime)
-			c.sends(source, 10, 10)
+			c.sends(source, 9, 10)
 			synctest.Wait()
 			r.wantBodies("small", "4", "5")
 			r.wantBodies("source", "6", "7", "8", "9", "10")
@@ -593,6 +593,32 @@ func TestRefusedOverflowStaysAvailable(t *testing.T) {
 			})
 		}
 	}
+}
+
+// No refused move is needed to learn that the dead letter queue is full.
+func TestDropOldestWaitsForAFullDeadLetterQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies.Entries = []Entry{
+				{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow, p.ProducerFlowControl = 1, OverflowDropOldest, false })},
+				{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })},
+			}
+		})
+		c, q := r.connect(""), queueNamed("q")
+		c.sends(q, 1, 2)
+		synctest.Wait()
+		tx, err := c.c.Begin()
+		r.must(err)
+		c.send(persistent(q, "refused"), tx)
+		wantKind(t, wait(t, tx.Commit), KindResourceLimit)
+		c.send(persistent(q, "job").With(propDelay, int64(1000)), nil)
+		advance(time.Minute)
+		r.wantBodies("q", "2")
+		r.must(r.b.Purge(t.Context(), dlq))
+		advance(time.Minute)
+		r.wantBodies("q", "job")
+		r.wantBodies(dlq, "2")
+	})
 }
 
 // An operator repeats an interrupted copy, so the first one must not continue when the target has space again.

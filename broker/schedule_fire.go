@@ -370,6 +370,8 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 		}
 		if o.retry = full.changed(); full.tooLarge() {
 			o.waits = forLargerDLQ
+		} else if full.policy.Overflow == OverflowDropOldest {
+			o.retry = r.usage.wait() // space in its dead letter queue does not open the gate
 		}
 		return errJobWaits
 	}
