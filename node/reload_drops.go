@@ -8,7 +8,6 @@ import (
 	"io"
 	"maps"
 	"math"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -37,7 +36,7 @@ type retentionSettings struct {
 	BinLimit                    int64
 	Scheduler, NoDurables       bool
 	ConsumerDemand, QueueDemand bool
-	MQTTQueues                  map[string]bool // by port of an MQTT connector: whether it has the subscriptionStrategy of virtual topics
+	MQTTQueues                  map[string]bool // by address of an MQTT connector: whether it has the subscriptionStrategy of virtual topics
 }
 
 type connectorRoute struct {
@@ -52,8 +51,8 @@ func (r *running) dropSettings() *dropSettings {
 	out := &dropSettings{Policies: r.messaging.Policies, Retention: &retentionSettings{m.IdleDurables, u.BinTime, binLimit,
 		m.Scheduler, r.messaging.NoDurables, demand, demand && m.Virtual.QueueDemand, map[string]bool{}}}
 	for _, c := range r.cfg.Transports {
-		if _, port, _ := net.SplitHostPort(c.Bind); slices.Contains(c.Speaks, "mqtt") || slices.Contains(c.Speaks, "ws") {
-			out.Retention.MQTTQueues[port] = c.VirtualTopics
+		if slices.Contains(c.Speaks, "mqtt") || slices.Contains(c.Speaks, "ws") {
+			out.Retention.MQTTQueues[c.Bind] = c.VirtualTopics
 		}
 	}
 	out.Routes = r.cfg.Fingerprints()["virtual destinations"]
@@ -187,13 +186,14 @@ func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies
 	return err != nil || len(jobs) > 0 && jobs[0].Due < n.env.Now().Add(-time.Second).UnixMilli()
 }
 
-// changesStrategy reports whether the MQTT clients of a port can get another strategy: there, at a new port, or at every remaining port.
-func changesStrategy(old, next map[string]bool) bool {
-	uses := func(ports map[string]bool, virtual bool) bool {
-		return slices.Contains(slices.Collect(maps.Values(ports)), virtual)
+// changesStrategy reports whether MQTT clients can get another strategy: at their address, at a new one, or at every remaining one.
+// hasQueues means that sessions have the queues of the virtual strategy. They may be older than the running connectors.
+func changesStrategy(old, next map[string]bool, hasQueues bool) bool {
+	uses := func(connectors map[string]bool, virtual bool) bool {
+		return slices.Contains(slices.Collect(maps.Values(connectors)), virtual)
 	}
-	for port, virtual := range next {
-		if was, known := old[port]; uses(old, !virtual) && (!known || was != virtual || !uses(next, !virtual)) {
+	for address, virtual := range next {
+		if was, known := old[address]; uses(old, !virtual) && (!known || was != virtual || !uses(next, !virtual)) || len(old) == 0 && virtual != hasQueues {
 			return true
 		}
 	}
@@ -225,7 +225,8 @@ func retentionDrops(st *store.Store, queues []store.QueueInfo, old, next *retent
 		}
 		return session.IsSubscription(q.Subscription.Name)
 	}
-	if changesStrategy(old.MQTTQueues, next.MQTTQueues) && slices.ContainsFunc(queues, ofSession) {
+	hasQueues := slices.ContainsFunc(queues, func(q store.QueueInfo) bool { return q.Subscription == nil && ofSession(q) })
+	if changesStrategy(old.MQTTQueues, next.MQTTQueues, hasQueues) && slices.ContainsFunc(queues, ofSession) {
 		lines = append(lines, "with another subscriptionStrategy, stored MQTT sessions can miss messages, and a connector without virtual topics does not deliver their queues")
 	}
 	if old.ConsumerDemand && !next.ConsumerDemand || old.QueueDemand && !next.QueueDemand {

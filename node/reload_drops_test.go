@@ -82,12 +82,14 @@ func TestChangesStrategy(t *testing.T) {
 		want      bool
 	}{
 		{ports{"1": true}, ports{"2": true}, false},
+		{ports{}, ports{"1": true}, false},
+		{ports{}, ports{"1": false}, true},
 		{ports{"1": true, "2": false}, ports{"1": true, "2": false}, false},
 		{ports{"1": true, "2": false}, ports{"1": false, "2": true}, true},
 		{ports{"1": true, "2": false}, ports{"2": false}, true},
 		{ports{"1": true, "2": true}, ports{"3": false, "2": true}, true},
 	} {
-		if got := changesStrategy(c.old, c.next); got != c.want {
+		if got := changesStrategy(c.old, c.next, true); got != c.want {
 			t.Errorf("from %v to %v: %t", c.old, c.next, got)
 		}
 	}
