@@ -65,19 +65,21 @@ type handoverProgress struct {
 	unacknowledged []string         // see noteUnacknowledged
 	atEdges        map[string]int64 // see EdgeBacklogs
 	inherited      map[string]int64 // messages from the previous master, by the id of the connection that they end with, or ""
+	resumed        []string         // see Inherited
 }
 
-// Inherited returns the number of messages that this master has kept from the handover of its predecessor.
-// The number is final when AwaitEdges has returned.
-func (b *Broker) Inherited() (messages int64) {
+// Inherited returns the number of messages that this master has kept from the handover of its predecessor, and the members whose
+// edges have resumed connections. The EdgeBacklogs of other members are lost. The results are final when AwaitEdges has returned.
+func (b *Broker) Inherited() (messages int64, edges []string) {
 	if r := b.current(); r != nil {
 		r.handover.mu.Lock()
 		defer r.handover.mu.Unlock()
 		for _, n := range r.handover.inherited {
 			messages += n
 		}
+		edges = slices.Clone(r.handover.resumed)
 	}
-	return messages
+	return messages, edges
 }
 
 // holds reports whether the handover has stopped the deliveries from a mailbox. A mailbox that

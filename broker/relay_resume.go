@@ -52,6 +52,11 @@ func (r *master) restoreEdges(edges []*relay) error {
 				subs = append(subs, &resumingSub{savedSub: &c.Subs[j], owner: c})
 			}
 		}
+		if len(rl.saved) > 0 {
+			r.handover.mu.Lock()
+			r.handover.resumed = append(r.handover.resumed, rl.node)
+			r.handover.mu.Unlock()
+		}
 		rl.saved = nil
 	}
 	slices.SortStableFunc(conns, func(a, b *resumingConn) int { return compareBools(a.Weak, b.Weak) })
@@ -637,6 +642,9 @@ func (s *shard) adoptOne(box *mailbox, a *adoption, now int64) {
 	// edge has missed that the master closed the consumer.
 	if (a.weak() || a.stored != nil) && !a.Has(relaywire.DeliveryRedelivered) {
 		a.Flags |= relaywire.DeliveryRedelivered | relaywire.DeliveryInherited
+	}
+	if a.purged && a.Place.Seq > box.intake.purged.Load() { // its acknowledgement frees no space
+		box.intake.purged.Store(a.Place.Seq)
 	}
 	e := box.open().Adopt(queue.Claim{
 		Place: a.Place, Stored: a.stored, Purged: a.purged, HoldsCredit: a.Has(relaywire.DeliveryHoldsCredit), Redelivered: a.Has(relaywire.DeliveryRedelivered), Inherited: a.Has(relaywire.DeliveryInherited),

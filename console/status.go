@@ -70,6 +70,7 @@ type Status struct {
 
 	LastTransfer *Handover `json:"lastTransfer,omitempty"` // the last planned transfer from this node to another
 	Inherited    *int64    `json:"inherited,omitempty"`    // on the master: the messages that it has kept from the planned transfer before its term
+	ResumedEdges []string  `json:"resumedEdges,omitempty"` // on the master: the members whose client connections it has taken over
 
 	ConfigMismatches []ConfigMismatch `json:"configMismatches,omitempty"` // connected nodes whose configurations differ from this node's
 }

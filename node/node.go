@@ -91,6 +91,7 @@ type Node struct {
 	transfers    chan transferRequest // served by the role loop
 	management   *management
 	lastTransfer atomic.Pointer[console.Handover]
+	edgeBacklogs atomic.Pointer[edgeBacklogs]
 
 	preferenceDelay, slowMasterDelay atomic.Pointer[string] // set by transferAutomatically
 

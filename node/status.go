@@ -42,7 +42,8 @@ func (n *Node) Status() console.Status {
 	serving, connectors, networks, stopping, failure := n.mu.broker != nil, n.mu.connectors, n.mu.networks, n.mu.stopping, n.mu.failure
 	s.Console = n.mu.console
 	if serving {
-		s.Inherited = new(n.mu.broker.Inherited())
+		s.Inherited = new(int64)
+		*s.Inherited, s.ResumedEdges = n.mu.broker.Inherited()
 	}
 	n.mu.Unlock()
 	s.Role, s.Ready, s.Reason = n.state(st, serving, stopping, failure)

@@ -289,7 +289,9 @@ func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool
 	export := func(ctx context.Context) {
 		passed, err := r.broker.HandOver(ctx)
 		if err == nil {
-			late := awaitCatchUp(ctx, n.replica.Status, r.broker.EdgeBacklogs())
+			backlogs := r.broker.EdgeBacklogs()
+			late := awaitCatchUp(ctx, n.replica.Status, backlogs)
+			n.edgeBacklogs.Store(&edgeBacklogs{backlogs, late})
 			passed.Messages, passed.Discarded, passed.Excess = passed.Messages-late, passed.Discarded+late, passed.Excess+late
 		}
 		report = console.Handover{Messages: passed.Messages, Bytes: passed.Bytes, Temporary: passed.Temporary, Subscriptions: passed.Subscriptions, Discarded: passed.Discarded}

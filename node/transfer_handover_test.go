@@ -221,3 +221,10 @@ func TestReportCountsWhatTheSuccessorDiscards(t *testing.T) {
 		t.Errorf("the transfer returned %v, and reported %+v", err, h)
 	}
 }
+
+func TestBacklogsOfAbsentEdgesAreLost(t *testing.T) {
+	b := edgeBacklogs{byMember: map[string]int64{"resumed": 1, "refused": 20, "late": 300}, late: 300}
+	if n := b.lost([]string{"resumed", "idle"}); n != 20 {
+		t.Errorf("%d messages are lost, want 20", n)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/console"
@@ -16,6 +17,22 @@ import (
 
 // receiptTimeout limits the wait for a new master to import the handover and to resume the edges.
 const receiptTimeout = 5 * time.Second
+
+// edgeBacklogs are the messages of the last handover that are lost unless their edges resume.
+type edgeBacklogs struct {
+	byMember map[string]int64
+	late     int64 // the report already counts these as discarded
+}
+
+// lost returns the further messages that are lost if only the edges of the given members have resumed.
+func (b *edgeBacklogs) lost(resumed []string) (n int64) {
+	for member, messages := range b.byMember {
+		if !slices.Contains(resumed, member) {
+			n += messages
+		}
+	}
+	return n - b.late
+}
 
 // checkReceipt asks the new master how many messages of the last transfer it has kept, and corrects the report.
 // term is the term that the transfer has ended. The error describes the messages that the new master has discarded.
@@ -35,7 +52,7 @@ func (n *Node) checkReceipt(ctx context.Context, term uint64) error {
 		n.log.Warn("Planned transfer: the next master has not confirmed the messages", "reason", err)
 		return nil
 	}
-	lost := report.Messages - *next.Inherited
+	lost := max(report.Messages-*next.Inherited, n.edgeBacklogs.Load().lost(next.ResumedEdges)) // both can count a message
 	if lost <= 0 {
 		return nil
 	}
