@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/feature"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -130,7 +130,7 @@ func (c *localConn) Delete(d message.Destination, done func(error)) {
 // Consumer.CLIENT:QOS.VirtualTopic.X is the subscription of a stored session, which its own client
 // can always end. An edge of 0.3 does that with this request.
 func (c *localConn) deleteQueue(op string, box *mailbox) error {
-	own := strings.HasPrefix(c.info.Protocol, "mqtt") && strings.HasPrefix(box.name, "Consumer.") && strings.Contains(box.name, "_ONCE.VirtualTopic.")
+	own := c.usesSessions() && session.IsQueue(box.name)
 	return c.r.discardQueue(c.reviewed(own), op, exit{box: box, reason: ReasonDeleted, actor: c.label})
 }
 

@@ -69,9 +69,7 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 		return m
 	}
 	original := c.r.dotted(m.Original)
-	retried := *m
-	retried.Original = original
-	if c.mayAll(access.Write, original) != nil || c.mayRoute(original, withoutDeadLetterFields(&retried)) != nil {
+	if c.mayReturn(m) != nil {
 		original = message.Destination{}
 	}
 	if original == m.Original {
@@ -82,14 +80,23 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 	return &o
 }
 
+// mayReturn checks the permissions for a retry of m to its original destination.
+func (c *localConn) mayReturn(m *message.Message) error {
+	retried := *m
+	retried.Original = c.r.dotted(m.Original)
+	if err := c.mayAll(access.Write, retried.Original); err != nil {
+		return err
+	}
+	return c.mayRoute(retried.Original, withoutDeadLetterFields(&retried))
+}
+
 // checkMovedOrigin refuses a migration's message that would lose its origin to stripForgedOrigin. A retry needs that origin,
 // and so does the topic of an MQTT subscriber.
 func (c *localConn) checkMovedOrigin(m *message.Message) error {
 	if m.Original.IsZero() || !c.authEnabled() || !c.isPermittedMigration() {
 		return nil
 	}
-	original := c.r.dotted(m.Original)
-	err := cmp.Or(c.mayAll(access.Write, original), c.mayRoute(original, withoutDeadLetterFields(m)))
+	err := c.mayReturn(m)
 	if topic := originalTopic(m); err == nil && !topic.IsZero() {
 		err = c.mayAll(access.Write, topic)
 	}

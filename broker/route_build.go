@@ -407,7 +407,7 @@ func (p *planner) copyToQueues(v *VirtualTopic, topic leg) {
 		if p.listed[box.dest] {
 			continue // the queue gets every message directly
 		}
-		if reached.Reserved(topic.to.Name) && session.IsQueue(box.dest.Name) && !strings.Contains(box.dest.Name, "_ONCE.VirtualTopic.$") {
+		if reached.Reserved(topic.to.Name) && session.IsQueue(box.dest.Name) && !strings.HasPrefix(session.TopicOf(box.dest.Name), "$") {
 			continue // [MQTT-4.7.2-1]; a queued message no longer shows reliably which topic has led to it
 		}
 		if r.confines(topic.to.Name) && !v.feeds(box.dest.Name) {

@@ -115,8 +115,11 @@ func (r *master) hasMQTTClient(id string) bool {
 	r.conns.Lock()
 	defer r.conns.Unlock()
 	c := r.conns.clients[clientKey{id: id}]
-	return c != nil && strings.HasPrefix(c.info.Protocol, "mqtt")
+	return c != nil && c.usesSessions()
 }
+
+// usesSessions reports whether the connection follows the rules of package session. An edge of 0.3 relays only the protocol's name.
+func (c *localConn) usesSessions() bool { return strings.HasPrefix(c.info.Protocol, "mqtt") }
 
 // originalQueue returns the queue to which an operator returns messages, and creates it again if necessary. It refuses the queue
 // of an expired MQTT session, and a second queue for one filter, which would double the later messages.

@@ -158,7 +158,7 @@ func (l *source) audits(m *message.Message) bool {
 
 // mayHide reports whether the subscription's protocol may skip m because of its topic.
 func (s *Subscription) mayHide(m *message.Message) bool {
-	return reached.Reserved(m.Destination.Name) && !reached.Reserved(s.spec.Destination.Name) && strings.HasPrefix(s.conn.info.Protocol, "mqtt")
+	return reached.Reserved(m.Destination.Name) && !reached.Reserved(s.spec.Destination.Name) && s.conn.usesSessions()
 }
 
 // has reports whether a source or mailbox has the message already, and records that it has. a may be nil.

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -39,7 +38,7 @@ const propRetained = "ActiveMQ.Retained"
 // mayWantRetained reports whether the subscription may need retained messages. MQTT has its own rules, and
 // uses Conn.Retained. A bridge would repeat them to all remote subscribers.
 func (s *Subscription) mayWantRetained() bool {
-	return !s.spec.Resumed && s.isApplication() && !strings.HasPrefix(s.conn.info.Protocol, "mqtt") &&
+	return !s.spec.Resumed && s.isApplication() && !s.conn.usesSessions() &&
 		(s.spec.Retroactive || s.conn.r.rules().Policies.any(func(p *Policy) bool { return p.AlwaysRetroactive }))
 }
 

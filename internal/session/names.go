@@ -11,6 +11,12 @@ func IsQueue(name string) bool {
 	return strings.HasPrefix(name, "Consumer.") && (strings.Contains(name, ":AT_LEAST_ONCE.VirtualTopic.") || strings.Contains(name, ":EXACTLY_ONCE.VirtualTopic."))
 }
 
+// TopicOf returns the topic, without the virtual topic's prefix, in the name of a session's queue.
+func TopicOf(queue string) string {
+	_, topic, _ := strings.Cut(queue, "_ONCE.VirtualTopic.")
+	return topic
+}
+
 // QueuePrefix returns the beginning of the names of a session's queues.
 func QueuePrefix(client string) string { return "Consumer." + escapeClient.Replace(client) + ":" }
 
