@@ -29,7 +29,7 @@ func IsHash(text string) bool { return hashes.MatchString(text) }
 // These mistakes would otherwise become plain passwords, which anybody could guess or read.
 var (
 	hashPart    = regexp.MustCompile(`\$2[aby]\\?\$+[0-9]{2}(\\?\$|['"\s]*$)`)
-	placeholder = regexp.MustCompile(`^['"\s]*([$#]\{.+\}|\$\([A-Z_][A-Z0-9_]*\))['"\s]*$`)
+	placeholder = regexp.MustCompile(`^['"\s]*([$#]\{.+\}|\{\{.+\}\}|\$\(([A-Z0-9]+|.*[_ ].*)\)|\$[A-Z]+(_[A-Z0-9]+)+)['"\s]*$`)
 )
 
 // CheckHash returns an error if a stored password is a damaged bcrypt hash, a hash whose cost exceeds

@@ -113,7 +113,7 @@ func TestLoginCache(t *testing.T) {
 func TestCheckHashRefusesMistakes(t *testing.T) {
 	hash := "$2a$10$" + strings.Repeat("a", 53)
 	for _, text := range []string{"$2a$10", hash[:59], hash + "\n", "'" + hash + "'", strings.ReplaceAll(hash, "$", "$$"), strings.ReplaceAll(hash, "$", `\$`), "{bcrypt}" + hash, "ann:" + hash,
-		"${PW}", "$(PW)", `"${PW}"`, "${PW} ", "${PW:?must be set}", "#{systemEnvironment['PW']}"} {
+		"${PW}", "$(PW)", `"${PW}"`, "${PW} ", "${PW:?must be set}", "#{systemEnvironment['PW']}", "{{ .Values.pw }}", "$(cat pw)", "$(admin_pw)", "$ADMIN_PW"} {
 		if CheckHash(text) == nil {
 			t.Errorf("%q is accepted", text)
 		}

@@ -114,7 +114,8 @@ func readLog(c *call) (any, error) {
 	return io.NopCloser(bytes.NewReader(part.Append(nil))), nil
 }
 
-// streamBody copies r to the response until the user loses the permission. If the copy fails, it aborts the connection, so that the
+// streamBody copies r to the response until ctx ends, as it does with the user's permission.
+// If the copy fails, it aborts the connection, so that the
 // client cannot mistake a truncated body for a complete one.
 func streamBody(ctx context.Context, w http.ResponseWriter, r io.ReadCloser) {
 	defer r.Close()
@@ -136,7 +137,7 @@ type deadlineWriter struct {
 
 // Write implements io.Writer.
 func (p *deadlineWriter) Write(b []byte) (int, error) {
-	if err := context.Cause(p.ctx); errors.Is(err, model.ErrForbidden) { // closing only the sending side ends the context too
+	if err := p.ctx.Err(); err != nil {
 		return 0, err
 	}
 	_ = p.c.SetWriteDeadline(time.Now().Add(writeIdleTimeout)) // the error is ignored, because all connections of a node support deadlines

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/quorate/quorate/console/model"
 )
 
 // deadlineRecorder counts the writes that were preceded by a fresh write deadline.
@@ -42,9 +40,9 @@ func TestStreamBodyExtendsDeadline(t *testing.T) {
 	}
 }
 
-func TestStreamBodyEndsWithThePermission(t *testing.T) {
-	ctx, cancel := context.WithCancelCause(t.Context())
-	cancel(model.ErrForbidden)
+func TestStreamBodyEndsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
 	w := httptest.NewRecorder()
 	defer func() {
 		if p := recover(); p != http.ErrAbortHandler || w.Body.Len() > 0 {

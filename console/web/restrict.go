@@ -290,7 +290,7 @@ func (s *Server) withoutLogin(r *http.Request) model.User {
 }
 
 // enter authenticates a request and applies its restrictions. If it refuses the request, it responds and returns no session.
-// It records the login in a, and only renews that login once the request runs.
+// It records the login in a.
 func (s *Server) enter(w http.ResponseWriter, r *http.Request, a *admission) (*model.Session, forward.Caller) {
 	re, caller := s.restrict(r, a.commands), forward.CallerOf(r.Context())
 	if re.refusal != nil {
@@ -304,7 +304,7 @@ func (s *Server) enter(w http.ResponseWriter, r *http.Request, a *admission) (*m
 	case caller.Via != "":
 		k, err = s.resumeLogin(caller)
 		k.user.Role = min(k.user.Role, model.Role(caller.Role))
-	case a.head != nil:
+	case a.renews:
 		if k, err = s.renewLogin(&a.login); err != nil {
 			return nil, caller
 		}

@@ -21,16 +21,17 @@ const recheckAfter = 100 * time.Millisecond
 // the removal of its user.
 type admission struct {
 	s        *Server
-	head     *http.Request // without its body; nil until the request runs
+	head     *http.Request // without its body
 	commands []string      // of Jolokia
 	user     model.User
 	jolokia  string
 	cancel   context.CancelCauseFunc
 
-	mu      sync.Mutex
-	login   cachedLogin
-	checked time.Time
-	lapsed  error
+	mu                sync.Mutex
+	login             cachedLogin
+	renews            bool // enter renews login instead of verifying the credential
+	checked, verified time.Time
+	lapsed            error
 }
 
 // supervise returns r with a context and a body that fail once its admission has lapsed. rules preceded that admission.
@@ -39,7 +40,7 @@ func (s *Server) supervise(r *http.Request, a *admission, rules accessRules) (_ 
 	ctx, cancel := context.WithCancelCause(r.Context())
 	request := webaccess.RequestOf(ctx)
 	a.s, a.head, a.cancel, a.checked = s, r.Clone(new(*request).Into(ctx)), cancel, time.Now()
-	a.head.Body = http.NoBody
+	a.head.Body, a.verified = http.NoBody, a.checked
 	request.Recheck = func() error { return a.check(true) }
 	if r = r.WithContext(ctx); r.ContentLength != 0 {
 		r.Body = recheckedBody{r.Body, request.Recheck}
@@ -66,13 +67,16 @@ func (s *Server) accessRules() accessRules {
 	return accessRules{s.guard(), s.cfg.Realm(), s.cfg.LatestPolicy()}
 }
 
-// check admits the request again. The token's expiry counts only after a wait that the client controls, because it must not
-// end a backup or a long move.
+// check admits the request again. The credential counts only after a wait that the client controls, because its expiry must
+// not end a backup or a long move. It is verified as often as that of a cached login, which finds a removed LDAP user or key.
 func (a *admission) check(afterWait bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.lapsed != nil || afterWait && time.Since(a.checked) < recheckAfter {
 		return a.lapsed
+	}
+	if a.renews = !afterWait || time.Since(a.verified) <= loginCacheTTL; !a.renews {
+		a.verified = time.Now()
 	}
 	now, by := a.s.enter(noResponse{}, a.head, a)
 	expires, closes := a.login.expiry()

@@ -52,6 +52,10 @@ func TestLateBodyNeedsACurrentLogin(t *testing.T) {
 				if lapsed := webaccess.RequestOf(r.Context()).Lapsed(); !errors.Is(read, want) || !errors.Is(lapsed, want) {
 					t.Errorf("with the user %q: %v and %v, want %v", later, read, lapsed, want)
 				}
+				time.Sleep(loginCacheTTL + recheckAfter) // simulated time
+				if _, err := r.Body.Read(nil); !errors.Is(err, model.ErrForbidden) {
+					t.Errorf("with the user %q: a body has outlived the credential: %v", later, err)
+				}
 			})).ServeHTTP(httptest.NewRecorder(), r)
 			if !served {
 				t.Error("the request was refused at once")
@@ -78,9 +82,9 @@ func TestTokenExpiresDuringARequest(t *testing.T) {
 			r.Header.Set("Authorization", "Bearer "+tokens.Token("ann", issuer.Claims{"exp": time.Now().Add(time.Second).Unix(), "groups": "admins"}))
 			got := errors.New("the request was refused at once")
 			s.guarded(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-				time.Sleep(time.Minute) // simulated time
+				time.Sleep(maxReadTimeout / 2) // simulated time
 				guard.Store(new(*cfg.Access))
-				time.Sleep(time.Minute) // simulated time
+				time.Sleep(maxReadTimeout / 2) // simulated time
 				if err := context.Cause(r.Context()); err != nil {
 					t.Errorf("closeOnExpiry=%s: a reload has ended the running request: %v", closes, err)
 				}
