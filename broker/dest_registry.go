@@ -118,6 +118,7 @@ func (b *mailbox) recoverFrom(q store.QueueInfo) {
 	b.tail = uint64(q.Last)
 	b.countRecovered(q.Depth)
 	b.startExcess = volume{int64(q.Depth), int64(q.Bytes)}.over(b.policy())
+	b.intake.stalled.Store(b.startExcess != volume{} && b.mayStall())
 	if q.Depth > 0 && !b.prioritized {
 		b.base.Store(unknownLane)
 	}

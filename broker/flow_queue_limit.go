@@ -89,37 +89,24 @@ type intake struct {
 	purged   atomic.Uint64 // the last purge has taken the stored messages up to this Seq
 	purging  atomic.Int32  // purges that are proposed and not yet applied
 	withheld atomic.Bool   // reserved includes withheld messages, for which a move must not wait: the moves of the deletion follow it
-	stalled  atomic.Bool   // the excess has outlasted a pause, and OverflowDropOldest tries again
+	stalled  atomic.Bool   // the excess has outlasted a pause or a master, and OverflowDropOldest tries again
 
 	overflowPaused atomic.Bool // see pauseOverflow
 
 	entering, deleting atomic.Int32 // see entered
 }
 
-// A queueFinder is a Store that finds a queue by its name.
-type queueFinder interface {
-	Lookup(kind store.Kind, name string) (store.QueueInfo, bool)
-}
+// cannotDrop reports whether the mailbox has an excess that its dead letter queue has refused.
+func (in *intake) cannotDrop() bool { return in.overflowPaused.Load() || in.stalled.Load() }
 
-// cannotDrop reports whether the dead letter queue has refused an excess of the mailbox, or is already full. The
-// latter also holds for a new master, and before a burst. It takes no lock of the registry.
-func (b *mailbox) cannotDrop() bool {
-	if b.intake.overflowPaused.Load() || b.intake.stalled.Load() {
-		return true
-	}
-	r, p := b.shard.r, b.policy()
-	volatile := b.id == 0 || b.stats.volatile.Load() > 0
-	queues, ok := r.cfg.Store.(queueFinder)
-	if !ok || p.Overflow != OverflowDropOldest || p.DeadLetter.discards(volatile, queue.Overflow) || r.rules().Policies.Drop.All {
+// mayStall reports whether the mailbox drops its excess into a dead letter queue that has a limit too.
+func (b *mailbox) mayStall() bool {
+	p := b.policy()
+	if !p.dropsOldest() || p.destroysOverflow(b.dest) {
 		return false
 	}
-	to := r.confined(p.DeadLetter.destinationFor(b, b.dest.Name))
-	dlq, _ := queues.Lookup(store.KindQueue, to.Name)
-	if to.Kind != message.Queue || dlq.Depth == 0 {
-		return false
-	}
-	limits := r.policy(to)
-	return limits.Overflow != OverflowDropOldest && !volume{int64(dlq.Depth) + 1, int64(dlq.Bytes) + 1}.fits(limits)
+	dlq := b.shard.r.policy(p.DeadLetter.destinationFor(b, b.dest.Name))
+	return dlq.QueueMessages > 0 || dlq.QueueBytes > 0
 }
 
 // volume returns the pending messages of the mailbox, stored and non-persistent.
@@ -139,7 +126,7 @@ func (b *mailbox) bounded(noDrop bool) bool {
 	case p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() || b.retained != nil:
 		return false
 	case p.Overflow == OverflowDropOldest:
-		return noDrop || b.cannotDrop()
+		return noDrop || b.intake.cannotDrop()
 	case b.durable != nil: // a full subscription blocks its whole topic, so a default entry does not suffice
 		all := &b.shard.r.rules().Policies
 		return all.entry(b.dest) != all.Default
@@ -363,7 +350,7 @@ func (o *queueFull) usage() (string, int64) {
 
 func (o *queueFull) describeUsage(*master) string {
 	text := fmt.Sprintf("%d messages of %d bytes in total are pending, and the queue has %d consumers", o.used.messages, o.used.bytes, o.box.stats.consumers.Load())
-	if o.box.cannotDrop() {
+	if o.box.intake.cannotDrop() {
 		text += "; its dead letter queue is full too"
 	}
 	return text

@@ -203,16 +203,16 @@ func TestQueueLimitAtEveryEntrance(t *testing.T) {
 			c.nothing(r)
 		},
 		"dead letter": func(t *testing.T, r *rig, c *client) {
-			for i := 1; i <= 8; i++ {
+			for i := 1; i <= 9; i++ {
 				c.sends(source, i, i)
 				synctest.Wait()
 			}
 			time.Sleep(3 * holdTime)
-			wantKind(t, c.trySend(persistent(source, "9"), nil), KindResourceLimit)
+			wantKind(t, c.trySend(persistent(source, "10"), nil), KindResourceLimit)
 			r.wantBodies("small", "1", "2", "3")
 			r.must(r.b.Purge(t.Context(), "small"))
 			time.Sleep(2 * holdTime)
-			c.sends(source, 9, 10)
+			c.sends(source, 10, 10)
 			synctest.Wait()
 			r.wantBodies("small", "4", "5")
 			r.wantBodies("source", "6", "7", "8", "9", "10")
@@ -595,8 +595,8 @@ func TestRefusedOverflowStaysAvailable(t *testing.T) {
 	}
 }
 
-// No refused move is needed to learn that the dead letter queue is full.
-func TestDropOldestWaitsForAFullDeadLetterQueue(t *testing.T) {
+// A new master must not admit another burst before it learns that the dead letter queue is full.
+func TestStallOutlastsItsMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			c.Policies.Entries = []Entry{
@@ -605,18 +605,19 @@ func TestDropOldestWaitsForAFullDeadLetterQueue(t *testing.T) {
 			}
 		})
 		c, q := r.connect(""), queueNamed("q")
-		c.sends(q, 1, 2)
-		synctest.Wait()
-		tx, err := c.c.Begin()
-		r.must(err)
-		c.send(persistent(q, "refused"), tx)
-		wantKind(t, wait(t, tx.Commit), KindResourceLimit)
-		c.send(persistent(q, "job").With(propDelay, int64(1000)), nil)
-		advance(time.Minute)
-		r.wantBodies("q", "2")
+		for i := 1; i <= 3; i++ {
+			c.sends(q, i, i)
+			synctest.Wait()
+		}
+		r.failover()
+		c = r.connect("")
+		wantKind(t, c.trySend(persistent(q, "refused"), nil), KindResourceLimit)
+		c.send(dueIn(persistent(q, "job"), time.Second), nil)
+		advance(2 * holdTime)
+		r.wantBodies("q", "2", "3")
 		r.must(r.b.Purge(t.Context(), dlq))
-		advance(time.Minute)
-		r.wantBodies("q", "job")
+		advance(2 * holdTime)
+		r.wantBodies("q", "3", "job")
 		r.wantBodies(dlq, "2")
 	})
 }

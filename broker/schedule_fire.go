@@ -371,7 +371,7 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 		if o.retry = full.changed(); full.tooLarge() {
 			o.waits = forLargerDLQ
 		} else if full.policy.Overflow == OverflowDropOldest {
-			o.retry = r.usage.wait() // space in its dead letter queue does not open the gate
+			o.retry = r.usage.wait() // the end of a stall need not open the gate
 		}
 		return errJobWaits
 	}

@@ -50,7 +50,7 @@ func (s *shard) followPool() {
 const maxOpensPerScan = 1000
 
 // listUnscanned collects the mailboxes that may have messages from earlier masters. Their expired
-// messages must be found even if no consumer attaches.
+// messages must be found even if no consumer attaches. A stalled mailbox opens at once, because its senders wait.
 func (s *shard) listUnscanned() {
 	d := &s.r.registry
 	d.mu.RLock()
@@ -62,6 +62,9 @@ func (s *shard) listUnscanned() {
 		s.unscanned = append(s.unscanned, box)
 	}
 	s.unscanned = slices.DeleteFunc(s.unscanned, func(box *mailbox) bool {
+		if box.shard == s && box.intake.stalled.Load() {
+			s.inbox.post(event{kind: evFunc, box: box, call: func() { box.open() }})
+		}
 		return box.shard != s || box.tail == 0 || box.policy().ExpirePeriod <= 0
 	})
 }
