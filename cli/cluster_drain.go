@@ -85,7 +85,7 @@ func drainNode(ctx context.Context, node *console.Client, member string, before 
 	switch {
 	case transferred && h.Discarded >= max(lost, 1): // release 0.3 reports only this loss
 		return "", fmt.Errorf("%s is drained, but its transfer of leadership has discarded %d messages: %s", member, h.Discarded, h.Reason)
-	case transferred && h.Unconfirmed != "":
+	case transferred && lost == 0 && h.Unconfirmed != "":
 		return "", fmt.Errorf("%s is drained, but only the log of the next master shows whether it has kept the messages: %s", member, h.Unconfirmed)
 	case lost == 0 && masterChanged(before, &st, before.Master == member && (transferred || st.Node != member)):
 		return "", fmt.Errorf("%s is drained, but the master has failed or changed meanwhile, so the number of discarded messages is unknown: "+

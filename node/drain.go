@@ -134,20 +134,21 @@ func (e *edge) checkBacklog(ctx context.Context) error {
 }
 
 // drainReport returns the report of the drain's transfer, plus the messages that its disconnects have discarded. mu is held.
-func (e *edge) drainReport() (report console.Handover) {
+func (e *edge) drainReport() (report console.Handover, disconnected int64) {
 	if last := e.n.lastTransfer.Load(); last != e.mu.beforeDrain {
 		report = *last
 	}
-	e.addDiscarded(&report)
-	return report
+	disconnected = e.relay.Discarded()
+	addLoss(&report, disconnected, whyDrainDiscards)
+	return report, disconnected
 }
 
 // recordStopLoss adds the messages that the drain of a stop has discarded to the stop's report.
 func (e *edge) recordStopLoss() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if report := e.drainReport(); report.Discarded > 0 {
-		report.At = e.n.env.Now()
+	if report, disconnected := e.drainReport(); report.Discarded > 0 {
+		report.At, e.mu.reported = e.n.env.Now(), disconnected
 		e.n.lastTransfer.Store(&report)
 		e.mu.beforeDrain = &report // the ports may still be open, and their closing must not count the loss twice
 	}
@@ -155,12 +156,11 @@ func (e *edge) recordStopLoss() {
 
 const whyDrainDiscards = "the disconnected clients cannot resume a temporary queue or subscription"
 
-// addDiscarded adds the messages that the disconnects of a drain have discarded to a report.
-func (e *edge) addDiscarded(report *console.Handover) {
-	if n := e.relay.Discarded(); n > 0 {
-		report.Discarded += n
-		report.Reason = strings.TrimPrefix(report.Reason+"; "+whyDrainDiscards, "; ")
-	}
+// addUnreported adds the messages that disconnects have discarded since recordStopLoss to a report.
+func (e *edge) addUnreported(report *console.Handover) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	addLoss(report, e.relay.Discarded()-e.mu.reported, whyDrainDiscards)
 }
 
 func (e *edge) countCheck(n int) {

@@ -41,6 +41,7 @@ type edge struct {
 		checks     int        // drain requests that are being checked; see confirmStaying
 
 		beforeDrain *console.Handover // the last transfer before the drain
+		reported    int64             // the part of relay.Discarded that the report of the stop has
 		discarded   int64             // the loss of the finished drain
 	}
 }
@@ -276,7 +277,7 @@ func (e *edge) setPorts(ports *connectorSet) {
 	e.mu.open = ports != nil
 	var loss console.Handover
 	if e.mu.draining && !e.mu.open { // the first report of the drained node must have the count
-		loss = e.drainReport()
+		loss, _ = e.drainReport()
 	}
 	e.mu.discarded = loss.Discarded
 	e.mu.Unlock()

@@ -91,6 +91,7 @@ type Node struct {
 	transfers    chan transferRequest // served by the role loop
 	management   *management
 	lastTransfer atomic.Pointer[console.Handover]
+	beforeStop   *console.Handover // lastTransfer when stopAsked was closed
 	edgeBacklogs atomic.Pointer[edgeBacklogs]
 
 	preferenceDelay, slowMasterDelay atomic.Pointer[string] // set by transferAutomatically
@@ -224,7 +225,10 @@ func (n *Node) Run(ctx context.Context) error {
 // Stop starts a graceful stop and returns immediately. A master transfers leadership first, and a
 // node with clients="all" moves its clients to other nodes. Run returns when the stop is complete.
 func (n *Node) Stop() {
-	n.askOnce.Do(func() { close(n.stopAsked) })
+	n.askOnce.Do(func() {
+		n.beforeStop = n.lastTransfer.Load()
+		close(n.stopAsked)
+	})
 	if n.edge.Load() == nil {
 		n.stopServices()
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"math"
 	"net/http"
 	"slices"
@@ -186,14 +185,26 @@ func (n *Node) waitsForSpace(st *store.Store, queues []store.QueueInfo, policies
 	return err != nil || len(jobs) > 0 && jobs[0].Due < n.env.Now().Add(-time.Second).UnixMilli()
 }
 
-// changesStrategy reports whether MQTT clients can get another strategy: at their address, at a new one, or at every remaining one.
+// changesStrategy reports whether MQTT clients can get another strategy: at their port, at a new one, or at every remaining one.
 // hasQueues means that sessions have the queues of the virtual strategy. They may be older than the running connectors.
 func changesStrategy(old, next map[string]bool, hasQueues bool) bool {
-	uses := func(connectors map[string]bool, virtual bool) bool {
-		return slices.Contains(slices.Collect(maps.Values(connectors)), virtual)
+	uses := func(connectors map[string]bool, virtual bool, suffix string) bool {
+		for address, v := range connectors {
+			if v == virtual && strings.HasSuffix(address, suffix) {
+				return true
+			}
+		}
+		return false
+	}
+	if len(old) == 0 {
+		return len(next) > 0 && !uses(next, hasQueues, "")
 	}
 	for address, virtual := range next {
-		if was, known := old[address]; uses(old, !virtual) && (!known || was != virtual || !uses(next, !virtual)) || len(old) == 0 && virtual != hasQueues {
+		was, known := old[address]
+		if port := address[max(strings.LastIndex(address, ":"), 0):]; !known && uses(old, virtual, port) && !uses(old, !virtual, port) {
+			was, known = virtual, true // only the host has changed
+		}
+		if uses(old, !virtual, "") && (!known || was != virtual || !uses(next, !virtual, "")) {
 			return true
 		}
 	}

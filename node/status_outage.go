@@ -124,7 +124,7 @@ func whyEmpty(st *replica.Status) string {
 	if len(holders) == 0 {
 		return "this node has no store yet and is waiting for the other nodes to start, or for the master to add it to the cluster"
 	}
-	return fmt.Sprintf("this node has no store and needs a snapshot from a master, but there is no master: only %s has the messages, which is not a quorum. "+
+	return fmt.Sprintf("this node has no store and needs a snapshot from a master, but reaches none: of the connected nodes, only %s has the messages, which is not a quorum. "+
 		"If this node had a store before, check that its disk is mounted. Do not delete another node's store", strings.Join(holders, " and "))
 }
 

@@ -234,7 +234,7 @@ func (f *roleLoop) resign(ctx context.Context) (electing bool) {
 		electing = false
 	}
 	if e := n.edge.Load(); e != nil && n.stopRequested() {
-		e.addDiscarded(&report)
+		e.addUnreported(&report)
 	}
 	n.recordTransfer(report)
 	return electing
@@ -402,10 +402,26 @@ func (n *Node) awaitHandoverSupport(ctx context.Context) error {
 	}
 }
 
-// recordTransfer logs the report of a planned transfer, and keeps it for the status.
+// addLoss adds discarded messages to a report.
+func addLoss(report *console.Handover, messages int64, reason string) {
+	if messages <= 0 {
+		return
+	}
+	if report.Discarded += messages; !strings.Contains(report.Reason, reason) {
+		report.Reason = strings.TrimPrefix(report.Reason+"; "+reason, "; ")
+	}
+}
+
+// recordTransfer logs the report of a planned transfer, and keeps it for the status. A stopping node can be elected
+// again, so the report of a stop includes its earlier losses.
 func (n *Node) recordTransfer(report console.Handover) {
 	report.At = n.env.Now()
-	n.lastTransfer.Store(&report)
+	total := report
+	if last := n.lastTransfer.Load(); n.stopRequested() && last != n.beforeStop {
+		addLoss(&total, last.Discarded, last.Reason)
+		total.Cut, total.Unconfirmed = total.Cut+last.Cut, last.Unconfirmed
+	}
+	n.lastTransfer.Store(&total)
 	args := []any{"passed", report.Messages, "bytes", report.Bytes, "temporary", report.Temporary, "subscriptions", report.Subscriptions, "discarded", report.Discarded}
 	if report.Reason != "" {
 		args = append(args, "reason", report.Reason)

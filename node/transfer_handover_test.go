@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/api"
 	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/replica"
@@ -226,5 +228,19 @@ func TestBacklogsOfAbsentEdgesAreLost(t *testing.T) {
 	b := edgeBacklogs{byMember: map[string]int64{"resumed": 1, "refused": 20, "late": 300}, late: 300}
 	if n := b.lost([]string{"resumed", "idle"}); n != 20 {
 		t.Errorf("%d messages are lost, want 20", n)
+	}
+}
+
+// A stopping node can be elected again, and then transfers a second time.
+func TestStopReportsAllItsTransfers(t *testing.T) {
+	n := &Node{log: slog.New(slog.DiscardHandler), stopAsked: make(chan struct{})}
+	n.env.Now = time.Now
+	n.recordTransfer(console.Handover{Discarded: 100, Reason: "before the stop"})
+	n.beforeStop = n.lastTransfer.Load()
+	close(n.stopAsked)
+	n.recordTransfer(console.Handover{Messages: 9, Discarded: 2, Reason: "too many"})
+	n.recordTransfer(console.Handover{Messages: 9})
+	if h := n.lastTransfer.Load(); h.Messages != 9 || h.Discarded != 2 || h.Reason != "too many" {
+		t.Errorf("the stop reported %+v", h)
 	}
 }

@@ -44,8 +44,10 @@ func (n *Node) checkReceipt(ctx context.Context, term uint64) error {
 	report := *last
 	defer n.lastTransfer.CompareAndSwap(last, &report)
 	next, err := n.masterStatus(ctx)
-	if err == nil && (next.Term != term+1 || next.Inherited == nil) {
+	if err == nil && next.Term != term+1 {
 		err = errors.New("another election has followed")
+	} else if err == nil && next.Inherited == nil {
+		err = errors.New("it runs release 0.3, or no longer serves")
 	}
 	if err != nil {
 		report.Unconfirmed = err.Error()
@@ -56,11 +58,8 @@ func (n *Node) checkReceipt(ctx context.Context, term uint64) error {
 	if lost <= 0 {
 		return nil
 	}
-	if report.Reason != "" {
-		report.Reason += "; "
-	}
-	report.Reason += next.Node + " could not restore their queues, subscriptions or connections: see its log, and compare the nodes' configurations"
-	report.Messages, report.Discarded = report.Messages-lost, report.Discarded+lost
+	report.Messages -= lost
+	addLoss(&report, lost, next.Node+" could not restore their queues, subscriptions or connections: see its log, and compare the nodes' configurations")
 	n.log.Warn("Planned transfer: messages were discarded", "discarded", report.Discarded, "reason", report.Reason)
 	return fmt.Errorf("leadership was transferred, but %d messages were discarded: %s", report.Discarded, report.Reason)
 }
