@@ -25,7 +25,7 @@ var sslKeys = []Key{
 		Doc: "Password of the private key in the key store."},
 	{Name: "ssl.trustStore", XML: []string{pathSSL + "@trustStore"},
 		Type: "path", Without: "no client certificate is trusted", Since: version02, set: storePath(func(t *target) *string { return &t.ssl.TrustStore.Path }),
-		Doc: "Trusted client certificates or CA certificates, for `needClientAuth` and `wantClientAuth`."},
+		Doc: "Trusted certificates or CAs, for replication, bridges, `needClientAuth` and `wantClientAuth`."},
 	{Name: "ssl.trustStorePassword", XML: []string{pathSSL + "@trustStorePassword"}, Secret: true,
 		Type: "text", Without: "none: JKS and PEM files can be read without a password", Since: version02, set: verbatim(func(t *target) *string { return &t.ssl.TrustStore.Password }),
 		Doc: "Password of the trust store."},
