@@ -135,7 +135,7 @@ func (b *Bridge) connectTo(ctx context.Context, address string) ([]*flow, error)
 		out.close()
 		return nil, err
 	}
-	if b.terms.Temporary && !out.passive() && isQuorate(out.remote) {
+	if b.terms.Temporary && !out.passive() {
 		out.reverse, in.reverse = in, out
 	}
 	return []*flow{out, in}, nil

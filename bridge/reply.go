@@ -10,6 +10,9 @@ import (
 // mirrorWait limits how long a request waits for the mirror of its reply address. Tests change it.
 var mirrorWait = time.Second
 
+// advisoryLag is how long a request from ActiveMQ waits for the advisory about its reply address.
+const advisoryLag = 100 * time.Millisecond
+
 // vainShare is the inverse of the share of its time that a flow may spend on waits that end without a mirror.
 const vainShare = 10
 
@@ -74,7 +77,9 @@ func (f *flow) mirrorArrives(d wire.Destination) bool {
 	<-back.started // it has then subscribed to the advisories
 	// The response to the deletion of an unused name follows all earlier advisories, including those about d.
 	unused := &wire.Destination{Kind: wire.TypeTempQueue, Name: back.to.ID().Value + ":0"}
-	if back.to.Send(&wire.DestinationInfo{ConnectionID: back.to.ID(), Destination: unused, OperationType: wire.RemoveDestination}, func(error) { close(informed) }) != nil {
+	if back.toActiveMQ() { // its responses overtake its advisories
+		defer time.AfterFunc(advisoryLag, func() { close(informed) }).Stop()
+	} else if back.to.Send(&wire.DestinationInfo{ConnectionID: back.to.ID(), Destination: unused, OperationType: wire.RemoveDestination}, func(error) { close(informed) }) != nil {
 		return false
 	}
 	for pending := informed; !f.canAnswer(d) && (pending != nil || back.fetchesReplies(d)); {

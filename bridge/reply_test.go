@@ -232,3 +232,21 @@ func TestLimitsOfTheWaitForAMirror(t *testing.T) {
 		wantWait("when the target disconnects", mirrorWait/4)
 	})
 }
+
+// ActiveMQ's responses prove nothing about its advisories, so a request waits for a late one.
+func TestRequestFromActiveMQWaitsForItsAdvisory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mirror := &wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:requester:1"}
+		f, back := fakeActiveMQ(t, func(wire.Data) {}), newFlow(nil, nil, false)
+		f.reverse, f.to, back.to = back, f.from, f.from
+		close(back.started)
+		time.AfterFunc(advisoryLag/2, func() {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.noteReplyAddress(&wire.DestinationInfo{Destination: mirror})
+		})
+		if f.awaitMirror(mirror); !f.canAnswer(*mirror) {
+			t.Error("the request has overtaken its reply address")
+		}
+	})
+}
