@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -220,9 +221,15 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 			return err
 		}
 	}
-	if b.IfPresent {
-		if missing, err := im.lacks(ctx, b.Target); err != nil || missing {
+	if b.IfPresent && b.Queue != "" && im.state == nil { // without advisories, the queue may be missing
+		return im.to.keep(ctx, "", b.Queue)
+	}
+	if b.IfPresent || im.store.After > 0 && (session.IsQueue(b.Queue) || b.Queue == "") {
+		missing, err := im.lacks(ctx, b.Target)
+		if err != nil || missing && b.IfPresent {
 			return err
+		} else if missing && len(b.Messages) > 0 {
+			im.warnOnce("missing subscriptions are created for their messages: delete again any that their clients have ended, or they grow")
 		}
 	}
 	ofMigration := b.Queue == Records || b.Queue == Waiting
@@ -380,7 +387,8 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 		}
 		s.contents[rescheduled], _ = im.ledger.distinct(im.storedContentKey(stored.ID, *m))
 		// Other files may have had the job under another jobKey. A migration may have moved it, and removed another job with its id.
-		if im.ledger.has(s.contents[rescheduled]) || uses[stored.ID] > 1 {
+		// Another former node may have fired an overdue one.
+		if im.ledger.has(s.contents[rescheduled]) || uses[stored.ID] > 1 || salvaged && stored.Cron == "" && stored.Repeat >= 0 && stored.Next <= now.UnixMilli() {
 			rescheduled.RedeliveryCounter = max(rescheduled.RedeliveryCounter, 1)
 		}
 		if s.held, err = im.whyStoredJobIsHeld(ctx, m); err != nil {

@@ -2,6 +2,8 @@ package migrate
 
 import (
 	"fmt"
+	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -89,4 +91,35 @@ func TestSalvagedLedgerHidesNothing(t *testing.T) {
 	to.importTwice(salvaged(nil, ledger))
 	to.importTwice(salvaged([]content.Job{{ID: "j", Next: time.Now().Add(time.Hour).UnixMilli()}}, ledger, sub))
 	wantSubscription(to)
+}
+
+// Its client may have ended the subscription, which would then grow.
+func TestSalvageCreatesNoOptionalTarget(t *testing.T) {
+	for _, advisories := range []bool{true, false} {
+		to := start(t, broker.Config{NoAdvisories: !advisories})
+		old := &content.Store{Format: "Quorate", After: 1, Backlogs: []*content.Backlog{
+			{Target: content.Target{Client: "c", Name: "AT_LEAST_ONCE:t", Topic: "t"}, IfPresent: true},
+			{Target: content.Target{Queue: "Consumer.c:AT_LEAST_ONCE.VirtualTopic.t"}, IfPresent: true},
+		}}
+		if results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{old}}); err != nil || len(results) == 0 {
+			t.Fatalf("with advisories %t: %+v, %v", advisories, results, err)
+		}
+		for _, q := range to.node.Store.Queues() {
+			if strings.Contains(q.Name, "AT_LEAST_ONCE") {
+				t.Errorf("with advisories %t: the salvage has created %s", advisories, q.Name)
+			}
+		}
+	}
+}
+
+// Another former node may have delivered the job.
+func TestOverdueSalvagedJobIsFlagged(t *testing.T) {
+	to := start(t, broker.Config{})
+	to.importTwice(&content.Store{Format: "Quorate", Reader: listStore{text(queue("q"), "m")}, Jobs: []content.Job{{ID: "j", Next: 1}}})
+	for ctx := testContext(t); len(to.jobs()) > 0 && ctx.Err() == nil; {
+		runtime.Gosched()
+	}
+	if got := to.consumeAll(to.client(""), &wire.ConsumerInfo{Destination: queue("q")}); len(got) != 1 || got[0].RedeliveryCounter == 0 {
+		t.Errorf("got %+v, want one flagged message", got)
+	}
 }
