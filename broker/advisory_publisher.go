@@ -141,11 +141,12 @@ func (a *advisor) handle(e *Event) {
 }
 
 // publishRestricted publishes an event that contains a message. Subscribers who may not read the
-// message's destination receive only the id, destination and timestamp of the message.
+// message's destination receive only the id, destination and timestamp of the message. So do
+// bridges, because the readers at the other broker are unknown.
 func (a *advisor) publishRestricted(e *Event, to message.Destination, all []*source) {
 	var trusted, others []*source
 	for _, l := range all {
-		if l.sub.conn.mayInspect(access.Read, e.Destination) == nil { // the name of a subscription may have wildcards or commas
+		if !l.sub.ofBridge() && l.sub.conn.mayInspect(access.Read, e.Destination) == nil { // the name of a subscription may have wildcards or commas
 			trusted = append(trusted, l)
 		} else {
 			others = append(others, l)

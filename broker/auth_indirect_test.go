@@ -202,6 +202,15 @@ func TestAdvisoriesHideUnreadableContent(t *testing.T) {
 			t.Errorf("got %q about %+v, want %q", bodyOf(d), about, want)
 		}
 	}
+
+	root.c.Close()
+	bridge := r.login("root")
+	spec.Via = "[far]" // the readers at that broker are unknown
+	bridge.subscribe(spec)
+	bridge.send(persistent(queueNamed("t.q"), "secret"), nil)
+	if d := await(t, bridge.got); bodyOf(d) != "" || len(d.Message.Attached.(*Event).Message.Body) > 0 {
+		t.Errorf("a bridge gets the content %q", bodyOf(d))
+	}
 }
 
 // A user cannot take over the connection of another user, by connection id or by client id.

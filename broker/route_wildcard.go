@@ -184,9 +184,9 @@ func (s *Subscription) borrows(virtual virtualTopics, d message.Destination) boo
 }
 
 // isApplication reports whether the consumer belongs neither to a bridge nor to the broker's own tools.
-func (s *Subscription) isApplication() bool {
-	return s.spec.Via == "" && s.conn.info.Via == "" && !s.conn.isTool()
-}
+func (s *Subscription) isApplication() bool { return !s.ofBridge() && !s.conn.isTool() }
+
+func (s *Subscription) ofBridge() bool { return s.spec.Via != "" || s.conn.info.Via != "" }
 
 // isTool reports whether the connection belongs to the broker itself, a migration or an import.
 func (c *localConn) isTool() bool { return c.info.Protocol == internalProtocol || c.migrates() }
