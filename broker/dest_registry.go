@@ -100,6 +100,12 @@ func (d *registry) load(r *master) {
 			}
 		}
 	}
+	for _, b := range d.queues {
+		b.inheritStall(d.queues)
+	}
+	for _, b := range d.subs {
+		b.inheritStall(d.queues)
+	}
 }
 
 func (r *master) shardOf(name string) *shard {
@@ -118,7 +124,6 @@ func (b *mailbox) recoverFrom(q store.QueueInfo) {
 	b.tail = uint64(q.Last)
 	b.countRecovered(q.Depth)
 	b.startExcess = volume{int64(q.Depth), int64(q.Bytes)}.over(b.policy())
-	b.intake.stalled.Store(b.startExcess != volume{} && b.mayStall())
 	if q.Depth > 0 && !b.prioritized {
 		b.base.Store(unknownLane)
 	}

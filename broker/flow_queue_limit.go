@@ -99,14 +99,18 @@ type intake struct {
 // cannotDrop reports whether the mailbox has an excess that its dead letter queue has refused.
 func (in *intake) cannotDrop() bool { return in.overflowPaused.Load() || in.stalled.Load() }
 
-// mayStall reports whether the mailbox drops its excess into a dead letter queue that has a limit too.
-func (b *mailbox) mayStall() bool {
-	p := b.policy()
-	if !p.dropsOldest() || p.destroysOverflow(b.dest) {
-		return false
+// inheritStall marks a new master's mailbox as stalled if its excess does not fit into its dead letter queue. Each
+// master would otherwise admit another burst before its first move is refused.
+func (b *mailbox) inheritStall(queues map[string]*mailbox) {
+	p, excess := b.policy(), b.startExcess
+	if excess == (volume{}) || !p.dropsOldest() || p.destroysOverflow(b.dest) {
+		return
 	}
-	dlq := b.shard.r.policy(p.DeadLetter.destinationFor(b, b.dest.Name))
-	return dlq.QueueMessages > 0 || dlq.QueueBytes > 0
+	all, to := b.volume(), p.DeadLetter.destinationFor(b, b.dest.Name)
+	excess = volume{max(excess.messages, 1), max(excess.bytes, excess.messages*(all.bytes/max(all.messages, 1)))}
+	if dlq := queues[to.Name]; dlq != nil && to.Kind == message.Queue && dlq.policy().Overflow != OverflowDropOldest {
+		b.intake.stalled.Store(dlq.full(volume{}, excess) != nil)
+	}
 }
 
 // volume returns the pending messages of the mailbox, stored and non-persistent.

@@ -622,6 +622,23 @@ func TestStallOutlastsItsMaster(t *testing.T) {
 	})
 }
 
+// A busy queue usually has an excess at a change of master.
+func TestExcessThatFitsIsNoStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(*Config) {})
+		c := r.connect("")
+		c.sends(queueNamed("q"), 1, 3)
+		c.sends(queueNamed(dlq), 0, 0)
+		r.cfg.Policies.Entries = []Entry{
+			{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 1, OverflowDropOldest })},
+			{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueMessages = 3 })},
+		}
+		r.failover()
+		synctest.Wait()
+		r.wantBodies("q", "1", "2", "3") // a stalled queue would have moved its excess at once
+	})
+}
+
 // An operator repeats an interrupted copy, so the first one must not continue when the target has space again.
 func TestInterruptedCopyStopsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
