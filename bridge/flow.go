@@ -43,9 +43,10 @@ type flow struct {
 	started       chan struct{} // closed when start has sent its commands
 	relist        chan struct{} // wakes verifySubscribers
 	sessionBase   int64         // random; see flow.consumer
-	reverse       *flow         // the other direction of a duplex bridge between Quorate brokers, or nil
+	reverse       *flow         // the other direction of a duplex bridge, or nil
 	advised       chan struct{} // wakes awaitMirror
 	nextWait      time.Time     // awaitMirror does not wait before then; only the reader of the source uses it
+	nextLag       time.Time     // the same for the waits of advisoryLag
 
 	mu struct {
 		sync.Mutex
@@ -65,6 +66,7 @@ type flow struct {
 		relisting      bool                        // verifySubscribers has requested a list
 		started        bool
 		watching       bool // the target has accepted the subscription to its advisories
+		advisedOnce    bool // the target has sent an advisory
 		informed       bool // the flow knows the target's subscribers, or needs none
 		replay         replay
 		byNumber       map[int64]*demand                     // by subscription number

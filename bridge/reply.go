@@ -18,6 +18,7 @@ const vainShare = 10
 
 // noteReplyAddress records from an advisory whether the target can take replies to a temporary destination. mu is held.
 func (f *flow) noteReplyAddress(data wire.Data) {
+	f.mu.advisedOnce = true
 	switch info := data.(type) {
 	case *wire.DestinationInfo:
 		if d := info.Destination; d != nil && info.OperationType != wire.AddDestination {
@@ -64,10 +65,24 @@ func (f *flow) awaitMirror(d *wire.Destination) {
 	if d == nil || f.reverse == nil || !destination(d).Kind.IsTemp() || f.canAnswer(*d) {
 		return
 	}
-	if began := time.Now(); !began.Before(f.nextWait) && !f.mirrorArrives(*d) {
-		saved := min(began.Sub(f.nextWait), vainShare*mirrorWait)
-		f.nextWait = began.Add(vainShare*time.Since(began) - saved)
+	if f.lacksAdvisories() || f.reverse.lacksAdvisories() {
+		return
 	}
+	next := &f.nextWait
+	if f.reverse.toActiveMQ() && !f.reverse.fetchesReplies(*d) {
+		next = &f.nextLag // the requests of departed clients must not end the waits for requested mirrors
+	}
+	if began := time.Now(); !began.Before(*next) && !f.mirrorArrives(*d) {
+		saved := min(began.Sub(*next), vainShare*mirrorWait)
+		*next = began.Add(vainShare*time.Since(began) - saved)
+	}
+}
+
+// lacksAdvisories reports whether the target is an ActiveMQ that has sent no advisory, and may have them turned off.
+func (f *flow) lacksAdvisories() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !f.mu.advisedOnce && f.toActiveMQ()
 }
 
 // mirrorArrives waits for the mirror of d while the reverse flow may still make it. It waits only for the readers of target

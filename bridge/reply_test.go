@@ -240,6 +240,14 @@ func TestRequestFromActiveMQWaitsForItsAdvisory(t *testing.T) {
 		f, back := fakeActiveMQ(t, func(wire.Data) {}), newFlow(nil, nil, false)
 		f.reverse, f.to, back.to = back, f.from, f.from
 		close(back.started)
+		began := time.Now()
+		if f.awaitMirror(mirror); time.Since(began) != 0 {
+			t.Error("a request waits although ActiveMQ has sent no advisory")
+		}
+		f.mu.advisedOnce, back.mu.advisedOnce = true, true
+		if f.awaitMirror(mirror); time.Since(began) != advisoryLag || !f.nextWait.IsZero() {
+			t.Errorf("a departed client's request has waited for %v, and postponed other waits until %v", time.Since(began), f.nextWait)
+		}
 		time.AfterFunc(advisoryLag/2, func() {
 			f.mu.Lock()
 			defer f.mu.Unlock()
