@@ -46,7 +46,8 @@ type flow struct {
 	reverse       *flow         // the other direction of a duplex bridge, or nil
 	advised       chan struct{} // wakes awaitMirror
 	nextWait      time.Time     // awaitMirror does not wait before then; only the reader of the source uses it
-	nextLag       time.Time     // the same for the waits of advisoryLag
+	created       time.Time
+	nextLag       time.Time // the same for the waits of advisoryLag
 
 	mu struct {
 		sync.Mutex
@@ -83,7 +84,7 @@ type flow struct {
 }
 
 func newFlow(near *Near, t *Terms, inward bool) *flow {
-	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), started: make(chan struct{}), relist: make(chan struct{}, 1), sessionBase: rand.Int64N(1 << 62)}
+	f := &flow{created: time.Now(), near: near, terms: t, inward: inward, joined: make(chan struct{}), started: make(chan struct{}), relist: make(chan struct{}, 1), sessionBase: rand.Int64N(1 << 62)}
 	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
 	f.mu.warned = map[string]bool{}
 	f.mu.last, f.mu.relistAgain, f.mu.connections = firstDemand-1, map[*peer.Peer]bool{}, map[string]bool{}

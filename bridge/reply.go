@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"slices"
 	"time"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -51,13 +50,14 @@ func (f *flow) canAnswer(d wire.Destination) bool {
 	return f.mu.answerable[d]
 }
 
-// fetchesReplies reports whether the flow has asked the source for a mirror of d, and for a topic's subscription.
+// fetchesReplies reports whether the flow has asked the source for a mirror of d. A topic also needs a subscriber. Another
+// connector can get its mirror or claim its subscriber, so a refusal counts only for a queue.
 func (f *flow) fetchesReplies(d wire.Destination) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_, deleted := f.mu.deletedTemps[d]
-	subscribes := func(o *demand) bool { return o.wanted() && !o.refused }
-	return f.mu.mirrored[d] && !deleted && (!isTopic(d) || slices.ContainsFunc(f.mu.demands.byName[d], subscribes))
+	accepted, asked := f.mu.mirrored[d]
+	return !deleted && (accepted || asked && isTopic(d)) && (!isTopic(d) || f.mu.answerable[d])
 }
 
 // awaitMirror delays a request until the reverse flow has mirrored its temporary reply address at the target.
@@ -82,7 +82,7 @@ func (f *flow) awaitMirror(d *wire.Destination) {
 func (f *flow) lacksAdvisories() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return !f.mu.advisedOnce && f.toActiveMQ()
+	return !f.mu.advisedOnce && f.toActiveMQ() && time.Since(f.created) > mirrorWait // a static backlog precedes the first one
 }
 
 // mirrorArrives waits for the mirror of d while the reverse flow may still make it. It waits only for the readers of target

@@ -240,6 +240,10 @@ func TestRequestFromActiveMQWaitsForItsAdvisory(t *testing.T) {
 		f, back := fakeActiveMQ(t, func(wire.Data) {}), newFlow(nil, nil, false)
 		f.reverse, f.to, back.to = back, f.from, f.from
 		close(back.started)
+		if f.lacksAdvisories() {
+			t.Error("a new connection counts as one without advisories")
+		}
+		f.created = f.created.Add(-2 * mirrorWait)
 		began := time.Now()
 		if f.awaitMirror(mirror); time.Since(began) != 0 {
 			t.Error("a request waits although ActiveMQ has sent no advisory")
@@ -257,4 +261,17 @@ func TestRequestFromActiveMQWaitsForItsAdvisory(t *testing.T) {
 			t.Error("the request has overtaken its reply address")
 		}
 	})
+}
+
+// Another connector has made the mirror, and has claimed the subscriber.
+func TestRequestAwaitsTheSubscriptionOfASibling(t *testing.T) {
+	d := &wire.Destination{Kind: wire.TypeTempTopic, Name: "ID:requester:1"}
+	back := newFlow(nil, nil, true)
+	back.mu.mirrored[*d] = false
+	if back.noteReplyAddress(&wire.DestinationInfo{Destination: d}); back.fetchesReplies(*d) {
+		t.Error("a request waits although the topic has no subscriber")
+	}
+	if back.noteReplyAddress(&wire.ConsumerInfo{Destination: d}); !back.fetchesReplies(*d) {
+		t.Error("a request would overtake the subscription")
+	}
 }
