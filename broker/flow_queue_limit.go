@@ -99,17 +99,16 @@ type intake struct {
 // cannotDrop reports whether the mailbox has an excess that its dead letter queue has refused.
 func (in *intake) cannotDrop() bool { return in.overflowPaused.Load() || in.stalled.Load() }
 
-// inheritStall marks a new master's mailbox as stalled if its excess does not fit into its dead letter queue. Each
+// inheritStall marks a new master's mailbox as stalled if it has an excess and its dead letter queue is full. Each
 // master would otherwise admit another burst before its first move is refused.
 func (b *mailbox) inheritStall(queues map[string]*mailbox) {
-	p, excess := b.policy(), b.startExcess
-	if excess == (volume{}) || !p.dropsOldest() || p.destroysOverflow(b.dest) {
+	p := b.policy()
+	if b.startExcess == (volume{}) || !p.dropsOldest() || p.destroysOverflow(b.dest) {
 		return
 	}
 	all, to := b.volume(), p.DeadLetter.destinationFor(b, b.dest.Name)
-	excess = volume{max(excess.messages, 1), max(excess.bytes, excess.messages*(all.bytes/max(all.messages, 1)))}
 	if dlq := queues[to.Name]; dlq != nil && to.Kind == message.Queue && dlq.policy().Overflow != OverflowDropOldest {
-		b.intake.stalled.Store(dlq.full(volume{}, excess) != nil)
+		b.intake.stalled.Store(dlq.full(volume{}, volume{1, all.bytes / max(all.messages, 1)}) != nil)
 	}
 }
 

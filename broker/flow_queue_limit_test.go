@@ -622,8 +622,8 @@ func TestStallOutlastsItsMaster(t *testing.T) {
 	})
 }
 
-// A busy queue usually has an excess at a change of master.
-func TestExcessThatFitsIsNoStall(t *testing.T) {
+// A busy queue usually has an excess at a change of master, and its consumers may hold that excess.
+func TestExcessAloneIsNoStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(*Config) {})
 		c := r.connect("")
@@ -631,7 +631,7 @@ func TestExcessThatFitsIsNoStall(t *testing.T) {
 		c.sends(queueNamed(dlq), 0, 0)
 		r.cfg.Policies.Entries = []Entry{
 			{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 1, OverflowDropOldest })},
-			{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueMessages = 3 })},
+			{Pattern: dlq, Policy: policyWith(func(p *Policy) { p.QueueMessages = 2 })},
 		}
 		r.failover()
 		synctest.Wait()
