@@ -46,8 +46,8 @@ type flow struct {
 	reverse       *flow         // the other direction of a duplex bridge, or nil
 	advised       chan struct{} // wakes awaitMirror
 	nextWait      time.Time     // awaitMirror does not wait before then; only the reader of the source uses it
-	created       time.Time
-	nextLag       time.Time // the same for the waits of advisoryLag
+	nextLag       time.Time     // the same for the waits of advisoryLag
+	created       time.Time     // see lacksAdvisories
 
 	mu struct {
 		sync.Mutex

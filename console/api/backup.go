@@ -114,9 +114,8 @@ func readLog(c *call) (any, error) {
 	return io.NopCloser(bytes.NewReader(part.Append(nil))), nil
 }
 
-// streamBody copies r to the response until ctx ends, as it does with the user's permission.
-// If the copy fails, it aborts the connection, so that the
-// client cannot mistake a truncated body for a complete one.
+// streamBody copies r to the response until ctx ends, for example because the user is removed. If the copy
+// fails, it aborts the connection, so that the client cannot mistake a truncated body for a complete one.
 func streamBody(ctx context.Context, w http.ResponseWriter, r io.ReadCloser) {
 	defer r.Close()
 	w.Header().Set("Content-Type", "application/octet-stream")
