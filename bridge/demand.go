@@ -97,6 +97,7 @@ type table struct {
 	subscribers map[subscriber]*wire.ConsumerInfo      // the durable subscribers of the target broker, served or not
 	unserved    map[wire.ConsumerID]string             // the topics of the other subscribers, if the flow is passive
 	virtual     map[wire.ConsumerID][]wire.Destination // the topics of the virtual consumers; ActiveMQ gives them the real consumer's ID
+	replyTopics map[wire.Destination]bool              // the temporary topics of the target that the flow mirrors
 	complete    bool                                   // subscribers includes those that are offline
 	scoped      bool                                   // the source always lists its subscriptions, so their names can have a scope
 	passive     bool                                   // see flow.passive
@@ -111,7 +112,8 @@ func (t *table) nameable(name string) bool { return !t.foreignSource || !misread
 
 func newTable(t *Terms, name, from string, serves func(*wire.ConsumerInfo, message.Destination) bool) table {
 	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{}, virtual: map[wire.ConsumerID][]wire.Destination{},
-		parts: map[wire.Destination][]wire.Destination{}, subscribers: map[subscriber]*wire.ConsumerInfo{}, unserved: map[wire.ConsumerID]string{}}
+		parts: map[wire.Destination][]wire.Destination{}, subscribers: map[subscriber]*wire.ConsumerInfo{}, unserved: map[wire.ConsumerID]string{},
+		replyTopics: map[wire.Destination]bool{}}
 }
 
 // reachable reports whether demand with the given broker path may propagate: the path is within
@@ -453,12 +455,13 @@ func (t *table) covering(dest wire.Destination) []*demand {
 	return all
 }
 
-// remove removes a consumer that has closed. Durable subscribers remain.
+// remove removes a consumer that has closed. Durable subscribers remain. So does the last subscriber of a temporary topic
+// of the target, until abandon, because the reply to its successor's request would overtake a new subscription.
 func (t *table) remove(id wire.ConsumerID) {
 	delete(t.unserved, id)
 	delete(t.virtual, id)
 	for d := range t.each() {
-		if _, ok := d.members[id]; ok {
+		if _, ok := d.members[id]; ok && (len(d.members) > 1 || !t.replyTopics[*d.info.Destination]) {
 			d.removeConsumer(id)
 			t.invalidate(d)
 		}
@@ -467,6 +470,7 @@ func (t *table) remove(id wire.ConsumerID) {
 
 // abandon removes all consumers of a deleted destination.
 func (t *table) abandon(dest wire.Destination) {
+	delete(t.replyTopics, dest)
 	for _, d := range t.byName[dest] {
 		clear(d.members)
 		d.exactCount = 0

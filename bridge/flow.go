@@ -274,6 +274,7 @@ func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
 	}
 	if info.OperationType == wire.AddDestination {
 		f.mu.temps[*d] = append(info.BrokerPath, f.toID)
+		f.mu.demands.replyTopics[*d] = isTopic(*d)
 		delete(f.mu.deletedTemps, *d)
 		f.createMirror(d)
 	} else if _, made := f.mu.temps[*d]; made {

@@ -51,6 +51,43 @@ func TestRequestFollowsItsReplyAddress(t *testing.T) {
 	}
 }
 
+func TestReplyTopicKeepsItsSubscriptionBetweenRequests(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), start(t, "b")
+	a.connect(b, duplex)
+	asking, answering := a.client(), b.client()
+	requests := b.consume(answering, client.Spec{Destination: "/queue/requests"})
+	a.awaitConsumers("queue://requests", 1)
+	for _, n := range numbers(1, 200) {
+		replies := a.consume(asking, client.Spec{Destination: "/temp-topic/replies"})
+		if err := asking.Send(a.ctx(), &client.Message{Destination: "/queue/requests", Body: []byte(n), Headers: headers("reply-to", "/temp-topic/replies")}); err != nil {
+			t.Fatal(err)
+		}
+		b.send(answering, b.receive(requests, n).Header("reply-to"), n)
+		a.receive(replies, n)
+		if err := replies.Unsubscribe(a.ctx()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	mirrors := func() (n, subscriptions int) {
+		for _, d := range b.Broker.Destinations() {
+			if d.Destination.Kind == message.TempTopic {
+				n, subscriptions = n+1, subscriptions+int(d.Consumers)
+			}
+		}
+		return n, subscriptions
+	}
+	a.consume(asking, client.Spec{Destination: "/queue/barrier"}) // its advisory follows the removal
+	b.awaitConsumers("queue://barrier", 1)
+	if n, subscriptions := mirrors(); n != 1 || subscriptions != 1 {
+		t.Errorf("%d mirrors have %d subscriptions, want one each", n, subscriptions)
+	}
+	if err := asking.Close(); err != nil {
+		t.Fatal(err)
+	}
+	b.await("the end of the mirror", func() bool { n, _ := mirrors(); return n == 0 })
+}
+
 func TestWaitingRequestFollowsItsReplyAddress(t *testing.T) {
 	for _, inward := range []bool{false, true} {
 		a, b := start(t, "a"), start(t, "b")
