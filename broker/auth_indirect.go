@@ -147,6 +147,24 @@ func (c *localConn) stripForgedAdvisory(m *message.Message) *message.Message {
 	return m
 }
 
+// stripForeignAdvisory returns another broker's advisory without the content of the message that it reports. That broker
+// does not know who may read the message here; see publishRestricted.
+func (r *master) stripForeignAdvisory(m *message.Message) *message.Message {
+	if r.cfg.Access == nil || !isAdvisory(m.Destination) || local(m, nil) {
+		return m
+	}
+	o := &message.Message{ID: m.ID, Identity: m.Identity, Destination: m.Destination, Original: m.Original, Timestamp: m.Timestamp}
+	switch {
+	case strings.HasPrefix(m.Destination.Name, advisoryPrefix+advisoryTopics[NoConsumers].prefix): // the advisory is the message itself
+		path, _ := m.Property(message.BrokerPath)
+		return o.With(message.BrokerPath, path)
+	case m.Type == advisoryType && len(m.Body) > 0:
+		o.Type, o.Properties = m.Type, m.Properties
+		return o
+	}
+	return m
+}
+
 // mayImport checks that the user may store a message for d without routing it. That skips the copies
 // which the configuration demands, so it needs the permissions of a migration. The admin permission
 // alone is not enough, because applications have it to create their destinations.

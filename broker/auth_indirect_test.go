@@ -178,7 +178,7 @@ func TestAdvisoriesHideUnreadableContent(t *testing.T) {
 		c.Policies.Default = &Entry{Policy: p}
 		g := *c.Access()
 		g.Permissions = &access.Permissions{Entries: append(slices.Clone(g.Permissions.Entries),
-			access.Entry{Kind: access.Topic, Pattern: "ActiveMQ.Advisory.>", Read: []string{"*"}})}
+			access.Entry{Kind: access.Topic, Pattern: "ActiveMQ.Advisory.>", Read: []string{"*"}, Write: []string{"*"}})}
 		c.Access = func() *access.Guard { return &g }
 	})
 	root, reader := r.login("root"), r.login("r")
@@ -210,6 +210,19 @@ func TestAdvisoriesHideUnreadableContent(t *testing.T) {
 	bridge.send(persistent(queueNamed("t.q"), "secret"), nil)
 	if d := await(t, bridge.got); bodyOf(d) != "" || len(d.Message.Attached.(*Event).Message.Body) > 0 {
 		t.Errorf("a bridge gets the content %q", bodyOf(d))
+	}
+
+	reader.c.Close()
+	for subject, jmsType := range map[string]string{"NoConsumer": "", "Expired": advisoryType} { // from ActiveMQ, or a broker without logins
+		to, reader := topicNamed("ActiveMQ.Advisory."+subject+".Queue.hidden.there"), r.login("r")
+		reader.subscribe(Spec{Destination: to, Prefetch: 1})
+		m := &message.Message{ID: "ID:" + subject, Destination: to, Type: jmsType, Body: []byte("secret")}
+		bridge.send(m.With("price", int32(7)).With(message.BrokerPath, "[far]"), nil)
+		d := await(t, reader.got)
+		if _, kept := d.Message.Property("price"); bodyOf(d) != "" || kept != (jmsType != "") || d.Message.ID != m.ID || local(d.Message, nil) {
+			t.Errorf("another broker's advisory arrives as %+v", d.Message)
+		}
+		reader.c.Close()
 	}
 }
 

@@ -185,7 +185,7 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 	if err := c.checkMovedOrigin(m); err != nil {
 		return false, err
 	}
-	if m = c.stripForgedAdvisory(c.stripForgedOrigin(m)); c.r.cfg.UserIDs {
+	if m = c.stripForgedAdvisory(c.stripForgedOrigin(c.r.stripForeignAdvisory(m))); c.r.cfg.UserIDs {
 		m = c.withUserID(m)
 	}
 	if c.r.managesJobs(m.Destination) {
