@@ -87,6 +87,8 @@ type Near struct {
 	// Ordinary and Exclusive, if set, are IsOrdinaryQueue and IsExclusiveQueue of broker.Broker. The other broker is
 	// expected to treat the queue alike.
 	Ordinary, Exclusive func(queue string) bool
+	// FetchesReplies, if set, is that method of broker.Broker.
+	FetchesReplies func(brokerID string, d message.Destination) bool
 	// Started, if set, is called when a bridge has connected to a broker. The bridge calls stopped when it ends.
 	Started func(id, name, url, address string) (stopped func())
 

@@ -47,7 +47,6 @@ type flow struct {
 	advised       chan struct{} // wakes awaitMirror
 	nextWait      time.Time     // awaitMirror does not wait before then; only the reader of the source uses it
 	nextLag       time.Time     // the same for the waits of advisoryLag
-	created       time.Time     // see lacksAdvisories
 
 	mu struct {
 		sync.Mutex
@@ -66,9 +65,10 @@ type flow struct {
 		unverified     map[*wire.ConsumerInfo]bool // subscribers that may have been deleted; see markUnverified
 		relisting      bool                        // verifySubscribers has requested a list
 		started        bool
-		watching       bool // the target has accepted the subscription to its advisories
-		advisedOnce    bool // the target has sent an advisory
-		informed       bool // the flow knows the target's subscribers, or needs none
+		watchAnswered  time.Time // when the target first answered the subscription to its advisories
+		watching       bool      // the target has accepted the subscription to its advisories
+		advisedOnce    bool      // the target has sent an advisory
+		informed       bool      // the flow knows the target's subscribers, or needs none
 		replay         replay
 		byNumber       map[int64]*demand                     // by subscription number
 		temps          map[wire.Destination][]*wire.BrokerID // temporary destinations of the target, mirrored at the source, with their broker paths
@@ -84,7 +84,7 @@ type flow struct {
 }
 
 func newFlow(near *Near, t *Terms, inward bool) *flow {
-	f := &flow{created: time.Now(), near: near, terms: t, inward: inward, joined: make(chan struct{}), started: make(chan struct{}), relist: make(chan struct{}, 1), sessionBase: rand.Int64N(1 << 62)}
+	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), started: make(chan struct{}), relist: make(chan struct{}, 1), sessionBase: rand.Int64N(1 << 62)}
 	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
 	f.mu.warned = map[string]bool{}
 	f.mu.last, f.mu.relistAgain, f.mu.connections = firstDemand-1, map[*peer.Peer]bool{}, map[string]bool{}
@@ -160,6 +160,9 @@ func (f *flow) watchConsumers(lastDelay time.Duration) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		const refusal = "cannot subscribe to the consumer advisories: "
+		if lastDelay == 0 {
+			f.mu.watchAnswered = time.Now()
+		}
 		if err == nil {
 			if !f.drains { // otherwise the drainer decides
 				f.mu.watching = true
@@ -225,6 +228,10 @@ func (f *flow) handleTarget(c wire.Data) {
 		f.releaseClaims(func(info *wire.ConsumerInfo) bool {
 			return isDurable(info) && info.SubscriptionName == data.SubscriptionName && info.ClientID == data.ClientID
 		})
+	case *wire.DestinationInfo:
+		if f.reverse != nil && f.toActiveMQ() && data.Destination != nil && data.OperationType == wire.RemoveDestination {
+			f.reverse.restoreMirror(data.Destination)
+		}
 	}
 	f.applyAdvisory(d.Message.DataStructure)
 }

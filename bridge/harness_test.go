@@ -70,7 +70,7 @@ func startWith(t *testing.T, cfg broker.Config, frame int) *testBroker {
 // resetNetwork replaces the network with an empty one, as a new master does.
 func (s *testBroker) resetNetwork() {
 	s.network = New(Near{Name: s.name, Cluster: *s.cluster.Load(), Logger: slog.New(slog.DiscardHandler), Durable: s.durables, Dial: s.dial, Started: s.Broker.AdviseBridge, Ordinary: s.Broker.IsOrdinaryQueue,
-		Exclusive: s.Broker.IsExclusiveQueue, Budget: s.Broker.Budget()})
+		Exclusive: s.Broker.IsExclusiveQueue, FetchesReplies: s.Broker.FetchesReplies, Budget: s.Broker.Budget()})
 }
 
 func (s *testBroker) dial() net.Conn {

@@ -60,16 +60,34 @@ func (f *flow) fetchesReplies(d wire.Destination) bool {
 	return !deleted && (accepted || asked && isTopic(d)) && (!isTopic(d) || f.mu.answerable[d])
 }
 
-// awaitMirror delays a request until the reverse flow has mirrored its temporary reply address at the target.
-func (f *flow) awaitMirror(d *wire.Destination) {
-	if d == nil || f.reverse == nil || !destination(d).Kind.IsTemp() || f.canAnswer(*d) {
-		return
+// restoreMirror creates a mirror again that ActiveMQ has deleted. ActiveMQ accepts the mirrors of several connectors, but
+// deletes the destination when the first of them disconnects.
+func (f *flow) restoreMirror(d *wire.Destination) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if _, deleted := f.mu.deletedTemps[*d]; !deleted && !f.mu.ending {
+		f.createMirror(d)
 	}
-	if f.lacksAdvisories() || f.reverse.lacksAdvisories() {
+}
+
+// mirrorComes reports whether the reverse flow, or the target's own connector, is going to mirror d at the target.
+func (f *flow) mirrorComes(d wire.Destination) bool {
+	if f.reverse != nil {
+		return f.reverse.fetchesReplies(d)
+	}
+	return f.near.FetchesReplies != nil && f.near.FetchesReplies(f.toID.Value, destination(&d))
+}
+
+// awaitMirror delays a request until its temporary reply address is mirrored at the target.
+func (f *flow) awaitMirror(d *wire.Destination) {
+	if d == nil || !destination(d).Kind.IsTemp() || f.canAnswer(*d) || f.lacksAdvisories() {
 		return
 	}
 	next := &f.nextWait
-	if f.reverse.toActiveMQ() && !f.reverse.fetchesReplies(*d) {
+	switch back := f.reverse; {
+	case back == nil && (f.inward || f.passive() || !f.terms.Temporary), back != nil && back.lacksAdvisories():
+		return
+	case back != nil && back.toActiveMQ() && !back.fetchesReplies(*d):
 		next = &f.nextLag // the requests of departed clients must not end the waits for requested mirrors
 	}
 	if began := time.Now(); !began.Before(*next) && !f.mirrorArrives(*d) {
@@ -82,22 +100,18 @@ func (f *flow) awaitMirror(d *wire.Destination) {
 func (f *flow) lacksAdvisories() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return !f.mu.advisedOnce && f.toActiveMQ() && time.Since(f.created) > mirrorWait // a static backlog precedes the first one
+	return !f.mu.advisedOnce && f.toActiveMQ() && !f.mu.watchAnswered.IsZero() && time.Since(f.mu.watchAnswered) > mirrorWait
 }
 
-// mirrorArrives waits for the mirror of d while the reverse flow may still make it. It waits only for the readers of target
+// mirrorArrives waits for the mirror of d while it may still come. It waits only for the readers of target
 // connections, because the reader of the reverse flow's source may be waiting too.
 func (f *flow) mirrorArrives(d wire.Destination) bool {
-	back, informed, limit := f.reverse, make(chan struct{}), time.After(mirrorWait)
-	<-back.started // it has then subscribed to the advisories
-	// The response to the deletion of an unused name follows all earlier advisories, including those about d.
-	unused := &wire.Destination{Kind: wire.TypeTempQueue, Name: back.to.ID().Value + ":0"}
-	if back.toActiveMQ() { // its responses overtake its advisories
-		defer time.AfterFunc(advisoryLag, func() { close(informed) }).Stop()
-	} else if back.to.Send(&wire.DestinationInfo{ConnectionID: back.to.ID(), Destination: unused, OperationType: wire.RemoveDestination}, func(error) { close(informed) }) != nil {
-		return false
+	limit := time.After(mirrorWait)
+	var pending <-chan struct{}
+	if f.reverse != nil {
+		pending = f.reverse.whenInformed()
 	}
-	for pending := informed; !f.canAnswer(d) && (pending != nil || back.fetchesReplies(d)); {
+	for !f.canAnswer(d) && (pending != nil || f.mirrorComes(d)) {
 		select {
 		case <-f.advised:
 		case <-pending:
@@ -109,4 +123,18 @@ func (f *flow) mirrorArrives(d wire.Destination) bool {
 		}
 	}
 	return f.canAnswer(d)
+}
+
+// whenInformed returns a channel that is closed when the flow has read the advisories that its target has published so far.
+func (f *flow) whenInformed() <-chan struct{} {
+	<-f.started // the flow has then subscribed to the advisories
+	informed := make(chan struct{})
+	// The response to the deletion of an unused name follows all earlier advisories.
+	unused := &wire.Destination{Kind: wire.TypeTempQueue, Name: f.to.ID().Value + ":0"}
+	if f.toActiveMQ() { // its responses overtake its advisories
+		time.AfterFunc(advisoryLag, func() { close(informed) })
+	} else if f.to.Send(&wire.DestinationInfo{ConnectionID: f.to.ID(), Destination: unused, OperationType: wire.RemoveDestination}, func(error) { close(informed) }) != nil {
+		return nil // the bridge is closing
+	}
+	return informed
 }

@@ -20,7 +20,7 @@ import (
 
 func TestRequestFollowsItsReplyAddress(t *testing.T) {
 	for _, kind := range []string{"queue", "topic"} {
-		for _, route := range []string{"outward", "inward", "relayed"} {
+		for _, route := range []string{"outward", "inward", "relayed", "one-way"} {
 			t.Run(kind+" "+route, func(t *testing.T) {
 				t.Parallel()
 				a, b := start(t, "a"), start(t, "b")
@@ -29,6 +29,10 @@ func TestRequestFollowsItsReplyAddress(t *testing.T) {
 					a.connect(b, duplex)
 				case "inward":
 					b.connect(a, duplex)
+				case "one-way":
+					a.connect(b)
+					b.connect(a)
+					a.awaitConsumers("topic://"+advisories+"TempTopic", 1)
 				default:
 					relay := start(t, "relay")
 					a.connect(relay, duplex, twoHops)
@@ -280,7 +284,7 @@ func TestRequestFromActiveMQWaitsForItsAdvisory(t *testing.T) {
 		if f.lacksAdvisories() {
 			t.Error("a new connection counts as one without advisories")
 		}
-		f.created = f.created.Add(-2 * mirrorWait)
+		f.mu.watchAnswered = time.Now().Add(-2 * mirrorWait)
 		began := time.Now()
 		if f.awaitMirror(mirror); time.Since(began) != 0 {
 			t.Error("a request waits although ActiveMQ has sent no advisory")
@@ -311,4 +315,28 @@ func TestRequestAwaitsTheSubscriptionOfASibling(t *testing.T) {
 	if back.noteReplyAddress(&wire.ConsumerInfo{Destination: d}); !back.fetchesReplies(*d) {
 		t.Error("a request would overtake the subscription")
 	}
+}
+
+// ActiveMQ deletes the mirror when another connector that has created it too disconnects.
+func TestMirrorIsRestoredAtActiveMQ(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		created := make(chan wire.Destination, 2)
+		back := fakeActiveMQ(t, func(c wire.Data) {
+			if info, ok := c.(*wire.DestinationInfo); ok {
+				created <- *info.Destination
+			}
+		})
+		f := newFlow(back.near, back.terms, false)
+		f.reverse, f.to = back, back.from
+		close(f.joined)
+		live, deleted := wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:requester:1"}, wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:requester:2"}
+		back.mu.temps[live], back.mu.temps[deleted], back.mu.deletedTemps[deleted] = []*wire.BrokerID{{}}, []*wire.BrokerID{{}}, struct{}{}
+		f.mu.demands = newTable(f.terms, "near", "near-id", nil)
+		for _, d := range []wire.Destination{deleted, live} {
+			f.handleTarget(&wire.MessageDispatch{Message: &wire.Message{MessageID: &wire.MessageID{}, DataStructure: &wire.DestinationInfo{Destination: &d, OperationType: wire.RemoveDestination}}})
+		}
+		if synctest.Wait(); len(created) != 1 || <-created != live {
+			t.Error("the flow has not restored exactly the mirror of the existing queue")
+		}
+	})
 }

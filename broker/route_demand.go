@@ -384,6 +384,24 @@ func (b *Broker) IsExclusiveQueue(name string) bool {
 		})
 }
 
+// FetchesReplies reports whether a bridge of the broker with that ID learns of a temporary destination, and so will
+// fetch the replies to it. A topic also needs a subscriber.
+func (b *Broker) FetchesReplies(brokerID string, d message.Destination) bool {
+	r := b.current()
+	if r == nil {
+		return false
+	}
+	r.registry.mu.RLock()
+	temp := r.registry.temps[d]
+	r.registry.mu.RUnlock()
+	if t, isTopic := temp.(*topic); temp == nil || isTopic && t.recipients() == nil {
+		return false
+	}
+	t, _ := r.advisor.subscribers(advisoryTopic(&Event{Kind: DestinationAdded, Destination: d}))
+	via := brokerpath.Format(brokerID)
+	return slices.ContainsFunc(t.listeners(), func(l *source) bool { return l.sub.conn.info.Via == via })
+}
+
 // replay switches the consumers of other brokers between their normal selector and their replay
 // selector, as the policy requires.
 func (b *mailbox) replay(now int64) {

@@ -35,7 +35,7 @@ func (n *Node) startBridges(b *broker.Broker) *networks {
 	o := openwire.Options{BrokerName: n.cfg.BrokerName, URL: n.brokerURL(), Version: n.version, Leased: n.replica.Leased, Now: n.env.Now, Logger: n.log,
 		Inactivity: -1, Steal: true, UserIDs: n.cfg.Messaging.UserIDs, Inner: true}
 	all.Network = bridge.New(bridge.Near{Name: n.cfg.BrokerName, Cluster: n.brokerID(), URL: n.brokerURL(), Logger: n.log,
-		Started: b.AdviseBridge, Ordinary: b.IsOrdinaryQueue, Exclusive: b.IsExclusiveQueue, Budget: b.Budget(),
+		Started: b.AdviseBridge, Ordinary: b.IsOrdinaryQueue, Exclusive: b.IsExclusiveQueue, FetchesReplies: b.FetchesReplies, Budget: b.Budget(),
 		Durable: func() []bridge.Durable { return durables(b) },
 		Dial: func() net.Conn {
 			near, far := net.Pipe()
