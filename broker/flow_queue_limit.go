@@ -354,7 +354,7 @@ func (o *queueFull) usage() (string, int64) {
 func (o *queueFull) describeUsage(*master) string {
 	text := fmt.Sprintf("%d messages of %d bytes in total are pending, and the queue has %d consumers", o.used.messages, o.used.bytes, o.box.stats.consumers.Load())
 	if o.box.intake.cannotDrop() {
-		text += "; its dead letter queue is full too"
+		text += "; its dead letter queue was full too, so sends are refused until the excess is consumed or moved"
 	}
 	return text
 }
