@@ -471,6 +471,18 @@ func TestOperatorDoesNotReplaceANewSubscription(t *testing.T) {
 	})
 }
 
+// A session would get no messages from another topic, and each message twice from a second subscription.
+func TestOperatorCreatesOnlyTheSubscriptionThatMQTTWould(t *testing.T) {
+	r := newRig(t, nil)
+	create := func(name, topic, selector string) error {
+		return r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: name, Topic: topic, Selector: selector})
+	}
+	wantKind(t, create("AT_LEAST_ONCE:home/#", "home/#", ""), KindInvalidArgument)
+	wantKind(t, create("AT_LEAST_ONCE:home/#", "home.>", "a = 1"), KindInvalidArgument)
+	r.must(create("AT_LEAST_ONCE:home/#", "home.>", ""))
+	wantKind(t, create("EXACTLY_ONCE:home/#", "home.>", ""), KindInUse)
+}
+
 func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {
 	for _, to := range []string{"ActiveMQ.DLQ", "parking"} {
 		simulate(t, to, func(t *testing.T) {

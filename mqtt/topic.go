@@ -7,15 +7,11 @@ import (
 	"github.com/quorate/quorate/internal/session"
 )
 
-// separatorSwapper swaps the separators and wildcards of MQTT with those of ActiveMQ, for example
-// "/" with ".". It is its own inverse.
-var separatorSwapper = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#")
-
 // brokerName converts a topic name or a filter to a name of the broker.
-func brokerName(name string) string { return session.EscapeCommas(separatorSwapper.Replace(name)) }
+func brokerName(name string) string { return session.EscapeCommas(session.SwapSeparators(name)) }
 
 // filterOf is the reverse of brokerName.
-func filterOf(name string) string { return session.UnescapeCommas(separatorSwapper.Replace(name)) }
+func filterOf(name string) string { return session.UnescapeCommas(session.SwapSeparators(name)) }
 
 // wildcardReplacer keeps MQTT wildcards out of a topic name [MQTT-3.3.2-2]. Names of advisory
 // topics contain wildcards, and other protocols allow * and > within a name.

@@ -61,6 +61,11 @@ func IsSubscription(name string) bool {
 	return slices.Contains([]string{"AT_MOST_ONCE", "AT_LEAST_ONCE", "EXACTLY_ONCE", "SHARED"}, kind)
 }
 
+var separatorSwapper = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#")
+
+// SwapSeparators swaps the separators and wildcards of MQTT with those of ActiveMQ, for example "/" with ".". It is its own inverse.
+func SwapSeparators(name string) string { return separatorSwapper.Replace(name) }
+
 // A comma separates destinations in the broker, but is an ordinary character in MQTT. In broker
 // names, a comma is therefore replaced by the small comma U+FE50. A small comma in the MQTT name is
 // in turn replaced by U+FDD0, which no MQTT topic can contain.
