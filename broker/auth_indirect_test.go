@@ -591,6 +591,21 @@ func TestTemporaryQueueOfAnotherUserIsPrivate(t *testing.T) {
 	}
 }
 
+// ActiveMQ's bridge ends at an advisory without its data structure, which only this broker's own advisories have.
+func TestBridgeGetsOnlyTheAdvisoriesOfThisBroker(t *testing.T) {
+	r := newRig(t, nil)
+	bridge, o := r.connectAs(ConnInfo{ID: "bridge", Via: "[far]"}), r.connect("")
+	bridge.subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.Consumer.>")})
+	m := volatileMessage(topicNamed("ActiveMQ.Advisory.Consumer.Queue.remote"), "")
+	m.Type = advisoryType
+	o.send(m, nil)
+	o.send(m.With(message.BrokerPath, "[other]"), nil)
+	o.subscribe(Spec{Destination: queueNamed("local")})
+	if got := await(t, bridge.got).Message.Destination.Name; got != "ActiveMQ.Advisory.Consumer.Queue.local" {
+		t.Errorf("the bridge gets a message of %s", got)
+	}
+}
+
 func TestBrowseReplyIsNoAdvisory(t *testing.T) {
 	r := newRig(t, withAdvisoryTopics)
 	o, to := r.login("a"), topicNamed("ActiveMQ.Advisory.Consumer.Queue.hidden")

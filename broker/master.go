@@ -60,6 +60,7 @@ type master struct {
 	ids         atomic.Uint64 // counter for names that are unique within the term
 	identities  identities
 	forwarded   forwardedKeys
+	published   publishedKeys
 	clientKeys  clientKeys
 	commonKeys  commonKeys
 	accepted    atomic.Uint64 // number of accepted connections

@@ -45,7 +45,7 @@ type Policy struct {
 	DeadLetter          DeadLetter
 
 	// Expiry.
-	Audit bool `attr:"enableAudit"` // a non-durable subscriber gets one copy of a message that goes to several of its topics
+	Audit bool `attr:"enableAudit"` // a non-durable subscriber gets one copy of a message that goes to several of its topics, or that a bridge repeats
 
 	ExpirePeriod time.Duration `attr:"expireMessagesPeriod"` // time between two expiry scans; 0: check expiry only at dispatch
 	ExpirePage   int           `attr:"maxExpirePageSize"`    // messages per step of an expiry scan

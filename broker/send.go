@@ -540,7 +540,7 @@ func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
 	each := bytes / int64(max(len(rest)+min(len(s.topics), 1), 1)) // a copy counts until its own shard has handled it
 	bytes -= each * int64(len(rest))
 	enqueued, targets := arrived > 0 || len(rest)+len(s.late) > 0, append(slices.Clip(s.boxes), s.late...)
-	audit, published := newTopicAudit(len(s.topics)), forReplay(s.msg, s.topics)
+	audit, published := c.r.published.audit(s), forReplay(s.msg, s.topics)
 	for i := len(s.topics) - 1; i >= 0; i-- {
 		t := c.r.currentTopic(s.topics[i].topic)
 		if s.epoch.publish(t, published, targets, c, bytes, enqueued, audit) {

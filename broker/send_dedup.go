@@ -230,8 +230,8 @@ func keyIn(space, key string) string {
 // because such a message has no log entry. A planned transfer passes the keys to the next master.
 type forwardedKeys struct {
 	mu    sync.Mutex
-	known map[forwardedKey]bool // in commonKeys, true if a copy was admitted
-	order []forwardedKey        // oldest first
+	known map[forwardedKey]uint64 // in commonKeys, 1 if a copy was admitted; see also publishedKeys
+	order []forwardedKey          // oldest first
 }
 
 // A forwardedKey is a digest of a Producer.
@@ -240,8 +240,7 @@ type forwardedKey [16]byte
 const maxForwardedKeys = 1 << 16
 
 // resent records a message that needs no log entry, and reports whether a bridge has sent it before.
-// It ignores a message without a queue or durable subscription, because a bridge repeats topic
-// messages on purpose for each retroactive subscriber.
+// It leaves a message without a queue or durable subscription to publishedKeys.
 func (f *forwardedKeys) resent(s *outgoing) bool {
 	k, ok := s.forwardedKey()
 	return ok && !f.add(k)
@@ -285,19 +284,23 @@ func digestOf(name string, sequence uint64) forwardedKey {
 
 // add records a key, and reports whether the key is new.
 func (f *forwardedKeys) add(k forwardedKey) bool {
+	_, known := f.loadOrStore(k, 0)
+	return !known
+}
+
+// loadOrStore returns the value of a known key. It records another key with value, and returns 0.
+func (f *forwardedKeys) loadOrStore(k forwardedKey, value uint64) (old uint64, known bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, ok := f.known[k]; ok {
-		return false
+	if old, known = f.known[k]; known {
+		return old, true
 	}
-	if f.known == nil {
-		f.known = map[forwardedKey]bool{}
-	}
-	if f.known[k], f.order = false, append(f.order, k); len(f.order) > maxForwardedKeys {
+	put(&f.known, k, value)
+	if f.order = append(f.order, k); len(f.order) > maxForwardedKeys {
 		delete(f.known, f.order[0])
 		f.order = f.order[1:]
 	}
-	return true
+	return 0, false
 }
 
 // export returns all keys, in parts that fit into a message header.
@@ -319,6 +322,20 @@ func (f *forwardedKeys) restore(part string) {
 	for b, size := []byte(part), len(forwardedKey{}); len(b) >= size; b = b[size:] {
 		f.add(forwardedKey(b))
 	}
+}
+
+// publishedKeys remembers the forwarded messages that only non-durable subscribers have received. ActiveMQ sends a copy for each
+// overlapping subscription. A bridge also repeats a message for a retroactive subscriber, so only the earlier subscribers skip a copy.
+type publishedKeys struct{ forwardedKeys }
+
+// audit returns the topicAudit of a message that is about to be published.
+func (f *publishedKeys) audit(s *outgoing) *topicAudit {
+	if k, ok := s.producer.forwardedKey(); ok && len(s.boxes) == 0 {
+		if first, known := f.loadOrStore(digestOf(string(k[:])+s.msg.Destination.String(), 0), lastSubSerial.Load()); known {
+			return &topicAudit{earlierCopy: first}
+		}
+	}
+	return newTopicAudit(len(s.topics))
 }
 
 // clientKeys is forwardedKeys for the other senders, whose traffic must not displace the keys of bridges.

@@ -112,6 +112,29 @@ func TestForwardedNonPersistentMessageArrivesOnce(t *testing.T) {
 	o.nothing(r)
 }
 
+// ActiveMQ forwards a copy for each overlapping subscription, and another for a later retroactive one.
+func TestForwardedTopicMessageReachesEachSubscriberOnce(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Audit = true })} })
+	topic := topicNamed("a.x")
+	bridge, exact, wide, late := r.connect(""), r.connect(""), r.connect(""), r.connect("")
+	forward := func(sequence uint64, body string) {
+		r.must(wait(t, func(done func(error)) {
+			r.must(bridge.c.SendFrom(Producer{Name: "p", Sequence: sequence, Forwarded: true}, persistent(topic, body), nil, done))
+		}))
+	}
+	exact.subscribe(Spec{Destination: topic})
+	wide.subscribe(Spec{Destination: topicNamed("a.>")})
+	forward(1, "1")
+	forward(1, "1")
+	late.subscribe(Spec{Destination: topic})
+	forward(1, "1")
+	forward(2, "2")
+	for _, o := range []*client{exact, wide, late} {
+		o.expect("1", "2")
+		o.nothing(r)
+	}
+}
+
 // A user cannot suppress the messages of a forbidden queue by naming it as an origin.
 func TestOriginNeedsPermission(t *testing.T) {
 	r := newRig(t, withPermissions)

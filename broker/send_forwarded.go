@@ -396,9 +396,9 @@ type commonKeys struct {
 func (f *commonKeys) sequence(ctx context.Context, s *outgoing, done func(error)) func(error) {
 	k, ended := s.shared.digest, make(chan struct{})
 	f.mu.Lock()
-	again, known := f.known[k]
+	admitted, known := f.known[k]
 	if known {
-		f.known[k] = true
+		f.known[k] = 1
 	}
 	previous := f.sending[k]
 	put(&f.sending, k, ended)
@@ -409,7 +409,7 @@ func (f *commonKeys) sequence(ctx context.Context, s *outgoing, done func(error)
 		case <-ctx.Done():
 		}
 	}
-	if again || !known || previous != nil {
+	if admitted > 0 || !known || previous != nil {
 		s.flagResent()
 	}
 	return func(err error) {

@@ -76,6 +76,7 @@ type Subscription struct {
 	browser              *browser
 	dispatched, dequeued atomic.Uint64
 	lastAck              atomic.Int64  // milliseconds since 1970; 0 before the first acknowledgement
+	opened               atomic.Uint64 // a value of lastSubSerial, once it has joined its topics
 	replaysLater         bool          // see advisor.replayAfterResume
 	advised              subjects      // subjects of the advisories that it may receive
 	replayDone           chan struct{} // closed after the advisories of existing objects are dispatched; nil if Subscribe does not wait
@@ -375,6 +376,7 @@ func (s *Subscription) open(all []message.Destination) error {
 	if len(s.borrowed) > 0 {
 		r.registry.attach(s, s.borrowed)
 	}
+	s.opened.Store(lastSubSerial.Add(1))
 	return nil
 }
 

@@ -110,7 +110,16 @@ func (l *source) unfiltered() int {
 
 // accepts reports whether a message passes the selector and the noLocal flag of a non-durable subscription.
 func (l *source) accepts(m *message.Message, from *localConn) bool {
+	if _, own := m.Attached.(*Event); !own && l.sub.steersBridge() {
+		return false
+	}
 	return (!l.sub.spec.NoLocal || !l.sub.conn.sameClient(from)) && selects(l.sub.selector, m)
+}
+
+// steersBridge reports whether a bridge learns of this broker's consumers from the subscription. ActiveMQ's bridge ends at
+// any message there that is not an advisory of this broker.
+func (s *Subscription) steersBridge() bool {
+	return s.conn.info.Via != "" && s.spec.Via == "" && s.readsAdvisories()
 }
 
 // A publication collects the reports of several shards about one published message, to find out
@@ -136,7 +145,10 @@ func (p *publication) report(selected bool, m *message.Message, from *localConn)
 }
 
 // A topicAudit holds the subscriptions that have received a message from one of its several topics.
-type topicAudit struct{ seen sync.Map }
+type topicAudit struct {
+	seen        sync.Map
+	earlierCopy uint64 // the subscriptions that were open at this lastSubSerial have received another copy
+}
 
 // newTopicAudit returns nil if there is only one topic.
 func newTopicAudit(topics int) *topicAudit {
@@ -148,7 +160,11 @@ func newTopicAudit(topics int) *topicAudit {
 
 // repeats reports whether l has the message already, and gets only one copy. a may be nil.
 func (a *topicAudit) repeats(l *source, m *message.Message) bool {
-	return a != nil && l.audits(m) && a.has(l)
+	if a == nil || !l.audits(m) {
+		return false
+	}
+	opened := l.sub.opened.Load()
+	return opened != 0 && opened <= a.earlierCopy || a.has(l)
 }
 
 // audits reports whether the copy m replaces the message's copies in other topics. A bridge needs the copy of each topic.
