@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -142,6 +143,35 @@ func TestRequestWithoutAReaderOfItsReply(t *testing.T) {
 		}
 	}
 	b.receive(b.consume(b.client(), client.Spec{Destination: "/queue/requests"}), "?", "?")
+}
+
+// In a ring, a mirror that returned to its origin after the deletion would keep the other mirrors alive.
+func TestMirrorDoesNotReturnToItsOrigin(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, "a"), start(t, "b")
+	p, err := peer.Open(b.ctx(), b.dial(), peer.Options{Broker: &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: "c"}, BrokerName: "c", NetworkConnection: true}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	mirror := func(name, origin string) {
+		d := &wire.Destination{Kind: wire.TypeTempQueue, Name: name}
+		if err := p.Ask(b.ctx(), &wire.DestinationInfo{ConnectionID: p.ID(), Destination: d, BrokerPath: []*wire.BrokerID{{Value: origin}, {Value: "c"}}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	has := func(name string) bool {
+		return slices.ContainsFunc(a.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Destination.Name == name })
+	}
+	mirror("replayed", "a")
+	mirror("first", "d")
+	a.connect(b, twoHops)
+	a.await("the replayed mirror of another origin", func() bool { return has("first") })
+	mirror("announced", "a")
+	mirror("last", "d")
+	if a.await("the new mirror of another origin", func() bool { return has("last") }); has("replayed") || has("announced") {
+		t.Error("a mirror has returned to its origin")
+	}
 }
 
 func TestReplyOutlivesTheConnectionOfItsBridge(t *testing.T) {

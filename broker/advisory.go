@@ -140,7 +140,7 @@ func (p *properties) addIdentifiers(e *Event) {
 	if e.Message != nil {
 		p.text("orignalMessageId", e.Message.ID)
 	}
-	c, via := e.Conn.local(), ""
+	c, via := e.Conn.local(), e.via
 	if e.Consumer != nil {
 		p.consumer(e.Consumer)
 		c, via = e.Consumer.conn, e.Consumer.spec.Via
@@ -259,8 +259,9 @@ type Event struct {
 	Limit       string
 	Used        int64
 
-	update     bool // repeats an earlier ConsumerAdded; see announceDemand
-	replays    bool // publishes nothing but the replay for Consumer
+	update     bool   // repeats an earlier ConsumerAdded; see announceDemand
+	replays    bool   // publishes nothing but the replay for Consumer
+	via        string // the path of a mirrored temporary destination
 	bridge     *bridgePeer
 	virtual    *virtualConsumer // in place of Consumer, if Destination is a virtual destination
 	dispatched chan struct{}    // not nil in a barrier, which publishes nothing; see advisor.awaitDispatch

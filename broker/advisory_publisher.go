@@ -289,8 +289,8 @@ func (a *advisor) emitExisting(of subjects, emit func(Event)) {
 	reg := &a.r.registry
 	if of.has("TempQueue") || of.has("TempTopic") {
 		for d, x := range reg.allTemps() {
-			if owner := tempOwner(x); owner.info.ID != unknownOwner {
-				emit(Event{Kind: DestinationAdded, Destination: d, Conn: owner.public()})
+			if tempOwner(x).info.ID != unknownOwner {
+				emit(ownershipOf(x).added(d))
 			}
 		}
 	}

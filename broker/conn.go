@@ -69,7 +69,7 @@ type connImpl interface {
 	Delete(d message.Destination, done func(error))
 	DeleteUnused(queue string, done func(error))
 	QueuesWith(prefix string) (all []string)
-	TempDestination(kind message.Kind, name string) (message.Destination, error)
+	createTemp(want tempRequest) (message.Destination, error)
 	CheckTemp(d message.Destination) error
 	DeleteTemp(d message.Destination) error
 	ForceDeleteTemp(d message.Destination) error
@@ -396,7 +396,14 @@ func (c *Conn) QueuesWith(prefix string) (all []string) { return c.impl.QueuesWi
 // TempDestination returns after the advisory for the destination is dispatched. A Java client sends
 // only to announced temporary destinations, so the advisory must precede a request that names one.
 func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destination, error) {
-	return c.impl.TempDestination(kind, name)
+	return c.impl.createTemp(tempRequest{Kind: kind, Name: name})
+}
+
+// MirrorTemp is TempDestination for a bridge. via lists the brokers from the destination's owner to this one, as Spec.Via
+// does. The advisory has that path, so that the mirror does not return to one of those brokers.
+func (c *Conn) MirrorTemp(d message.Destination, via string) error {
+	_, err := c.impl.createTemp(tempRequest{d.Kind, d.Name, via})
+	return err
 }
 
 // CheckTemp returns an error of KindInvalidDestination if d is a temporary destination that does not

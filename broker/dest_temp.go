@@ -18,15 +18,28 @@ func (c *localConn) countTemps() int {
 	return len(c.mu.temps)
 }
 
-func (c *localConn) TempDestination(kind message.Kind, name string) (message.Destination, error) {
-	d, err := c.createTemp(kind, name)
+// A tempRequest asks for a temporary destination. Earlier releases relay a message.Destination in its place.
+type tempRequest struct {
+	Kind message.Kind
+	Name string
+	Via  string `cbor:",omitempty"` // see Conn.MirrorTemp
+}
+
+// maxTempPath limits the bytes of a mirror's path, which no limit counts. A longer path is announced as its last hop.
+const maxTempPath = 1024
+
+func (c *localConn) createTemp(want tempRequest) (message.Destination, error) {
+	if c.info.Via == "" || len(want.Via) > maxTempPath {
+		want.Via = ""
+	}
+	d, err := c.registerTemp(want.Kind, want.Name, want.Via)
 	if err == nil {
 		c.r.advisor.awaitDispatch(c.ctx, Event{Kind: DestinationAdded, Destination: d})
 	}
 	return d, err
 }
 
-func (c *localConn) createTemp(kind message.Kind, name string) (message.Destination, error) {
+func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.Destination, error) {
 	const op = "create temporary destination"
 	if err := c.usable(op); err != nil {
 		return message.Destination{}, err
@@ -49,7 +62,7 @@ func (c *localConn) createTemp(kind message.Kind, name string) (message.Destinat
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	if x := reg.temps[d]; x != nil {
-		if !c.is(tempOwner(x)) && !c.takeOverTempLocked(d, x) {
+		if !c.is(tempOwner(x)) && !c.takeOverTempLocked(d, via, x) {
 			return d, errorf(KindInUse, op, "%s belongs to another connection", d)
 		}
 		return d, nil
@@ -58,7 +71,7 @@ func (c *localConn) createTemp(kind message.Kind, name string) (message.Destinat
 		return d, errorf(KindResourceLimit, op, "cannot create %s: the limit is %d temporary destinations per connection, and this connection has %d", d, maxTemps, n)
 	}
 	if from := c.parkedByLocked(d); from != nil {
-		return d, c.unparkLocked(op, d, from)
+		return d, c.unparkLocked(op, d, via, from)
 	}
 	taken, err := c.r.chargeDestination(op, d, c.creator())
 	if err != nil {
@@ -68,9 +81,14 @@ func (c *localConn) createTemp(kind message.Kind, name string) (message.Destinat
 		reg.resources.release(&taken)
 		return d, closedError(op)
 	}
-	c.r.addTempLocked(d, c.main, taken)
-	c.r.observe(Event{Kind: DestinationAdded, Destination: d, Conn: c.main.public()})
+	c.announceTempLocked(d, via, c.r.addTempLocked(d, c.main, taken))
 	return d, nil
+}
+
+// announceTempLocked records the path of a temporary destination that c has just acquired, and emits its advisory.
+func (c *localConn) announceTempLocked(d message.Destination, via string, temp any) {
+	ownershipOf(temp).via.Store(&via)
+	c.r.observe(ownershipOf(temp).added(d))
 }
 
 // mayOwnTemp checks the permission to create a temporary destination. A client that has had it before a planned disconnect,
@@ -212,8 +230,18 @@ const unknownOwner = ""
 // registry's lock, when the destination is detached or taken over.
 type ownership struct {
 	conn        atomic.Pointer[localConn]
-	carriedOver atomic.Bool // the destination was detached or handed over with all its messages
-	persistent  atomic.Bool // a persistent message was routed to the queue
+	carriedOver atomic.Bool            // the destination was detached or handed over with all its messages
+	persistent  atomic.Bool            // a persistent message was routed to the queue
+	via         atomic.Pointer[string] // see Conn.MirrorTemp; nil if it was never announced
+}
+
+// added returns the event for the creation of the destination d.
+func (o *ownership) added(d message.Destination) Event {
+	e := Event{Kind: DestinationAdded, Destination: d, Conn: o.conn.Load().public()}
+	if via := o.via.Load(); via != nil {
+		e.via = *via
+	}
+	return e
 }
 
 func ownedBy(c *localConn) *ownership {
@@ -276,7 +304,7 @@ func (c *localConn) parkedByLocked(dest message.Destination) *detachedClient {
 }
 
 // unparkLocked registers a parked queue again, with c as its owner.
-func (c *localConn) unparkLocked(op string, dest message.Destination, from *detachedClient) error {
+func (c *localConn) unparkLocked(op string, dest message.Destination, via string, from *detachedClient) error {
 	if !own(c, &c.mu.temps, dest) {
 		return closedError(op)
 	}
@@ -284,7 +312,7 @@ func (c *localConn) unparkLocked(op string, dest message.Destination, from *deta
 	delete(from.parked, dest)
 	box.owner.conn.Store(c.main)
 	c.r.registry.temps[dest] = box
-	c.r.observe(Event{Kind: DestinationAdded, Destination: dest, Conn: c.main.public()})
+	c.announceTempLocked(dest, via, box)
 	return nil
 }
 
@@ -307,7 +335,7 @@ func (c *localConn) detachTemp(dest message.Destination) bool {
 // takeOverTempLocked makes c the owner of an existing temporary destination, if the destination is
 // detached from an earlier connection of the same client, or is reserved. It reports whether it
 // did.
-func (c *localConn) takeOverTempLocked(dest message.Destination, temp any) bool {
+func (c *localConn) takeOverTempLocked(dest message.Destination, via string, temp any) bool {
 	ds := &c.r.detached
 	d := ds.holder(tempOwner(temp))
 	reserved := d != nil && d.conn.info.ID == unknownOwner
@@ -317,7 +345,7 @@ func (c *localConn) takeOverTempLocked(dest message.Destination, temp any) bool 
 	delete(d.temps, dest)
 	ownershipOf(temp).conn.Store(c.main)
 	if reserved {
-		c.r.observe(Event{Kind: DestinationAdded, Destination: dest, Conn: c.main.public()})
+		c.announceTempLocked(dest, via, temp)
 	}
 	return true
 }

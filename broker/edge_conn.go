@@ -238,8 +238,8 @@ func put[K comparable, V any](m *map[K]V, k K, v V) {
 	(*m)[k] = v
 }
 
-func (c *edgeLine) TempDestination(kind message.Kind, name string) (message.Destination, error) {
-	return callTempDestination.askAndRecord(c, message.Destination{Kind: kind, Name: name}, func(d message.Destination) { put(&c.ec.temps, d, struct{}{}) })
+func (c *edgeLine) createTemp(want tempRequest) (message.Destination, error) {
+	return callTempDestination.askAndRecord(c, want, func(d message.Destination) { put(&c.ec.temps, d, struct{}{}) })
 }
 
 func (c *edgeLine) DeleteTemp(d message.Destination) error {

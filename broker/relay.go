@@ -510,9 +510,9 @@ func (r *master) exposeRecipients(ctx context.Context, op string, s *outgoing) e
 }
 
 // createTemp serves TempDestination, which may take over a queue with its messages.
-func (rc *relayConn) createTemp(d message.Destination) (message.Destination, error) {
+func (rc *relayConn) createTemp(want tempRequest) (message.Destination, error) {
 	c := rc.conn.Load()
-	d, err := c.TempDestination(d.Kind, d.Name)
+	d, err := c.createTemp(want)
 	reg := &c.r.registry
 	reg.mu.RLock()
 	box, ok := reg.temps[d].(*mailbox)

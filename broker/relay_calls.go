@@ -94,8 +94,8 @@ var (
 	callCheckTemp         = declare("CheckTemp", repeatable, withError((*localConn).CheckTemp))
 	callDeleteTemp        = declare("DeleteTemp", repeatable, withError((*localConn).DeleteTemp))
 	callForceDeleteTemp   = declare("ForceDeleteTemp", repeatable, withError((*localConn).ForceDeleteTemp))
-	callTempDestination   = declare("TempDestination", repeatable, func(q *relayRequest, d message.Destination, done func(message.Destination, error)) {
-		done(q.rc.createTemp(d))
+	callTempDestination   = declare("TempDestination", repeatable, func(q *relayRequest, want tempRequest, done func(message.Destination, error)) {
+		done(q.rc.createTemp(want))
 	})
 )
 

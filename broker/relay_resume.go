@@ -133,7 +133,7 @@ func (c *resumingConn) restore() error {
 	conn.lastSub.Store(c.LastSub)
 	conn.room.Fill(c.Unwritten)
 	for _, d := range c.Temps {
-		if _, err := conn.TempDestination(d.Kind, d.Name); err != nil {
+		if _, err := conn.createTemp(tempRequest{Kind: d.Kind, Name: d.Name}); err != nil {
 			return err
 		}
 	}
