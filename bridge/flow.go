@@ -275,11 +275,8 @@ func (f *flow) acknowledge(at *peer.Peer, consumer *wire.ConsumerID, dest *wire.
 // mirrorTemp mirrors the creation or deletion of a temporary destination of the target at the
 // source, so that replies can be sent to it. mu is held.
 func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
-	d, counted := info.Destination, info.BrokerPath
-	if !f.mu.demands.foreign { // it keeps the mirror of the fastest route, which can be longer than that of the consumer
-		counted = counted[max(len(counted)-1, 0):]
-	}
-	if d == nil || !destination(d).Kind.IsTemp() || contains(info.BrokerPath, f.mu.demands.from) || !f.mu.demands.reachable(counted) || !f.mu.demands.nameable(d.Name) {
+	d := info.Destination
+	if d == nil || !destination(d).Kind.IsTemp() || !f.mu.demands.reachable(info.BrokerPath) || !f.mu.demands.nameable(d.Name) {
 		return
 	}
 	if info.OperationType == wire.AddDestination {

@@ -146,7 +146,7 @@ func TestRequestWithoutAReaderOfItsReply(t *testing.T) {
 }
 
 // In a ring, a mirror that returned to its origin after the deletion would keep the other mirrors alive.
-func TestMirrorDoesNotReturnToItsOrigin(t *testing.T) {
+func TestMirrorFollowsTheRulesOfItsConsumer(t *testing.T) {
 	t.Parallel()
 	a, b := start(t, "a"), start(t, "b")
 	p, err := peer.Open(b.ctx(), b.dial(), peer.Options{Broker: &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: "c"}, BrokerName: "c", NetworkConnection: true}})
@@ -154,9 +154,12 @@ func TestMirrorDoesNotReturnToItsOrigin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer p.Close()
-	mirror := func(name, origin string) {
-		d := &wire.Destination{Kind: wire.TypeTempQueue, Name: name}
-		if err := p.Ask(b.ctx(), &wire.DestinationInfo{ConnectionID: p.ID(), Destination: d, BrokerPath: []*wire.BrokerID{{Value: origin}, {Value: "c"}}}); err != nil {
+	mirror := func(name string, earlier ...string) {
+		info := &wire.DestinationInfo{ConnectionID: p.ID(), Destination: &wire.Destination{Kind: wire.TypeTempQueue, Name: name}}
+		for _, id := range append(earlier, "c") {
+			info.BrokerPath = append(info.BrokerPath, &wire.BrokerID{Value: id})
+		}
+		if err := p.Ask(b.ctx(), info); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -165,12 +168,16 @@ func TestMirrorDoesNotReturnToItsOrigin(t *testing.T) {
 	}
 	mirror("replayed", "a")
 	mirror("first", "d")
-	a.connect(b, twoHops)
+	a.connect(b, func(t *Terms) { t.ConsumerTTL = 3 })
 	a.await("the replayed mirror of another origin", func() bool { return has("first") })
 	mirror("announced", "a")
+	mirror("distant", "d", "e")
 	mirror("last", "d")
 	if a.await("the new mirror of another origin", func() bool { return has("last") }); has("replayed") || has("announced") {
 		t.Error("a mirror has returned to its origin")
+	}
+	if has("distant") {
+		t.Error("a mirror beyond consumerTTL confirms replies that no bridge fetches")
 	}
 }
 
