@@ -37,11 +37,12 @@ type producer struct {
 	ttl        int // time to live in milliseconds; 0 means no expiry
 	group      string
 
-	confirmed atomic.Uint64
-	refused   atomic.Uint64
-	firstErr  atomic.Pointer[error]
-	mu        sync.Mutex
-	clients   []*client.Client
+	confirmed     atomic.Uint64
+	refused       atomic.Uint64
+	firstErr      atomic.Pointer[error]
+	mu            sync.Mutex
+	clients       []*client.Client
+	longestCommit time.Duration // of a whole transaction, without its pacing
 }
 
 func producerCommand() *cobra.Command {
@@ -49,8 +50,8 @@ func producerCommand() *cobra.Command {
 		Use:   "producer",
 		Short: "Send messages and count the confirmations",
 		Long: `Sends messages and counts the broker's confirmations. After a failover, the command reconnects
-and resends the unconfirmed messages, and the broker discards duplicates. The reported gap is
-the longest time without a confirmation.
+and resends the unconfirmed messages, and the broker discards duplicates. It does not repeat
+a commit with an unknown outcome. The reported gap is the longest time without a confirmation.
 
 The options of ActiveMQ's producer command are accepted too, such as --brokerUrl,
 --messageSize, --parallelThreads and --persistent false.`,
@@ -204,6 +205,7 @@ func (p *producer) countOutcome(err error) {
 func (p *producer) gap() (longest time.Duration, waiting int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	longest = p.longestCommit
 	for _, c := range p.clients {
 		s := c.Stats()
 		longest = max(longest, s.LongestGap, s.Gap)

@@ -20,6 +20,7 @@ type sender struct {
 	number  int
 	pacer   *drill.Pacer
 	message *client.Message
+	paced   time.Duration // how long the current transaction has waited for its messages to become due
 }
 
 // numbered returns the i-th message.
@@ -72,10 +73,13 @@ func (s *sender) transactions(ctx context.Context, share int) error {
 		if share > 0 {
 			n = min(n, share-from+1)
 		}
-		err := client.ErrLost
-		for errors.Is(err, client.ErrLost) { // the transaction had no effect, so it can be retried
+		began, err := time.Now(), client.ErrLost
+		for s.paced = 0; errors.Is(err, client.ErrLost); { // the transaction had no effect, so it can be retried
 			err = s.transaction(ctx, from, n)
 		}
+		s.mu.Lock()
+		s.longestCommit = max(s.longestCommit, time.Since(began)-s.paced)
+		s.mu.Unlock()
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -95,7 +99,9 @@ func (s *sender) transaction(ctx context.Context, from, n int) error {
 		return err
 	}
 	for i := from; i < from+n; i++ {
-		if err := s.next(ctx, i); err != nil {
+		began := time.Now()
+		err := s.next(ctx, i)
+		if s.paced += time.Since(began); err != nil {
 			return err // the broker rolls back when the connection ends
 		}
 		if err := tx.Send(s.numbered(i)); err != nil {
