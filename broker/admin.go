@@ -5,10 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
@@ -127,19 +125,11 @@ func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) err
 	if want.Client == "" || want.Name == "" {
 		return errorf(KindInvalidArgument, op, "a durable subscription needs a client id and a name")
 	}
-	names := []string{want.Name}
-	if other := session.OtherQoS(want.Name); other != "" && session.IsSubscription(want.Name) { // the MQTT session will use it for that filter
-		_, filter, _ := strings.Cut(want.Name, ":")
-		topic := message.Destination{Kind: message.Topic, Name: session.SwapSeparators(filter)}
-		if topic = r.dotted(topic); topic != r.dotted(message.Destination{Kind: message.Topic, Name: want.Topic}) || want.Selector != "" {
-			return errorf(KindInvalidArgument, op, "%q names an MQTT subscription, so it needs the topic %q and no selector", want.Name, topic.Name)
-		}
-		names = append(names, other)
+	if _, _, err := b.lookupDurable(op, want.Client, want.Name); err == nil {
+		return errorf(KindInUse, op, "client %q already has a subscription %q", want.Client, want.Name)
 	}
-	for _, name := range names {
-		if _, _, err := b.lookupDurable(op, want.Client, name); err == nil {
-			return errorf(KindInUse, op, "client %q already has a subscription %q", want.Client, name)
-		}
+	if err := r.checkSessionName(op, &want); err != nil {
+		return err
 	}
 	return r.openDurable(ctx, want)
 }

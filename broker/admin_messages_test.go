@@ -472,15 +472,27 @@ func TestOperatorDoesNotReplaceANewSubscription(t *testing.T) {
 }
 
 // A session would get no messages from another topic, and each message twice from a second subscription.
-func TestOperatorCreatesOnlyTheSubscriptionThatMQTTWould(t *testing.T) {
+func TestOthersCreateOnlyTheSubscriptionThatMQTTWould(t *testing.T) {
 	r := newRig(t, nil)
-	create := func(name, topic, selector string) error {
-		return r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: name, Topic: topic, Selector: selector})
+	operator := func(client, name, topic, selector string) error {
+		return r.b.CreateDurable(t.Context(), store.Subscription{Client: client, Name: name, Topic: topic, Selector: selector})
 	}
-	wantKind(t, create("AT_LEAST_ONCE:home/#", "home/#", ""), KindInvalidArgument)
-	wantKind(t, create("AT_LEAST_ONCE:home/#", "home.>", "a = 1"), KindInvalidArgument)
-	r.must(create("AT_LEAST_ONCE:home/#", "home.>", ""))
-	wantKind(t, create("EXACTLY_ONCE:home/#", "home.>", ""), KindInUse)
+	jms := func(client, name, topic, selector string) error {
+		c := r.connect(client).c
+		defer c.Close()
+		_, err := c.Subscribe(Spec{Destination: topicNamed(topic), DurableName: name, Selector: selector})
+		return err
+	}
+	for id, create := range map[string]func(client, name, topic, selector string) error{"operator": operator, "jms": jms} {
+		wantKind(t, create(id, "AT_LEAST_ONCE:home/#", "home/#", ""), KindInvalidArgument)
+		wantKind(t, create(id, "AT_LEAST_ONCE:home/#", "home.>", "a = 1"), KindInvalidArgument)
+		wantKind(t, create(id, "AT_LEAST_ONCE:a,b", "a,b", ""), KindInvalidArgument)
+		r.must(create(id, "AT_LEAST_ONCE:home/#", "home.>", ""))
+		wantKind(t, create(id, "EXACTLY_ONCE:home/#", "home.>", ""), KindInUse)
+	}
+	wantKind(t, jms("jms", "AT_LEAST_ONCE:home/#", "other", ""), KindInvalidArgument) // a replacement
+	r.connectAs(ConnInfo{ClientID: "online", Protocol: "mqtt"})
+	wantKind(t, operator("online", "AT_LEAST_ONCE:a", "a", ""), KindInUse)
 }
 
 func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {

@@ -202,6 +202,11 @@ func (s *Subscription) admitDurable(want *store.Subscription, held, old *charge)
 	if err := c.mayAddDurable(want); err != nil {
 		return err
 	}
+	if !c.usesSessions() && c.info.Protocol != internalProtocol && !c.isPermittedMigration() { // these continue a stored one
+		if err := c.r.checkSessionName("subscribe", want); err != nil {
+			return err
+		}
+	}
 	*held, err = c.r.registry.resources.takeInPlaceOf("subscribe", durableCharge(c.account(resDurable), want, s.selector), old)
 	if err != nil {
 		return err

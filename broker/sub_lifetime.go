@@ -87,6 +87,28 @@ func (r *master) checkNotEnding(ctx context.Context, op string, s *store.Subscri
 	return nil
 }
 
+// checkSessionName refuses a new durable subscription that an MQTT session would take for its own, unless the session could
+// have created it. With another topic, the session would miss its messages. Beside a second one, it would get them twice.
+func (r *master) checkSessionName(op string, want *store.Subscription) error {
+	other := session.OtherQoS(want.Name)
+	if other == "" || !session.IsSubscription(want.Name) || IsShared(want) {
+		return nil
+	}
+	_, filter, _ := strings.Cut(want.Name, ":")
+	topic := r.dotted(message.Destination{Kind: message.Topic, Name: session.SwapSeparators(filter)})
+	switch {
+	case topic.Composite():
+		return errorf(KindInvalidArgument, op, "%q names an MQTT subscription, which cannot have a list of topics: choose another name", clip(want.Name))
+	case topic != r.dotted(message.Destination{Kind: message.Topic, Name: want.Topic}) || want.Selector != "":
+		return errorf(KindInvalidArgument, op, "%q names an MQTT subscription, so it needs the topic %q and no selector", clip(want.Name), clip(topic.Name))
+	case slices.ContainsFunc(r.registry.durablesOfClient(want.Client), func(s store.Subscription) bool { return s.Name == other }):
+		return errorf(KindInUse, op, "client %q already has the subscription %q for that MQTT filter", want.Client, clip(other))
+	case r.hasMQTTClient(want.Client):
+		return errorf(KindInUse, op, "MQTT client %q is connected, and would not find the subscription: disconnect it, or let it subscribe", want.Client)
+	}
+	return nil
+}
+
 // restartOfflineTime makes offlineDurableSubscriberTimeout begin again for an MQTT session and all its subscriptions. It returns the
 // connection that holds the client id, or nil. The sweeper checks the time again after it has taken that id.
 func (r *master) restartOfflineTime(client string) (holder *localConn) {

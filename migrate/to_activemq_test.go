@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -18,7 +19,11 @@ import (
 // pending opens a durable subscription, which creates it, and consumes its messages.
 func (s *testBroker) pending(client, name, topicName string) []string {
 	s.t.Helper()
-	conn := s.client(client)
+	connect := s.client
+	if session.OtherQoS(name) != "" { // only a migration may give an MQTT subscription the topics that ActiveMQ would
+		connect = func(id string) *connection { return s.clientWithPrefix(connectionIDPrefix, id) }
+	}
+	conn := connect(client)
 	defer conn.disconnect()
 	return s.texts(conn, &wire.ConsumerInfo{Destination: topic(topicName), SubscriptionName: name})
 }

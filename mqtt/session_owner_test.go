@@ -406,7 +406,7 @@ func TestUnsubscribeCoversAllSubscriptionsOfAFilter(t *testing.T) {
 		var guard atomic.Pointer[access.Guard]
 		guard.Store(guardWith("sales"))
 		inCluster(t, name, broker.Config{Access: guard.Load}, func(c *cluster) {
-			ann, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till", User: "ann", Password: "pw"}, noOutlet{})
+			ann, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till", User: "ann", Password: "pw", Protocol: "mqtt"}, noOutlet{})
 			for qos := 1; qos <= 2 && err == nil; qos++ {
 				_, err = ann.Subscribe(broker.Spec{Destination: topicNamed("sales.x"), DurableName: qosNames[qos] + ":sales/x"})
 			}
