@@ -27,8 +27,6 @@ func (s *Subscription) isMQTT() bool {
 // smallComma replaces the comma of an MQTT filter in Quorate's names.
 const smallComma = "\uFE50"
 
-var filterToTopic = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#", ",", smallComma)
-
 var errOtherQoS = &peer.Refused{Message: "its MQTT client has the same filter with another QoS at the new broker: consume and delete the outdated one, and run this again"}
 
 // counterpart returns the subscription that the client of s has in its place at the new broker, or nil.
@@ -264,7 +262,7 @@ func (m *mover) openAtQuorate(ctx context.Context, conn *connection, s Subscript
 	}
 	w := &writer{conn: conn}
 	_, filter, _ := strings.Cut(s.Name, ":")
-	switch topic, existing := filterToTopic.Replace(filter), m.counterpart(&s); {
+	switch topic, existing := strings.ReplaceAll(session.SwapSeparators(filter), ",", smallComma), m.counterpart(&s); {
 	case !s.isMQTT():
 	case existing != nil:
 		if before, after, ok := strings.Cut(existing.Topic, s.Topic); ok && !isList(existing.Topic) && !wildcard.IsPattern(after) {
