@@ -276,10 +276,10 @@ func (f *flow) acknowledge(at *peer.Peer, consumer *wire.ConsumerID, dest *wire.
 // source, so that replies can be sent to it. mu is held.
 func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
 	d := info.Destination
-	if d == nil || !destination(d).Kind.IsTemp() || !f.mu.demands.reachable(info.BrokerPath) || !f.mu.demands.nameable(d.Name) {
+	if d == nil || !destination(d).Kind.IsTemp() || !f.mu.demands.nameable(d.Name) {
 		return
 	}
-	if info.OperationType == wire.AddDestination {
+	if info.OperationType == wire.AddDestination && f.mu.demands.reachable(info.BrokerPath) { // a new path can end a mirror
 		f.mu.temps[*d] = append(info.BrokerPath, f.toID)
 		f.mu.demands.replyTopics[*d] = isTopic(*d)
 		delete(f.mu.deletedTemps, *d)

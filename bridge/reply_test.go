@@ -179,6 +179,9 @@ func TestMirrorFollowsTheRulesOfItsConsumer(t *testing.T) {
 	if has("distant") {
 		t.Error("a mirror beyond consumerTTL confirms replies that no bridge fetches")
 	}
+	mirror("distant", "d")
+	mirror("last", "d", "e")
+	a.await("the mirrors to follow their moved clients", func() bool { return has("distant") && !has("last") })
 }
 
 func TestReplyOutlivesTheConnectionOfItsBridge(t *testing.T) {

@@ -65,6 +65,9 @@ func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.D
 		if !c.is(tempOwner(x)) && !c.takeOverTempLocked(d, via, x) {
 			return d, errorf(KindInUse, op, "%s belongs to another connection", d)
 		}
+		if old := ownershipOf(x).via.Load(); old != nil && *old != via { // the client of a mirror has moved to another broker
+			c.announceTempLocked(d, via, x)
+		}
 		return d, nil
 	}
 	if n := c.countTemps(); n >= maxTemps {
