@@ -488,6 +488,7 @@ func TestOthersCreateOnlyTheSubscriptionThatMQTTWould(t *testing.T) {
 		wantKind(t, create(id, "AT_LEAST_ONCE:home/#", "home.>", "a = 1"), KindInvalidArgument)
 		wantKind(t, create(id, "AT_LEAST_ONCE:a,b", "a,b", ""), KindInvalidArgument)
 		r.must(create(id, "AT_LEAST_ONCE:home/#", "home.>", ""))
+		r.must(create(id, "AT_LEAST_ONCE:t/a ", "t.a", "")) // a migration advises this
 		wantKind(t, create(id, "EXACTLY_ONCE:home/#", "home.>", ""), KindInUse)
 	}
 	wantKind(t, jms("jms", "AT_LEAST_ONCE:home/#", "other", ""), KindInvalidArgument) // a replacement

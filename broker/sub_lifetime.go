@@ -96,10 +96,11 @@ func (r *master) checkSessionName(op string, want *store.Subscription) error {
 	}
 	_, filter, _ := strings.Cut(want.Name, ":")
 	topic := r.dotted(message.Destination{Kind: message.Topic, Name: session.SwapSeparators(filter)})
-	switch {
+	trimmed := message.Destination{Kind: message.Topic, Name: strings.TrimSpace(topic.Name)} // as ActiveMQ reads the filter
+	switch given := r.dotted(message.Destination{Kind: message.Topic, Name: want.Topic}); {
 	case topic.Composite():
 		return errorf(KindInvalidArgument, op, "%q names an MQTT subscription, which cannot have a list of topics: choose another name", clip(want.Name))
-	case topic != r.dotted(message.Destination{Kind: message.Topic, Name: want.Topic}) || want.Selector != "":
+	case given != topic && given != trimmed || want.Selector != "":
 		return errorf(KindInvalidArgument, op, "%q names an MQTT subscription, so it needs the topic %q and no selector", clip(want.Name), clip(topic.Name))
 	case slices.ContainsFunc(r.registry.durablesOfClient(want.Client), func(s store.Subscription) bool { return s.Name == other }):
 		return errorf(KindInUse, op, "client %q already has the subscription %q for that MQTT filter", want.Client, clip(other))
