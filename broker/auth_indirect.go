@@ -336,7 +336,7 @@ func (r *master) currentRecord(ctx context.Context, record string) (string, erro
 }
 
 // mayUseClientID returns an error if the connection's client id belongs to another user's
-// persistent session, unless the connecting user may read all durable subscriptions of that
+// persistent session, unless the connecting user may read all subscriptions of that
 // session, or shares the client id. The check applies to every protocol. The error names no topic.
 func (c *localConn) mayUseClientID() error {
 	if !c.authEnabled() || c.info.ClientID == "" || c.info.AsOwner {
@@ -346,15 +346,35 @@ func (c *localConn) mayUseClientID() error {
 	if len(notes) == 0 || c.OwnsSession(notes) {
 		return err
 	}
-	for _, s := range c.OwnDurables() {
-		if err == nil && !strings.HasPrefix(s.Name, bridgePrefix) {
-			err = c.mayReadDurable(s)
-		}
-	}
+	err = c.mayReadSession(c.info.ClientID, func(name string) bool { return !strings.HasPrefix(name, bridgePrefix) })
 	if err != nil && c.bridgeUser == "" && !c.sharesClientID() {
 		return c.RefuseSession(err)
 	}
 	return nil
+}
+
+// mayReadSession checks that the user may read the queues and shared subscriptions of a client id's session, and the
+// durable subscriptions whose names count.
+func (c *localConn) mayReadSession(client string, counts func(name string) bool) (err error) {
+	for _, s := range c.r.registry.durablesOfClient(client) {
+		if err == nil && counts(s.Name) {
+			err = c.mayReadDurable(s)
+		}
+	}
+	for _, name := range c.QueuesWith(session.QueuePrefix(client)) {
+		if err == nil && session.IsQueue(name) && session.ClientOf(name) == client {
+			err = c.MayRead(message.Destination{Kind: message.Queue, Name: name}, false)
+		}
+	}
+	for filter, member := range session.Parse(c.r.retained.notesOf(client)).Subscriptions {
+		if parts := strings.SplitN(filter, "/", 3); err == nil && member.Member && len(parts) == 3 {
+			all := c.r.registry.durablesOfClient(parts[0] + "/" + parts[1])
+			if i := slices.IndexFunc(all, func(s store.Subscription) bool { return s.Name == session.SharedNamePrefix+parts[2] }); i >= 0 {
+				err = c.mayReadDurable(all[i])
+			}
+		}
+	}
+	return err
 }
 
 // sharesClientID reports whether the client id has a durable subscription of an application outside its MQTT
@@ -379,13 +399,8 @@ func (c *localConn) mayAddDurable(want *store.Subscription) error {
 	}
 	notes, err := c.r.ownerNotes(want.Client)
 	if len(notes) == 0 && session.IsSubscription(want.Name) { // an imported session has no owner
-		for _, s := range c.r.registry.durablesOfClient(want.Client) {
-			if !session.IsSubscription(s.Name) {
-				continue
-			}
-			if err := c.mayReadDurable(s); err != nil {
-				return c.RefuseSession(err)
-			}
+		if err := c.mayReadSession(want.Client, session.IsSubscription); err != nil {
+			return c.RefuseSession(err)
 		}
 	}
 	if len(notes) == 0 || c.OwnsSession(notes) || !session.IsSubscription(want.Name) && c.sharesClientID() {

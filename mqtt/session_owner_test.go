@@ -517,3 +517,25 @@ func TestImportedSessionGainsNoSubscriptionOfAnotherUser(t *testing.T) {
 		g.visit("ann", 60, 1)
 	})
 }
+
+// Holding the client id would lock the owner out, whatever stores the session's messages.
+func TestClientIDOfEveryKindOfSessionIsProtected(t *testing.T) {
+	for filter, o := range map[string]Options{"sales/x": {}, "sales/y": {VirtualTopics: true}, "$share/g/sales/x": {}} {
+		t.Run(filter, func(t *testing.T) {
+			solo.Test(t, func(t *testing.T) {
+				g := serveGuarded(t, o)
+				g.visit("ann", 60, 1, filter)
+				for _, user := range []string{"eve", "bob"} {
+					synctest.Wait()
+					c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: user, Password: "pw"}, noOutlet{})
+					if (err != nil) != (user == "eve") {
+						t.Errorf("the login of %s has the error %v", user, err)
+					}
+					if err == nil {
+						c.Close()
+					}
+				}
+			})
+		})
+	}
+}
