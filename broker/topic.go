@@ -34,6 +34,7 @@ type topic struct {
 	retroactive  atomic.Pointer[retroactiveBuffer] // the latest messages; nil if the policy keeps none
 	subscribers  atomic.Pointer[subscriberSet]     // copied on write under the registry's lock; nil if there are no subscribers
 	standby      []*source                         // see alreadyForwarded; guarded by the registry's lock
+	keptUnder    *access.Permissions               // see hasDependentSenders; guarded by the registry's lock
 }
 
 // A subscriberSet holds the non-durable subscriptions of a topic, grouped by shard. Publishing a
@@ -513,7 +514,23 @@ func (t *topic) unused() bool {
 			}
 		}
 	}
-	return true
+	return !t.hasDependentSenders()
+}
+
+// hasDependentSenders reports whether some users may send to the topic, but could not create it again. MQTT 3 would confirm
+// and drop their messages. The registry's write lock is held.
+func (t *topic) hasDependentSenders() bool {
+	if t.r.cfg.Access == nil || isAdvisory(t.dest) {
+		return false
+	}
+	guard := t.r.cfg.Access()
+	if guard == nil || guard.Permissions == nil {
+		return false
+	}
+	if p := guard.Permissions; t.keptUnder != p && (guard.Pending() || !p.WritersMayCreate(access.Destination{Kind: access.Topic, Name: t.dest.Name})) {
+		t.keptUnder = p
+	}
+	return t.keptUnder == guard.Permissions
 }
 
 // limitUnusedTopics enforces the limit on unused topics, and is called before a topic is created.
