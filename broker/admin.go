@@ -96,7 +96,7 @@ func (b *Broker) Create(ctx context.Context, d message.Destination) error {
 	if d.Kind == message.Topic {
 		return r.registry.stored.declare(op, d)
 	}
-	_, err := r.queue(ctx, op, d)
+	_, err := r.queueFor(ctx, op, d, creator{byHand: true})
 	return err
 }
 
@@ -125,6 +125,8 @@ func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) err
 	if want.Client == "" || want.Name == "" {
 		return errorf(KindInvalidArgument, op, "a durable subscription needs a client id and a name")
 	}
+	r.creating.Lock()
+	defer r.creating.Unlock()
 	if _, _, err := b.lookupDurable(op, want.Client, want.Name); err == nil {
 		return errorf(KindInUse, op, "client %q already has a subscription %q", want.Client, want.Name)
 	}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -494,6 +495,30 @@ func TestOthersCreateOnlyTheSubscriptionThatMQTTWould(t *testing.T) {
 	wantKind(t, jms("jms", "AT_LEAST_ONCE:home/#", "other", ""), KindInvalidArgument) // a replacement
 	r.connectAs(ConnInfo{ClientID: "online", Protocol: "mqtt"})
 	wantKind(t, operator("online", "AT_LEAST_ONCE:a", "a", ""), KindInUse)
+	wantKind(t, r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "AT_LEAST_ONCE:a", Topic: "a", NoLocal: true}), KindInvalidArgument)
+
+	results := make(chan error)
+	for _, name := range []string{"AT_LEAST_ONCE:a", "EXACTLY_ONCE:a"} {
+		go func() { results <- operator("racing", name, "a", "") }()
+	}
+	wantKind(t, cmp.Or(<-results, <-results), KindInUse)
+}
+
+func TestOthersCreateNoSecondQueueForAnMQTTFilter(t *testing.T) {
+	r := newRig(t, nil)
+	o, second := r.connect(""), queueNamed("Consumer.k:AT_LEAST_ONCE.VirtualTopic.k")
+	r.must(r.b.Create(t.Context(), queueNamed("Consumer.k:EXACTLY_ONCE.VirtualTopic.k")))
+	r.connectAs(ConnInfo{ClientID: "online", Protocol: "mqtt"})
+	o.sends(queueNamed("q"), 1, 1)
+	for _, d := range []message.Destination{second, queueNamed("Consumer.online:AT_LEAST_ONCE.VirtualTopic.k")} {
+		wantKind(t, r.b.Create(t.Context(), d), KindInUse)
+		wantKind(t, o.trySubscribe(Spec{Destination: d}), KindInUse)
+		wantKind(t, o.trySend(persistent(d, "x"), nil), KindInUse)
+		if change, _ := r.b.Move(t.Context(), "q", Selection{}, d); r.b.current().registry.has(d) {
+			t.Errorf("a move has created %s: %+v", d, change)
+		}
+	}
+	r.wantBodies("q", "1")
 }
 
 func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {

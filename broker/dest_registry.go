@@ -307,6 +307,11 @@ func (r *master) queueFor(ctx context.Context, op string, d message.Destination,
 		if d.Kind == message.TempQueue {
 			return nil, errorf(KindInvalidDestination, op, "%s does not exist", d)
 		}
+		if by.byHand {
+			if err := cmp.Or(r.checkSecondQueue(op, d, ""), r.checkClientFinds(op, d)); err != nil {
+				return nil, err
+			}
+		}
 		wait, owned := reg.beginCreate(d.Name)
 		if !owned {
 			select {

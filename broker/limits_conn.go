@@ -238,6 +238,7 @@ type creator struct {
 	limited bool
 	user    string // see localConn.account
 	resumes bool   // a subscription is restored, so that not even MaxDestinations applies
+	byHand  bool   // an operator or an application of another protocol, which must not disturb an MQTT session
 }
 
 // creator returns the creator of the destinations that the connection uses. c may be nil.
@@ -246,7 +247,7 @@ func (c *localConn) creator() creator {
 	if c == nil || c == c.r.scheduler.c {
 		return creator{}
 	}
-	return creator{limited: true, user: c.account(resDestination)}
+	return creator{limited: true, user: c.account(resDestination), byHand: !c.usesSessions() && c.info.Via == "" && !c.isTool()}
 }
 
 // creator returns the creator of the destinations that the subscription names.

@@ -58,6 +58,7 @@ type master struct {
 	edgeGate    edgeGate
 	relays      relays
 	ids         atomic.Uint64 // counter for names that are unique within the term
+	creating    sync.Mutex    // makes the checks of CreateDurable hold until its subscription exists
 	identities  identities
 	forwarded   forwardedKeys
 	published   publishedKeys

@@ -100,8 +100,8 @@ func (r *master) checkSessionName(op string, want *store.Subscription) error {
 	switch given := r.dotted(message.Destination{Kind: message.Topic, Name: want.Topic}); {
 	case topic.Composite():
 		return errorf(KindInvalidArgument, op, "%q names an MQTT subscription, which cannot have a list of topics: choose another name", clip(want.Name))
-	case given != topic && given != trimmed || want.Selector != "":
-		return errorf(KindInvalidArgument, op, "%q names an MQTT subscription, so it needs the topic %q and no selector", clip(want.Name), clip(topic.Name))
+	case given != topic && given != trimmed || want.Selector != "" || want.NoLocal:
+		return errorf(KindInvalidArgument, op, "%q names an MQTT subscription, so it needs the topic %q, and neither a selector nor noLocal", clip(want.Name), clip(topic.Name))
 	case slices.ContainsFunc(r.registry.durablesOfClient(want.Client), func(s store.Subscription) bool { return s.Name == other }):
 		return errorf(KindInUse, op, "client %q already has the subscription %q for that MQTT filter", want.Client, clip(other))
 	case r.hasMQTTClient(want.Client):
@@ -148,13 +148,10 @@ func (c *localConn) usesSessions() bool { return strings.HasPrefix(c.info.Protoc
 // of an expired MQTT session, and a second queue for one filter, which would double the later messages.
 func (r *master) originalQueue(ctx context.Context, op string, d message.Destination) (*mailbox, error) {
 	if review, other := ReviewOf(ctx), session.OtherQoS(d.Name); session.IsQueue(other) && !review.Force {
-		box, _ := r.find(d)
-		twin, _ := r.find(message.Destination{Kind: message.Queue, Name: other})
-		if box == nil && twin != nil {
-			return nil, errorf(KindInUse, op, "the MQTT session now uses the queue %s, and would get later messages twice from %s%s",
-				other, d.Name, review.forceHint("creates it all the same: then move its messages to the other queue, and delete it"))
+		if err := r.checkSecondQueue(op, d, review.forceHint("creates it all the same: then move its messages to the other queue, and delete it")); err != nil {
+			return nil, err
 		}
-		if (box == nil || box.stats.consumers.Load() == 0) && r.sessionEnds(session.ClientOf(d.Name)) {
+		if box, _ := r.find(d); (box == nil || box.stats.consumers.Load() == 0) && r.sessionEnds(session.ClientOf(d.Name)) {
 			return nil, errorf(KindInUse, op, "the MQTT session of %s is not persistent, or has expired: start its client first", d.Name)
 		}
 		if err := r.checkClientFinds(op, d); err != nil {
@@ -165,6 +162,18 @@ func (r *master) originalQueue(ctx context.Context, op string, d message.Destina
 		r.restartOfflineTime(session.ClientOf(d.Name))
 	}
 	return r.queueOrStandIn(ctx, op, d, creator{})
+}
+
+// checkSecondQueue refuses to create the queue of an MQTT filter that already has one with the other QoS.
+func (r *master) checkSecondQueue(op string, d message.Destination, hint string) error {
+	if d.Kind != message.Queue || !session.IsQueue(d.Name) {
+		return nil
+	}
+	other := message.Destination{Kind: message.Queue, Name: session.OtherQoS(d.Name)}
+	if !r.registry.has(d) && r.registry.has(other) {
+		return errorf(KindInUse, op, "the MQTT session now uses the queue %s, and would get later messages twice from %s%s", other.Name, d.Name, hint)
+	}
+	return nil
 }
 
 // checkClientFinds refuses to create the queue of a connected MQTT session, which finds its queues only at a login.

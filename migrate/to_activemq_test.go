@@ -447,7 +447,7 @@ func TestRollbackKeepsQueuesThatNoMQTTClientWouldRead(t *testing.T) {
 func TestRollbackOfMQTTSubscriptionDropsNoLocal(t *testing.T) {
 	from, to, o := startBrokers(t)
 	o.asActiveMQ = true
-	conn := from.client("c")
+	conn := from.clientWithPrefix(connectionIDPrefix, "c") // in place of an MQTT 5 client
 	from.texts(conn, &wire.ConsumerInfo{Destination: topic("t"), SubscriptionName: "AT_LEAST_ONCE:t", NoLocal: true})
 	conn.disconnect()
 	from.fill(topic("t"), 1)

@@ -381,7 +381,10 @@ func TestDefaultStrategyIgnoresQueues(t *testing.T) {
 	guard, both := guardWith("sales"), []string{"sales", "none"}
 	guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Queue, Pattern: ">", Read: both, Write: both, Admin: both})
 	inCluster(t, "", broker.Config{Access: func() *access.Guard { return guard }}, func(c *cluster) {
-		c.login(c.a, "till", keepSession, asUser("ann")).subscribe(1, "sales/x")
+		ann := c.login(c.a, "till", keepSession, asUser("ann"))
+		ann.subscribe(1, "sales/x")
+		ann.Close()
+		synctest.Wait()
 		eve, err := c.Broker.Connect(broker.ConnInfo{User: "eve", Password: "pw"}, noOutlet{})
 		if err != nil {
 			c.t.Fatal(err)
