@@ -162,8 +162,11 @@ func TestConsumerBatchExceedsDefaultPrefetch(t *testing.T) {
 	n := solo.Start(t, broker.Config{})
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })
 	for _, mode := range []string{clientAcknowledge, transacted} {
-		must(t, "producer", "--brokerUrl", url, "--destination", mode, "--count", "1002", "--transactionBatchSize", "1002")
-		output := must(t, "consumer", "--brokerUrl", url, "--destination", mode, "--count", "1002", "--ackMode", mode, "--batchSize", "1001", "--timeout", "20s", "--quiet")
+		output := must(t, "producer", "--brokerUrl", url, "--destination", mode, "--count", "1002", "--transactionBatchSize", "1002")
+		if !strings.Contains(output, "longest gap") || strings.Contains(output, "longest gap 0s") {
+			t.Errorf("a transaction does not count as a gap: %s", output)
+		}
+		output = must(t, "consumer", "--brokerUrl", url, "--destination", mode, "--count", "1002", "--ackMode", mode, "--batchSize", "1001", "--timeout", "20s", "--quiet")
 		if !strings.Contains(output, "1002 messages received") {
 			t.Errorf("%s: %s", mode, output)
 		}

@@ -501,24 +501,28 @@ func TestImportedSessionIsNotReportedAsPresent(t *testing.T) {
 
 // A subscription to a topic that the session's user may not read would lock that user out.
 func TestImportedSessionGainsNoSubscriptionOfAnotherUser(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		g, guard, none := serveGuarded(t, Options{}), guardWith("sales"), []string{"none"}
-		guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Topic, Pattern: "eve", Read: none, Admin: none})
-		g.guard.Store(guard)
-		for _, s := range [][2]string{{"root", "sales/x"}, {"bob", "sales/y"}, {"eve", "eve"}} {
-			c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: s[0], Password: "pw"}, noOutlet{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			to := strategy{}.target("till", s[1], 1, true)
-			if _, err := c.Subscribe(broker.Spec{Destination: to.from, DurableName: to.durable}); (err != nil) != (s[0] == "eve") {
-				t.Errorf("the subscription of %s has the error %v", s[0], err)
-			}
-			c.Close()
-			synctest.Wait()
-		}
-		g.visit("ann", 60, 1)
-	})
+	for name, virtual := range map[string]bool{"subscriptions": false, "queues": true} {
+		t.Run(name, func(t *testing.T) {
+			solo.Test(t, func(t *testing.T) {
+				g, guard, none := serveGuarded(t, Options{VirtualTopics: virtual}), guardWith("sales"), []string{"none"}
+				guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Topic, Pattern: "eve", Read: none, Admin: none})
+				g.guard.Store(guard)
+				for _, s := range [][2]string{{"root", "sales/x"}, {"bob", "sales/y"}, {"eve", "eve"}} {
+					c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: s[0], Password: "pw"}, noOutlet{})
+					if err != nil {
+						t.Fatal(err)
+					}
+					to := strategy{virtual: virtual && s[0] != "eve"}.target("till", s[1], 1, true)
+					if _, err := c.Subscribe(broker.Spec{Destination: to.from, DurableName: to.durable}); (err != nil) != (s[0] == "eve") {
+						t.Errorf("the subscription of %s has the error %v", s[0], err)
+					}
+					c.Close()
+					synctest.Wait()
+				}
+				g.visit("ann", 60, 1)
+			})
+		})
+	}
 }
 
 // Holding the client id would lock the owner out, whatever stores the session's messages.
