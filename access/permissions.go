@@ -200,19 +200,6 @@ func (p *Permissions) AskAll(id *Identity, right Right, d Destination) Answer {
 	return Answer{By: a.By}
 }
 
-// WritersMayCreate reports whether every group and user with the permission to write to a destination may also create it.
-func (p *Permissions) WritersMayCreate(d Destination) bool {
-	var write, admin, writers, admins []string
-	for _, e := range p.matching(d) {
-		write, admin = append(write, e.Write...), append(admin, e.Admin...)
-		writers, admins = append(writers, e.Users.Write...), append(admins, e.Users.Admin...)
-	}
-	covers := func(all, part []string) bool {
-		return !slices.ContainsFunc(part, func(name string) bool { return !slices.Contains(all, name) })
-	}
-	return slices.Contains(admin, "*") || covers(admin, write) && covers(admins, writers)
-}
-
 // Granted returns the patterns of the entries that give id a permission on some match of the wildcard name d.
 func (p *Permissions) Granted(id *Identity, right Right, d Destination) (patterns []string) {
 	for i := range p.Entries {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -187,7 +188,8 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	defer c.Close()
 	operator, _ := ctx.Value(operatorKey{}).(string)
 	c.scheduledBy = byOperator + operator
-	if err := checkTarget("send", r.dotted(m.Destination)); err != nil {
+	to := r.dotted(m.Destination)
+	if err := cmp.Or(checkTarget("send", to), r.checkSessionQueues("send", to)); err != nil {
 		return "", err
 	}
 	o := *m
@@ -252,7 +254,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 	r, box, err := b.lookupQueue(op, name)
 	if err == nil {
 		to = r.dotted(to)
-		err = checkTarget(op, to)
+		err = cmp.Or(checkTarget(op, to), r.checkSessionQueues(op, to))
 	}
 	if err == nil && (r.managesJobs(to) || r.answersStatistics(to)) {
 		err = errorf(KindInvalidDestination, op, "%s would execute the messages as requests instead of storing them", to)

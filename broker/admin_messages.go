@@ -123,7 +123,7 @@ func forwardTo(r *master, op string, from, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		c := r.readdressed(r.asCopy(m), from, to)
 		on := &outgoing{msg: c, forceStore: true}
-		if err := cmp.Or(r.checkSecondQueue(op, to, ""), r.checkClientFinds(op, to)); err != nil {
+		if err := r.checkSessionQueues(op, to); err != nil {
 			return on, err
 		}
 		if err := r.route(ctx, op, on, r.scheduler.c); err != nil {

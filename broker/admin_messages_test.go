@@ -514,11 +514,24 @@ func TestOthersCreateNoSecondQueueForAnMQTTFilter(t *testing.T) {
 		wantKind(t, r.b.Create(t.Context(), d), KindInUse)
 		wantKind(t, o.trySubscribe(Spec{Destination: d}), KindInUse)
 		wantKind(t, o.trySend(persistent(d, "x"), nil), KindInUse)
-		if change, _ := r.b.Move(t.Context(), "q", Selection{}, d); r.b.current().registry.has(d) {
-			t.Errorf("a move has created %s: %+v", d, change)
+		wantKind(t, o.trySend(persistent(d, "x").With("AMQ_SCHEDULED_DELAY", int64(1)), nil), KindInUse)
+		for _, to := range []message.Destination{d, queueNamed("other," + d.Name)} {
+			_, err := r.b.Post(t.Context(), persistent(to, "x"))
+			wantKind(t, err, KindInUse)
+			_, err = r.b.Copy(t.Context(), "q", Selection{}, to)
+			wantKind(t, err, KindInUse)
+			if change, _ := r.b.Move(t.Context(), "q", Selection{}, to); r.b.current().registry.has(d) {
+				t.Errorf("a move has created %s: %+v", d, change)
+			}
 		}
 	}
 	r.wantBodies("q", "1")
+
+	results := make(chan error)
+	for _, qos := range []string{"AT_LEAST_ONCE", "EXACTLY_ONCE"} {
+		go func() { results <- r.b.Create(t.Context(), queueNamed("Consumer.racing:"+qos+".VirtualTopic.k")) }()
+	}
+	wantKind(t, cmp.Or(<-results, <-results), KindInUse)
 }
 
 func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {

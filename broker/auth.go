@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
@@ -320,6 +321,10 @@ func (c *localConn) mayCreate(d message.Destination) error {
 		if c.r.rules().awaitDeclared(); c.r.registry.has(d) {
 			return nil
 		}
+		return c.r.registry.stored.explain(err)
+	}
+	if err == nil && d.Kind == message.Queue && session.IsQueue(d.Name) && c.creator().byHand {
+		return c.mayAddToSession(session.ClientOf(d.Name), true)
 	}
 	return err
 }

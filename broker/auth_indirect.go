@@ -397,16 +397,21 @@ func (c *localConn) mayAddDurable(want *store.Subscription) error {
 	if !c.authEnabled() || IsShared(want) || strings.HasPrefix(want.Name, bridgePrefix) {
 		return nil
 	}
-	notes, err := c.r.ownerNotes(want.Client)
-	if len(notes) == 0 && session.IsSubscription(want.Name) { // an imported session has no owner
-		if err := c.mayReadSession(want.Client, session.IsSubscription); err != nil {
+	return c.mayAddToSession(want.Client, session.IsSubscription(want.Name))
+}
+
+// mayAddToSession is mayAddDurable for any subscription or queue of a client id. ofMQTT means that the session takes it for its own.
+func (c *localConn) mayAddToSession(client string, ofMQTT bool) error {
+	notes, err := c.r.ownerNotes(client)
+	if len(notes) == 0 && ofMQTT { // an imported session has no owner
+		if err := c.mayReadSession(client, session.IsSubscription); err != nil {
 			return c.RefuseSession(err)
 		}
 	}
-	if len(notes) == 0 || c.OwnsSession(notes) || !session.IsSubscription(want.Name) && c.sharesClientID() {
+	if len(notes) == 0 || c.OwnsSession(notes) || !ofMQTT && c.sharesClientID() {
 		return err
 	}
-	if notes, err = c.Notes(want.Client); err != nil || c.OwnsSession(notes) { // unlike ownerNotes, Notes waits for a change of owner that is in progress
+	if notes, err = c.Notes(client); err != nil || c.OwnsSession(notes) { // unlike ownerNotes, Notes waits for a change of owner that is in progress
 		return err
 	}
 	if err := c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: ">"}); err != nil {

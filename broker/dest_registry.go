@@ -307,11 +307,6 @@ func (r *master) queueFor(ctx context.Context, op string, d message.Destination,
 		if d.Kind == message.TempQueue {
 			return nil, errorf(KindInvalidDestination, op, "%s does not exist", d)
 		}
-		if by.byHand {
-			if err := cmp.Or(r.checkSecondQueue(op, d, ""), r.checkClientFinds(op, d)); err != nil {
-				return nil, err
-			}
-		}
 		wait, owned := reg.beginCreate(d.Name)
 		if !owned {
 			select {
@@ -376,6 +371,11 @@ func (d *registry) endCreate(name string) {
 
 func (r *master) createQueue(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	defer r.registry.endCreate(d.Name)
+	if by.byHand {
+		if err := r.checkSessionQueues(op, d); err != nil {
+			return nil, err
+		}
+	}
 	b, taken, err := r.admitQueue(op, d, by)
 	if b != nil || err != nil {
 		return b, err

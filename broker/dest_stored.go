@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 )
 
@@ -21,6 +22,7 @@ type storedTopics struct {
 
 const (
 	topicKeyPrefix = "t"
+	evictedKey     = "evicted" // exists if a limit has ever removed a stored topic
 
 	ordinaryTopic = "u"
 	operatorTopic = "o" // not evicted when it is unused
@@ -83,6 +85,21 @@ func (s *storedTopics) add(t *topic, kind string) {
 
 func (s *storedTopics) remove(name string) {
 	s.r.retained.state.set(brokerRecords, topicKeyPrefix+name, "")
+}
+
+// noteEviction precedes the removal of a topic that nobody has asked to delete. The registry's lock is held.
+func (s *storedTopics) noteEviction(t *topic) {
+	if !isAdvisory(t.dest) && s.wanted() {
+		s.r.retained.state.set(brokerRecords, evictedKey, "1")
+	}
+}
+
+// explain adds session.ErrTopicRemoved to the refusal to create a topic, if the topic may have been evicted.
+func (s *storedTopics) explain(refusal error) error {
+	if KindOf(refusal) != KindSecurity || s.r.retained.state.get(brokerRecords, evictedKey) == "" {
+		return refusal
+	}
+	return &Error{Kind: KindSecurity, Detail: refusal.Error(), Err: session.ErrTopicRemoved}
 }
 
 // sync waits until the log has the earlier changes.

@@ -1,28 +1,22 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/session"
 )
-
-// withOwnTopics adds topics that can be evicted, because their senders may create them.
-func withOwnTopics(c *Config) {
-	withPermissions(c)
-	p := c.Access().Permissions
-	p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "own.>", Read: []string{"r"}, Write: []string{"a"}, Admin: []string{"a"}})
-}
 
 // After a change of master, a user without the admin permission can use exactly the topics that existed before.
 func TestTopicsSurviveWithPermissions(t *testing.T) {
 	simulate(t, "", func(t *testing.T) {
 		const unused = 8
 		r := newRig(t, func(c *Config) {
-			withOwnTopics(c)
+			withPermissions(c)
 			c.NoAdvisories, c.Limits.Quotas = true, &limits.Quotas{UnusedTopics: unused}
 		})
 		check := func(exists map[string]bool) {
@@ -50,11 +44,15 @@ func TestTopicsSurviveWithPermissions(t *testing.T) {
 
 		root = r.login("root")
 		for i := range 4 * unused {
-			root.send(persistent(topicNamed(fmt.Sprint("own.", i)), "x"), nil)
+			root.send(persistent(topicNamed(fmt.Sprint("t.once.", i)), "x"), nil)
 		}
-		check(map[string]bool{"t.created": true, "t.used": true}) // other topics displace none that its senders could not create again
-		if n := len(r.b.current().retained.state.list(topicKeyPrefix)); n > unused+2 {
-			t.Errorf("%d topics are stored, want at most %d", n, unused+2)
+		check(map[string]bool{"t.created": true, "t.used": false})
+		r.failover()
+		if err := r.login("w").trySend(persistent(topicNamed("t.used"), "x"), nil); !errors.Is(err, session.ErrTopicRemoved) {
+			t.Errorf("the new master does not know of the eviction: %v", err)
+		}
+		if n := len(r.b.current().retained.state.list(topicKeyPrefix)); n > unused+1 {
+			t.Errorf("%d topics are stored, want at most %d", n, unused+1)
 		}
 	})
 }
@@ -64,13 +62,13 @@ func TestRestoredTopicsCountAsUnused(t *testing.T) {
 	simulate(t, "", func(t *testing.T) {
 		const unused = 8
 		r := newRig(t, func(c *Config) {
-			withOwnTopics(c)
+			withPermissions(c)
 			c.NoAdvisories, c.Limits.Quotas = true, &limits.Quotas{UnusedTopics: unused}
 		})
 		for term := range 2 * unused {
 			r.failover()
 			time.Sleep(idleTopicAge)
-			r.login("root").send(persistent(topicNamed(fmt.Sprint("own.", term)), "x"), nil)
+			r.login("root").send(persistent(topicNamed(fmt.Sprint("t.", term)), "x"), nil)
 			synctest.Wait()
 		}
 		if n := len(r.b.current().retained.state.list(topicKeyPrefix)); n > unused {
@@ -81,37 +79,32 @@ func TestRestoredTopicsCountAsUnused(t *testing.T) {
 
 // The topic of a stored session is removed while its client is away, and the user may not create topics.
 func TestResumedSubscriptionAwaitsItsTopic(t *testing.T) {
-	for _, name := range []string{"t.removed", "own.removed"} {
-		simulate(t, name, func(t *testing.T) {
-			r, topic := newRig(t, withOwnTopics), topicNamed(name)
-			reader, writer, resumed := r.login("r"), r.login("w"), Spec{Destination: topic, Resumed: true, Ordered: true}
-			wantSecurity(t, reader.trySubscribe(Spec{Destination: topic}))
-			wantSecurity(t, writer.trySubscribe(resumed))
-			reader.subscribe(resumed)
-			wantSecurity(t, writer.trySend(persistent(topic, "refused"), nil))
-			root := r.login("root")
-			root.sends(topic, 1, 1)
-			if r.evictTopics(); !r.b.current().registry.has(topic) {
-				t.Error("the topic of a subscriber was evicted")
-			}
-			root.sends(topic, 2, 2)
-			reader.expect("1", "2")
-			reader.nothing(r)
-		})
-	}
+	simulate(t, "", func(t *testing.T) {
+		r, topic := newRig(t, withPermissions), topicNamed("t.removed")
+		reader, writer, resumed := r.login("r"), r.login("w"), Spec{Destination: topic, Resumed: true, Ordered: true}
+		wantSecurity(t, reader.trySubscribe(Spec{Destination: topic}))
+		wantSecurity(t, writer.trySubscribe(resumed))
+		reader.subscribe(resumed)
+		wantSecurity(t, writer.trySend(persistent(topic, "refused"), nil))
+		r.login("root").sends(topic, 1, 1)
+		r.evictTopics()
+		writer.sends(topic, 2, 2)
+		reader.expect("1", "2")
+		reader.nothing(r)
+	})
 }
 
 // A durable subscription to a list does not keep its topics, and the user may not create them.
 func TestSubscriptionToAListOutlivesItsTopics(t *testing.T) {
 	simulate(t, "", func(t *testing.T) {
-		r, spec := newRig(t, withOwnTopics), Spec{Destination: topicNamed("own.b,own.a"), DurableName: "s"}
+		r, spec := newRig(t, withPermissions), Spec{Destination: topicNamed("t.b,t.a"), DurableName: "s"}
 		root, reader := r.login("root"), r.login("r")
 		r.must(root.c.Create(spec.Destination))
 		r.must(wait(t, reader.subscribe(spec).Close))
-		root.sends(topicNamed("own.a"), 1, 1)
+		root.sends(topicNamed("t.a"), 1, 1)
 		r.evictTopics()
 		wantSecurity(t, reader.trySubscribe(Spec{Destination: spec.Destination, DurableName: "new"}))
-		wantSecurity(t, reader.trySubscribe(Spec{Destination: topicNamed("own.a,own.c"), DurableName: "s"}))
+		wantSecurity(t, reader.trySubscribe(Spec{Destination: topicNamed("t.a,t.c"), DurableName: "s"}))
 		reader.subscribe(spec)
 		reader.expect("1")
 		reader.c.Close()
@@ -130,13 +123,13 @@ func (r *rig) evictTopics() {
 
 func TestReloadKeepsAnOperatorsTopic(t *testing.T) {
 	simulate(t, "", func(t *testing.T) {
-		r, topic := newRig(t, withOwnTopics), topicNamed("own.created")
+		r, topic := newRig(t, withPermissions), topicNamed("t.created")
 		r.must(r.b.Create(t.Context(), topic))
 		r.reload(defaultEntry(func(p *Policy) { p.MaxDestinations = 100 }))
 		synctest.Wait()
 		r.failover()
 		synctest.Wait()
 		r.evictTopics()
-		r.login("r").subscribe(Spec{Destination: topic})
+		r.login("w").sends(topic, 1, 1)
 	})
 }

@@ -273,7 +273,7 @@ func (c *localConn) createScheduled(ctx context.Context, m *message.Message) err
 			continue
 		}
 		// The scheduler handles other errors when the message is due.
-		if _, err := c.r.routeFor(ctx, "send", d, m, c); KindOf(err) == KindResourceLimit || endsConnection(err) {
+		if _, err := c.r.routeFor(ctx, "send", d, m, c); KindOf(err) == KindResourceLimit || KindOf(err) == KindInUse || endsConnection(err) {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/internal/relaywire"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 )
 
@@ -126,6 +127,7 @@ func appendClaim(b []byte, d *Delivery, weak bool) []byte {
 var sentinels = map[string]error{
 	"no branch": ErrNoBranch, "not prepared": ErrNotPrepared, "prepared": ErrPrepared, "forced": ErrForced,
 	"forced back": ErrForcedBack, "branch finished": ErrBranchFinished, "torn": ErrTorn, "token expired": ErrTokenExpired,
+	"topic removed": session.ErrTopicRemoved,
 }
 
 func toWireError(err error) *relaywire.Error {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -164,14 +165,25 @@ func (r *master) originalQueue(ctx context.Context, op string, d message.Destina
 	return r.queueOrStandIn(ctx, op, d, creator{})
 }
 
+// checkSessionQueues refuses a destination or list whose missing queues would disturb an MQTT session.
+func (r *master) checkSessionQueues(op string, d message.Destination) (err error) {
+	list, _ := d.Split() // routing refuses an invalid list
+	for _, one := range list {
+		err = cmp.Or(err, r.checkSecondQueue(op, one, ""), r.checkClientFinds(op, one))
+	}
+	return err
+}
+
 // checkSecondQueue refuses to create the queue of an MQTT filter that already has one with the other QoS.
 func (r *master) checkSecondQueue(op string, d message.Destination, hint string) error {
 	if d.Kind != message.Queue || !session.IsQueue(d.Name) {
 		return nil
 	}
-	other := message.Destination{Kind: message.Queue, Name: session.OtherQoS(d.Name)}
-	if !r.registry.has(d) && r.registry.has(other) {
-		return errorf(KindInUse, op, "the MQTT session now uses the queue %s, and would get later messages twice from %s%s", other.Name, d.Name, hint)
+	other, reg := session.OtherQoS(d.Name), &r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if reg.queues[d.Name] == nil && (reg.queues[other] != nil || reg.creating[other] != nil) {
+		return errorf(KindInUse, op, "the MQTT session now uses the queue %s, and would get later messages twice from %s%s", other, d.Name, hint)
 	}
 	return nil
 }

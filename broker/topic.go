@@ -34,7 +34,6 @@ type topic struct {
 	retroactive  atomic.Pointer[retroactiveBuffer] // the latest messages; nil if the policy keeps none
 	subscribers  atomic.Pointer[subscriberSet]     // copied on write under the registry's lock; nil if there are no subscribers
 	standby      []*source                         // see alreadyForwarded; guarded by the registry's lock
-	keptUnder    *access.Permissions               // see hasDependentSenders; guarded by the registry's lock
 }
 
 // A subscriberSet holds the non-durable subscriptions of a topic, grouped by shard. Publishing a
@@ -514,23 +513,7 @@ func (t *topic) unused() bool {
 			}
 		}
 	}
-	return !t.hasDependentSenders()
-}
-
-// hasDependentSenders reports whether some users may send to the topic, but could not create it again. MQTT 3 would confirm
-// and drop their messages. The registry's write lock is held.
-func (t *topic) hasDependentSenders() bool {
-	if t.r.cfg.Access == nil || isAdvisory(t.dest) {
-		return false
-	}
-	guard := t.r.cfg.Access()
-	if guard == nil || guard.Permissions == nil {
-		return false
-	}
-	if p := guard.Permissions; t.keptUnder != p && (guard.Pending() || !p.WritersMayCreate(access.Destination{Kind: access.Topic, Name: t.dest.Name})) {
-		t.keptUnder = p
-	}
-	return t.keptUnder == guard.Permissions
+	return true
 }
 
 // limitUnusedTopics enforces the limit on unused topics, and is called before a topic is created.
@@ -587,6 +570,7 @@ func (r *master) evictTopics(keep int, before int64) (removed bool) {
 		for _, l := range t.listeners() { // the sources stay in the topic's subscriber list, so that they still receive a message that is being published
 			subs[l.sub] = struct{}{}
 		}
+		r.registry.stored.noteEviction(t.topic)
 		r.removeTopicLocked(t.topic)
 		removed = true
 	}

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"cmp"
+	"errors"
 	"hash/crc32"
 	"strconv"
 	"strings"
@@ -65,21 +66,26 @@ func checkPublish(p *wire.Publish) error {
 
 // refuseMessage sends an MQTT 5 client the reason why its message is refused. Earlier MQTT versions
 // have no negative acknowledgement, so refuseMessage returns the error, which ends the connection.
-// The exception is a missing permission, for which MQTT allows an acknowledgement [MQTT-3.3.5-2]
-// and ActiveMQ sends one.
+// The exception is a forbidden message.
 func (c *connection) refuseMessage(p *wire.Publish, done func(error), err error) error {
 	c.logRefusal(p.Topic, err)
 	if p.QoS == 2 {
 		delete(c.received, p.ID)
 	}
 	if c.version < wire.V5 {
-		if broker.KindOf(err) != broker.KindSecurity {
+		if !forbidden(p.QoS, err) {
 			return err
 		}
 		c.bc.CountRefused(c.message(p))
 		err = nil
 	}
 	return c.answerInOrder(done, err)
+}
+
+// forbidden reports whether MQTT 3 drops a refused message. MQTT allows an acknowledgement for a missing permission
+// [MQTT-3.3.5-2], and ActiveMQ sends one. ActiveMQ evicts no topic, so that cause must not lead to an acknowledgement.
+func forbidden(qos byte, err error) bool {
+	return broker.KindOf(err) == broker.KindSecurity && (qos == 0 || !errors.Is(err, session.ErrTopicRemoved))
 }
 
 func (c *connection) logRefusal(topic string, err error) {
@@ -182,7 +188,7 @@ func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 		case err == nil:
 			c.push(item{ack: kind, id: id, answer: true})
 		case isFailover(err):
-		case c.version >= wire.V5 || broker.KindOf(err) == broker.KindSecurity: // see refuseMessage; a slave can learn of a revocation late
+		case c.version >= wire.V5 || forbidden(1, err): // see refuseMessage; a slave can learn of a revocation late
 			answer := item{ack: kind, id: id, answer: true}
 			if c.version >= wire.V5 {
 				answer.code = codeIn(kind, err)

@@ -263,6 +263,7 @@ func TestAbandonedSessionLeavesAQueueThatItNeverHad(t *testing.T) {
 	inCluster(t, "queue", broker.Config{}, func(c *cluster) {
 		go ExpireSessions(c.t.Context(), c.Broker, Options{Abandoned: time.Second})
 		c.login(c.a, "device", keepSession).Close()
+		synctest.Wait()
 		q := message.Destination{Kind: message.Queue, Name: "Consumer.device:AT_LEAST_ONCE.VirtualTopic.t"}
 		if _, err := c.Broker.Post(c.t.Context(), &message.Message{Destination: q, Persistent: true}); err != nil {
 			c.t.Fatal(err)

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
@@ -391,7 +393,7 @@ func TestDefaultStrategyIgnoresQueues(t *testing.T) {
 		}
 		defer eve.Close()
 		queue := strategy{virtual: true}.target("till", "sales/x", 1, true).from
-		if err := eve.Send(&message.Message{ID: "1", Destination: queue, Persistent: true}, nil, nil); err != nil {
+		if _, err := c.Broker.Post(c.t.Context(), &message.Message{Destination: queue, Persistent: true}); err != nil {
 			c.t.Fatal(err)
 		}
 		synctest.Wait()
@@ -507,12 +509,14 @@ func TestImportedSessionGainsNoSubscriptionOfAnotherUser(t *testing.T) {
 				g, guard, none := serveGuarded(t, Options{VirtualTopics: virtual}), guardWith("sales"), []string{"none"}
 				guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Topic, Pattern: "eve", Read: none, Admin: none})
 				g.guard.Store(guard)
-				for _, s := range [][2]string{{"root", "sales/x"}, {"bob", "sales/y"}, {"eve", "eve"}} {
+				guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Queue, Pattern: "Consumer.*.VirtualTopic.eve", Read: none, Admin: none},
+					access.Entry{Kind: access.Topic, Pattern: "VirtualTopic.eve", Read: none})
+				for i, s := range [][2]string{{"root", "sales/x"}, {"bob", "sales/y"}, {"eve", "eve"}, {"eve", "eve"}} {
 					c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: s[0], Password: "pw"}, noOutlet{})
 					if err != nil {
 						t.Fatal(err)
 					}
-					to := strategy{virtual: virtual && s[0] != "eve"}.target("till", s[1], 1, true)
+					to := strategy{virtual: virtual != (i == 3)}.target("till", s[1], 1, true)
 					if _, err := c.Subscribe(broker.Spec{Destination: to.from, DurableName: to.durable}); (err != nil) != (s[0] == "eve") {
 						t.Errorf("the subscription of %s has the error %v", s[0], err)
 					}
@@ -545,4 +549,29 @@ func TestClientIDOfEveryKindOfSessionIsProtected(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An eviction must not turn a permitted message into one that MQTT 3 confirms and drops.
+func TestMessageToAnEvictedTopicIsNotConfirmed(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		g, guard := &guardedNode{t: t}, guardWith("sales")
+		guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Topic, Pattern: "in.>", Write: []string{"none"}})
+		g.guard.Store(guard)
+		g.Node, g.address = serve(t, broker.Config{Access: g.guard.Load, NoAdvisories: true, Limits: broker.Limits{Quotas: &limits.Quotas{UnusedTopics: 8}}}, Options{})
+		root, _ := login(t, g.address, "root", asUser("root"))
+		root.publish("in/t", "creates the topic")
+		device, _ := login(t, g.address, "device", asUser("eve"))
+		device.publish("in/missing", "dropped, as in ActiveMQ")
+		for i := range 32 {
+			root.publish(fmt.Sprint("sales/", i), "displaces the topic")
+		}
+		device.publish("sales/x", "forbidden")
+		device.send(&wire.Publish{Topic: "in/t"})
+		device.publish("sales/x", "QoS 0 has not ended the connection")
+		for qos := byte(1); qos <= 2; qos++ {
+			p, _ := login(t, g.address, fmt.Sprint("device", qos), asUser("eve"))
+			p.send(&wire.Publish{Topic: "in/t", QoS: qos, ID: 1})
+			p.wantEnd()
+		}
+	})
 }
