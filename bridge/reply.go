@@ -61,12 +61,14 @@ func (f *flow) fetchesReplies(d wire.Destination) bool {
 }
 
 // restoreMirror creates a mirror again that ActiveMQ has deleted. ActiveMQ accepts the mirrors of several connectors, but
-// deletes the destination when the first of them disconnects.
+// deletes the destination when the first of them disconnects. Later brokers then forget its subscription, which is therefore reopened.
 func (f *flow) restoreMirror(d *wire.Destination) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if _, deleted := f.mu.deletedTemps[*d]; !deleted && !f.mu.ending {
 		f.createMirror(d)
+		f.reopen(f.mu.demands.byName[*d])
+		f.applyChanges()
 	}
 }
 

@@ -372,11 +372,16 @@ func TestMirrorIsRestoredAtActiveMQ(t *testing.T) {
 		live, deleted := wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:requester:1"}, wire.Destination{Kind: wire.TypeTempQueue, Name: "ID:requester:2"}
 		back.mu.temps[live], back.mu.temps[deleted], back.mu.deletedTemps[deleted] = []*wire.BrokerID{{}}, []*wire.BrokerID{{}}, struct{}{}
 		f.mu.demands = newTable(f.terms, "near", "near-id", nil)
+		subscription := &demand{info: wire.ConsumerInfo{Destination: &live}}
+		subscription.phase, back.mu.demands.byName[live] = opening, []*demand{subscription}
 		for _, d := range []wire.Destination{deleted, live} {
 			f.handleTarget(&wire.MessageDispatch{Message: &wire.Message{MessageID: &wire.MessageID{}, DataStructure: &wire.DestinationInfo{Destination: &d, OperationType: wire.RemoveDestination}}})
 		}
 		if synctest.Wait(); len(created) != 1 || <-created != live {
 			t.Error("the flow has not restored exactly the mirror of the existing queue")
+		}
+		if !subscription.mustClose {
+			t.Error("later brokers do not learn of the subscription again")
 		}
 	})
 }

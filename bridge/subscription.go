@@ -106,10 +106,14 @@ func (f *flow) createQueue(q joinedQueue, lastDelay time.Duration) {
 // holdBack closes the subscriptions of a queue, one of whose messages returns to the source. Their later
 // messages would overtake it. mu is held.
 func (f *flow) holdBack(dest wire.Destination) {
-	if isTopic(dest) {
-		return
+	if !isTopic(dest) {
+		f.reopen(f.mu.demands.covering(dest))
 	}
-	for _, d := range f.mu.demands.covering(dest) {
+}
+
+// reopen closes the subscriptions of demands. The wanted ones then open again. mu is held.
+func (f *flow) reopen(all []*demand) {
+	for _, d := range all {
 		if d.phase != closed && !d.mustClose {
 			d.mustClose = true
 			f.mu.demands.touch(d)
