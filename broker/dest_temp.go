@@ -1,11 +1,13 @@
 package broker
 
 import (
+	"cmp"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/message"
 )
 
@@ -33,10 +35,42 @@ func (c *localConn) createTemp(want tempRequest) (message.Destination, error) {
 		want.Via = ""
 	}
 	d, err := c.registerTemp(want.Kind, want.Name, want.Via)
+	if c.awaitsMirror(d, err) && sleep.For(c.ctx, mirrorPause) == nil {
+		if d, err = c.registerTemp(want.Kind, want.Name, want.Via); c.awaitsMirror(d, err) {
+			if c.r.usage.shouldLog("mirror") {
+				c.r.cfg.Logger.Warn("A client must reconnect: its previous broker still has its temporary destination", "destination", clip(d.String()), "remote", c.info.Remote)
+			}
+			return d, errorf(KindUnknown, "reconnect", "%s still exists at the client's previous broker", d)
+		}
+	}
 	if err == nil {
 		c.r.advisor.awaitDispatch(c.ctx, Event{Kind: DestinationAdded, Destination: d})
 	}
 	return d, err
+}
+
+const (
+	mirrorPause   = time.Second // lets the deletion of a mirror arrive, and slows the client's attempts
+	mirrorContest = time.Minute // outlasts the time for which a broker keeps the destination of an absent client
+)
+
+// awaitsMirror reports whether err refuses a failover client its temporary destination, because a bridge still mirrors
+// it. The client would ignore that error and receive no reply. It must not replace the mirror, since anyone can claim a
+// name. Anyone can also claim to be a bridge, so a mirror keeps the client away for a limited time.
+func (c *localConn) awaitsMirror(d message.Destination, err error) bool {
+	if KindOf(err) != KindInUse || !c.info.Resumes || c.info.Via != "" {
+		return false
+	}
+	reg, now := &c.r.registry, time.Now()
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	x := reg.temps[d]
+	if x == nil || tempOwner(x).info.Via == "" {
+		return x == nil
+	}
+	o := ownershipOf(x)
+	o.contested = cmp.Or(o.contested, now)
+	return now.Sub(o.contested) < mirrorContest
 }
 
 func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.Destination, error) {
@@ -236,6 +270,7 @@ type ownership struct {
 	carriedOver atomic.Bool            // the destination was detached or handed over with all its messages
 	persistent  atomic.Bool            // a persistent message was routed to the queue
 	via         atomic.Pointer[string] // see Conn.MirrorTemp; nil if it was never announced
+	contested   time.Time              // when awaitsMirror first saw it; guarded by the registry's lock
 }
 
 // added returns the event for the creation of the destination d.

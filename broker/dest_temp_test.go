@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -173,4 +174,25 @@ func TestParkedMirrorExpires(t *testing.T) {
 	replier.send(persistent(to, "new"), nil)
 	bridge.subscribe(Spec{Destination: to})
 	bridge.expect("new")
+}
+
+// A failover client has moved to this broker, and its previous broker still has its temporary queue.
+func TestReturningClientAwaitsTheEndOfAMirror(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r := newRig(t, nil)
+		create := func(c *client, name string) error {
+			_, err := c.c.TempDestination(message.TempQueue, name)
+			return err
+		}
+		bridge, requester := r.connectAs(ConnInfo{Via: "[a]"}), r.connectAs(ConnInfo{Resumes: true})
+		r.must(cmp.Or(create(bridge, "deleted"), create(bridge, "kept"), create(r.connect(""), "taken")))
+		wantKind(t, create(requester, "taken"), KindInUse)
+		wantKind(t, create(r.connect(""), "kept"), KindInUse)
+
+		time.AfterFunc(mirrorPause/2, func() { _ = bridge.c.DeleteTemp(message.Destination{Kind: message.TempQueue, Name: "deleted"}) })
+		r.must(create(requester, "deleted"))
+		wantKind(t, create(requester, "kept"), KindUnknown)
+		time.Sleep(mirrorContest)
+		wantKind(t, create(requester, "kept"), KindInUse)
+	})
 }
