@@ -402,6 +402,8 @@ func (p *DeadLetter) destinationFor(b *mailbox, source string) message.Destinati
 		return shared
 	case topic:
 		return message.Destination{Kind: message.Topic, Name: name}
+	case session.IsQueue(name): // the MQTT session would consume or delete its own dead letters
+		return shared
 	}
 	return message.Destination{Kind: message.Queue, Name: name}
 }

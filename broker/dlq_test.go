@@ -57,6 +57,7 @@ func TestIndividualDeadLetters(t *testing.T) {
 		{"affixes", func(d *DeadLetter) { d.QueuePrefix, d.QueueSuffix = "DLQ.", ".dead" }, Spec{Destination: queueNamed("orders")}, "DLQ.orders.dead"},
 		{"durable", func(*DeadLetter) {}, Spec{Destination: topicNamed("news"), DurableName: "s"}, "ActiveMQ.DLQ.Topic.news"},
 		{"per durable", func(d *DeadLetter) { d.PerDurable, d.TopicSuffix = true, "!" }, Spec{Destination: topicNamed("news"), DurableName: "s"}, "ActiveMQ.DLQ.Topic.news.C:s!"},
+		{"named like an MQTT queue", func(d *DeadLetter) { d.QueuePrefix, d.QueueSuffix = "", ".DLQ" }, Spec{Destination: queueNamed("Consumer.a:AT_LEAST_ONCE.VirtualTopic.t")}, "ActiveMQ.DLQ"},
 		{"too long", func(*DeadLetter) {}, Spec{Destination: queueNamed(strings.Repeat("x", maxDLQName))}, "ActiveMQ.DLQ"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
