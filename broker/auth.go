@@ -21,8 +21,8 @@ type principal struct {
 	guard *access.Guard
 	user  *access.Identity
 
-	// anyTopic lets a scheduled message create its topic. A topic that existed when the message
-	// was scheduled may have been evicted, or may date from a release that stored no topics.
+	// anyTopic lets deferred work create its topic. A topic that existed when the work was
+	// accepted may have been evicted, or may date from a release that stored no topics.
 	anyTopic bool
 
 	record  string // set if an edge has authenticated the user; see access.Identity.Record
@@ -312,10 +312,11 @@ func (c *localConn) mayCreate(d message.Destination) error {
 	if c.r.registry.has(d) {
 		return nil
 	}
+	may := c.may
 	if hasWildcard(d.Name) && c.r.rules().virtualTopics().feed(d) { // it receives the messages of all matching virtual topics
-		return c.mayAll(access.Create, d)
+		may = c.mayAll
 	}
-	err := c.may(access.Create, d)
+	err := may(access.Create, d)
 	if err != nil && d.Kind == message.Topic { // a new master may still be creating its stored and configured topics
 		<-c.r.registry.stored.restored
 		if c.r.rules().awaitDeclared(); c.r.registry.has(d) {

@@ -240,14 +240,18 @@ func (r *master) onBehalfOf(record string) *localConn {
 }
 
 func (c *localConn) SendDeferred(ctx context.Context, m *message.Message) error {
-	return c.r.sendDeferred(ctx, c.userRecord(), c.info.ClientID, m)
+	return c.r.sendDeferred(ctx, c.userRecord(), c.info.ClientID, m, false)
 }
 
-func (r *master) sendDeferred(ctx context.Context, record, clientID string, m *message.Message) error {
+// sendDeferred sends a message for a recorded user. checked means that the user could send it when the broker accepted it.
+func (r *master) sendDeferred(ctx context.Context, record, clientID string, m *message.Message, checked bool) error {
 	if r.ctx.Err() != nil {
 		return &Error{Kind: KindNotMaster, Op: "send", Detail: "this node is not the master"}
 	}
 	user := r.onBehalfOf(record)
+	if p := user.principal.Load(); p != nil {
+		p.anyTopic = checked && r.registry.stored.evicted()
+	}
 	user.info.ClientID = clientID // lets the client's own No Local subscriptions recognize the message
 	defer user.Close()
 	defer context.AfterFunc(ctx, user.cancel)() // ends a send that flow control has blocked
@@ -405,7 +409,7 @@ func (c *localConn) mayAddToSession(client string, ofMQTT bool) error {
 	notes, err := c.r.ownerNotes(client)
 	if len(notes) == 0 && ofMQTT { // an imported session has no owner
 		if err := c.mayReadSession(client, session.IsSubscription); err != nil {
-			return c.RefuseSession(err)
+			return c.refuseSessionOf(client, err)
 		}
 	}
 	if len(notes) == 0 || c.OwnsSession(notes) || !ofMQTT && c.sharesClientID() {
@@ -415,17 +419,21 @@ func (c *localConn) mayAddToSession(client string, ofMQTT bool) error {
 		return err
 	}
 	if err := c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: ">"}); err != nil {
-		return c.RefuseSession(err)
+		return c.refuseSessionOf(client, err)
 	}
 	return nil
 }
 
 func (c *localConn) RefuseSession(cause error) error {
+	return c.refuseSessionOf(c.info.ClientID, cause)
+}
+
+func (c *localConn) refuseSessionOf(client string, cause error) error {
 	if c.r.usage.shouldLog("session refused") {
 		c.r.cfg.Logger.Warn("Client id refused: the user may not read the topics of its stored session",
-			"client", clip(c.info.ClientID), "user", clip(c.info.User), "remote", c.info.Remote, "error", clip(cause.Error()))
+			"client", clip(client), "user", clip(c.info.User), "remote", c.info.Remote, "error", clip(cause.Error()))
 	}
-	return activeMQError(KindSecurity, "User %s is not authorized to use the session of client id: %s", c.info.User, clip(c.info.ClientID))
+	return activeMQError(KindSecurity, "User %s is not authorized to use the session of client id: %s", c.info.User, clip(client))
 }
 
 // clip truncates client-supplied text for use in a log line or an error.

@@ -22,7 +22,7 @@ type storedTopics struct {
 
 const (
 	topicKeyPrefix = "t"
-	evictedKey     = "evicted" // exists if a limit has ever removed a stored topic
+	evictedKey     = "evicted" // exists if a limit has ever removed a topic
 
 	ordinaryTopic = "u"
 	operatorTopic = "o" // not evicted when it is unused
@@ -89,14 +89,16 @@ func (s *storedTopics) remove(name string) {
 
 // noteEviction precedes the removal of a topic that nobody has asked to delete. The registry's lock is held.
 func (s *storedTopics) noteEviction(t *topic) {
-	if !isAdvisory(t.dest) && s.wanted() {
+	if !isAdvisory(t.dest) && s.complete { // also without permissions, because a reload can add them
 		s.r.retained.state.set(brokerRecords, evictedKey, "1")
 	}
 }
 
+func (s *storedTopics) evicted() bool { return s.r.retained.state.get(brokerRecords, evictedKey) != "" }
+
 // explain adds session.ErrTopicRemoved to the refusal to create a topic, if the topic may have been evicted.
 func (s *storedTopics) explain(refusal error) error {
-	if KindOf(refusal) != KindSecurity || s.r.retained.state.get(brokerRecords, evictedKey) == "" {
+	if KindOf(refusal) != KindSecurity || !s.evicted() {
 		return refusal
 	}
 	return &Error{Kind: KindSecurity, Detail: refusal.Error(), Err: session.ErrTopicRemoved}

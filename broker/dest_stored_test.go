@@ -121,6 +121,18 @@ func (r *rig) evictTopics() {
 	m.evictIdleTopics()
 }
 
+// A reload can add permissions later.
+func TestEvictionIsRecordedWithoutPermissions(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r := newRig(t, nil)
+		r.connect("p").sends(topicNamed("t"), 1, 1)
+		r.evictTopics()
+		if !r.b.current().registry.stored.evicted() {
+			t.Error("the eviction has no record")
+		}
+	})
+}
+
 func TestReloadKeepsAnOperatorsTopic(t *testing.T) {
 	simulate(t, "", func(t *testing.T) {
 		r, topic := newRig(t, withPermissions), topicNamed("t.created")

@@ -324,7 +324,7 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 		if w.from == nil {
 			r.restoreNoLocal(ctx, w.client)
 		}
-		err = r.sendDeferred(ctx, record, w.client, m)
+		err = r.sendDeferred(ctx, record, w.client, m, true)
 		mayBeSent = KindOf(err) == KindUnknown
 	}
 	switch handedOver := errors.Is(context.Cause(ctx), errWillHandedOver); {

@@ -74,7 +74,7 @@ func (c *connection) refuseMessage(p *wire.Publish, done func(error), err error)
 	}
 	if c.version < wire.V5 {
 		if !forbidden(p.QoS, err) {
-			return err
+			return cmp.Or(c.awaitResult(c.bc.After), err) // the client would repeat earlier messages without their confirmations
 		}
 		c.bc.CountRefused(c.message(p))
 		err = nil

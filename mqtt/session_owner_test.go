@@ -509,9 +509,9 @@ func TestImportedSessionGainsNoSubscriptionOfAnotherUser(t *testing.T) {
 				g, guard, none := serveGuarded(t, Options{VirtualTopics: virtual}), guardWith("sales"), []string{"none"}
 				guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Topic, Pattern: "eve", Read: none, Admin: none})
 				g.guard.Store(guard)
-				guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Queue, Pattern: "Consumer.*.VirtualTopic.eve", Read: none, Admin: none},
-					access.Entry{Kind: access.Topic, Pattern: "VirtualTopic.eve", Read: none})
-				for i, s := range [][2]string{{"root", "sales/x"}, {"bob", "sales/y"}, {"eve", "eve"}, {"eve", "eve"}} {
+				guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Queue, Pattern: "Consumer.*.VirtualTopic.eve.>", Read: none, Admin: none},
+					access.Entry{Kind: access.Topic, Pattern: "VirtualTopic.eve.>", Read: none})
+				for i, s := range [][2]string{{"root", "sales/x"}, {"bob", "sales/y"}, {"eve", "eve"}, {"eve", "eve"}, {"eve", "eve/#"}} {
 					c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: s[0], Password: "pw"}, noOutlet{})
 					if err != nil {
 						t.Fatal(err)
@@ -560,7 +560,8 @@ func TestMessageToAnEvictedTopicIsNotConfirmed(t *testing.T) {
 		g.Node, g.address = serve(t, broker.Config{Access: g.guard.Load, NoAdvisories: true, Limits: broker.Limits{Quotas: &limits.Quotas{UnusedTopics: 8}}}, Options{})
 		root, _ := login(t, g.address, "root", asUser("root"))
 		root.publish("in/t", "creates the topic")
-		device, _ := login(t, g.address, "device", asUser("eve"))
+		root.publish("in/will", "creates the topic")
+		device, _ := login(t, g.address, "device", asUser("eve"), withWill(wire.Publish{Topic: "in/will", QoS: 1, Payload: []byte("gone")}))
 		device.publish("in/missing", "dropped, as in ActiveMQ")
 		for i := range 32 {
 			root.publish(fmt.Sprint("sales/", i), "displaces the topic")
@@ -570,8 +571,15 @@ func TestMessageToAnEvictedTopicIsNotConfirmed(t *testing.T) {
 		device.publish("sales/x", "QoS 0 has not ended the connection")
 		for qos := byte(1); qos <= 2; qos++ {
 			p, _ := login(t, g.address, fmt.Sprint("device", qos), asUser("eve"))
-			p.send(&wire.Publish{Topic: "in/t", QoS: qos, ID: 1})
+			root.publish("in/used", "creates the topic")
+			p.send(&wire.Publish{Topic: "in/used", QoS: 1, ID: 1, Retain: true, Payload: []byte("waits for the log")}, &wire.Publish{Topic: "in/t", QoS: qos, ID: 2})
+			if id := p.wantAck(wire.TypePuback); id != 1 {
+				t.Errorf("message %d is confirmed", id)
+			}
 			p.wantEnd()
 		}
+		root.subscribe(0, "+/will")
+		device.Close()
+		root.receive("in/will", "gone")
 	})
 }
