@@ -69,7 +69,14 @@ func (c *localConn) awaitsMirror(d message.Destination, err error) bool {
 		return x == nil
 	}
 	o := ownershipOf(x)
-	o.contested = cmp.Or(o.contested, now)
+	if o.contested.IsZero() { // the client stops at its first refusal, so the time starts for all its destinations
+		client := d.Name[:strings.LastIndex(d.Name, ":")+1]
+		for other, y := range reg.temps {
+			if other == d || client != "" && strings.HasPrefix(other.Name, client) {
+				ownershipOf(y).contested = cmp.Or(ownershipOf(y).contested, now)
+			}
+		}
+	}
 	return now.Sub(o.contested) < mirrorContest
 }
 
@@ -270,7 +277,7 @@ type ownership struct {
 	carriedOver atomic.Bool            // the destination was detached or handed over with all its messages
 	persistent  atomic.Bool            // a persistent message was routed to the queue
 	via         atomic.Pointer[string] // see Conn.MirrorTemp; nil if it was never announced
-	contested   time.Time              // when awaitsMirror first saw it; guarded by the registry's lock
+	contested   time.Time              // when awaitsMirror first saw its client; guarded by the registry's lock
 }
 
 // added returns the event for the creation of the destination d.

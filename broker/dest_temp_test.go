@@ -185,14 +185,16 @@ func TestReturningClientAwaitsTheEndOfAMirror(t *testing.T) {
 			return err
 		}
 		bridge, requester := r.connectAs(ConnInfo{Via: "[a]"}), r.connectAs(ConnInfo{Resumes: true})
-		r.must(cmp.Or(create(bridge, "deleted"), create(bridge, "kept"), create(r.connect(""), "taken")))
+		r.must(cmp.Or(create(bridge, "deleted"), create(bridge, "ID:a:1:1"), create(bridge, "ID:a:1:2"), create(bridge, "ID:b:1:1"), create(r.connect(""), "taken")))
 		wantKind(t, create(requester, "taken"), KindInUse)
-		wantKind(t, create(r.connect(""), "kept"), KindInUse)
+		wantKind(t, create(r.connect(""), "ID:a:1:1"), KindInUse)
 
 		time.AfterFunc(mirrorPause/2, func() { _ = bridge.c.DeleteTemp(message.Destination{Kind: message.TempQueue, Name: "deleted"}) })
 		r.must(create(requester, "deleted"))
-		wantKind(t, create(requester, "kept"), KindUnknown)
+		wantKind(t, create(requester, "ID:a:1:1"), KindUnknown)
 		time.Sleep(mirrorContest)
-		wantKind(t, create(requester, "kept"), KindInUse)
+		wantKind(t, create(requester, "ID:a:1:1"), KindInUse)
+		wantKind(t, create(requester, "ID:a:1:2"), KindInUse)
+		wantKind(t, create(requester, "ID:b:1:1"), KindUnknown)
 	})
 }
