@@ -1,8 +1,11 @@
 package bridge
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -114,5 +117,19 @@ func TestDeletedTemporaryNameIsForgotten(t *testing.T) {
 	apply("ID:ann:1:mirrored", wire.RemoveDestination)
 	if len(f.mu.temps) != 1 || len(f.mu.deletedTemps) != 1 {
 		t.Errorf("the flow keeps %v, want only the mirrored queue", f.mu.deletedTemps)
+	}
+}
+
+func TestNameInAnotherEncodingLogsAWarning(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, "near"), start(t, "far")
+	var log strings.Builder
+	near.network.near.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	far.consume(far.client(), client.Spec{Destination: "/queue/caf\xe9"})
+	near.connect(far)
+	near.awaitConsumers("queue://caf\uFFFD", 1)
+	near.network.Stop()
+	if !strings.Contains(log.String(), "a bridge carries only names in UTF-8") {
+		t.Errorf("the log has no warning:\n%s", &log)
 	}
 }

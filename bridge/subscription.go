@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/peer"
@@ -227,6 +228,9 @@ func (f *flow) subscribe(d *demand) {
 	f.mu.byNumber[d.number], d.opened = d, f.dedup.confirmed.Load()
 	if d.refused {
 		f.createMirror(d.info.Destination)
+	}
+	if name := d.info.Destination.Name; strings.ContainsRune(name, utf8.RuneError) { // OpenWire has replaced the invalid bytes
+		f.warnOnce("A consumer can miss the messages of other brokers", "a bridge carries only names in UTF-8: change the client's encoding", "destination", name)
 	}
 	if id := f.ownSession(d); id != nil {
 		_ = f.from.Send(&wire.SessionInfo{SessionID: id}, nil) // an error shows in the response to the next command
