@@ -177,6 +177,9 @@ func (c *connection) readFailed(err error) {
 	case ending || c.bc == nil:
 		c.end(err)
 	case errors.Is(err, wire.ErrMalformed), errors.Is(err, wire.ErrTooLarge):
+		if !c.Turns.Blocked() {
+			c.awaitConfirmations()
+		}
 		c.detachSession()
 		c.fail(err)
 		c.closeAfterLastPacket()
