@@ -21,8 +21,8 @@ type principal struct {
 	guard *access.Guard
 	user  *access.Identity
 
-	// anyTopic lets deferred work create its topic. A topic that existed when the work was
-	// accepted may have been evicted, or may date from a release that stored no topics.
+	// anyTopic lets a scheduled message create its topic. A topic that existed when the message
+	// was scheduled may have been evicted, or may date from a release that stored no topics.
 	anyTopic bool
 
 	record  string // set if an edge has authenticated the user; see access.Identity.Record

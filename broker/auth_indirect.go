@@ -240,18 +240,14 @@ func (r *master) onBehalfOf(record string) *localConn {
 }
 
 func (c *localConn) SendDeferred(ctx context.Context, m *message.Message) error {
-	return c.r.sendDeferred(ctx, c.userRecord(), c.info.ClientID, m, false)
+	return c.r.sendDeferred(ctx, c.userRecord(), c.info.ClientID, m)
 }
 
-// sendDeferred sends a message for a recorded user. checked means that the user could send it when the broker accepted it.
-func (r *master) sendDeferred(ctx context.Context, record, clientID string, m *message.Message, checked bool) error {
+func (r *master) sendDeferred(ctx context.Context, record, clientID string, m *message.Message) error {
 	if r.ctx.Err() != nil {
 		return &Error{Kind: KindNotMaster, Op: "send", Detail: "this node is not the master"}
 	}
 	user := r.onBehalfOf(record)
-	if p := user.principal.Load(); p != nil {
-		p.anyTopic = checked && r.registry.stored.evicted()
-	}
 	user.info.ClientID = clientID // lets the client's own No Local subscriptions recognize the message
 	defer user.Close()
 	defer context.AfterFunc(ctx, user.cancel)() // ends a send that flow control has blocked

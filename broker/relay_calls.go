@@ -315,7 +315,7 @@ func (rc *relayConn) sendDeferred(a deferredSend) error {
 	rc.mu.Lock()
 	rc.cancelDeferred = cancel
 	rc.mu.Unlock()
-	return r.sendDeferred(ctx, a.Login.Record, a.Login.ClientID, m, false)
+	return r.sendDeferred(ctx, a.Login.Record, a.Login.ClientID, m)
 }
 
 // subscribed is the result of the call Subscribe.

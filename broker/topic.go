@@ -513,7 +513,7 @@ func (t *topic) unused() bool {
 			}
 		}
 	}
-	return true
+	return !t.r.wills.keeps(t.dest.Name)
 }
 
 // limitUnusedTopics enforces the limit on unused topics, and is called before a topic is created.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/handover"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/sleep"
@@ -71,6 +72,7 @@ type will struct {
 	client string
 	from   *localConn // nil for a will that the previous master has handed over
 	record string     // the user; set when the connection closes
+	topics []string   // see wills.keep
 	size   int
 	state  willState
 
@@ -95,6 +97,9 @@ type wills struct {
 	publishing willCount
 	progress   chan struct{} // closed when a publication ends; nil if no goroutine waits
 	stopped    bool          // no further will is published
+
+	keptMu sync.Mutex     // no other lock is taken while it is held
+	kept   map[string]int // for each topic, the wills that keep it from eviction
 }
 
 // A willCount counts the wills in one state.
@@ -118,7 +123,43 @@ func (ws *wills) add(client string, from *localConn, value Will) *will {
 	}
 	w := &will{Will: value, client: client, from: from, size: value.Message.Size()}
 	ws.byClient[client] = w
+	w.topics = ws.topicsNeededBy(w)
+	ws.keep(w, 1)
 	return w
+}
+
+// topicsNeededBy returns the topics on the route of a will that its user may be unable to create again.
+func (ws *wills) topicsNeededBy(w *will) (names []string) {
+	if w.from != nil && !w.from.authEnabled() {
+		return nil
+	}
+	rt, err := ws.r.plannedRoute(ws.r.dotted(w.Message.Destination))
+	if err != nil {
+		return nil // the publication reports the error
+	}
+	for _, l := range rt.toTopics {
+		if w.from == nil || w.from.may(access.Create, l.to) != nil {
+			names = append(names, l.to.Name)
+		}
+	}
+	return names
+}
+
+// keep counts a will for its topics, which no limit then evicts.
+func (ws *wills) keep(w *will, n int) {
+	ws.keptMu.Lock()
+	defer ws.keptMu.Unlock()
+	for _, name := range w.topics {
+		if put(&ws.kept, name, ws.kept[name]+n); ws.kept[name] == 0 {
+			delete(ws.kept, name)
+		}
+	}
+}
+
+func (ws *wills) keeps(topic string) bool {
+	ws.keptMu.Lock()
+	defer ws.keptMu.Unlock()
+	return ws.kept[topic] > 0
 }
 
 // enter changes the state of a will. mu is held.
@@ -130,7 +171,11 @@ func (ws *wills) enter(w *will, state willState) {
 	ws.count(w, -1)
 	w.state = state
 	ws.count(w, 1)
-	if state == willEnded && ws.byClient[w.client] == w {
+	if state != willEnded {
+		return
+	}
+	ws.keep(w, -1)
+	if w.topics = nil; ws.byClient[w.client] == w {
 		delete(ws.byClient, w.client)
 	}
 }
@@ -324,7 +369,7 @@ func (ws *wills) send(ctx context.Context, w *will) willState {
 		if w.from == nil {
 			r.restoreNoLocal(ctx, w.client)
 		}
-		err = r.sendDeferred(ctx, record, w.client, m, true)
+		err = r.sendDeferred(ctx, record, w.client, m)
 		mayBeSent = KindOf(err) == KindUnknown
 	}
 	switch handedOver := errors.Is(context.Cause(ctx), errWillHandedOver); {

@@ -581,5 +581,12 @@ func TestMessageToAnEvictedTopicIsNotConfirmed(t *testing.T) {
 		root.subscribe(0, "+/will")
 		device.Close()
 		root.receive("in/will", "gone")
+		synctest.Wait()
+		for i := range 32 {
+			root.publish(fmt.Sprint("sales/", i), "displaces the topic of the published will")
+		}
+		late, _ := login(t, g.address, "device", asUser("eve"))
+		late.send(&wire.Publish{Topic: "in/will", QoS: 1, ID: 1})
+		late.wantEnd()
 	})
 }
