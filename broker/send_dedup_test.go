@@ -117,15 +117,19 @@ func TestForwardedTopicMessageReachesEachSubscriberOnce(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Audit = true })} })
 	topic := topicNamed("a.x")
 	bridge, exact, wide, late := r.connect(""), r.connect(""), r.connect(""), r.connect("")
+	copies, selecting := int32(0), r.connect("")
 	forward := func(sequence uint64, body string) {
+		copies++
 		r.must(wait(t, func(done func(error)) {
-			r.must(bridge.c.SendFrom(Producer{Name: "p", Sequence: sequence, Forwarded: true}, persistent(topic, body), nil, done))
+			r.must(bridge.c.SendFrom(Producer{Name: "p", Sequence: sequence, Forwarded: true}, persistent(topic, body).With("copy", copies), nil, done))
 		}))
 	}
 	exact.subscribe(Spec{Destination: topic})
 	wide.subscribe(Spec{Destination: topicNamed("a.>")})
+	selecting.subscribe(Spec{Destination: topic, Selector: "copy = 2"})
 	forward(1, "1")
 	forward(1, "1")
+	selecting.expect("1")
 	late.subscribe(Spec{Destination: topic})
 	forward(1, "1")
 	forward(2, "2")

@@ -163,8 +163,8 @@ func (a *topicAudit) repeats(l *source, m *message.Message) bool {
 	if a == nil || !l.audits(m) {
 		return false
 	}
-	opened := l.sub.opened.Load()
-	return opened != 0 && opened <= a.earlierCopy || a.has(l)
+	opened := l.sub.opened.Load() // a selector may have rejected the earlier copy, because dead letters share an id
+	return opened != 0 && opened <= a.earlierCopy && l.sub.selector == nil || a.has(l)
 }
 
 // audits reports whether the copy m replaces the message's copies in other topics. A bridge needs the copy of each topic.

@@ -153,7 +153,7 @@ var policyKeys = []Key{
 	policyNumber("maxExpirePageSize", "400", 0, math.MaxInt32, func(p *Policy) *int { return &p.ExpirePage },
 		"Maximum number of messages per expiry scan. With 0, the scan skips the messages that are only on disk."),
 	onPolicy(Key{Name: "enableAudit", Type: "true or false", Default: "true", Since: version04, set: boolean(func(t *target) *bool { return &t.policy.Audit }),
-		Doc: "Whether a non-durable subscriber gets only one copy of a message that goes to several of its topics, or that a bridge repeats. Without a matching entry, it gets each copy. Resent messages are always detected."}),
+		Doc: "Whether a non-durable subscriber gets only one copy of a message that goes to several of its topics, or that a bridge repeats. Without a matching entry, it gets each copy. A subscriber with a selector gets each repeat. Resent messages are always detected."}),
 
 	policyNumber("windowMessages", "2000", 1, math.MaxInt32, func(p *Policy) *int { return &p.WindowMessages },
 		"Number of a queue's messages that are kept in memory for dispatch. The other messages stay on disk. Quorate only."),
