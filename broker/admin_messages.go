@@ -149,7 +149,10 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		sub := r.subscriptionNamed(m)
 		_, unrouted := m.Property(propUnrouted)
-		if !retryable(m) || sub == nil && !unrouted && !r.canRetry(m) {
+		if !retryable(m) {
+			return nil, errorf(KindInvalidDestination, op, "the original destination is unknown or temporary: move the message instead")
+		}
+		if sub == nil && !unrouted && !r.canRetry(m) {
 			return nil, nil
 		}
 		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m))}

@@ -375,3 +375,15 @@ func TestMoveKeepsPropertiesAfterTheCause(t *testing.T) {
 		}
 	})
 }
+
+func TestRetryNamesAMissingOrigin(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r := newRig(t, nil)
+		r.connect("").send(persistent(sharedDLQ, "1").With(propCause, "failed"), nil)
+		var review Review
+		c, err := r.b.SendBack(WithReview(t.Context(), &review), dlq, Selection{})
+		if r.must(err); c.Left != 1 || !strings.Contains(review.Cause, "original destination is unknown") {
+			t.Errorf("the retry reports %+v, because %s", c, review.Cause)
+		}
+	})
+}
