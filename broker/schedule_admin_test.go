@@ -70,6 +70,7 @@ func TestCancelByMessageID(t *testing.T) {
 // name the bin entry has.
 func withJobRestoredByAnEarlierRelease(t *testing.T) *rig {
 	r := newRig(t, withBin)
+	synctest.Wait() // this master must not find the job when it starts
 	r.connect("").send(scheduledAs("job"), nil)
 	r.must(r.b.RemoveJob(t.Context(), "job"))
 	bin := r.st.InBin()[0].ID
