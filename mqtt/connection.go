@@ -140,13 +140,13 @@ func (c *connection) route(p wire.Packet) bool {
 		c.handleAck(p)
 	case *wire.Ping:
 		if p.Kind != wire.TypePingreq {
-			c.fail(protocolErrorf(badSequence, "a client must not send %s", p.Type()))
+			c.reject(protocolErrorf(badSequence, "a client must not send %s", p.Type()))
 			return false
 		}
 		c.push(item{packet: &wire.Ping{Kind: wire.TypePingresp}})
 	case *wire.Disconnect:
 		if p.Kind == wire.TypeAuth { // CONNECT named no authentication method
-			c.fail(protocolErrorf(badSequence, "received AUTH, but CONNECT named no authentication method [MQTT5 4.12]"))
+			c.reject(protocolErrorf(badSequence, "received AUTH, but CONNECT named no authentication method [MQTT5 4.12]"))
 			return false
 		}
 		c.applyDisconnect(p)
@@ -159,7 +159,7 @@ func (c *connection) route(p wire.Packet) bool {
 	case *wire.Subscribe, *wire.Unsubscribe:
 		c.request(p)
 	default:
-		c.fail(protocolErrorf(badSequence, "unexpected %s after CONNECT", p.Type()))
+		c.reject(protocolErrorf(badSequence, "unexpected %s after CONNECT", p.Type()))
 		return false
 	}
 	return c.WaitForWriter(maxAnswers) || !c.ended() // keep reading after a failed write, because a DISCONNECT may still be unread
@@ -177,11 +177,7 @@ func (c *connection) readFailed(err error) {
 	case ending || c.bc == nil:
 		c.end(err)
 	case errors.Is(err, wire.ErrMalformed), errors.Is(err, wire.ErrTooLarge):
-		if !c.Turns.Blocked() {
-			c.awaitConfirmations()
-		}
-		c.detachSession()
-		c.fail(err)
+		c.reject(err)
 		c.closeAfterLastPacket()
 	case errors.As(err, &ne) && ne.Timeout():
 		c.detachSession()
@@ -231,6 +227,7 @@ func (c *connection) closeAfterLastPacket() {
 	c.mu.Unlock()
 	if ending {
 		c.Discard()
+		c.Answer(func() {}) // a large packet can end the discarding before the writer has finished
 	}
 	c.end(nil)
 }

@@ -6,7 +6,6 @@ import (
 	"hash/crc32"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/session"
@@ -32,7 +31,6 @@ func (c *connection) publish(p *wire.Publish) (err error) {
 		err = checkPublish(p)
 	}
 	if err != nil && !refusesMessage(err) {
-		c.awaitConfirmations()
 		return err
 	}
 	if p.QoS > 0 && !c.Accept() {
@@ -76,31 +74,12 @@ func (c *connection) refuseMessage(p *wire.Publish, done func(error), err error)
 	}
 	if c.version < wire.V5 {
 		if !forbidden(p.QoS, err) {
-			c.awaitConfirmations()
 			return err
 		}
 		c.bc.CountRefused(c.message(p))
 		err = nil
 	}
 	return c.answerInOrder(done, err)
-}
-
-// confirmationTimeout limits awaitConfirmations, because flow control can block a message at the master.
-const confirmationTimeout = 5 * time.Second
-
-// awaitConfirmations precedes the end of a connection for a bad packet. The client would otherwise repeat
-// its earlier messages with each attempt to send that packet.
-func (c *connection) awaitConfirmations() {
-	if !c.confirms.Load() {
-		return
-	}
-	confirmed := make(chan struct{})
-	c.bc.After(func(error) { close(confirmed) })
-	select {
-	case <-confirmed:
-	case <-c.Over:
-	case <-time.After(confirmationTimeout):
-	}
 }
 
 // forbidden reports whether MQTT 3 drops a refused message. MQTT allows an acknowledgement for a missing permission

@@ -1,6 +1,10 @@
 package mqtt
 
-import "github.com/quorate/quorate/mqtt/wire"
+import (
+	"time"
+
+	"github.com/quorate/quorate/mqtt/wire"
+)
 
 // request handles a packet that may block, in order with earlier requests. Flow control can block a
 // PUBLISH, and a new subscription waits for the log.
@@ -42,7 +46,35 @@ func (c *connection) handle(p wire.Packet) {
 		c.endOnFailover(err)
 	default:
 		c.Turns.Close()
+		c.awaitConfirmations()
 		c.detachSession()
 		c.fail(err)
+	}
+}
+
+// reject ends the connection for a packet that the reader cannot pass on.
+func (c *connection) reject(err error) {
+	if !c.Turns.Blocked() {
+		c.awaitConfirmations()
+	}
+	c.detachSession()
+	c.fail(err)
+}
+
+// confirmationTimeout limits awaitConfirmations, because flow control can block a message at the master.
+const confirmationTimeout = 5 * time.Second
+
+// awaitConfirmations precedes the end of a connection for a bad packet. The client would otherwise repeat
+// its earlier messages with each attempt to send that packet.
+func (c *connection) awaitConfirmations() {
+	if !c.confirms.Load() {
+		return
+	}
+	confirmed := make(chan struct{})
+	c.bc.After(func(error) { close(confirmed) })
+	select {
+	case <-confirmed:
+	case <-c.Over:
+	case <-time.After(confirmationTimeout):
 	}
 }

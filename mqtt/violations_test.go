@@ -114,12 +114,17 @@ func TestViolations(t *testing.T) {
 
 // A client repeats its unconfirmed messages with each attempt to send the bad one.
 func TestMessagesBeforeABadPacketAreConfirmed(t *testing.T) {
-	for name, bad := range map[string]wire.Publish{"too large": {Topic: "t", Payload: make([]byte, 2000)}, "wildcard": {Topic: "t/#"}} {
+	for name, bad := range map[string]wire.Packet{
+		"too large": &wire.Publish{Topic: "t", Payload: make([]byte, 2000)},
+		"wildcard":  &wire.Publish{Topic: "t/#"},
+		"filter":    &wire.Subscribe{ID: 2, Filters: []wire.Filter{{Topic: "#/t"}}},
+		"sequence":  &wire.Ping{Kind: wire.TypePingresp},
+	} {
 		t.Run(name, func(t *testing.T) {
 			solo.Test(t, func(t *testing.T) {
 				_, address := serve(t, broker.Config{}, Options{MaxPacket: 1000})
 				p, _ := login(t, address, "device")
-				p.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Retain: true, Payload: []byte("waits for the log")}, &bad)
+				p.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Retain: true, Payload: []byte("waits for the log")}, bad)
 				p.wantAck(wire.TypePuback)
 				p.wantEnd()
 			})
