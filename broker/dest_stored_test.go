@@ -121,6 +121,26 @@ func (r *rig) evictTopics() {
 	m.evictIdleTopics()
 }
 
+// A will keeps its topics only for a user who could not create them again, and only up to a limit.
+func TestWillKeepsItsTopics(t *testing.T) {
+	for user, want := range map[string]int{"root": 0, "w": 8} {
+		simulate(t, user, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withPermissions(c)
+				c.Limits.Quotas = &limits.Quotas{UnusedTopics: 8}
+			})
+			device, ws := r.login(user), &r.b.current().wills
+			r.must(device.c.SetWill(&Will{Message: persistent(topicNamed("t.0,t.1,t.2,t.3,t.4,t.5,t.6,t.7,t.8"), "gone")}, false))
+			if len(ws.kept) != want {
+				t.Errorf("the will keeps %v, want %d topics", ws.kept, want)
+			}
+			if device.c.RevokeWill(); len(ws.kept) != 0 {
+				t.Errorf("the revoked will keeps %v", ws.kept)
+			}
+		})
+	}
+}
+
 // A reload can add permissions later.
 func TestEvictionIsRecordedWithoutPermissions(t *testing.T) {
 	simulate(t, "", func(t *testing.T) {

@@ -258,7 +258,7 @@ func (c *resumingConn) restoreWill() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if !conn.will.closed {
-		ws.add(conn.info.ClientID, conn, *w)
+		ws.add(conn.info.ClientID, conn, conn.principal.Load(), *w)
 	}
 }
 

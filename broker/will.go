@@ -117,41 +117,47 @@ func (ws *wills) init(r *master) {
 }
 
 // add registers a will, and discards an earlier will of the client. mu is held.
-func (ws *wills) add(client string, from *localConn, value Will) *will {
+func (ws *wills) add(client string, from *localConn, user *principal, value Will) *will {
 	if old := ws.byClient[client]; old != nil && old.state != willPublishing {
 		ws.enter(old, willEnded)
 	}
 	w := &will{Will: value, client: client, from: from, size: value.Message.Size()}
 	ws.byClient[client] = w
-	w.topics = ws.topicsNeededBy(w)
-	ws.keep(w, 1)
+	ws.keep(w, ws.r.topicsNeededBy(user, value.Message.Destination))
 	return w
 }
 
-// topicsNeededBy returns the topics on the route of a will that its user may be unable to create again.
-func (ws *wills) topicsNeededBy(w *will) (names []string) {
-	if w.from != nil && !w.from.authEnabled() {
+// topicsNeededBy returns the topics on the route to d that a user could not create again.
+func (r *master) topicsNeededBy(p *principal, d message.Destination) (names []string) {
+	if p == nil {
 		return nil
 	}
-	rt, err := ws.r.plannedRoute(ws.r.dotted(w.Message.Destination))
+	rt, err := r.plannedRoute(r.dotted(d))
 	if err != nil {
 		return nil // the publication reports the error
 	}
 	for _, l := range rt.toTopics {
-		if w.from == nil || w.from.may(access.Create, l.to) != nil {
+		if p.guard.Check(p.user, access.Create, access.Destination{Kind: access.Topic, Name: l.to.Name}) != nil {
 			names = append(names, l.to.Name)
 		}
 	}
 	return names
 }
 
-// keep counts a will for its topics, which no limit then evicts.
-func (ws *wills) keep(w *will, n int) {
+// keep replaces the topics that a will keeps from eviction. All wills together keep no more than the limit on unused topics.
+func (ws *wills) keep(w *will, topics []string) {
 	ws.keptMu.Lock()
 	defer ws.keptMu.Unlock()
 	for _, name := range w.topics {
-		if put(&ws.kept, name, ws.kept[name]+n); ws.kept[name] == 0 {
+		if ws.kept[name]--; ws.kept[name] == 0 {
 			delete(ws.kept, name)
+		}
+	}
+	w.topics = nil
+	for _, name := range topics {
+		if ws.kept[name] > 0 || len(ws.kept) < ws.r.registry.resources.quotas.UnusedTopics {
+			put(&ws.kept, name, ws.kept[name]+1)
+			w.topics = append(w.topics, name)
 		}
 	}
 }
@@ -174,8 +180,7 @@ func (ws *wills) enter(w *will, state willState) {
 	if state != willEnded {
 		return
 	}
-	ws.keep(w, -1)
-	if w.topics = nil; ws.byClient[w.client] == w {
+	if ws.keep(w, nil); ws.byClient[w.client] == w {
 		delete(ws.byClient, w.client)
 	}
 }
@@ -205,7 +210,7 @@ func (ws *wills) set(c *localConn, value *Will, continues bool) error {
 		case old == nil && (value == nil || c.will.revoked):
 			return nil
 		case old == nil && ws.publishing.hasRoom(0):
-			ws.add(c.info.ClientID, c, *value)
+			ws.add(c.info.ClientID, c, c.principal.Load(), *value)
 			return nil
 		case old == nil && ctx.Err() != nil:
 			return errorf(KindResourceLimit, op, "flow control has blocked %d wills with %d bytes, and the limit is %d wills or %d bytes",
@@ -462,8 +467,9 @@ func (ws *wills) takeOver(all []*handover.Will) {
 	now, wallNow := time.Now(), ws.r.now()
 	localTime := func(t int64) time.Time { return now.Add(time.Duration(max(t-wallNow, 0)) * time.Millisecond) }
 	for _, c := range all {
-		w := ws.add(c.Client, nil, Will{c.Message, c.Delay})
-		w.record, w.due, w.graceEnd = cmp.Or(c.UserRecord, byClaim), localTime(c.Due), localTime(c.GraceEnd) // 0.3 records no claim
+		record := cmp.Or(c.UserRecord, byClaim) // 0.3 records no claim
+		w := ws.add(c.Client, nil, ws.r.principalFor(record), Will{c.Message, c.Delay})
+		w.record, w.due, w.graceEnd = record, localTime(c.Due), localTime(c.GraceEnd)
 		if c.GraceEnd != 0 {
 			w.graceEnd = now.Add(max(w.graceEnd.Sub(now), 2*gateTimeout)) // the edges must have time to resume
 		}
