@@ -224,9 +224,13 @@ func (c *connection) takeRefusal(id uint16) bool {
 
 // release handles a PUBREL, which completes an inbound QoS 2 exchange [MQTT-4.3.3].
 func (c *connection) release(id uint16) {
+	answer := item{ack: wire.TypePubcomp, id: id, answer: true}
+	if c.version >= wire.V5 && c.takeRefusal(id) { // Paho for Python ignores the code of PUBREC, and reports this one
+		answer.code = wire.IdentifierNotFound
+	}
 	done := func(err error) {
 		if err == nil {
-			c.push(item{ack: wire.TypePubcomp, id: id, answer: true})
+			c.push(answer)
 		}
 	}
 	note := c.received[id]

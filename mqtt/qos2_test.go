@@ -572,3 +572,22 @@ func TestSpellingsOfDollarTopics(t *testing.T) {
 		})
 	}
 }
+
+// A client that releases a refused message must not be told of a success.
+func TestReleaseOfARefusedMessageFails(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p, _ := login(t, address, "device", func(c *wire.Connect) { c.Version = wire.V5 })
+		for _, c := range []struct {
+			topic string
+			want  wire.Code
+		}{{"$reserved", wire.IdentifierNotFound}, {"t", 0}} {
+			p.send(&wire.Publish{Topic: c.topic, QoS: 2, ID: 1})
+			want[*wire.Ack](p)
+			p.ack(wire.TypePubrel, 1)
+			if got := want[*wire.Ack](p); got.Kind != wire.TypePubcomp || got.Code != c.want {
+				t.Errorf("the release for %s has the answer %+v", c.topic, got)
+			}
+		}
+	})
+}

@@ -526,7 +526,7 @@ var scenarios = map[string]scenario{
 		s.send(wire.Publish{Topic: "t", QoS: 2}, "x")
 		answers := map[wire.Packet]wire.Code{
 			&wire.Ack{Kind: wire.TypePubrec, ID: p.receive("t", "x").ID}: wire.Success,
-			&wire.Ack{Kind: wire.TypePubrel, ID: 1}:                      wire.Success,
+			&wire.Ack{Kind: wire.TypePubrel, ID: 2}:                      wire.Success,
 			&wire.Publish{Topic: "$x", QoS: 1, ID: 1}:                    wire.NotAuthorized,
 			&wire.Publish{Topic: "$x", QoS: 2, ID: 1}:                    wire.NotAuthorized,
 		}
