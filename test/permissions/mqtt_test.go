@@ -146,6 +146,7 @@ func TestCleanStartIsRetriedAsItsOwnUser(t *testing.T) {
 	d := f.connectMQTT("root", wire.Connect{ClientID: "till"}, math.MaxUint32)
 	d.ask(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "shop/news", QoS: 1}}})
 	leave(d)
+	f.must(f.Broker.Create(f.context(), queue(prefix+"public.busy"))) // ann may not add a queue to root's session
 	c, err := f.Broker.Connect(broker.ConnInfo{User: "ann", Password: password}, discardOutlet{})
 	f.must(err)
 	_, err = c.Subscribe(broker.Spec{Destination: queue(prefix + "public.busy")})
