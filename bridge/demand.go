@@ -190,13 +190,18 @@ func (t *table) add(info *wire.ConsumerInfo) {
 		if t.terms.DynamicOnly && isListed(info) && t.findOverlapping(dest, (*demand).durable) == nil {
 			continue // with dynamicOnly, an offline subscriber keeps an existing subscription but does not create one
 		}
-		for _, d := range t.covering(dest) { // the target announces a consumer again if its filter changes
-			if old := d.members[*info.ConsumerID].info; old != nil && old.QueueFilter() != info.QueueFilter() && !isTopic(dest) {
+		known := false // a consumer that opens while the bridge starts can be announced twice
+		for _, d := range t.covering(dest) {
+			switch old := d.members[*info.ConsumerID].info; {
+			case old == nil || isTopic(dest):
+			case old.QueueFilter() != info.QueueFilter(): // the target announces a consumer again if its filter changes
 				d.removeConsumer(*info.ConsumerID)
 				t.invalidate(d)
+			case dest == *d.info.Destination && !t.shares(d, info, dest) && !t.hides(d, info):
+				known = true
 			}
 		}
-		if t.serves(info, destination(&dest)) {
+		if t.serves(info, destination(&dest)) && !known {
 			t.assign(info, dest)
 		}
 	}

@@ -82,6 +82,15 @@ func TestDemand(t *testing.T) {
 		"consumers share one":  {steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a"},
 		"a queue with a name":  {steps: func(s *scenario) { s.addConsumer(1, "queue://a/=s") }, want: "queue://a"},
 		"one consumer remains": {steps: func(s *scenario) { s.addConsumer(1, "queue://a"); s.addConsumer(2, "queue://a"); s.removeConsumer(1) }, want: "queue://a"},
+		"distant consumer is announced twice": {terms: func(t *Terms) { t.ConsumerTTL = 2 }, steps: func(s *scenario) {
+			s.addConsumer(1, "queue://a", "third")
+			s.addConsumer(1, "queue://a", "third")
+		}, want: "queue://a"},
+		"unshared consumer is announced twice": {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) {
+			s.addConsumer(1, "queue://a")
+			s.addConsumer(1, "queue://a")
+			s.addConsumer(2, "queue://a")
+		}, want: "queue://a, queue://a"},
 		"no consumer remains": {steps: func(s *scenario) {
 			s.addConsumer(1, "queue://a")
 			s.addConsumer(2, "queue://a")
