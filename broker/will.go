@@ -129,7 +129,7 @@ func (ws *wills) add(client string, from *localConn, user *principal, value Will
 
 // topicsNeededBy returns the topics on the route to d that a user could not create again.
 func (r *master) topicsNeededBy(p *principal, d message.Destination) (names []string) {
-	if p == nil {
+	if p == nil || p.guard.Permissions == nil {
 		return nil
 	}
 	rt, err := r.plannedRoute(r.dotted(d))
