@@ -400,7 +400,7 @@ func (c *localConn) mayAddDurable(want *store.Subscription) error {
 	return c.mayAddToSession(want.Client, session.IsSubscription(want.Name))
 }
 
-// mayAddToSession is mayAddDurable for any subscription or queue of a client id. ofMQTT means that the session takes it for its own.
+// mayAddToSession is mayAddDurable for any subscription or queue of a client id. ofMQTT means that it has an MQTT name.
 func (c *localConn) mayAddToSession(client string, ofMQTT bool) error {
 	notes, err := c.r.ownerNotes(client)
 	if len(notes) == 0 && ofMQTT { // an imported session has no owner

@@ -87,7 +87,7 @@ func (s *storedTopics) remove(name string) {
 	s.r.retained.state.set(brokerRecords, topicKeyPrefix+name, "")
 }
 
-// noteEviction precedes the removal of a topic that nobody has asked to delete. The registry's lock is held.
+// noteEviction records that a limit is about to remove a topic. The registry's lock is held.
 func (s *storedTopics) noteEviction(t *topic) {
 	if !isAdvisory(t.dest) && s.complete { // also without permissions, because a reload can add them
 		s.r.retained.state.set(brokerRecords, evictedKey, "1")

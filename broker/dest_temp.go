@@ -51,7 +51,7 @@ func (c *localConn) createTemp(want tempRequest) (message.Destination, error) {
 
 const (
 	mirrorPause   = time.Second // lets the deletion of a mirror arrive, and slows the client's attempts
-	mirrorContest = time.Minute // outlasts the time for which a broker keeps the destination of an absent client
+	maxMirrorWait = time.Minute // outlasts the time for which a broker keeps the destination of an absent client
 )
 
 // awaitsMirror reports whether err refuses a failover client its temporary destination, because a bridge still mirrors
@@ -69,15 +69,15 @@ func (c *localConn) awaitsMirror(d message.Destination, err error) bool {
 		return x == nil
 	}
 	o := ownershipOf(x)
-	if o.contested.IsZero() { // the client stops at its first refusal, so the time starts for all its destinations
+	if o.firstRefusal.IsZero() { // the client stops at its first refusal, so the time starts for all its destinations
 		client := d.Name[:strings.LastIndex(d.Name, ":")+1]
 		for other, y := range reg.temps {
 			if other == d || client != "" && strings.HasPrefix(other.Name, client) {
-				ownershipOf(y).contested = cmp.Or(ownershipOf(y).contested, now)
+				ownershipOf(y).firstRefusal = cmp.Or(ownershipOf(y).firstRefusal, now)
 			}
 		}
 	}
-	return now.Sub(o.contested) < mirrorContest
+	return now.Sub(o.firstRefusal) < maxMirrorWait
 }
 
 func (c *localConn) registerTemp(kind message.Kind, name, via string) (message.Destination, error) {
@@ -273,11 +273,11 @@ const unknownOwner = ""
 // An ownership names the connection that owns a temporary destination. The owner changes, under the
 // registry's lock, when the destination is detached or taken over.
 type ownership struct {
-	conn        atomic.Pointer[localConn]
-	carriedOver atomic.Bool            // the destination was detached or handed over with all its messages
-	persistent  atomic.Bool            // a persistent message was routed to the queue
-	via         atomic.Pointer[string] // see Conn.MirrorTemp; nil if it was never announced
-	contested   time.Time              // when awaitsMirror first saw its client; guarded by the registry's lock
+	conn         atomic.Pointer[localConn]
+	carriedOver  atomic.Bool            // the destination was detached or handed over with all its messages
+	persistent   atomic.Bool            // a persistent message was routed to the queue
+	via          atomic.Pointer[string] // see Conn.MirrorTemp; nil if it was never announced
+	firstRefusal time.Time              // when its returning client was first refused; guarded by the registry's lock
 }
 
 // added returns the event for the creation of the destination d.

@@ -192,7 +192,7 @@ func TestReturningClientAwaitsTheEndOfAMirror(t *testing.T) {
 		time.AfterFunc(mirrorPause/2, func() { _ = bridge.c.DeleteTemp(message.Destination{Kind: message.TempQueue, Name: "deleted"}) })
 		r.must(create(requester, "deleted"))
 		wantKind(t, create(requester, "ID:a:1:1"), KindUnknown)
-		time.Sleep(mirrorContest)
+		advance(maxMirrorWait)
 		wantKind(t, create(requester, "ID:a:1:1"), KindInUse)
 		wantKind(t, create(requester, "ID:a:1:2"), KindInUse)
 		wantKind(t, create(requester, "ID:b:1:1"), KindUnknown)

@@ -163,7 +163,8 @@ func (a *topicAudit) repeats(l *source, m *message.Message) bool {
 	if a == nil || !l.audits(m) {
 		return false
 	}
-	opened := l.sub.opened.Load() // a selector may have rejected the earlier copy, because dead letters share an id
+	// A selector may have rejected the earlier copy, because the dead letters of one message share an id.
+	opened := l.sub.opened.Load()
 	return opened != 0 && opened <= a.earlierCopy && l.sub.selector == nil || a.has(l)
 }
 
