@@ -43,7 +43,7 @@ var broker = []Limit{
 	{Resource: "Destinations¹", Scope: "broker", Value: Destinations, Key: "usage.maxDestinations",
 		Beyond: "Topics that have been unused for a minute are removed. If there are none, the request that needs a new destination is refused."},
 	{Resource: "Topics without a subscriber by name¹", Scope: "broker", Value: UnusedTopics, Key: "usage.maxUnusedTopics",
-		Beyond: "The least recently used topics are removed. Wildcard subscribers and retained messages are not affected. Creating a topic again needs the `admin` permission. Without it, an MQTT 3 message with QoS 1 or 2 closes its connection. A will keeps the topics that its user cannot create, up to a second limit of this size."},
+		Beyond: "The least recently used topics are removed. Wildcard subscribers and retained messages are not affected. Creating a topic again needs the `admin` permission. Without it, an MQTT 3 message with QoS 1 or 2 closes its connection. The topic of a will stays if the will's user cannot create it. The same limit applies separately to such topics."},
 	{Resource: "Durable subscriptions, including those of MQTT sessions¹", Scope: "broker", Value: Durables, Key: "usage.maxDurableSubscriptions",
 		Beyond: "A new subscription is refused."},
 	{Resource: "Consumers¹", Scope: "broker", Value: Consumers, Key: "usage.maxConsumers",
