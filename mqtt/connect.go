@@ -172,7 +172,9 @@ func (c *connection) connackProperties(p *wire.Connect) *wire.Properties {
 // as the packet is read, because the client may reconnect before its earlier packets are handled. A
 // normal disconnection discards the will [MQTT-3.14.4-3].
 func (c *connection) applyDisconnect(p *wire.Disconnect) {
-	c.disconnected = true
+	if c.disconnected = true; c.violated.Load() { // the connection has ended at an earlier packet
+		return
+	}
 	if p.Code == wire.Success {
 		c.bc.RevokeWill()
 	}

@@ -35,6 +35,7 @@ type connection struct {
 	confirms    atomic.Bool // the client has published with QoS 1 or 2
 	unconfirmed atomic.Bool // the client has published with QoS 0
 	exactlyOnce atomic.Bool // the reader has read a PUBLISH with QoS 2
+	violated    atomic.Bool // a request has failed, and ends the connection
 
 	// Set during CONNECT and constant afterwards.
 	version       wire.Version

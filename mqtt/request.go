@@ -45,6 +45,7 @@ func (c *connection) handle(p wire.Packet) {
 	case isFailover(err):
 		c.endOnFailover(err)
 	default:
+		c.violated.Store(true)
 		c.Turns.Close()
 		c.awaitConfirmations()
 		c.detachSession()
