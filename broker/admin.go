@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,7 +96,7 @@ func (b *Broker) Create(ctx context.Context, d message.Destination) error {
 	if d.Kind == message.Topic {
 		return r.registry.stored.declare(op, d)
 	}
-	_, err := r.queueFor(ctx, op, d, creator{byHand: true})
+	_, err := r.queueFor(ctx, op, d, creator{outsider: true})
 	return err
 }
 
@@ -188,8 +187,7 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	defer c.Close()
 	operator, _ := ctx.Value(operatorKey{}).(string)
 	c.scheduledBy = byOperator + operator
-	to := r.dotted(m.Destination)
-	if err := cmp.Or(checkTarget("send", to), r.checkSessionQueues("send", to)); err != nil {
+	if err := checkTarget("send", r.dotted(m.Destination)); err != nil {
 		return "", err
 	}
 	o := *m
@@ -254,7 +252,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 	r, box, err := b.lookupQueue(op, name)
 	if err == nil {
 		to = r.dotted(to)
-		err = cmp.Or(checkTarget(op, to), r.checkSessionQueues(op, to))
+		err = checkTarget(op, to)
 	}
 	if err == nil && (r.managesJobs(to) || r.answersStatistics(to)) {
 		err = errorf(KindInvalidDestination, op, "%s would execute the messages as requests instead of storing them", to)

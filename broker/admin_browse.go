@@ -572,7 +572,7 @@ func (z *bulkOp) plan(ctx context.Context, m *Seen, planned map[plannedTarget]vo
 func (r *master) queueOrStandIn(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	if ReviewOf(ctx).DryRun && d.Kind == message.Queue {
 		if _, err := r.lookupQueue(op, d.Name); err != nil {
-			return r.standIn(d, nil), nil
+			return r.standIn(d, nil), r.checkSessionQueue(op, d, by)
 		}
 	}
 	return r.queueFor(ctx, op, d, by)

@@ -123,9 +123,6 @@ func forwardTo(r *master, op string, from, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		c := r.readdressed(r.asCopy(m), from, to)
 		on := &outgoing{msg: c, forceStore: true}
-		if err := r.checkSessionQueues(op, to); err != nil {
-			return on, err
-		}
 		if err := r.route(ctx, op, on, r.scheduler.c); err != nil {
 			return on, err
 		}

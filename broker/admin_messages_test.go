@@ -534,6 +534,21 @@ func TestOthersCreateNoSecondQueueForAnMQTTFilter(t *testing.T) {
 	wantKind(t, cmp.Or(<-results, <-results), KindInUse)
 }
 
+func TestDueJobCreatesNoSecondQueueForAnMQTTFilter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		former := queueNamed("Consumer.k:AT_LEAST_ONCE.VirtualTopic.k")
+		r.connect("").send(delayed(former, "job", 1000), nil)
+		r.must(r.b.Delete(t.Context(), former.Name))
+		r.must(r.b.Create(t.Context(), queueNamed("Consumer.k:EXACTLY_ONCE.VirtualTopic.k")))
+		advance(time.Minute)
+		r.wantBodies("ActiveMQ.DLQ", "job")
+		if r.b.current().registry.has(former) {
+			t.Errorf("the job has created %s", former)
+		}
+	})
+}
+
 func TestMessageMovedToTheDeadLetterQueueDoesNotExpire(t *testing.T) {
 	for _, to := range []string{"ActiveMQ.DLQ", "parking"} {
 		simulate(t, to, func(t *testing.T) {

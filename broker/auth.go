@@ -324,7 +324,7 @@ func (c *localConn) mayCreate(d message.Destination) error {
 		}
 		return c.r.registry.stored.explain(err)
 	}
-	if err == nil && d.Kind == message.Queue && session.IsQueue(d.Name) && c.creator().byHand {
+	if err == nil && d.Kind == message.Queue && session.IsQueue(d.Name) && c.creator().outsider {
 		return c.mayAddToSession(session.ClientOf(d.Name), true)
 	}
 	return err

@@ -371,10 +371,8 @@ func (d *registry) endCreate(name string) {
 
 func (r *master) createQueue(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	defer r.registry.endCreate(d.Name)
-	if by.byHand {
-		if err := r.checkSessionQueues(op, d); err != nil {
-			return nil, err
-		}
+	if err := r.checkSessionQueue(op, d, by); err != nil {
+		return nil, err
 	}
 	b, taken, err := r.admitQueue(op, d, by)
 	if b != nil || err != nil {

@@ -235,19 +235,19 @@ const creatorKey = "creator"
 // for the configuration, an operator, or the broker when it moves a message that it has already
 // accepted. The limits do not apply to the zero value.
 type creator struct {
-	limited bool
-	user    string // see localConn.account
-	resumes bool   // a subscription is restored, so that not even MaxDestinations applies
-	byHand  bool   // an operator or an application of another protocol, which must not disturb an MQTT session
+	limited  bool
+	user     string // see localConn.account
+	resumes  bool   // a subscription is restored, so that not even MaxDestinations applies
+	outsider bool   // an operator, a job or an application of another protocol, which must not disturb an MQTT session
 }
 
 // creator returns the creator of the destinations that the connection uses. c may be nil.
 // The scheduler's connection delivers and moves messages that are already stored.
 func (c *localConn) creator() creator {
 	if c == nil || c == c.r.scheduler.c {
-		return creator{}
+		return creator{outsider: c != nil}
 	}
-	return creator{limited: true, user: c.account(resDestination), byHand: !c.usesSessions() && c.info.Via == "" && !c.isTool()}
+	return creator{limited: true, user: c.account(resDestination), outsider: !c.usesSessions() && c.info.Via == "" && !c.isPermittedMigration()}
 }
 
 // creator returns the creator of the destinations that the subscription names.

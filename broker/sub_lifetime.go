@@ -165,13 +165,12 @@ func (r *master) originalQueue(ctx context.Context, op string, d message.Destina
 	return r.queueOrStandIn(ctx, op, d, creator{})
 }
 
-// checkSessionQueues refuses a destination or list whose missing queues would disturb an MQTT session.
-func (r *master) checkSessionQueues(op string, d message.Destination) (err error) {
-	list, _ := d.Split() // routing refuses an invalid list
-	for _, one := range list {
-		err = cmp.Or(err, r.checkSecondQueue(op, one, ""), r.checkClientFinds(op, one))
+// checkSessionQueue refuses to create a queue that would disturb an MQTT session.
+func (r *master) checkSessionQueue(op string, d message.Destination, by creator) error {
+	if !by.outsider {
+		return nil
 	}
-	return err
+	return cmp.Or(r.checkSecondQueue(op, d, ""), r.checkClientFinds(op, d))
 }
 
 // checkSecondQueue refuses to create the queue of an MQTT filter that already has one with the other QoS.
