@@ -46,6 +46,10 @@ type Spec struct {
 	Queues      string // restricts the queues that wildcards add, as in "+orders.>,-orders.secret"; empty: all. For topics, those that a bridge forwards
 	Resumed     bool   // the subscription is part of a resumed persistent session, so the default, broker and user limits do not refuse it
 	Value       any    // the caller's data; available through Delivery.Sub, even before Subscribe returns
+
+	// Guest means that the durable subscription may belong to an application. The consumer accepts the stored selector
+	// if that only lacks the conversion prefix, and is refused if a replacement would remove a backlog.
+	Guest bool `cbor:",omitempty"`
 }
 
 func (s *Spec) durable() bool { return s.Durable || s.DurableName != "" }
@@ -144,6 +148,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 	}
 	requested, rules, opened := spec, c.r.rules(), c.opened.Load()
 	spec.Destination = withSingleTail(c.r.dotted(c.withStoredPrefixes(&spec)))
+	spec.Selector = c.storedSelector(&spec)
 	spec.Destination = c.storedSpelling(&spec)
 	sel, err := parseSelector(op, spec.Selector)
 	if err != nil {

@@ -102,6 +102,16 @@ func (c *localConn) withStoredPrefixes(spec *Spec) message.Destination {
 	return spec.Destination
 }
 
+// storedSelector returns the selector of spec, or its stored form for a guest.
+func (c *localConn) storedSelector(spec *Spec) string {
+	if plain, converts := strings.CutPrefix(spec.Selector, "convert_string_expressions:"); converts && spec.Guest && spec.durable() && c.info.ClientID != "" {
+		if box := c.r.recipient(c.info.ClientID, spec.DurableName); box != nil && box.durable.Selector == plain {
+			return plain
+		}
+	}
+	return spec.Selector
+}
+
 // reopensList reports whether a consumer asks for an existing durable subscription to a list. Such a subscription
 // neither keeps its topics nor creates them, so its user needs no permission to create those that were removed.
 func (c *localConn) reopensList(spec *Spec, all []message.Destination) bool {
@@ -149,6 +159,10 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			}
 			if c.isTool() && *box.durable != want { // a client may have changed it since the command's check
 				return nil, errorf(KindInUse, op, "subscription %s has another topic, selector or noLocal flag, which this command does not replace: run it again", clip(want.Name))
+			}
+			if old := box.durable; s.spec.Guest && *old != want && box.pending() > 0 {
+				return nil, errorf(KindInvalidArgument, op, "subscription %s has a backlog for the topic %q with the selector %q and noLocal=%t: use these settings, or delete the subscription first",
+					clip(old.Name), clip(old.Topic), old.Selector, old.NoLocal)
 			}
 			if err := box.checkStrategy(want.Topic, false); err != nil {
 				return nil, err

@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/drill"
 	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/stomp/frame"
 )
 
 // The acknowledgement modes of JMS [JMS 1.1 §4.4.11].
@@ -27,6 +28,9 @@ const (
 )
 
 var ackModes = []string{autoAcknowledge, clientAcknowledge, "DUPS_OK_ACKNOWLEDGE", transacted}
+
+// asGuest keeps the command from replacing an application's durable subscription; see broker.Spec.Guest.
+var asGuest = frame.Header{Name: "activemq.guest", Value: "true"}
 
 // A consumer holds the flags and the counters of the consumer command.
 type consumer struct {
@@ -72,7 +76,7 @@ The options of ActiveMQ's consumer command are accepted too, such as --brokerUrl
 	f := c.Flags()
 	numberVar(f, &r.prefetch, "prefetch", 0, "maximum number of unacknowledged messages; 0 uses the broker's default")
 	f.StringVar(&r.selector, "selector", "", "receive only messages that match this selector, such as \"JMSPriority > 4\"")
-	f.StringVar(&r.durable, "durable", "", "name of a durable topic subscription; requires --client-id")
+	f.StringVar(&r.durable, "durable", "", "name of a durable topic subscription; requires --client-id; one with a backlog also requires its topic and selector")
 	f.StringVar(&r.clientID, "client-id", "", "client ID of the connection; with several threads, the thread number is appended")
 	f.BoolVar(&r.browse, "browse", false, "browse the messages without consuming them")
 	f.Float64Var(&r.rate, "rate", 0, "messages per second for all threads together; 0 means no limit")
@@ -160,7 +164,7 @@ func (r *consumer) receive(ctx context.Context, n int) error {
 		prefetch = max(r.batch, 200) // the default may be too small to complete a batch
 	}
 	sub, err := c.Subscribe(ctx, client.Spec{Destination: r.destination, Prefetch: prefetch,
-		Selector: r.selector, Durable: durable, Browse: r.browse, Headers: markText})
+		Selector: r.selector, Durable: durable, Browse: r.browse, Headers: []frame.Header{markText, asGuest}})
 	if err != nil {
 		return unlessStopped(ctx, fmt.Errorf("subscribe to %s: %w", r.destination, err))
 	}

@@ -169,8 +169,8 @@ func queueOperation(do, done, short, long string) *cobra.Command {
 func queueRetryCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "retry NAME", Short: "Move messages from a dead letter queue back to their original destinations", Args: cobra.ExactArgs(1),
-		Long: `Moves all messages from the dead letter queue NAME, such as ActiveMQ.DLQ, back to their
-original destinations. The exit status is 1 if a dead letter stays in the queue.`,
+		Long: `Moves all dead letters from the queue NAME, such as ActiveMQ.DLQ, back to their original
+destinations. Messages that never failed stay there. The exit status is 1 if a dead letter stays in the queue.`,
 	}
 	s := reviewOf(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {

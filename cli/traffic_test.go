@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/stomp"
+	"github.com/quorate/quorate/store"
 )
 
 // TestActiveMQsOptions runs producer and consumer over OpenWire with ActiveMQ's option names.
@@ -146,6 +147,38 @@ func TestConsumerTakesNothingByMistake(t *testing.T) {
 			_, errs, code := quorate(t, append([]string{"consumer", "--broker-url", url, "--destination", scheme + name}, strings.Fields(c.flags)...)...)
 			if d, _ := n.Broker.Destination(c.m.Destination); code != c.code || c.code != 0 && d.Pending != 1 {
 				t.Errorf("%s %s: exit code %d, %d messages left: %s", scheme, name, code, d.Pending, errs)
+			}
+		}
+	}
+}
+
+func TestConsumerKeepsTheBacklogOfAnApplication(t *testing.T) {
+	n := solo.Start(t, broker.Config{})
+	for scheme, serve := range map[string]func(context.Context, net.Conn){
+		"tcp":   func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) },
+		"stomp": func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, n.Broker, stomp.Options{}) },
+	} {
+		url := scheme + "://" + n.Serve(serve)
+		const refusal = `the selector "JMSPriority < 9"`
+		for name, c := range map[string]struct {
+			flags []string
+			want  string
+		}{
+			"none":     {nil, refusal},
+			"selector": {[]string{"--selector=JMSPriority < 8"}, refusal},
+			"topic":    {[]string{"--selector=JMSPriority < 9", "--destination=topic://other"}, refusal},
+			"same":     {[]string{"--selector=JMSPriority < 9"}, "1 messages received"},
+		} {
+			topic := message.Destination{Kind: message.Topic, Name: scheme + name}
+			if err := n.Broker.CreateDurable(t.Context(), store.Subscription{Client: topic.Name, Name: "s", Topic: topic.Name, Selector: "JMSPriority < 9"}); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := n.Broker.Post(t.Context(), &message.Message{Destination: topic, Persistent: true}); err != nil {
+				t.Fatal(err)
+			}
+			args := []string{"consumer", "--broker-url", url, "--destination", topic.String(), "--durable=s", "--client-id", topic.Name, "--count=1", "--timeout=20s"}
+			if out, errs, code := quorate(t, append(args, c.flags...)...); (code != 0) != (c.want == refusal) || !strings.Contains(out+errs, c.want) {
+				t.Errorf("%s %s: exit code %d: %s%s", scheme, name, code, out, errs)
 			}
 		}
 	}

@@ -286,7 +286,7 @@ func (p *openwire) consumerInfo(spec *Spec) (*wire.ConsumerInfo, error) {
 		return nil, fmt.Errorf("option browser of a subscription: %w", err)
 	}
 	info := &wire.ConsumerInfo{Destination: to, DispatchAsync: true, Browser: spec.Browse || browser, Selector: spec.Selector, SubscriptionName: spec.Durable,
-		NoLocal: o.flag("noLocal"), Exclusive: o.flag("exclusive"), Retroactive: o.flag("retroactive"),
+		NoLocal: o.flag("noLocal"), Exclusive: o.flag("exclusive"), Retroactive: o.flag("retroactive"), NoRangeAcks: o.flag("guest"),
 		Priority: int8(o.number("priority", math.MinInt8, math.MaxInt8)), MaximumPendingMessageLimit: int32(o.number("maximumPendingMessageLimit", 0, math.MaxInt32))}
 	if info.SubscriptionName == "" {
 		info.SubscriptionName = cmp.Or(o.text("subscriptionName"), o.text("subcriptionName"), o.text("durable-subscription-name"))

@@ -145,7 +145,7 @@ func readOptions(o *subscribeOptions, spec *broker.Spec) (err error) {
 	spec.Exclusive = o.flag("exclusive")
 	spec.Priority = o.number("priority", -128, 127)
 	spec.Retroactive = o.flag("retroactive")
-	spec.Backfill = spec.Retroactive
+	spec.Backfill, spec.Guest = spec.Retroactive, o.flag("guest")
 	spec.MaxWaiting = o.number("maximumPendingMessageLimit", 0, 1<<30)
 	if s := o.text("selector"); s != "" && spec.Selector == "" {
 		spec.Selector = withStringConversion(s)

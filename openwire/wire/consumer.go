@@ -22,7 +22,7 @@ type ConsumerInfo struct {
 	AdditionalPredicate        Data        // *NetworkBridgeFilter or nil
 	NetworkSubscription        bool
 	OptimizedAcknowledge       bool
-	NoRangeAcks                bool
+	NoRangeAcks                bool // unused by ActiveMQ; Quorate's client sets it for the option "guest"
 	NetworkConsumerPath        []*ConsumerID
 
 	// BlankSubscription is true if SubscriptionName is empty rather than null. Such a subscription
