@@ -52,6 +52,17 @@ func TestStopWaitsUntilTheQuorumKeepsUp(t *testing.T) {
 	}
 }
 
+func TestStopOfTheOnlyNodeReportsItsLoss(t *testing.T) {
+	t.Parallel()
+	only := runPeers(t, 1, World{}, nil)[0]
+	dialSTOMP(only).send("/queue/a", "1")
+	only.Stop()
+	<-only.Done()
+	if h := only.lastTransfer.Load(); h == nil || h.Discarded != 1 {
+		t.Fatalf("the report is %+v, want one discarded message", h)
+	}
+}
+
 func TestStopReportsTheEndOfTheQuorum(t *testing.T) {
 	t.Parallel()
 	all := runPeers(t, 3, World{}, nil)

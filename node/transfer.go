@@ -218,7 +218,13 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 // The result reports whether an election of a successor has begun.
 func (f *roleLoop) resign(ctx context.Context) (electing bool) {
 	n := f.n
-	if st := n.replica.Status(); st.Role != replica.Leader || len(st.Peers) == 0 {
+	if st := n.replica.Status(); st.Role != replica.Leader {
+		return false
+	} else if len(st.Peers) == 0 {
+		if report := f.master.withoutHandover(errors.New("no other node can take the messages that are only in memory")); report.Discarded > 0 {
+			report.At = n.env.Now()
+			n.lastTransfer.Store(&report)
+		}
 		return false
 	}
 	var report console.Handover
