@@ -40,6 +40,10 @@ const propTopic = "quorate-original-topic"
 // rejectedCause is recorded in a dead letter whose consumer gave no cause.
 const rejectedCause = "Rejected by the consumer"
 
+// CauseDuplicate begins the Outcome.Cause of a message that a client library has rejected only because it has seen
+// the message before. A policy that discards failed messages keeps such a message if it is persistent.
+const CauseDuplicate = "the client rejected the message as a duplicate"
+
 // moveToDLQ moves an undeliverable message to its dead letter queue, or discards it. The machine
 // holds the entry until the move completes.
 func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
@@ -118,6 +122,10 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 	to := fate.to
 	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !fate.discarded {
 		s.hold(box, e, "A consumer rejected a message that has no further dead letter queue: the message stays in its queue")
+		return
+	}
+	if to.IsZero() && cause == queue.Rejected && strings.HasPrefix(e.Note, CauseDuplicate) && box.id != 0 && !box.nonPersistent(e, m) {
+		s.hold(box, e, "A client rejected a message as a duplicate, and the policy has no dead letter queue: the message stays in its queue")
 		return
 	}
 	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause), fate: fate, unreported: &cause}

@@ -363,6 +363,25 @@ func TestDeadLetterThatNoFilterSelectsStays(t *testing.T) {
 	r.wantBalance(sharedDLQ, 1, 1, counted{})
 }
 
+func TestDiscardingPolicyKeepsARejectedDuplicate(t *testing.T) {
+	for _, spec := range []Spec{{Destination: queueNamed("q")}, {Destination: topicNamed("t"), DurableName: "s"}} {
+		simulate(t, spec.Destination.Name, func(t *testing.T) {
+			r := newRig(t, withPolicy(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }))
+			a := r.connect("a")
+			a.subscribe(spec)
+			a.sends(spec.Destination, 1, 2)
+			got := a.expect("1", "2")
+			r.settleAs(got[0], Outcome{Result: Poisoned})
+			r.settleAs(got[1], Outcome{Result: Poisoned, Cause: CauseDuplicate + " twice"})
+			advance(2 * holdTime)
+			if d := a.expect("2")[0]; !d.Redelivered {
+				t.Error("the message lacks the redelivered flag")
+			}
+			r.wantTotals(counted{ReasonFailedDiscarded: 1})
+		})
+	}
+}
+
 func TestDeadLetterThatNoSubscriberSelectsUsesTheBin(t *testing.T) {
 	r, q := newRig(t, withPolicy(deadLetterTopics)), queueNamed("q")
 	a := r.connect("")

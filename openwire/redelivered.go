@@ -104,7 +104,7 @@ func (c *connection) handleDuplicate(k *consumer, a *wire.MessageAck) broker.Out
 	case a.LastMessageID.ProducerID == nil:
 		return broker.Outcome{Result: broker.Kept}
 	case k.fresh(delivery):
-		return broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate after it re-entered this queue"}
+		return giveUp(" after it re-entered this queue")
 	case (k.acksIndividuallyInTransactions() || k.followsOverlap(k.copyOf(a, a.LastMessageID).from)) && c.agreed.Version >= textViewVersion:
 		c.aliases.add(keyOf(a.LastMessageID))
 		return broker.Outcome{Result: broker.Returned}
@@ -124,7 +124,7 @@ func (c *connection) handleDuplicate(k *consumer, a *wire.MessageAck) broker.Out
 	}
 	if _, wasReturned := h.returned[key]; wasReturned {
 		delete(h.returned, key)
-		return broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate twice"}
+		return giveUp(" twice")
 	}
 	if h.rejected == nil {
 		h.rejected = make(map[copyKey]rejectedDuplicate)
@@ -132,6 +132,11 @@ func (c *connection) handleDuplicate(k *consumer, a *wire.MessageAck) broker.Out
 	h.rejected[key] = r
 	h.numRejected.Store(int32(len(h.rejected)))
 	return broker.Outcome{Result: broker.Kept}
+}
+
+// giveUp returns the outcome that dead-letters a rejected duplicate.
+func giveUp(why string) broker.Outcome {
+	return broker.Outcome{Result: broker.Poisoned, Cause: broker.CauseDuplicate + why}
 }
 
 func (k *consumer) fresh(delivery uint64) bool {
@@ -143,10 +148,10 @@ func (k *consumer) fresh(delivery uint64) bool {
 // decideLocked returns the outcome for a rejected duplicate. known is false while any consumer that
 // may still be processing the first delivery has not acknowledged a message of this connection.
 func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outcome broker.Outcome, known bool) {
-	outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate, and may have failed to process the first delivery"}
+	outcome = giveUp(", and may have failed to process the first delivery")
 	for d := range h.unfinished {
 		if consumesFrom(d, r.destination) {
-			outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate, and closed a consumer that may not have finished processing it"}
+			outcome = giveUp(", and closed a consumer that may not have finished processing it")
 		}
 	}
 	for _, k := range all {
@@ -157,7 +162,7 @@ func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outc
 		case progressUnknown:
 			return outcome, false
 		case progressTransacted:
-			outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate, and the transaction of the first delivery may have been rolled back"}
+			outcome = giveUp(", and the transaction of the first delivery may have been rolled back")
 		}
 	}
 	return outcome, true
