@@ -385,7 +385,7 @@ func (a *balanceAudit) check() {
 // auditLoop periodically checks the balances and flushes the exit log, until the node stops being
 // master.
 func (r *master) auditLoop() {
-	audit := balanceAudit{r: r}
+	audit, strands := balanceAudit{r: r}, strandAudit{r: r}
 	t := time.NewTicker(auditPeriod)
 	defer t.Stop()
 	for {
@@ -395,6 +395,7 @@ func (r *master) auditLoop() {
 		case <-t.C:
 			r.exitLog.flush()
 			audit.check()
+			strands.check()
 			r.branches.pruneEpochs()
 		}
 	}
