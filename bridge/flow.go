@@ -245,6 +245,7 @@ func (f *flow) applyAdvisory(data wire.Data) {
 	switch info := data.(type) {
 	case *wire.ConsumerInfo:
 		f.mu.demands.add(info)
+		f.warnIfOutOfReach(info)
 	case *wire.RemoveInfo:
 		if id, ok := info.ObjectID.(*wire.ConsumerID); ok {
 			f.mu.demands.remove(*id)

@@ -55,6 +55,18 @@ func (f *flow) warnIfAbandoned(d *demand) {
 	}
 }
 
+// warnIfOutOfReach reports a subscription of the target's own bridge that will skip the messages of this flow. mu is held.
+func (f *flow) warnIfOutOfReach(info *wire.ConsumerInfo) {
+	if !info.NetworkSubscription || info.Destination == nil || !isBridgeSubscription(info.SubscriptionName) || isWitness(info) {
+		return
+	}
+	m := markOf(info.SubscriptionName, info.Destination.Name)
+	if m.cluster != "" && !reachesAsFar(m.messageTTL(), 2) && slices.ContainsFunc(f.mu.demands.covering(*info.Destination), func(d *demand) bool { return d.has(info) }) {
+		f.warnOnce("Durable subscribers beyond the receiving broker miss the messages of this route: set the same networkTTL on each of its connectors",
+			"the next connector allows only one hop", "topic", info.Destination.Name)
+	}
+}
+
 // successors returns the connectors that lead to a broker. A name proves nothing, because it can pass to another broker.
 func successors(far Far, inward bool, next []Connector) (heirs []*Terms) {
 	for _, n := range next {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -119,4 +120,24 @@ func TestRelayWithALowerConsumerTTLWarns(t *testing.T) {
 			t.Errorf("the bridge logs:\n%s", &log)
 		}
 	})
+}
+
+func TestNextConnectorWithOneHopIsReported(t *testing.T) {
+	for mark, want := range map[string]bool{"_@0123abcd": true, "_@0123abcd_@h2": false, "": false} {
+		t.Run(mark, func(t *testing.T) {
+			forEachDirection(t, func(t *testing.T, l link) {
+				var log strings.Builder
+				l.owner().network.near.Logger = slog.New(slog.NewTextHandler(&log, nil))
+				l.up(twoHops)
+				l.target.consume(l.target.client(), client.Spec{Destination: "/queue/q"})
+				l.source.awaitConsumers("queue://q", 1) // the bridge reads advisories
+				l.target.subscribe(nextClient, "t", wire.ConsumerInfo{SubscriptionName: durablePrefix + "b" + mark + "_t",
+					NetworkSubscription: true, BrokerPath: []*wire.BrokerID{{Value: "c"}}})
+				l.source.awaitBridgeTopics("t")
+				if l.down(); strings.Contains(log.String(), "allows only one hop") != want {
+					t.Errorf("the bridge logs:\n%s", &log)
+				}
+			})
+		})
+	}
 }
