@@ -62,7 +62,7 @@ func (f *flow) warnIfOutOfReach(info *wire.ConsumerInfo) {
 	}
 	m := markOf(info.SubscriptionName, info.Destination.Name)
 	if m.cluster != "" && !reachesAsFar(m.messageTTL(), 2) && slices.ContainsFunc(f.mu.demands.covering(*info.Destination), func(d *demand) bool { return d.has(info) }) {
-		f.warnOnce("Durable subscribers beyond the receiving broker miss the messages of this route: set the same networkTTL on each of its connectors",
+		f.warnOnce("Durable subscribers beyond the receiving broker can miss messages unless another route reaches them: set the same networkTTL on each connector",
 			"the next connector allows only one hop", "topic", info.Destination.Name)
 	}
 }

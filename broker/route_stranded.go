@@ -34,7 +34,8 @@ func (a *strandAudit) check() {
 		if next[box] = a.found[box] + 1; next[box] == 2 { // a consumer may only be reconnecting
 			path, _ := m.Property(message.BrokerPath)
 			a.r.cfg.Logger.Warn("Messages wait because their bridge may not forward them again: raise the connector's messageTTL, "+
-				"set replayWhenNoConsumers, or consume them at this broker", "destination", box.dest.String(), "passed", path, "route", route.sub.spec.Via)
+				"set replayWhenNoConsumers, or consume them at this broker; consumers with different selectors need conduitSubscriptions=false",
+				"destination", box.dest.String(), "passed", path, "route", route.sub.spec.Via)
 		}
 	}
 	a.found = next
