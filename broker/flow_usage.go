@@ -181,6 +181,11 @@ func (u *usage) run(ctx context.Context) func() {
 		defer t.Stop()
 		looked := time.Now()
 		for {
+			period := usagePeriod
+			if u.blockedCount.Load() > 0 || u.store.scarce() || u.r.cfg.Spill != nil && u.temp.scarce() {
+				period = scarcePeriod
+			}
+			t.Reset(period - time.Since(looked)) // wake-ups do not postpone the next refresh
 			select {
 			case <-ctx.Done():
 				return
@@ -190,11 +195,6 @@ func (u *usage) run(ctx context.Context) func() {
 				u.checkOffline()
 				looked = time.Now()
 			}
-			period := usagePeriod
-			if u.blockedCount.Load() > 0 || u.store.scarce() || u.r.cfg.Spill != nil && u.temp.scarce() {
-				period = scarcePeriod
-			}
-			t.Reset(period - time.Since(looked)) // wake-ups do not postpone the next refresh
 		}
 	}
 }
