@@ -163,6 +163,8 @@ func (v *browseQuery) add(e *queue.Entry) {
 			s.busy = now.Busy()
 			if due := now.Due(); due > 0 {
 				s.Due = time.UnixMilli(due)
+			} else if held := &v.browser.at.Load().held; now.State() == queue.Held && slices.Contains(held.entries, now) {
+				s.Due = time.UnixMilli(held.until)
 			}
 			if c := now.With(); c != nil {
 				s.Consumer = c.Value.(*source).sub

@@ -125,6 +125,7 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 		return
 	}
 	if to.IsZero() && cause == queue.Rejected && strings.HasPrefix(e.Note, CauseDuplicate) && box.id != 0 && !box.nonPersistent(e, m) {
+		box.held.duplicates = true
 		s.hold(box, e, "A client rejected a message as a duplicate, and the policy has no dead letter queue: the message stays in its queue")
 		return
 	}
@@ -642,6 +643,8 @@ type heldMessages struct {
 	entries []*queue.Entry
 	until   int64 // milliseconds since 1970; 0: no message is held
 
+	duplicates bool // a client's next consumer would reject them too, so no close releases them
+
 	rejecter *queue.Consumer // the consumer that last rejected a message of the mailbox
 	resume   *time.Timer     // see pauseOverflow
 }
@@ -660,7 +663,7 @@ func (s *shard) hold(box *mailbox, e *queue.Entry, warning string) {
 		s.releaseMove(box)
 	}
 	switch {
-	case h.rejecter != nil && h.rejecter.Gone(): // the consumer closed while the message was read from the store
+	case h.rejecter != nil && h.rejecter.Gone() && !h.duplicates: // the consumer closed while the message was read from the store
 		h.until = s.now()
 	case h.until == 0:
 		h.until = s.now() + holdTime.Milliseconds()
@@ -695,7 +698,7 @@ func (b *mailbox) pauseOverflow() {
 // releaseHeld makes the held messages of a mailbox deliverable again.
 func (s *shard) releaseHeld(box *mailbox) {
 	entries := box.held.entries
-	box.held.entries, box.held.until = nil, 0
+	box.held.entries, box.held.until, box.held.duplicates = nil, 0, false
 	for i, e := range entries {
 		if i >= maxHeld {
 			s.releaseMove(box)

@@ -368,11 +368,17 @@ func TestDiscardingPolicyKeepsARejectedDuplicate(t *testing.T) {
 		simulate(t, spec.Destination.Name, func(t *testing.T) {
 			r := newRig(t, withPolicy(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }))
 			a := r.connect("a")
-			a.subscribe(spec)
+			s := a.subscribe(spec)
 			a.sends(spec.Destination, 1, 2)
 			got := a.expect("1", "2")
 			r.settleAs(got[0], Outcome{Result: Poisoned})
 			r.settleAs(got[1], Outcome{Result: Poisoned, Cause: CauseDuplicate + " twice"})
+			s.Close(nil)
+			a.subscribe(spec) // it would reject the message again, and could never reach a later one
+			a.nothing(r)
+			if page, err := r.b.Browse(t.Context(), "q", Question{}); err == nil && page.Messages[0].Due.IsZero() {
+				t.Error("the message has no time of redelivery")
+			}
 			advance(2 * holdTime)
 			if d := a.expect("2")[0]; !d.Redelivered {
 				t.Error("the message lacks the redelivered flag")

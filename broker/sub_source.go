@@ -126,8 +126,9 @@ func (l *source) detach(why queue.Reason) {
 	box.removeConsumer(l)
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		if box.machine != nil {
-			box.machine.Leave(l.consumer, why)
-			box.shard.releaseHeld(box)
+			if box.machine.Leave(l.consumer, why); !box.held.duplicates {
+				box.shard.releaseHeld(box)
+			}
 		}
 	}})
 	// The shard handles the event above before the next consumer's attach event, so the
