@@ -172,6 +172,15 @@ func (c *localConn) mayReadStored(d message.Destination) error {
 	return nil
 }
 
+// mayUseMailbox is mayReadStored for a mailbox that a client names. The error omits the topics of another user's subscription.
+func (c *localConn) mayUseMailbox(box *mailbox) error {
+	err := c.mayReadStored(box.dest)
+	if box.durable != nil && KindOf(err) == KindSecurity {
+		return activeMQError(KindSecurity, "User %s is not authorized to read from the topic of subscription: %s", c.info.User, clip(box.durable.Name))
+	}
+	return err
+}
+
 func (c *localConn) mayReadEverything() bool {
 	return c.mayAll(access.Read, message.Destination{Kind: message.Queue, Name: ">,topic://>"}) == nil
 }

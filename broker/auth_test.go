@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/testkit/issuer"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 // withPermissions grants the groups r, w and a the read, write and admin permission for "t.>" and
@@ -602,4 +603,19 @@ func TestGrantCreatesTheQueueOfAWildcardConsumer(t *testing.T) {
 	grant("r")
 	r.login("root").send(persistent(topicNamed("t.y"), "1"), nil)
 	reader.expect("1")
+}
+
+func TestRefusalOmitsTheTopicOfAnotherUsersSubscription(t *testing.T) {
+	r := newRig(t, withPermissions)
+	r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "r", Name: "s", Topic: "hidden"}))
+	r.must(r.b.Create(t.Context(), topicNamed("t.a")))
+	c := r.login("r")
+	for _, err := range []error{
+		c.trySubscribe(Spec{Destination: topicNamed("t.a"), DurableName: "s", Guest: true}),
+		wait(t, func(done func(error)) { c.c.RemoveDurable("r", "s", done) }),
+	} {
+		if wantKind(t, err, KindSecurity); strings.Contains(err.Error(), "hidden") || !strings.HasSuffix(err.Error(), "subscription: s") {
+			t.Errorf("the error is %q", err)
+		}
+	}
 }

@@ -367,7 +367,7 @@ func (b *sessionBatch) deleteMailbox(box *mailbox, grace time.Duration) error {
 	x := &exit{box: box, reason: ReasonUnsubscribed, actor: c.label}
 	var ended func(store.Outcome, error)
 	if box.durable != nil {
-		if err := c.mayReadStored(box.dest); err != nil {
+		if err := c.mayUseMailbox(box); err != nil {
 			return err
 		}
 		if !box.beginDeleteAfter(grace) {

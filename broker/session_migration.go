@@ -194,7 +194,7 @@ func (c *localConn) answerKeep(client, name string) error {
 	box := c.r.recipient(client, name)
 	var err error
 	if box != nil {
-		if err = c.mayReadStored(box.dest); err == nil {
+		if err = c.mayUseMailbox(box); err == nil {
 			err = c.keepTarget(op, migrationTarget{box.durable, box.name})
 		}
 	} else if client == "" {

@@ -48,7 +48,7 @@ type Spec struct {
 	Value       any    // the caller's data; available through Delivery.Sub, even before Subscribe returns
 
 	// Guest means that the durable subscription may belong to an application. The consumer accepts the stored selector
-	// if that only lacks the conversion prefix, and is refused if a replacement would remove a backlog.
+	// if that only lacks the conversion prefix, and never replaces the subscription.
 	Guest bool `cbor:",omitempty"`
 }
 

@@ -154,14 +154,14 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 		case *box.durable == want && (box.inBackfill() || box.backfillErr == nil):
 			return box, c.awaitBackfill(box)
 		default:
-			if err := c.mayReadStored(box.dest); err != nil {
+			if err := c.mayUseMailbox(box); err != nil {
 				return nil, err // the old subscription may belong to another user
 			}
 			if c.isTool() && *box.durable != want { // a client may have changed it since the command's check
 				return nil, errorf(KindInUse, op, "subscription %s has another topic, selector or noLocal flag, which this command does not replace: run it again", clip(want.Name))
 			}
-			if old := box.durable; s.spec.Guest && *old != want && box.pending() > 0 {
-				return nil, errorf(KindInvalidArgument, op, "subscription %s has a backlog for the topic %q with the selector %q and noLocal=%t: use these settings, or delete the subscription first",
+			if old := box.durable; s.spec.Guest && *old != want {
+				return nil, errorf(KindInvalidArgument, op, "subscription %s has the topic %q, the selector %q and noLocal=%t: use these settings, or delete the subscription first",
 					clip(old.Name), clip(old.Topic), old.Selector, old.NoLocal)
 			}
 			if err := box.checkStrategy(want.Topic, false); err != nil {
@@ -395,7 +395,7 @@ func (c *localConn) RemoveDurable(client, name string, done func(error)) {
 	reg.mu.RUnlock()
 	var err error
 	if box != nil {
-		err = c.mayReadStored(box.dest)
+		err = c.mayUseMailbox(box)
 	}
 	if err == nil && box != nil && c.info.Via != "" {
 		err = c.checkDrained(op, box)

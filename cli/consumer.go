@@ -76,7 +76,7 @@ The options of ActiveMQ's consumer command are accepted too, such as --brokerUrl
 	f := c.Flags()
 	numberVar(f, &r.prefetch, "prefetch", 0, "maximum number of unacknowledged messages; 0 uses the broker's default")
 	f.StringVar(&r.selector, "selector", "", "receive only messages that match this selector, such as \"JMSPriority > 4\"")
-	f.StringVar(&r.durable, "durable", "", "name of a durable topic subscription; requires --client-id; one with a backlog also requires its topic and selector")
+	f.StringVar(&r.durable, "durable", "", "name of a durable topic subscription; requires --client-id; an existing one also requires its topic and selector")
 	f.StringVar(&r.clientID, "client-id", "", "client ID of the connection; with several threads, the thread number is appended")
 	f.BoolVar(&r.browse, "browse", false, "browse the messages without consuming them")
 	f.Float64Var(&r.rate, "rate", 0, "messages per second for all threads together; 0 means no limit")
@@ -152,9 +152,9 @@ func (r *consumer) receive(ctx context.Context, n int) error {
 		return unlessStopped(ctx, fmt.Errorf("connection %d: %w", n+1, err))
 	}
 	defer c.Close()
-	durable := r.durable
-	if durable == "true" { // ActiveMQ's consumer names the subscription after its thread
-		durable = fmt.Sprintf("consumer-%d", n+1)
+	durable, headers := r.durable, []frame.Header{markText, asGuest}
+	if durable == "true" { // ActiveMQ's consumer owns its subscription, and names it after its thread
+		durable, headers = fmt.Sprintf("consumer-%d", n+1), []frame.Header{markText}
 	}
 	prefetch := r.prefetch
 	if share > 0 && prefetch == 0 && share < 100 {
@@ -164,7 +164,7 @@ func (r *consumer) receive(ctx context.Context, n int) error {
 		prefetch = max(r.batch, 200) // the default may be too small to complete a batch
 	}
 	sub, err := c.Subscribe(ctx, client.Spec{Destination: r.destination, Prefetch: prefetch,
-		Selector: r.selector, Durable: durable, Browse: r.browse, Headers: []frame.Header{markText, asGuest}})
+		Selector: r.selector, Durable: durable, Browse: r.browse, Headers: headers})
 	if err != nil {
 		return unlessStopped(ctx, fmt.Errorf("subscribe to %s: %w", r.destination, err))
 	}

@@ -152,7 +152,7 @@ func TestConsumerTakesNothingByMistake(t *testing.T) {
 	}
 }
 
-func TestConsumerKeepsTheBacklogOfAnApplication(t *testing.T) {
+func TestConsumerKeepsTheSubscriptionOfAnApplication(t *testing.T) {
 	n := solo.Start(t, broker.Config{})
 	for scheme, serve := range map[string]func(context.Context, net.Conn){
 		"tcp":   func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) },
@@ -161,19 +161,21 @@ func TestConsumerKeepsTheBacklogOfAnApplication(t *testing.T) {
 		url := scheme + "://" + n.Serve(serve)
 		const refusal = `the selector "JMSPriority < 9"`
 		for name, c := range map[string]struct {
-			flags []string
-			want  string
+			priority uint8
+			flags    []string
+			want     string
 		}{
-			"none":     {nil, refusal},
-			"selector": {[]string{"--selector=JMSPriority < 8"}, refusal},
-			"topic":    {[]string{"--selector=JMSPriority < 9", "--destination=topic://other"}, refusal},
-			"same":     {[]string{"--selector=JMSPriority < 9"}, "1 messages received"},
+			"none":     {4, nil, refusal},
+			"empty":    {9, nil, refusal},
+			"selector": {4, []string{"--selector=JMSPriority < 8"}, refusal},
+			"topic":    {4, []string{"--selector=JMSPriority < 9", "--destination=topic://other"}, refusal},
+			"same":     {4, []string{"--selector=JMSPriority < 9"}, "1 messages received"},
 		} {
 			topic := message.Destination{Kind: message.Topic, Name: scheme + name}
 			if err := n.Broker.CreateDurable(t.Context(), store.Subscription{Client: topic.Name, Name: "s", Topic: topic.Name, Selector: "JMSPriority < 9"}); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := n.Broker.Post(t.Context(), &message.Message{Destination: topic, Persistent: true}); err != nil {
+			if _, err := n.Broker.Post(t.Context(), &message.Message{Destination: topic, Persistent: true, Priority: c.priority}); err != nil {
 				t.Fatal(err)
 			}
 			args := []string{"consumer", "--broker-url", url, "--destination", topic.String(), "--durable=s", "--client-id", topic.Name, "--count=1", "--timeout=20s"}
