@@ -181,6 +181,17 @@ func (c *localConn) mayUseMailbox(box *mailbox) error {
 	return err
 }
 
+// withoutNameOf removes the destination of a mailbox from the error of its limit, unless the user may read or write there.
+func (c *localConn) withoutNameOf(box *mailbox, err error) error {
+	e, ok := errors.AsType[*Error](err)
+	if !ok || c.mayReadStored(box.dest) == nil || c.mayAll(access.Write, box.dest) == nil {
+		return err
+	}
+	hidden := *e
+	hidden.Detail = strings.ReplaceAll(e.Detail, box.dest.String(), "another user's queue or subscription")
+	return &hidden
+}
+
 func (c *localConn) mayReadEverything() bool {
 	return c.mayAll(access.Read, message.Destination{Kind: message.Queue, Name: ">,topic://>"}) == nil
 }

@@ -619,3 +619,21 @@ func TestRefusalOmitsTheTopicOfAnotherUsersSubscription(t *testing.T) {
 		}
 	}
 }
+
+func TestFullSubscriptionOfAnotherUserIsNotNamed(t *testing.T) {
+	limit := policyWith(func(p *Policy) { p.QueueMessages, p.ProducerFlowControl = 1, false })
+	r := newRig(t, func(c *Config) {
+		withPermissions(c)
+		c.Policies.Entries = []Entry{{Pattern: ">", Policy: limit}}
+	})
+	r.must(r.b.Create(t.Context(), topicNamed("t.a")))
+	r.must(r.b.Create(t.Context(), queueNamed("t.q")))
+	r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "hidden,t.a"}))
+	w := r.login("w")
+	for d, want := range map[message.Destination]string{topicNamed("t.a"): "another user's queue or subscription is Full", queueNamed("t.q"): "queue://t.q is Full"} {
+		w.send(persistent(d, "1"), nil)
+		if err := w.trySend(persistent(d, "2"), nil); KindOf(err) != KindResourceLimit || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%s: the error is %v", d, err)
+		}
+	}
+}

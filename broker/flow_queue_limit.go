@@ -388,7 +388,7 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, needs func() (res
 			continue
 		}
 		if !waits || o.tooLarge() {
-			return nil, o.refuse(op)
+			return nil, c.withoutNameOf(o.box, o.refuse(op))
 		}
 		if b == nil {
 			b = c.r.usage.block(c, o.box.dest, o)
@@ -397,7 +397,7 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, needs func() (res
 			b.stop()
 		}
 		if err := b.wait(c.ctx, o.changed(), c.r.usage.wait()); err != nil {
-			return nil, c.closedError(err)
+			return nil, c.closedError(c.withoutNameOf(o.box, err))
 		}
 	}
 }

@@ -143,7 +143,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	}
 	c.r.avoidUsedNumber(s, false)
 	if err := s.checkKeepable(); err != nil {
-		return err
+		return c.withoutNameOf(s.boxes[0], err)
 	}
 	a, err := c.admit("send", one[:], nil)
 	if err != nil {
