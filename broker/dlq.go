@@ -41,7 +41,8 @@ const propTopic = "quorate-original-topic"
 const rejectedCause = "Rejected by the consumer"
 
 // CauseDuplicate begins the Outcome.Cause of a message that a client library has rejected only because it has seen
-// the message before. A policy that discards failed messages keeps such a message if it is persistent.
+// the message before. The message may be unprocessed, so the bin keeps a stored one that has no dead letter queue.
+// In its own queue it would be rejected again and again, and would fill that queue.
 const CauseDuplicate = "the client rejected the message as a duplicate"
 
 // moveToDLQ moves an undeliverable message to its dead letter queue, or discards it. The machine
@@ -124,15 +125,11 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 		s.hold(box, e, "A consumer rejected a message that has no further dead letter queue: the message stays in its queue")
 		return
 	}
-	if to.IsZero() && cause == queue.Rejected && strings.HasPrefix(e.Note, CauseDuplicate) && box.id != 0 && !box.nonPersistent(e, m) {
-		box.held.duplicates = true
-		s.hold(box, e, "A client rejected a message as a duplicate, and the policy has no dead letter queue: the message stays in its queue")
-		return
-	}
 	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause), fate: fate, unreported: &cause}
 	if to.IsZero() {
 		b.reason = deadLetterReasons[cause].discarded
-		if cause == queue.Overflow && box.binsOverflow(e, m) {
+		duplicate := cause == queue.Rejected && !e.Volatile && strings.HasPrefix(e.Note, CauseDuplicate)
+		if duplicate || cause == queue.Overflow && box.binsOverflow(e, m) {
 			s.moveToBin(b)
 		} else {
 			s.moves.add(s, b)
@@ -643,8 +640,6 @@ type heldMessages struct {
 	entries []*queue.Entry
 	until   int64 // milliseconds since 1970; 0: no message is held
 
-	duplicates bool // a client's next consumer would reject them too, so no close releases them
-
 	rejecter *queue.Consumer // the consumer that last rejected a message of the mailbox
 	resume   *time.Timer     // see pauseOverflow
 }
@@ -663,7 +658,7 @@ func (s *shard) hold(box *mailbox, e *queue.Entry, warning string) {
 		s.releaseMove(box)
 	}
 	switch {
-	case h.rejecter != nil && h.rejecter.Gone() && !h.duplicates: // the consumer closed while the message was read from the store
+	case h.rejecter != nil && h.rejecter.Gone(): // the consumer closed while the message was read from the store
 		h.until = s.now()
 	case h.until == 0:
 		h.until = s.now() + holdTime.Milliseconds()
@@ -698,7 +693,7 @@ func (b *mailbox) pauseOverflow() {
 // releaseHeld makes the held messages of a mailbox deliverable again.
 func (s *shard) releaseHeld(box *mailbox) {
 	entries := box.held.entries
-	box.held.entries, box.held.until, box.held.duplicates = nil, 0, false
+	box.held.entries, box.held.until = nil, 0
 	for i, e := range entries {
 		if i >= maxHeld {
 			s.releaseMove(box)

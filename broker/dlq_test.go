@@ -363,29 +363,37 @@ func TestDeadLetterThatNoFilterSelectsStays(t *testing.T) {
 	r.wantBalance(sharedDLQ, 1, 1, counted{})
 }
 
-func TestDiscardingPolicyKeepsARejectedDuplicate(t *testing.T) {
+func TestRejectedDuplicateUsesTheBinUnderADiscardingPolicy(t *testing.T) {
 	for _, spec := range []Spec{{Destination: queueNamed("q")}, {Destination: topicNamed("t"), DurableName: "s"}} {
 		simulate(t, spec.Destination.Name, func(t *testing.T) {
 			r := newRig(t, withPolicy(func(p *Policy) { p.DeadLetter.Kind = DeadLetterDiscard }))
 			a := r.connect("a")
-			s := a.subscribe(spec)
+			a.subscribe(spec)
 			a.sends(spec.Destination, 1, 2)
 			got := a.expect("1", "2")
 			r.settleAs(got[0], Outcome{Result: Poisoned})
 			r.settleAs(got[1], Outcome{Result: Poisoned, Cause: CauseDuplicate + " twice"})
-			s.Close(nil)
-			a.subscribe(spec) // it would reject the message again, and could never reach a later one
-			a.nothing(r)
-			if page, err := r.b.Browse(t.Context(), "q", Question{}); err == nil && page.Messages[0].Due.IsZero() {
-				t.Error("the message has no time of redelivery")
-			}
-			advance(2 * holdTime)
-			if d := a.expect("2")[0]; !d.Redelivered {
-				t.Error("the message lacks the redelivered flag")
-			}
-			r.wantTotals(counted{ReasonFailedDiscarded: 1})
+			r.wantTotals(counted{ReasonFailedDiscarded: 2})
+			r.wantInBin(1)
+			_, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID)
+			r.must(err)
+			a.expect("2")
 		})
 	}
+}
+
+func TestHeldDeadLetterShowsItsNextDelivery(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r := newRig(t, nil)
+		a := r.connect("")
+		a.sends(sharedDLQ, 1, 1)
+		a.subscribe(Spec{Destination: sharedDLQ})
+		r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
+		advance(time.Second)
+		if page, err := r.b.Browse(t.Context(), sharedDLQ.Name, Question{}); err != nil || page.Messages[0].Due.IsZero() {
+			t.Errorf("Browse = %+v, %v", page, err)
+		}
+	})
 }
 
 func TestDeadLetterThatNoSubscriberSelectsUsesTheBin(t *testing.T) {

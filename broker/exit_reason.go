@@ -90,7 +90,7 @@ var reasons = [reasonLimit]struct {
 	ReasonExpiredDiscarded: {"expired_discarded", fateDestroyed, slog.LevelInfo,
 		"The message expired, and the dead letter policy does not keep it."},
 	ReasonFailedDiscarded: {"failed_discarded", fateDestroyed, slog.LevelWarn,
-		"The message was rejected or exceeded the redelivery limit, and the dead letter policy does not keep it."},
+		"The message was rejected or exceeded the redelivery limit, and the dead letter policy does not keep it. The bin keeps a persistent one that a Java client rejected as a duplicate."},
 	ReasonQueueFullDiscarded: {"queue_full_discarded", fateDestroyed, slog.LevelWarn,
 		"The queue exceeded its limit, and the dead letter policy does not keep its oldest message."},
 	ReasonDeadLetterTopic: {"dead_letter_topic", fateBin, slog.LevelWarn,

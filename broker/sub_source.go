@@ -126,9 +126,8 @@ func (l *source) detach(why queue.Reason) {
 	box.removeConsumer(l)
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		if box.machine != nil {
-			if box.machine.Leave(l.consumer, why); !box.held.duplicates {
-				box.shard.releaseHeld(box)
-			}
+			box.machine.Leave(l.consumer, why)
+			box.shard.releaseHeld(box)
 		}
 	}})
 	// The shard handles the event above before the next consumer's attach event, so the
