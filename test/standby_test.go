@@ -89,7 +89,9 @@ func TestPromotionFindsDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out, err := quorate(ctx, "site", "promote", "--data", second.dir); err == nil || !strings.Contains(out, ".sst is damaged") {
+	// The store may already have rewritten the file without the damaged body.
+	out, err := quorate(ctx, "site", "promote", "--data", second.dir)
+	if err == nil || !strings.Contains(out, ".sst is damaged") && !strings.Contains(out, "1 damaged message bodies await") {
 		t.Fatalf("promote with a damaged message: %v\n%s", err, out)
 	}
 	second.command(ctx, "site", "promote", "--force")
