@@ -635,7 +635,9 @@ func TestExcessAloneIsNoStall(t *testing.T) {
 		}
 		r.failover()
 		synctest.Wait()
-		r.wantBodies("q", "1", "2", "3") // a stalled queue would have moved its excess at once
+		if d, _ := r.b.Destination(queueNamed("q")); d.Pending != 3 { // a browser would wake the queue
+			t.Errorf("%d messages are pending: the queue has moved its excess at once, like a stalled one", d.Pending)
+		}
 	})
 }
 
