@@ -121,7 +121,7 @@ func (x *exit) count(n uint64, stored bool) {
 	r.totals.add(x.reason, n)
 	r.trace.exit(x, stored)
 	if reasons[x.reason].level != notLogged {
-		r.exitLog.note(exitLogKey{box.dest, box.durable, x.reason}, n, x.msg)
+		r.exitLog.note(exitLogKey{box.dest, box.durable, x.reason, x.bin != 0}, n, x.msg)
 	}
 }
 

@@ -427,6 +427,7 @@ type exitLogKey struct {
 	destination message.Destination // zero: all destinations beyond maxExitLogKeys
 	durable     *store.Subscription
 	reason      Reason
+	inBin       bool
 }
 
 // note logs n messages, or adds them to the next line. example is one of them, or nil.
@@ -437,7 +438,7 @@ func (l *exitLog) note(key exitLogKey, n uint64, example *message.Message) {
 	}
 	_, limited := l.open[key]
 	if !limited && len(l.open) >= maxExitLogKeys {
-		key, limited = exitLogKey{reason: key.reason}, true
+		key, limited = exitLogKey{reason: key.reason, inBin: key.inBin}, true
 	}
 	if limited {
 		l.open[key] += n
@@ -479,6 +480,9 @@ func (l *exitLog) write(key exitLogKey, n uint64, example *message.Message) {
 	args := []any{"destination", destination, "reason", key.reason.String(), "messages", n}
 	if d := key.durable; d != nil {
 		args = append(args, "client", d.Client, "subscription", d.Name)
+	}
+	if key.inBin {
+		args = append(args, "keptIn", "bin")
 	}
 	if example != nil {
 		args = append(args, "id", example.JMSMessageID())

@@ -1,6 +1,9 @@
 package openwire
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -259,8 +262,9 @@ func (c *connection) settleDuplicates() {
 		}
 	}
 	h.mu.Unlock()
-	for r, outcome := range known {
-		r.settle(outcome)
+	byDelivery := func(a, b rejectedDuplicate) int { return cmp.Compare(a.delivery, b.delivery) }
+	for _, r := range slices.SortedFunc(maps.Keys(known), byDelivery) { // the dead letters keep their order
+		r.settle(known[r])
 	}
 }
 
