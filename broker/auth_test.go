@@ -621,11 +621,15 @@ func TestRefusalOmitsTheTopicOfAnotherUsersSubscription(t *testing.T) {
 }
 
 func TestFullSubscriptionOfAnotherUserIsNotNamed(t *testing.T) {
-	limit := policyWith(func(p *Policy) { p.QueueMessages, p.ProducerFlowControl = 1, false })
+	limit := policyWith(func(p *Policy) {
+		p.QueueMessages, p.QueueBytes, p.ProducerFlowControl, p.Advise.WhenFull = 1, 2000, false, true
+	})
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
-		c.Policies.Entries = []Entry{{Pattern: ">", Policy: limit}}
+		c.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: ">", Policy: limit}, {Pattern: "t.q", Policy: limit}}
 	})
+	advisories := r.connectAs(ConnInfo{Trusted: true})
+	advisories.subscribe(Spec{Destination: topicNamed(advisoryPrefix + "FULL.Topic.t.a")})
 	r.must(r.b.Create(t.Context(), topicNamed("t.a")))
 	r.must(r.b.Create(t.Context(), queueNamed("t.q")))
 	r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "hidden,t.a"}))
@@ -635,5 +639,11 @@ func TestFullSubscriptionOfAnotherUserIsNotNamed(t *testing.T) {
 		if err := w.trySend(persistent(d, "2"), nil); KindOf(err) != KindResourceLimit || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%s: the error is %v", d, err)
 		}
+	}
+	await(t, advisories.got)
+	advisories.subscribe(Spec{Destination: sharedDLQ})
+	w.send(delayed(topicNamed("t.a"), strings.Repeat("x", 3000), 1), nil)
+	if cause, _ := await(t, advisories.got).Message.Property(propCause); !strings.Contains(fmt.Sprint(cause), "another user's queue or subscription would exceed") {
+		t.Errorf("the dead letter has the cause %q", cause)
 	}
 }

@@ -405,12 +405,15 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, needs func() (res
 // adviseBlocked emits the events that the policy requests for a blocked sender.
 func (r *master) adviseBlocked(b *blockedSend) {
 	p := r.policy(b.dest)
-	if p.Advise.FastProducers {
-		r.observe(Event{Kind: ProducerBlocked, Destination: b.dest, Conn: b.c.public(), Producer: b.c.producerTo(b.dest)})
-	}
-	if p.Advise.WhenFull {
-		name, used := b.why.usage()
-		r.observe(Event{Kind: LimitReached, Destination: b.dest, Conn: b.c.public(), Limit: name, Used: used})
+	all, _ := b.dest.Split() // the reader of one topic's advisories must not learn the rest of a subscription's list
+	for _, d := range all {
+		if p.Advise.FastProducers {
+			r.observe(Event{Kind: ProducerBlocked, Destination: d, Conn: b.c.public(), Producer: b.c.producerTo(d)})
+		}
+		if p.Advise.WhenFull {
+			name, used := b.why.usage()
+			r.observe(Event{Kind: LimitReached, Destination: d, Conn: b.c.public(), Limit: name, Used: used})
+		}
 	}
 }
 

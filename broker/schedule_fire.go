@@ -363,7 +363,7 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 	case err != nil:
 		return err
 	case full != nil && full.tooLarge() && o.unroutable == nil:
-		return full.refuse(op)
+		return o.s.sender.conn.withoutNameOf(full.box, full.refuse(op)) // the sender may read the dead letter
 	case full != nil:
 		if r.usage.shouldLog("jobs " + full.key()) {
 			r.cfg.Logger.Warn("Scheduled messages wait: " + full.String())
