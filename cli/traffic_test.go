@@ -118,13 +118,17 @@ func (r redeliveries) Read(ref content.Ref) (*wire.Message, error) {
 		Persistent: true, RedeliveryCounter: 1}, nil
 }
 
+// serveBothProtocols returns the URL for each scheme of the traffic commands.
+func serveBothProtocols(n *solo.Node) map[string]string {
+	return map[string]string{
+		"tcp":   "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) }),
+		"stomp": "stomp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, n.Broker, stomp.Options{}) }),
+	}
+}
+
 func TestConsumerTakesNothingByMistake(t *testing.T) {
 	n := solo.Start(t, broker.Config{})
-	for scheme, serve := range map[string]func(context.Context, net.Conn){
-		"tcp":   func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) },
-		"stomp": func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, n.Broker, stomp.Options{}) },
-	} {
-		url := scheme + "://" + n.Serve(serve)
+	for scheme, url := range serveBothProtocols(n) {
 		object := message.Message{Format: message.Object, Encoding: message.OpenWire, Body: []byte("\xac\xed\x00\x05t\x00\x01a")}
 		for name, c := range map[string]struct {
 			m     message.Message
@@ -154,11 +158,7 @@ func TestConsumerTakesNothingByMistake(t *testing.T) {
 
 func TestConsumerKeepsTheSubscriptionOfAnApplication(t *testing.T) {
 	n := solo.Start(t, broker.Config{})
-	for scheme, serve := range map[string]func(context.Context, net.Conn){
-		"tcp":   func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) },
-		"stomp": func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, n.Broker, stomp.Options{}) },
-	} {
-		url := scheme + "://" + n.Serve(serve)
+	for scheme, url := range serveBothProtocols(n) {
 		const refusal = `the selector "JMSPriority < 9"`
 		for name, c := range map[string]struct {
 			priority uint8
