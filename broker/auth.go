@@ -181,14 +181,22 @@ func (c *localConn) mayUseMailbox(box *mailbox) error {
 	return err
 }
 
-// withoutNameOf removes the destination of a mailbox from the error of its limit, unless the user may read or write there.
+// withoutNameOf applies withoutName, unless the user may read or write the destination of the mailbox.
 func (c *localConn) withoutNameOf(box *mailbox, err error) error {
+	if c.mayReadStored(box.dest) == nil || c.mayAll(access.Write, box.dest) == nil {
+		return err
+	}
+	return box.withoutName(err)
+}
+
+// withoutName removes the destination of the mailbox from the error of its limit.
+func (b *mailbox) withoutName(err error) error {
 	e, ok := errors.AsType[*Error](err)
-	if !ok || c.mayReadStored(box.dest) == nil || c.mayAll(access.Write, box.dest) == nil {
+	if !ok {
 		return err
 	}
 	hidden := *e
-	hidden.Detail = strings.ReplaceAll(e.Detail, box.dest.String(), "another user's queue or subscription")
+	hidden.Detail = strings.ReplaceAll(e.Detail, b.dest.String(), "a recipient")
 	return &hidden
 }
 

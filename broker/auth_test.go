@@ -634,7 +634,7 @@ func TestFullSubscriptionOfAnotherUserIsNotNamed(t *testing.T) {
 	r.must(r.b.Create(t.Context(), queueNamed("t.q")))
 	r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "hidden,t.a"}))
 	w := r.login("w")
-	for d, want := range map[message.Destination]string{topicNamed("t.a"): "another user's queue or subscription is Full", queueNamed("t.q"): "queue://t.q is Full"} {
+	for d, want := range map[message.Destination]string{topicNamed("t.a"): "a recipient is Full", queueNamed("t.q"): "queue://t.q is Full"} {
 		w.send(persistent(d, "1"), nil)
 		if err := w.trySend(persistent(d, "2"), nil); KindOf(err) != KindResourceLimit || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%s: the error is %v", d, err)
@@ -643,7 +643,7 @@ func TestFullSubscriptionOfAnotherUserIsNotNamed(t *testing.T) {
 	await(t, advisories.got)
 	advisories.subscribe(Spec{Destination: sharedDLQ})
 	w.send(delayed(topicNamed("t.a"), strings.Repeat("x", 3000), 1), nil)
-	if cause, _ := await(t, advisories.got).Message.Property(propCause); !strings.Contains(fmt.Sprint(cause), "another user's queue or subscription would exceed") {
+	if cause, _ := await(t, advisories.got).Message.Property(propCause); !strings.Contains(fmt.Sprint(cause), "a recipient would exceed") {
 		t.Errorf("the dead letter has the cause %q", cause)
 	}
 }

@@ -363,7 +363,13 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 	case err != nil:
 		return err
 	case full != nil && full.tooLarge() && o.unroutable == nil:
-		return o.s.sender.conn.withoutNameOf(full.box, full.refuse(op)) // the sender may read the dead letter
+		if r.cfg.Access == nil || full.box.dest == send.msg.Destination {
+			return full.refuse(op)
+		}
+		if r.usage.shouldLog("jobs " + full.key()) {
+			r.cfg.Logger.Warn("A scheduled message is too large: " + full.explain())
+		}
+		return full.box.withoutName(full.refuse(op)) // any reader of the dead letter sees this error
 	case full != nil:
 		if r.usage.shouldLog("jobs " + full.key()) {
 			r.cfg.Logger.Warn("Scheduled messages wait: " + full.String())
