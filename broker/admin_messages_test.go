@@ -541,8 +541,9 @@ func TestDueJobCreatesNoSecondQueueForAnMQTTFilter(t *testing.T) {
 		r.connect("").send(delayed(former, "job", 1000), nil)
 		r.must(r.b.Delete(t.Context(), former.Name))
 		r.must(r.b.Create(t.Context(), queueNamed("Consumer.k:EXACTLY_ONCE.VirtualTopic.k")))
+		r.connectAs(ConnInfo{ID: migrationConnPrefix + "1"}).send(delayed(former, "imported", 2000), nil)
 		advance(time.Minute)
-		r.wantBodies("ActiveMQ.DLQ", "job")
+		r.wantBodies("ActiveMQ.DLQ", "job", "imported")
 		if r.b.current().registry.has(former) {
 			t.Errorf("the job has created %s", former)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/selector"
 	"github.com/quorate/quorate/store"
@@ -270,6 +271,9 @@ func (c *localConn) createScheduled(ctx context.Context, m *message.Message) err
 	}
 	for _, d := range list {
 		if d.Kind != message.Queue && d.Kind != message.Topic {
+			continue
+		}
+		if c.isPermittedMigration() && session.IsQueue(d.Name) { // a migration skips checkSessionQueue, but the due message does not
 			continue
 		}
 		// The scheduler handles other errors when the message is due.
