@@ -44,26 +44,23 @@ func (a *strandAudit) check() {
 // leadsAway reports whether the consumer fetches messages for another broker.
 func (l *source) leadsAway() bool { return l.sub.spec.Via != "" && !l.sub.spec.isPlaceholder() }
 
-// find returns one of the oldest messages of a queue with its strandedRoute, or nil. An unreadable queue has its own warnings.
+// find returns one of the oldest messages of a queue with its strandedRoute, which is nil if none is stranded.
+// An unreadable queue has its own warnings.
 func (a *strandAudit) find(box *mailbox) (*message.Message, *source) {
 	ctx, cancel := context.WithTimeout(a.r.ctx, strandAuditTimeout)
 	defer cancel()
 	page, _ := a.r.browse(ctx, "audit", box, Question{Most: strandAuditMessages, Bare: true})
-	for _, seen := range page.Messages {
-		if seen.busy || local(seen.Message, nil) {
-			continue
+	waiting := slices.DeleteFunc(page.Messages, func(s Seen) bool { return s.busy || local(s.Message, nil) })
+	var m *message.Message
+	var route *source
+	if len(waiting) == 0 || box.shard.runAndWait(ctx, func() {
+		for i := 0; i < len(waiting) && route == nil; i++ {
+			m, route = waiting[i].Message, box.strandedRoute(&waiting[i])
 		}
-		result := make(chan *source, 1)
-		box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { result <- box.strandedRoute(&seen) }})
-		select {
-		case route := <-result:
-			if route != nil {
-				return seen.Message, route
-			}
-		case <-ctx.Done():
-		}
+	}) != nil {
+		return nil, nil
 	}
-	return nil, nil
+	return m, route
 }
 
 // strandedRoute returns a bridge's consumer that rejects a message only for its path, if no consumer can get the message.
