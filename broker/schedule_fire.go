@@ -366,7 +366,7 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 		if r.cfg.Access == nil || full.box.dest == send.msg.Destination {
 			return full.refuse(op)
 		}
-		if r.usage.shouldLog("jobs " + full.key()) {
+		if r.usage.shouldLog("large job " + full.key()) {
 			r.cfg.Logger.Warn("A scheduled message is too large: " + full.explain())
 		}
 		return full.box.withoutName(full.refuse(op)) // any reader of the dead letter sees this error
