@@ -221,3 +221,15 @@ func TestAFullStoreHidesItsHoldersFromRestrictedUsers(t *testing.T) {
 		})
 	}
 }
+
+func TestScarceStoreIsMeasuredDuringTheFirstSecond(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Limits.Store, c.Limits.SendTimeout = 1<<20, -1 })
+		a, m := r.connect(""), persistent(queueNamed("q"), "")
+		m.Body = make([]byte, 600<<10)
+		a.send(m, nil)
+		a.send(m, nil) // the next measurement finds the excess
+		advance(2 * scarcePeriod)
+		wantKind(t, a.trySend(m, nil), KindResourceLimit)
+	})
+}
