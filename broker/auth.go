@@ -181,23 +181,15 @@ func (c *localConn) mayUseMailbox(box *mailbox) error {
 	return err
 }
 
-// withoutNameOf applies withoutName, unless the user may read or write the destination of the mailbox.
-func (c *localConn) withoutNameOf(box *mailbox, err error) error {
-	if c.mayReadStored(box.dest) == nil || c.mayAll(access.Write, box.dest) == nil {
-		return err
-	}
-	return box.withoutName(err)
-}
+// hiddenRecipient stands in an error for a destination that its reader must not learn.
+const hiddenRecipient = "a recipient"
 
-// withoutName removes the destination of the mailbox from the error of its limit.
-func (b *mailbox) withoutName(err error) error {
-	e, ok := errors.AsType[*Error](err)
-	if !ok {
-		return err
+// nameOf returns the destination of a mailbox for an error, if the user may read or write it.
+func (c *localConn) nameOf(box *mailbox) string {
+	if c.mayReadStored(box.dest) == nil || c.mayAll(access.Write, box.dest) == nil {
+		return box.dest.String()
 	}
-	hidden := *e
-	hidden.Detail = strings.ReplaceAll(e.Detail, b.dest.String(), "a recipient")
-	return &hidden
+	return hiddenRecipient
 }
 
 func (c *localConn) mayReadEverything() bool {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -296,6 +297,7 @@ type queueFull struct {
 	policy     *Policy
 	used, need volume
 	undecided  bool // only the reservations of messages in flight are in the way
+	alias      string
 }
 
 // full returns the limit that refuses further messages, or nil if they fit.
@@ -327,15 +329,24 @@ func (o *queueFull) limit() (key, unit string, used, need, limit int64) {
 	return "maxQueueBytes", "bytes", o.used.bytes, o.need.bytes, o.policy.QueueBytes
 }
 
+// named returns the same limit with another name for its destination; see nameOf.
+func (o *queueFull) named(name string) *queueFull {
+	c := *o
+	c.alias = name
+	return &c
+}
+
+func (o *queueFull) name() string { return cmp.Or(o.alias, o.key()) }
+
 func (o *queueFull) String() string {
 	_, unit, used, _, limit := o.limit()
-	return fmt.Sprintf("%v is Full, %d%% of %d %s", o.box.dest, percent(used, limit), limit, unit)
+	return fmt.Sprintf("%s is Full, %d%% of %d %s", o.name(), percent(used, limit), limit, unit)
 }
 
 // explain describes the limit to a caller that does not wait for space.
 func (o *queueFull) explain() string {
 	key, unit, used, need, limit := o.limit()
-	text := fmt.Sprintf("%s would exceed its %s of %d", o.box.dest, key, limit)
+	text := fmt.Sprintf("%s would exceed its %s of %d", o.name(), key, limit)
 	if o.policy.Overflow == OverflowDropOldest {
 		text += `, and overflow="dropOldest" would drop messages`
 	}
@@ -388,7 +399,7 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, needs func() (res
 			continue
 		}
 		if !waits || o.tooLarge() {
-			return nil, c.withoutNameOf(o.box, o.refuse(op))
+			return nil, o.named(c.nameOf(o.box)).refuse(op)
 		}
 		if b == nil {
 			b = c.r.usage.block(c, o.box.dest, o)
@@ -397,7 +408,7 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, needs func() (res
 			b.stop()
 		}
 		if err := b.wait(c.ctx, o.changed(), c.r.usage.wait()); err != nil {
-			return nil, c.closedError(c.withoutNameOf(o.box, err))
+			return nil, c.closedError(err)
 		}
 	}
 }
@@ -419,7 +430,7 @@ func (r *master) adviseBlocked(b *blockedSend) {
 
 // checkKeepable refuses a message that exceeds the byte limit of its only queue, if OverflowDropOldest would destroy it
 // there, or if the dead letter queue cannot keep it either. A refusal must neither keep a message from other targets nor stop a bridge.
-func (s *outgoing) checkKeepable() error {
+func (c *localConn) checkKeepable(op string, s *outgoing) error {
 	if len(s.boxes) != 1 || len(s.topics) > 0 || s.boxes[0].dest.Kind != message.Queue {
 		return nil
 	}
@@ -438,5 +449,5 @@ func (s *outgoing) checkKeepable() error {
 			return nil
 		}
 	}
-	return errorf(KindResourceLimit, "send", "the message has %d bytes, and the maxQueueBytes of %s is %d", pendingVolume(&e, s.msg).bytes, box.dest, p.QueueBytes)
+	return errorf(KindResourceLimit, op, "the message has %d bytes, and the maxQueueBytes of %s is %d", pendingVolume(&e, s.msg).bytes, c.nameOf(box), p.QueueBytes)
 }

@@ -554,9 +554,19 @@ func TestDropOldestRefusesAMessageThatItWouldDestroy(t *testing.T) {
 			if r.wantBodies("q", "1", "2"); tt.kept {
 				r.must(err)
 				r.wantBodies("ActiveMQ.DLQ", large)
-			} else {
-				wantKind(t, err, KindResourceLimit)
+				return
 			}
+			wantKind(t, err, KindResourceLimit)
+			tx, err := c.c.Begin()
+			r.must(err)
+			c.send(persistent(q, "3"), tx)
+			c.send(m, tx)
+			wantKind(t, wait(t, tx.Commit), KindResourceLimit)
+			if !tt.volatile { // a prepare stores it
+				c.send(m, c.begin(branchName))
+				wantKind(t, errorOf(c.prepare(branchName)), KindTxRolledBack)
+			}
+			r.wantBodies("q", "1", "2")
 		})
 	}
 }

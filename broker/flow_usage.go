@@ -450,7 +450,7 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason) *
 	}
 	b.logged = u.shouldLog(why.key())
 	if b.logged {
-		u.r.cfg.Logger.Warn(b.stopMessage(), "client", c.info.ClientID, "remote", c.info.Remote, "usage", why.describeUsage(u.r))
+		u.r.cfg.Logger.Warn(b.stopMessage(why, dest.String()), "client", c.info.ClientID, "remote", c.info.Remote, "usage", why.describeUsage(u.r))
 	}
 	u.r.adviseBlocked(b)
 	return b
@@ -458,8 +458,8 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason) *
 
 // stopMessage returns ActiveMQ's text for a blocked producer, which is used in the log and in the
 // error.
-func (b *blockedSend) stopMessage() string {
-	return fmt.Sprintf("%v. Stopping producer (%s) to prevent flooding %v", b.why, b.c.name(), b.dest)
+func (b *blockedSend) stopMessage(why blockReason, dest string) string {
+	return fmt.Sprintf("%v. Stopping producer (%s) to prevent flooding %s", why, b.c.name(), dest)
 }
 
 // shouldLog reports whether logInterval has passed since the last log line with the same key.
@@ -498,7 +498,12 @@ func (b *blockedSend) wait(ctx context.Context, one, other <-chan struct{}) erro
 
 func (b *blockedSend) refuse() error {
 	b.failed = true
-	text := b.stopMessage()
+	why, dest := b.why, b.dest.String()
+	if o, ok := why.(*queueFull); ok {
+		dest = b.c.nameOf(o.box)
+		why = o.named(dest)
+	}
+	text := b.stopMessage(why, dest)
 	if _, shared := b.why.(*limit); !shared || b.c.mayReadEverything() { // the usage names other destinations and their clients
 		text += ": " + b.why.describeUsage(b.u.r)
 	}

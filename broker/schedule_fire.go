@@ -369,7 +369,7 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 		if r.usage.shouldLog("large job " + full.key()) {
 			r.cfg.Logger.Warn("A scheduled message is too large: " + full.explain())
 		}
-		return full.box.withoutName(full.refuse(op)) // any reader of the dead letter sees this error
+		return full.named(hiddenRecipient).refuse(op) // any reader of the dead letter sees this error
 	case full != nil:
 		if r.usage.shouldLog("jobs " + full.key()) {
 			r.cfg.Logger.Warn("Scheduled messages wait: " + full.String())

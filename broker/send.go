@@ -142,9 +142,6 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 		return err
 	}
 	c.r.avoidUsedNumber(s, false)
-	if err := s.checkKeepable(); err != nil {
-		return c.withoutNameOf(s.boxes[0], err)
-	}
 	a, err := c.admit("send", one[:], nil)
 	if err != nil {
 		return err
@@ -251,6 +248,9 @@ func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (a admitt
 	var disk, logged, copies int64
 	for i := range sends {
 		s := &sends[i]
+		if err := c.checkKeepable(op, s); err != nil {
+			return a, err
+		}
 		own, further := s.weigh(&c.r.usage, a.inFlight)
 		disk, copies, a.inFlight = disk+own+further, copies+further, a.inFlight+s.size
 		if s.logged() {

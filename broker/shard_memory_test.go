@@ -156,11 +156,11 @@ func TestOversizedMessageDisplacesNothing(t *testing.T) {
 		"transaction": func(r *rig, c *client) {
 			tx, err := c.c.Begin()
 			r.must(err)
-			c.send(persistent(q, large), tx)
+			c.send(persistent(queueNamed(name+",other"), large), tx)
 			r.must(wait(r.t, tx.Commit))
 		},
 		"recovered branch": func(r *rig, c *client) {
-			c.send(persistent(q, large), c.begin(branchName))
+			c.send(persistent(queueNamed(name+",other"), large), c.begin(branchName))
 			r.must(errorOf(c.prepare(branchName)))
 			r.failover()
 			r.connect("").mustCommit()
