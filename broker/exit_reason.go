@@ -385,7 +385,7 @@ func (a *balanceAudit) check() {
 // auditLoop periodically checks the balances and flushes the exit log, until the node stops being
 // master.
 func (r *master) auditLoop() {
-	audit, strands := balanceAudit{r: r}, strandAudit{r: r}
+	audit, strands, virtual := balanceAudit{r: r}, strandAudit{r: r}, virtualAudit{r: r}
 	t := time.NewTicker(auditPeriod)
 	defer t.Stop()
 	for {
@@ -396,6 +396,7 @@ func (r *master) auditLoop() {
 			r.exitLog.flush()
 			audit.check()
 			strands.check()
+			virtual.check()
 			r.branches.pruneEpochs()
 		}
 	}

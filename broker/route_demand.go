@@ -323,10 +323,15 @@ func (r *master) recreated(e *Event) bool {
 func (r *master) virtualConsumers() []Event { return r.virtualConsumersOf(r.rules()) }
 
 // virtualConsumersOf is virtualConsumers under the given rules.
-func (r *master) virtualConsumersOf(rules *ruleSet) (events []Event) {
+func (r *master) virtualConsumersOf(rules *ruleSet) []Event {
 	if !rules.Virtual.ConsumerDemand {
 		return nil
 	}
+	return r.allVirtualConsumers(rules)
+}
+
+// allVirtualConsumers is virtualConsumersOf, whether or not the broker announces them.
+func (r *master) allVirtualConsumers(rules *ruleSet) (events []Event) {
 	connected := map[string]bool{}
 	for _, c := range r.connections() {
 		for _, s := range c.subscriptions() {
@@ -343,6 +348,37 @@ func (r *master) virtualConsumersOf(rules *ruleSet) (events []Event) {
 		}
 	}
 	return events
+}
+
+// A virtualAudit warns once if only this broker or only its bridges have useVirtualDestSubs, although a consumer needs it.
+type virtualAudit struct {
+	r      *master
+	warned bool
+}
+
+func (a *virtualAudit) check() {
+	var bridged, asked bool
+	for _, c := range a.r.connections() {
+		if c.info.Via == "" {
+			continue
+		}
+		for _, s := range c.subscriptions() {
+			bridged, asked = bridged || s.advised.has("Consumer"), asked || s.advised.has(virtualSubject)
+		}
+	}
+	rules := a.r.rules()
+	if !bridged || asked == rules.Virtual.ConsumerDemand || a.warned {
+		return
+	}
+	if missing := a.r.allVirtualConsumers(rules); len(missing) > 0 {
+		lacking := "this <broker>"
+		if !asked {
+			lacking = "the <networkConnector>"
+		}
+		a.warned = true
+		a.r.cfg.Logger.Warn(`A virtual destination can miss the messages of other brokers: set useVirtualDestSubs="true" on `+lacking+" too",
+			"destination", missing[0].Destination.String())
+	}
 }
 
 func (c *localConn) VirtualTopicDemand() (consumers []Spec) {

@@ -96,3 +96,32 @@ func TestOverlappingPatternCreatesVirtualDemand(t *testing.T) {
 		}
 	}
 }
+
+func TestOneSidedVirtualDemandIsReported(t *testing.T) {
+	const plain, both = advisoryPrefix + "Consumer.>", advisoryPrefix + "Consumer.>," + advisoryPrefix + virtualSubject + ".Consumer.>"
+	for name, c := range map[string]struct {
+		broker                   bool
+		via, watches, queue, fix string
+	}{
+		"both":           {true, "[east]", both, "Consumer.A.VirtualTopic.t", ""},
+		"neither":        {false, "[east]", plain, "Consumer.A.VirtualTopic.t", ""},
+		"connector only": {false, "[east]", both, "Consumer.A.VirtualTopic.t", "this <broker>"},
+		"broker only":    {true, "[east]", plain, "Consumer.A.VirtualTopic.t", "the <networkConnector>"},
+		"ordinary queue": {false, "[east]", both, "q", ""},
+		"monitor":        {false, "", both, "Consumer.A.VirtualTopic.t", ""},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			var log logBuffer
+			r := newRig(t, func(cfg *Config) { cfg.Virtual.ConsumerDemand, cfg.Logger = c.broker, log.logger() })
+			bridge, err := r.b.Connect(ConnInfo{Via: c.via}, &client{t: t, closed: make(chan error, 1)})
+			r.must(err)
+			_, err = bridge.Subscribe(Spec{Destination: topicNamed(c.watches), Pull: true})
+			r.must(err)
+			r.connect("").subscribe(Spec{Destination: queueNamed(c.queue)})
+			advance(3 * auditPeriod)
+			if all, right := log.count("can miss the messages of other brokers"), log.count("on "+c.fix+" too"); all != min(len(c.fix), 1) || right != all {
+				t.Errorf("%d warnings, of which %d name %q", all, right, c.fix)
+			}
+		})
+	}
+}

@@ -220,6 +220,9 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 		s.end(queue.Seen)
 		return nil, err
 	}
+	if !c.r.advisor.off {
+		s.advised = s.matchingSubjects()
+	}
 	if !own(c, &c.mu.subs, s) {
 		s.end(queue.Seen)
 		return nil, closedError(op)
@@ -232,9 +235,6 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 	}
 	if c.opened.Load() != opened {
 		s.reopened() // localConn.reopened may have missed the new subscription
-	}
-	if !c.r.advisor.off {
-		s.advised = s.matchingSubjects()
 	}
 	s.announce()
 	if s.replayDone != nil && !s.replaysLater {
