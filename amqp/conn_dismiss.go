@@ -15,11 +15,13 @@ func (c *connection) dismiss(ctx context.Context, _ duplex.Departure) {
 }
 
 // execute processes a complete message. During a planned disconnect, it ignores a message whose
-// outcome could not be sent. The client sends that message again on its next connection.
+// outcome could not be sent. The client sends that message again on its next connection. The session's later
+// dispositions are ignored too, because they could consume the input of that message.
 func (p *producer) execute(in *incoming) {
 	c := p.s.c
 	if !in.settled {
 		if in.awaited = c.Accept(); !in.awaited {
+			p.s.skipped.Store(true)
 			in.tx.markRollbackOnly(errIncomplete)
 			in.tx.finishWork(c)
 			return

@@ -333,7 +333,9 @@ func (p *producer) send(in *incoming) {
 	}
 	done := func(err error) { p.settle(in, err) }
 	if err == nil {
-		err = p.conn.SendFrom(p.dedupIdentity(m.JMSMessageID()), m, in.tx.brokerTx(), done)
+		from := p.dedupIdentity(m.JMSMessageID())
+		from.NoReply = in.settled
+		err = p.conn.SendFrom(from, m, in.tx.brokerTx(), done)
 	}
 	if err != nil {
 		in.tx.markRollbackOnly(err)

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"math"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
@@ -24,6 +25,7 @@ type session struct {
 	ending   *barrier        // sends the End
 	endError *wire.Error     // error to send in the End
 	closed   bool
+	skipped  atomic.Bool // a planned disconnect has ignored a message; see producer.execute
 
 	nextIncoming  uint32 // id of the next incoming transfer
 	incomingLimit uint32 // end of the incoming window last advertised
@@ -104,7 +106,7 @@ func (s *session) handle(f *wire.Frame) error {
 	case *wire.Transfer:
 		return s.transfer(body, f.Payload)
 	case *wire.Disposition:
-		if body.Role == wire.RoleReceiver { // the broker settles incoming messages first, so a sender's disposition is irrelevant
+		if body.Role == wire.RoleReceiver && !s.skipped.Load() { // the broker settles incoming messages first, so a sender's disposition is irrelevant
 			s.handleDisposition(body)
 		}
 	case *wire.Flow:

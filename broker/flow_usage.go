@@ -380,7 +380,7 @@ func (u *usage) awaitSpace(ctx context.Context, c *localConn, s *outgoing, size 
 	if l == nil {
 		return nil
 	}
-	b := u.block(c, s.msg.Destination, l)
+	b := u.block(c, s.msg.Destination, l, s.noReply)
 	defer b.end()
 	for {
 		changed := u.wait()
@@ -422,20 +422,21 @@ func (l *limit) describeUsage(r *master) string {
 
 // A blockedSend is a send that is blocked by flow control.
 type blockedSend struct {
-	u      *usage
-	c      *localConn
-	dest   message.Destination
-	why    blockReason
-	first  string // the initial reason, for BlockedStats
-	since  time.Time
-	timer  *time.Timer // runs for SendTimeout; nil if the send fails without waiting
-	logged bool
-	failed bool // the send was refused, or its connection ended
+	u       *usage
+	c       *localConn
+	dest    message.Destination
+	why     blockReason
+	first   string // the initial reason, for BlockedStats
+	since   time.Time
+	timer   *time.Timer // runs for SendTimeout; nil if the send fails without waiting
+	noReply bool        // see Producer.NoReply
+	logged  bool
+	failed  bool // the send was refused, or its connection ended
 }
 
 // block registers a blocked send, logs a warning and emits the events.
-func (u *usage) block(c *localConn, dest message.Destination, why blockReason) *blockedSend {
-	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now()}
+func (u *usage) block(c *localConn, dest message.Destination, why blockReason, noReply bool) *blockedSend {
+	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now(), noReply: noReply}
 	u.mu.Lock()
 	u.blocked[b] = struct{}{}
 	u.mu.Unlock()
@@ -489,6 +490,9 @@ func (b *blockedSend) wait(ctx context.Context, one, other <-chan struct{}) erro
 	case <-other:
 		return nil
 	case <-b.timer.C:
+		if b.noReply && b.c.consumes.Load() {
+			return nil // the timer does not fire again
+		}
 		return b.refuse()
 	case <-ctx.Done():
 		b.failed = true

@@ -35,6 +35,7 @@ type outgoing struct {
 	forceStore bool           // store the message where possible, even if it is not persistent
 	unrecorded bool           // with only: see reached.Unknown
 	prepared   bool           // an XA branch prepares the message
+	noReply    bool           // see Producer.NoReply
 	noDrop     bool           // refuse the message if it would displace an older one
 	copied     bool           // an operator copies the message; see park
 	only       *mailbox       // if not nil, the only target; the message is not routed
@@ -54,10 +55,11 @@ func (c *localConn) Send(m *message.Message, tx *Tx, done func(error)) error {
 }
 
 func (c *localConn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)) error {
-	if p.Forwarded {
+	noReply := p.NoReply && tx == nil
+	if p.NoReply = false; p.Forwarded { // it is no part of the identity
 		return c.sendForwarded(p, m, tx, done)
 	}
-	return c.sendTo(outgoing{msg: m, producer: p}, tx, done)
+	return c.sendTo(outgoing{msg: m, producer: p, noReply: noReply}, tx, done)
 }
 
 func (c *localConn) SendTo(to *Subscription, m *message.Message, failed uint32, tx *Tx, done func(error)) error {
@@ -282,7 +284,7 @@ func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (a admitt
 		return room, nil
 	}
 	for {
-		if a.room, err = c.awaitQueueSpace(op, a.inFlight, needs); err != nil {
+		if a.room, err = c.awaitQueueSpace(op, a.inFlight, len(sends) == 1 && sends[0].noReply, needs); err != nil {
 			return a, err
 		}
 		a.epoch = c.r.registry.enterEpoch(sends)

@@ -38,6 +38,10 @@ type Producer struct {
 	// Follows marks a forwarded message that was sent before the previous one to its destination was
 	// confirmed. If that one has found no space, this one is refused too, so that it cannot overtake the resend.
 	Follows bool
+
+	// NoReply means that the client has asked for no confirmation, so it would not repeat the message. If its connection
+	// also consumes, flow control never times the send out: the client may have acknowledged the input of this result.
+	NoReply bool
 }
 
 // ProducerWindow is the number of most recent sequence numbers that are remembered for each

@@ -30,7 +30,7 @@ func printHandover(out io.Writer, h *console.Handover) {
 		plural(h.Temporary, "temporary destination"), plural(h.Subscriptions, "non-durable subscription"))
 	if h.Discarded > 0 {
 		fmt.Fprintf(out, "discarded: %s (%s)\n", plural(int(h.Discarded), "message"), printable(h.Reason))
-	} else if h.Lagging == "" && !h.NoQuorum && h.Unconfirmed == "" {
+	} else if h.Lagging == "" && !h.NoQuorum && h.Unconfirmed == "" && h.Cut == 0 {
 		fmt.Fprintln(out, "discarded: nothing")
 	}
 	for _, warning := range h.Warnings() {

@@ -29,9 +29,9 @@ func (s *connectorSet) openConnections() (all []clientConn) {
 
 // dismiss disconnects the client without losing or duplicating a request, and blocks until the
 // connection has ended. An MQTT 5 client is referred to the node that has published urls, which may
-// be empty; see servingURLs.
-func (c clientConn) dismiss(ctx context.Context, urls string) {
-	var d duplex.Departure
+// be empty; see servingURLs. For cut, see duplex.Departure.
+func (c clientConn) dismiss(ctx context.Context, urls string, cut *atomic.Int64) {
+	d := duplex.Departure{Cut: cut}
 	var byName map[string]string
 	if cfg := c.connector.cfg; json.Unmarshal([]byte(urls), &byName) == nil {
 		if to, ok := strings.CutPrefix(byName[cfg.Name], cfg.URLScheme()+"://"); ok {

@@ -140,6 +140,7 @@ func (e *edge) drainReport() (report console.Handover, disconnected int64) {
 	}
 	disconnected = e.relay.Discarded()
 	addLoss(&report, disconnected, whyDrainDiscards)
+	report.Cut += e.cut.Load()
 	return report, disconnected
 }
 
@@ -147,7 +148,7 @@ func (e *edge) drainReport() (report console.Handover, disconnected int64) {
 func (e *edge) recordStopLoss() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if report, disconnected := e.drainReport(); report.Discarded > 0 {
+	if report, disconnected := e.drainReport(); report.Discarded > 0 || report.Cut > 0 {
 		report.At, e.mu.reported = e.n.env.Now(), disconnected
 		e.n.lastTransfer.Store(&report)
 		e.mu.beforeDrain = &report // the ports may still be open, and their closing must not count the loss twice

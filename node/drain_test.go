@@ -1,10 +1,13 @@
 package node
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
+	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -121,6 +124,29 @@ func TestStopDrains(t *testing.T) {
 	}
 	staying.send("/queue/a", "after")
 	expect("before", "after")
+}
+
+func TestStopOfASlaveReportsAClientThatKeepsSending(t *testing.T) {
+	t.Parallel()
+	slave := startEdges(t, nil, "all", "all", "all")[1]
+	conn, err := net.Dial("tcp", slave.address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if _, err = io.WriteString(conn, "CONNECT\nlogin:ann\npasscode:secret\n\n\x00"); err == nil {
+		_, err = bufio.NewReader(conn).ReadString(0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for slave.Stop(); err == nil; {
+		_, err = io.WriteString(conn, "SEND\ndestination:/topic/t\n\n\x00")
+	}
+	<-slave.Done()
+	if h := slave.lastTransfer.Load(); h == nil || h.Cut != 1 {
+		t.Fatalf("the report is %+v, want one client that was still sending", h)
+	}
 }
 
 func TestDrainFitsStopTimeout(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -26,6 +27,8 @@ type edge struct {
 	// dismissing counts the disconnects of drains. One may wait for a master until the ports are
 	// closed, so run waits for them only at its end.
 	dismissing sync.WaitGroup
+
+	cut atomic.Int64 // the drain's duplex.Departure.Cut
 
 	// These fields belong to run.
 	ports   *connectorSet // nil while the ports are closed

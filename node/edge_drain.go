@@ -54,6 +54,7 @@ func (e *edge) setDraining(on bool) {
 	}
 	if changed || !e.mu.open { // otherwise the request continues a running drain, and its count
 		e.relay.ResetDiscarded()
+		e.cut.Store(0)
 		e.mu.beforeDrain = e.n.lastTransfer.Load()
 	}
 	e.mu.draining = on
@@ -204,7 +205,7 @@ func (d *drainer) disconnectClients(ctx context.Context) bool {
 			defer unfinished.Add(-1)
 			ctx, cancel := context.WithDeadline(ctx, limit)
 			defer cancel()
-			c.dismiss(ctx, d.n.peerURLs())
+			c.dismiss(ctx, d.n.peerURLs(), &d.cut)
 		})
 	}
 	end := time.Now().Add(d.plan.grace)

@@ -24,9 +24,11 @@ func (c *connection) dismiss(ctx context.Context, _ duplex.Departure) {
 
 // needsConfirmation reports whether a command may be executed only if its response can be written.
 // The failover transport repeats an unanswered command, except for acknowledgements and removals.
-func (c *connection) needsConfirmation(d wire.Command) bool {
+func (c *connection) needsConfirmation(l *sessionQueue, d wire.Command) bool {
 	switch d.(type) {
-	case *wire.MessageAck, *wire.RemoveInfo, *wire.KeepAliveInfo, *wire.ShutdownInfo:
+	case *wire.MessageAck: // it could consume the input of the lost message
+		return l.lostSend.Load()
+	case *wire.RemoveInfo, *wire.KeepAliveInfo, *wire.ShutdownInfo:
 		return false
 	case *wire.TransactionInfo:
 		return d.Header().ResponseRequired || c.Skipped()

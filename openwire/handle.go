@@ -21,8 +21,11 @@ func (c *connection) handle(l *sessionQueue, d wire.Data) {
 		c.End(err)
 		return
 	}
-	if c.needsConfirmation(command) {
+	if c.needsConfirmation(l, command) {
 		if !c.Accept() {
+			if _, send := d.(*wire.Message); send && !c.failover {
+				l.lostSend.Store(true)
+			}
 			return
 		}
 		defer c.Answered()

@@ -118,7 +118,9 @@ func (c *connection) publish(l *sessionQueue, r request, w *wire.Message) {
 // connection, the message goes only to the queue or subscription of that consumer.
 func (c *connection) sendToTarget(l *sessionQueue, w *wire.Message, m *message.Message, tx *broker.Tx, done func(error)) error {
 	if w.TargetConsumerID == nil {
-		return l.conn.SendFrom(c.producerOf(w), m, tx, done)
+		from := c.producerOf(w)
+		from.NoReply = !w.ResponseRequired
+		return l.conn.SendFrom(from, m, tx, done)
 	}
 	if k := c.consumer(w.TargetConsumerID); k != nil {
 		k.calls.Lock()

@@ -23,6 +23,8 @@ type sessionQueue struct {
 	dropped map[wire.XATransactionID]bool        // see dropWork; true if the work includes a new acknowledgement
 	unacked atomic.Pointer[wire.XATransactionID] // see noteAck; atomic because of mayOvertake
 
+	lostSend atomic.Bool // a planned disconnect has ignored a send that no failover transport repeats
+
 	// Only the reading goroutine uses these fields; see checkResumed.
 	ackedIn        wire.XATransactionID // the branch of the latest acknowledgement
 	ended, resumed bool                 // an End of that branch has followed, and then a Begin

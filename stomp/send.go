@@ -24,6 +24,7 @@ func (s *session) send(f *frame.Frame) error {
 		return err
 	}
 	r := s.receiptFor(f, false)
+	p.NoReply = r == nil
 	transformation := strings.Clone(f.Value("transformation")) // the next read may reuse f
 	s.Turns.Blocking(&s.requests, func() {
 		if m, err = s.transformSent(m, transformation); err == nil {

@@ -38,6 +38,7 @@ type Producer struct {
 	ID        string
 	Forwarded bool
 	Follows   bool
+	NoReply   bool
 }
 
 // A RequestKind selects the operation of a Request.
@@ -75,6 +76,7 @@ const (
 	FlagForwarded                          // Producer.Forwarded
 	FlagBarrier                            // no request of the connection may overtake the request
 	FlagFollows                            // Producer.Follows
+	FlagNoReply                            // Producer.NoReply
 )
 
 // Has reports whether one of the flags is set.
@@ -107,6 +109,9 @@ func (q *Request) AppendFields(b []byte) []byte {
 	}
 	if q.Producer.Follows {
 		flags |= FlagFollows
+	}
+	if q.Producer.NoReply {
+		flags |= FlagNoReply
 	}
 	b = AppendNumbers(b, uint64(q.Kind), uint64(flags), q.Number, q.Conn, q.Line, q.Sub, q.Tx)
 	for _, n := range q.Args {
@@ -146,7 +151,8 @@ func (q *Request) Decode(payload []byte, keep func([]byte) []byte) (err error) {
 		}
 	}
 	if q.Kind == RequestSend {
-		q.Producer = Producer{Name: string(r.Bytes()), ID: string(r.Bytes()), Sequence: r.Uvarint(), New: q.Has(FlagNew), Forwarded: q.Has(FlagForwarded), Follows: q.Has(FlagFollows)}
+		q.Producer = Producer{Name: string(r.Bytes()), ID: string(r.Bytes()), Sequence: r.Uvarint(),
+			New: q.Has(FlagNew), Forwarded: q.Has(FlagForwarded), Follows: q.Has(FlagFollows), NoReply: q.Has(FlagNoReply)}
 		q.Message, err = readMessage(r, keep)
 	}
 	if r.Bad {
