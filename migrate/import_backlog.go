@@ -21,6 +21,7 @@ import (
 type batchSender struct {
 	im     *importer
 	result *Imported
+	target content.Target          // zero for the scheduler
 	open   func() (*writer, error) // is called before the first batch
 	writer *writer
 	batch  batch
@@ -47,6 +48,7 @@ func (s *batchSender) add(ctx context.Context, key content.Key, m *wire.Message)
 	default:
 		if repeated { // a Java client would discard a second message with the same identity
 			(&writer{conn: s.im.to}).renewIdentity(m)
+			flagRepeat(s.target, m)
 		}
 		s.keys = append(s.keys, key)
 		if s.batch.add(&wire.MessageDispatch{Message: m}); s.batch.full() {
@@ -58,6 +60,14 @@ func (s *batchSender) add(ctx context.Context, key content.Key, m *wire.Message)
 	delete(s.contents, m)
 	s.im.progress(s.result.Place, 1)
 	return ctx.Err()
+}
+
+// flagRepeat sets the redelivered flag of a subscription's further copy of a message. ActiveMQ stores one copy for each
+// topic, and delivers the further ones only after a restart. The copies in a queue are intended.
+func flagRepeat(t content.Target, m *wire.Message) {
+	if t.Queue == "" && t != (content.Target{}) {
+		m.RedeliveryCounter = max(m.RedeliveryCounter, 1)
+	}
 }
 
 // flush sends the batch and its keys in one transaction.
@@ -255,7 +265,7 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 	if len(b.Messages) == 0 {
 		open = im.createTarget
 	}
-	s := &batchSender{im: im, result: r, open: func() (*writer, error) { return open(ctx, b.Target) }}
+	s := &batchSender{im: im, result: r, target: b.Target, open: func() (*writer, error) { return open(ctx, b.Target) }}
 	defer func() {
 		if s.writer != nil {
 			err = errors.Join(err, s.writer.close(ctx))

@@ -123,3 +123,32 @@ func TestOverdueSalvagedJobIsFlagged(t *testing.T) {
 		t.Errorf("got %+v, want one flagged message", got)
 	}
 }
+
+// ActiveMQ stores a message to two topics twice for a subscription that matches both.
+func TestImportFlagsASubscriptionsSecondCopy(t *testing.T) {
+	sub := content.Target{Client: "app", Name: "s", Topic: "t.>"}
+	first := text(topic("t.a"), "m")
+	first.MessageID = &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:old"}, ProducerSequenceID: 1}
+	second := *first
+	second.Destination = topic("t.b")
+	branch := &content.Branch{ID: wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"},
+		Sends: []content.Operation{{Target: sub}, {Target: sub, Message: content.Ref{Position: 1}}}}
+	for name, old := range map[string]*content.Store{
+		"backlog": {Backlogs: []*content.Backlog{{Target: sub, Messages: []content.Ref{{}, {Position: 1}}}}},
+		"branch":  {Backlogs: []*content.Backlog{{Target: sub}}, Branches: []*content.Branch{branch}},
+	} {
+		old.Reader = listStore{first, &second}
+		to := start(t, broker.Config{})
+		to.importTwice(old)
+		app := to.client("app")
+		if old.Branches != nil {
+			if err := app.step(testContext(t), &branch.ID, wire.CommitTwoPhase); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got := to.consumeAll(app, &wire.ConsumerInfo{Destination: topic("t.>"), SubscriptionName: "s"})
+		if len(got) != 2 || got[0].RedeliveryCounter != 0 || got[1].RedeliveryCounter == 0 {
+			t.Errorf("%s: got %d copies, want two, of which only the second is flagged", name, len(got))
+		}
+	}
+}

@@ -151,12 +151,13 @@ type branchReplay struct {
 	id        *wire.XATransactionID
 	resent    bool // see writer.resent
 	writers   map[content.Target]*writer
+	sent      map[content.Key]bool
 	consumers []*consumer
 	joined    []*connection
 }
 
 func (im *importer) prepareBranch(ctx context.Context, b *content.Branch, resent bool) error {
-	w := &branchReplay{importer: im, id: &b.ID, resent: resent, writers: map[content.Target]*writer{}}
+	w := &branchReplay{importer: im, id: &b.ID, resent: resent, writers: map[content.Target]*writer{}, sent: map[content.Key]bool{}}
 	err := w.replay(ctx, b)
 	for _, conn := range w.joined {
 		if err == nil {
@@ -257,10 +258,15 @@ func (w *branchReplay) send(ctx context.Context, op content.Operation) error {
 		return err
 	}
 	m, err := w.store.Read(op.Message)
-	if err == nil {
-		m, err = to.convert(&wire.MessageDispatch{Message: m})
-	}
 	if err != nil {
+		return err
+	}
+	key := content.KeyOf(op.Target, m)
+	if w.sent[key] {
+		flagRepeat(op.Target, m)
+	}
+	w.sent[key] = true
+	if m, err = to.convert(&wire.MessageDispatch{Message: m}); err != nil {
 		return err
 	}
 	m.TransactionID = w.id
