@@ -66,7 +66,7 @@ type connection struct {
 	expected  atomic.Bool       // ExpectReconnect was called
 	left      atomic.Bool       // Leave was called
 	departing atomic.Bool       // an edge is disconnecting the client; see PrepareDisconnect
-	consumes  atomic.Bool       // it has had a consumer other than a browser or one for advisories
+	worker    atomic.Bool       // see isWorker
 	discarded atomic.Int64      // see countDiscarded
 	done      chan struct{}     // closed when all resources of the connection are released
 	lastID    atomic.Uint64     // ID of the last delivery

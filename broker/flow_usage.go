@@ -429,14 +429,14 @@ type blockedSend struct {
 	first   string // the initial reason, for BlockedStats
 	since   time.Time
 	timer   *time.Timer // runs for SendTimeout; nil if the send fails without waiting
-	noReply bool        // see Producer.NoReply
+	patient bool        // the send has no timeout; see Producer.NoReply
 	logged  bool
 	failed  bool // the send was refused, or its connection ended
 }
 
 // block registers a blocked send, logs a warning and emits the events.
 func (u *usage) block(c *localConn, dest message.Destination, why blockReason, noReply bool) *blockedSend {
-	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now(), noReply: noReply}
+	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now(), patient: noReply && c.isWorker()}
 	u.mu.Lock()
 	u.blocked[b] = struct{}{}
 	u.mu.Unlock()
@@ -455,6 +455,15 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason, n
 	}
 	u.r.adviseBlocked(b)
 	return b
+}
+
+// isWorker reports whether the connection has a consumer whose acknowledgements can overtake a blocked send.
+// It stays true, because the sends behind a blocked one outlive the consumers of a disconnected client.
+func (c *localConn) isWorker() bool {
+	if slices.ContainsFunc(c.subscriptions(), func(s *Subscription) bool { return !s.spec.Browser && !s.readsAdvisories() }) {
+		c.worker.Store(true)
+	}
+	return c.worker.Load()
 }
 
 // stopMessage returns ActiveMQ's text for a blocked producer, which is used in the log and in the
@@ -490,7 +499,7 @@ func (b *blockedSend) wait(ctx context.Context, one, other <-chan struct{}) erro
 	case <-other:
 		return nil
 	case <-b.timer.C:
-		if b.noReply && b.c.consumes.Load() {
+		if b.patient {
 			return nil // the timer does not fire again
 		}
 		return b.refuse()

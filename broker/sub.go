@@ -223,9 +223,6 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 	if !c.r.advisor.off {
 		s.advised = s.matchingSubjects()
 	}
-	if !spec.Browser && !isAdvisory(spec.Destination) {
-		c.consumes.Store(true)
-	}
 	if !own(c, &c.mu.subs, s) {
 		s.end(queue.Seen)
 		return nil, closedError(op)

@@ -3,6 +3,7 @@ package stomp
 import (
 	"context"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -73,6 +74,24 @@ func TestNoMessageOvertakesACommitThatALimitRefuses(t *testing.T) {
 			if got := string(r.want("MESSAGE").Body); got != want {
 				t.Fatalf("received %s, want %s", got, want)
 			}
+		}
+	})
+}
+
+// Each result blocks for longer than the send timeout, and the later ones only after the worker has left.
+func TestBlockedResultsOutliveTheirWorker(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := fillQueue(t)
+		c := h.login()
+		c.send("SUBSCRIBE\nid:1\ndestination:/queue/in\n\n^@" + strings.Repeat("SEND\ndestination:/queue/q\npersistent:true\n\nr^@", 3))
+		time.Sleep(time.Second)
+		c.Close()
+		for range 4 {
+			time.Sleep(time.Minute)
+			reader := h.login()
+			reader.send("SUBSCRIBE\nid:1\ndestination:/queue/q\nack:client\n\n^@")
+			reader.want("MESSAGE")
+			reader.send("ACK\nid:${ack1}\n\n^@DISCONNECT\n\n^@")
 		}
 	})
 }
