@@ -252,6 +252,14 @@ func (c *localConn) maySendAll(d message.Destination) error {
 	return c.mayRoute(d, nil)
 }
 
+// mayStillWrite checks the write permission again if the connection's permissions are no longer those of checked.
+func (c *localConn) mayStillWrite(checked *principal, d message.Destination) error {
+	if p := c.principal.Load(); p == nil || p == checked {
+		return nil
+	}
+	return c.mayAll(access.Write, d)
+}
+
 // maySendOrRequest is like maySendAll, for a message that a client sends directly and that may
 // therefore be a statistics request. A statistics request creates no destination and may have
 // wildcards, so it needs only the write permission. Any other message is also checked along its

@@ -537,6 +537,30 @@ func TestCommitAfterLossOfRead(t *testing.T) {
 	}
 }
 
+func TestBlockedSendAfterLossOfWrite(t *testing.T) {
+	for name, transacted := range map[string]bool{"send": false, "commit": true} {
+		simulate(t, name, func(t *testing.T) {
+			r, revoke := rigWithRevocation(t, withPolicy(func(p *Policy) { p.QueueMessages = 1 }))
+			q, root, writer, result := queueNamed("t.q"), r.login("root"), r.login("w"), make(chan error, 1)
+			root.send(persistent(q, "1"), nil)
+			if transacted {
+				tx, err := writer.c.Begin()
+				r.must(err)
+				writer.send(persistent(q, "2"), tx)
+				go tx.Commit(func(err error) { result <- err })
+			} else {
+				go func() { result <- writer.trySend(persistent(q, "2"), nil) }()
+			}
+			synctest.Wait()
+			revoke()
+			root.subscribe(Spec{Destination: q}).Ack(root.expect("1")[0], false, nil, nil)
+			if wantKind(t, await(t, result), KindSecurity); r.depth(q) != 0 {
+				t.Error("the queue has the blocked message")
+			}
+		})
+	}
+}
+
 // A will from before the broker had logins schedules its message under the name that its client gave.
 func TestWillSchedulesAsItsClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

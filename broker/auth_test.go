@@ -646,4 +646,7 @@ func TestFullSubscriptionOfAnotherUserIsNotNamed(t *testing.T) {
 	if cause, _ := await(t, advisories.got).Message.Property(propCause); !strings.Contains(fmt.Sprint(cause), "a recipient would exceed") {
 		t.Errorf("the dead letter has the cause %q", cause)
 	}
+	if err := w.browseScheduled("t.q", topicNamed("t.a")); KindOf(err) != KindResourceLimit || strings.Contains(err.Error(), "hidden") {
+		t.Errorf("the error of a reply is %v", err)
+	}
 }

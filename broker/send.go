@@ -124,6 +124,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 		inflated = c.Budget().Hold(budget.Convert, c.ctx.Done())
 		defer inflated.Release()
 	}
+	by := c.principal.Load()
 	if answered, err := c.accept(s, inflated, done); answered || err != nil {
 		return err
 	}
@@ -144,7 +145,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 		return err
 	}
 	c.r.avoidUsedNumber(s, false)
-	a, err := c.admit("send", one[:], nil)
+	a, err := c.admit("send", by, one[:], nil)
 	if err != nil {
 		return err
 	}
@@ -244,9 +245,9 @@ func (a *admitted) leave() {
 }
 
 // admit waits until the disks, the bytes in flight and the target queues have space for the routed
-// messages of one request. acks free space in their queues. After success, the caller must release
-// room and the inFlight bytes, and call leave.
-func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (a admitted, err error) {
+// messages of one request. by has permitted them, and acks free space in their queues. After success,
+// the caller must release room and the inFlight bytes, and call leave.
+func (c *localConn) admit(op string, by *principal, sends []outgoing, acks []*ackSet) (a admitted, err error) {
 	var disk, logged, copies int64
 	for i := range sends {
 		s := &sends[i]
@@ -276,6 +277,9 @@ func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (a admitt
 	var credit reservation
 	needs := func() (room reservation, err error) {
 		for i := range sends {
+			if err := c.mayStillWrite(by, sends[i].msg.Destination); err != nil {
+				return nil, err
+			}
 			if err := c.confirmTargets(op, &sends[i], &room); err != nil {
 				return nil, err
 			}
@@ -335,6 +339,7 @@ func (c *localConn) admitNow(op string, s *outgoing) (room reservation, full *qu
 		if full = room.takeSettled(c.ctx); full == nil {
 			return room, nil, nil
 		}
+		full.alias = c.nameOf(full.box)
 	}
 	c.r.admission.release(s.size)
 	return nil, full, err

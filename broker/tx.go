@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
@@ -348,10 +347,8 @@ func (t *Tx) admit(g *txWork) (err error) {
 	}
 	for i := range sends {
 		s := &sends[i]
-		if p := t.c.principal.Load(); p != nil && p != t.principal { // the permissions have changed since the transaction began
-			if err := t.c.mayAll(access.Write, s.msg.Destination); err != nil {
-				return err
-			}
+		if err := t.c.mayStillWrite(t.principal, s.msg.Destination); err != nil { // routing can create destinations
+			return err
 		}
 		if s.scheduled == nil {
 			if err := t.c.r.route(t.c.ctx, "commit", s, t.c); err != nil {
@@ -366,7 +363,7 @@ func (t *Tx) admit(g *txWork) (err error) {
 	}
 	t.c.admitting.Add(1)
 	defer t.c.admitting.Add(-1)
-	g.admitted, err = t.c.admit("commit", sends, g.acks)
+	g.admitted, err = t.c.admit("commit", t.principal, sends, g.acks)
 	return err
 }
 
