@@ -55,7 +55,7 @@ type Options struct {
 	Steal bool
 	// WithoutSASL accepts clients that skip the SASL exchange, and treats them as anonymous.
 	WithoutSASL bool
-	// Inactivity is the idle timeout. Zero means 30 s, and a negative value disables the timeout.
+	// Inactivity is the idle timeout; a silent client is disconnected after twice this time. Zero means 30 s, and a negative value disables the timeout.
 	Inactivity time.Duration
 	// MaxFrame is the maximum frame size in bytes. The default is 1 MiB.
 	MaxFrame int

@@ -86,7 +86,11 @@ func TestIdleConnectionIsClosedWithError(t *testing.T) {
 		p := dial(t, address)
 		p.raw(wire.AppendFrame([]byte(wire.ProtocolAMQP), 0, &wire.Open{ContainerID: "a"}, nil))
 		must[string](t)(p.r.Protocol())
+		began := time.Now()
 		p.wantCondition(want[*wire.Close](p).Error, wire.ResourceLimitExceeded)
+		if waited := time.Since(began); waited < 100*time.Millisecond { // virtual time
+			t.Errorf("the connection was closed after %v, but ActiveMQ can wait for two timeouts", waited)
+		}
 		p.wantEOF()
 	})
 }

@@ -21,7 +21,7 @@ var amqpKeys = []Key{
 		Doc: "Whether AMQP clients may connect without a SASL exchange, and therefore without a password."},
 	{Name: "connector.idleTimeout", XML: []string{pathOption + "wireFormat.idleTimeout", pathOption + "transport.idleTimeout"},
 		Type: "duration", Default: "30s", Since: version02, set: duration(func(t *target) *time.Duration { return &t.conn.IdleTimeout }, 0, 24*time.Hour),
-		Doc: "How long an AMQP client may be idle before it is disconnected. 0 disables the timeout."},
+		Doc: "A silent AMQP client is disconnected after twice this time, which is the longest that ActiveMQ waits. 0 disables the timeout."},
 	{Name: "connector.maxAmqpFrameSize", XML: []string{pathOption + "wireFormat.maxAmqpFrameSize", pathOption + "transport.maxAmqpFrameSize"},
 		Type: "size", Default: "1 mb", Since: version02, set: size(func(t *target) *int64 { return &t.conn.MaxAMQPFrame }, 512, gib),
 		Doc: "Maximum size of an AMQP frame. A client splits a larger message into several frames. `wireFormat.maxFrameSize` limits the size of the message."},

@@ -60,7 +60,7 @@ var connectorKeys = []Key{
 		Doc: "A STOMP client is disconnected after it has been silent for its heart-beat interval times this factor."},
 	{Name: "connector.maxInactivityDuration", XML: []string{pathOption + "wireFormat.maxInactivityDuration"},
 		Type: "duration", Default: "30s", Since: version02, set: duration(func(t *target) *time.Duration { return &t.conn.Inactivity }, 0, 24*time.Hour),
-		Doc: "How long an OpenWire connection may be silent before it is closed. A client can request a shorter time. Each side sends data at least once in every third of this time. 0 disables the timeout. STOMP uses heart-beats instead."},
+		Doc: "An OpenWire connection is closed after twice this time of silence, which is the longest that ActiveMQ waits. A client can request a shorter time. Each side sends data at least once in every third of this time. 0 disables the timeout. STOMP uses heart-beats instead."},
 	{Name: "connector.maxInactivityDurationInitalDelay", XML: []string{pathOption + "wireFormat.maxInactivityDurationInitalDelay"},
 		Type: "duration", Default: "10s", Since: version02, set: duration(func(t *target) *time.Duration { return &t.conn.InitialDelay }, 0, 24*time.Hour),
 		Doc: "How long an OpenWire client waits before it starts to check for inactivity. A client can request a shorter time. The misspelling is ActiveMQ's."},
