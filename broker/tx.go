@@ -115,9 +115,16 @@ func (r *master) openTxLimit() int64 {
 	return limits.OpenTransactions(r.cfg.Limits.Transaction, r.share(limits.TransactionMemory))
 }
 
-// reserveTxBytes charges bytes to the limit for all open transactions.
-func (r *master) reserveTxBytes(op string, bytes int64) error {
+// Transactions of up to 1/smallTxDivisor of openTxLimit may exceed it by 1/txReserveDivisor together.
+// Otherwise one large transaction would make all others fail.
+const smallTxDivisor, txReserveDivisor = 32, 8
+
+// reserveTxBytes charges bytes to the limit for all open transactions. total is the resulting size of their transaction.
+func (r *master) reserveTxBytes(op string, bytes, total int64) error {
 	one, limit := r.cfg.Limits.Transaction, r.openTxLimit()
+	if total <= limit/smallTxDivisor {
+		limit += limit / txReserveDivisor
+	}
 	if sum := r.openTxBytes.Add(bytes); sum > limit {
 		r.openTxBytes.Add(-bytes)
 		return errorf(KindResourceLimit, op, "the open transactions of all connections would have %d bytes, and their combined limit is %d (transactionLimit, for one transaction, is %d)",
@@ -132,7 +139,7 @@ func (t *Tx) reserve(op string, bytes int64) error {
 	if one := t.c.r.cfg.Limits.Transaction; t.bytes+t.held+bytes > one {
 		return errorf(KindResourceLimit, op, "the transaction would have %d bytes, the limit for one transaction is %d (transactionLimit)", t.bytes+t.held+bytes, one)
 	}
-	return t.c.r.reserveTxBytes(op, bytes)
+	return t.c.r.reserveTxBytes(op, bytes, t.bytes+t.held+bytes)
 }
 
 // settle adds the acknowledgements of a to the transaction, and submits o. The shards have already
