@@ -196,6 +196,9 @@ func (p *pipeline) drain() {
 		if o.err != nil && o.undo != nil && !errors.Is(o.err, ErrUnknown) {
 			o.undo(o)
 		}
+		if o.err != nil && o.send != nil && o.send.noReply {
+			o.c.logRefusal(o.send.msg, o.err)
+		}
 		if o.done != nil {
 			o.done(o.err)
 		}

@@ -31,6 +31,7 @@ type edgeConn struct {
 	replaced    bool // see replacedConn
 	targeted    bool // SendTo was called
 	outOfSpace  bool // a limit has refused a forwarded message
+	worker      bool // see relaywire.FlagWorker
 	exposed     bool // a temporary queue or non-durable subscription may have got a persistent message
 
 	salvage      *edgeSalvage    // nil unless the connection has outlasted its session
@@ -45,12 +46,11 @@ type edgeConn struct {
 	unreported                int64 // bytes that were written, but that the master still counts
 	discarded                 int64 // see recordDiscarded
 
-	subs       map[uint64]*edgeSub
-	txs        map[uint64]*edgeTx
-	temps      map[message.Destination]struct{}
-	producers  map[string]message.Destination
-	accepting  map[uint64]struct{} // hashes of the destinations to which the last send was accepted
-	lastLogged time.Time           // see logRefusal
+	subs      map[uint64]*edgeSub
+	txs       map[uint64]*edgeTx
+	temps     map[message.Destination]struct{}
+	producers map[string]message.Destination
+	accepting map[uint64]struct{} // hashes of the destinations to which the last send was accepted
 }
 
 // An edgeLine is a request queue of a connection on an edge. Conn documents its exported methods.

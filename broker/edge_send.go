@@ -4,7 +4,6 @@ import (
 	"hash/maphash"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/relaywire"
@@ -57,6 +56,7 @@ func (c *edgeLine) send(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 		return err
 	}
 	ec.targeted = ec.targeted || q.Sub != 0
+	q.Flags |= flagIf(q.Producer.NoReply && ec.isWorker(), relaywire.FlagWorker)
 	stored := request || e.storesAll || mayBeStored(m) || q.Value != nil
 	q.Flags |= flagIf(stored, relaywire.FlagTracked)
 	if t := q.inTx; t != nil {
@@ -93,6 +93,16 @@ func (c *edgeLine) send(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 		return nil
 	}
 	return <-started
+}
+
+// isWorker is localConn.isWorker for the next master, which may see none of the consumers. Edge.mu is held.
+func (ec *edgeConn) isWorker() bool {
+	for _, s := range ec.subs {
+		if ec.worker = ec.worker || s.sub.takesWork(); ec.worker {
+			break
+		}
+	}
+	return ec.worker
 }
 
 // awaitWindow waits until the request queue may submit a send of n bytes. Unless it returns an
@@ -169,19 +179,6 @@ func (q *edgeRequest) sendAnswered(a *answer) {
 		if q.started != nil {
 			q.ec.noteAccepted(q.Message.Destination)
 		}
-	}
-}
-
-// logRefusal logs a refused message whose protocol has not asked for the outcome.
-func (ec *edgeConn) logRefusal(m *message.Message, err error) {
-	ec.e.mu.Lock()
-	due := time.Since(ec.lastLogged) >= logInterval
-	if due {
-		ec.lastLogged = time.Now()
-	}
-	ec.e.mu.Unlock()
-	if c := ec.main; due {
-		c.r.cfg.Logger.Warn("Message refused", "client", clip(c.info.ClientID), "remote", c.info.Remote, "destination", clip(m.Destination.String()), "error", err)
 	}
 }
 

@@ -52,6 +52,33 @@ func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 	}
 }
 
+func TestWorkersResultOutlastsTheTimeoutOfTheNextMaster(t *testing.T) {
+	for name, size := range map[string]int{"small": 1, "large": 1 << 20} {
+		simulate(t, name, func(t *testing.T) {
+			k, c := withFullQueue(t)
+			input, result := c.consume("in"), make(chan error, 1)
+			go func() {
+				m := stored(q, "result")
+				m.Body = make([]byte, size)
+				if err := c.SendFrom(broker.Producer{NoReply: true}, m, nil, func(err error) { result <- err }); err != nil {
+					result <- err
+				}
+			}()
+			synctest.Wait()
+			input.Close(nil)
+			time.Sleep(time.Second)
+			k.Transfer()
+			time.Sleep(11 * patience)
+			reader := k.connect(k.b, "")
+			reader.consume("q")
+			reader.ack(nil, reader.expect("first")...)
+			if err := await(t, result); (err == nil) != (size == 1) {
+				t.Errorf("the send has returned %v", err)
+			}
+		})
+	}
+}
+
 // An edge repeats its sends at the next master, so they need not enlarge a handover.
 func TestHandoverHoldsRelayedSends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

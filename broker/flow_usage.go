@@ -380,7 +380,7 @@ func (u *usage) awaitSpace(ctx context.Context, c *localConn, s *outgoing, size 
 	if l == nil {
 		return nil
 	}
-	b := u.block(c, s.msg.Destination, l, s.noReply)
+	b := u.block(c, s.msg.Destination, l, s.mayOutwait)
 	defer b.end()
 	for {
 		changed := u.wait()
@@ -435,8 +435,8 @@ type blockedSend struct {
 }
 
 // block registers a blocked send, logs a warning and emits the events.
-func (u *usage) block(c *localConn, dest message.Destination, why blockReason, noReply bool) *blockedSend {
-	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now(), patient: noReply && c.isWorker()}
+func (u *usage) block(c *localConn, dest message.Destination, why blockReason, mayOutwait bool) *blockedSend {
+	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now(), patient: mayOutwait && c.isWorker()}
 	u.mu.Lock()
 	u.blocked[b] = struct{}{}
 	u.mu.Unlock()
@@ -460,11 +460,13 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason, n
 // isWorker reports whether the connection has a consumer whose acknowledgements can overtake a blocked send.
 // It stays true, because the sends behind a blocked one outlive the consumers of a disconnected client.
 func (c *localConn) isWorker() bool {
-	if slices.ContainsFunc(c.subscriptions(), func(s *Subscription) bool { return !s.spec.Browser && !s.readsAdvisories() }) {
+	if slices.ContainsFunc(c.subscriptions(), (*Subscription).takesWork) {
 		c.worker.Store(true)
 	}
 	return c.worker.Load()
 }
+
+func (s *Subscription) takesWork() bool { return !s.spec.Browser && !s.readsAdvisories() }
 
 // stopMessage returns ActiveMQ's text for a blocked producer, which is used in the log and in the
 // error.

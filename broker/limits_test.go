@@ -68,6 +68,51 @@ func TestBoundOfOpenTransactions(t *testing.T) {
 	}
 }
 
+func TestLargeTransactionLeavesSpaceForSmallOnes(t *testing.T) {
+	const limit = 1 << 20
+	r := newRig(t, func(c *Config) { c.Limits.Transaction = limit })
+	all := int(r.b.current().openTxLimit())
+	r.b.current().openTxBytes.Store(int64(all))
+	accepted := func(size int) (n int) {
+		for ; ; n++ {
+			c := r.connect("")
+			tx, err := c.c.Begin()
+			if r.must(err); c.trySend(&message.Message{Destination: queueNamed("q"), Body: make([]byte, size)}, tx) != nil {
+				return n
+			}
+		}
+	}
+	if large, small := accepted(all/30), accepted(all/34); large != 0 || small != 4 {
+		t.Errorf("%d large and %d small transactions were accepted", large, small)
+	}
+}
+
+func TestRefusalWithoutAReplyIsLogged(t *testing.T) {
+	for name, c := range map[string]struct {
+		property int // the broker refuses the larger one at once, and the store refuses the other
+		noReply  bool
+		lines    int
+	}{"broker": {600 << 10, true, 1}, "store": {300 << 10, true, 1}, "with a reply": {600 << 10, false, 0}} {
+		simulate(t, name, func(t *testing.T) {
+			var log logBuffer
+			sender := newRig(t, func(cfg *Config) { cfg.Logger = log.logger() }).connect("")
+			for range 2 {
+				if wait(t, func(done func(error)) {
+					m := persistent(queueNamed("q"), "").With("p", strings.Repeat("x", c.property))
+					if err := sender.c.SendFrom(Producer{NoReply: c.noReply}, m, nil, done); err != nil {
+						done(err)
+					}
+				}) == nil {
+					t.Fatal("the message was accepted")
+				}
+			}
+			if n := log.count("Message refused"); n != c.lines {
+				t.Errorf("%d log lines, want %d", n, c.lines)
+			}
+		})
+	}
+}
+
 // A connection has a limit on temporary destinations. Deleting one frees its slot.
 func TestBoundOfTemporaryDestinations(t *testing.T) {
 	r := newRig(t, nil)

@@ -177,6 +177,9 @@ func (q *relayRequest) startSend(c *localConn, tx *Tx) error {
 		}
 		return c.SendOnce(note[0], note[1], q.Message, q.done)
 	case q.Sub == 0:
+		if q.Has(relaywire.FlagWorker) {
+			c.worker.Store(true)
+		}
 		return c.SendFrom(Producer(q.Producer), q.Message, tx, q.done)
 	case q.onSub == nil:
 		return q.missing("subscription")

@@ -36,6 +36,7 @@ type outgoing struct {
 	unrecorded bool           // with only: see reached.Unknown
 	prepared   bool           // an XA branch prepares the message
 	noReply    bool           // see Producer.NoReply
+	mayOutwait bool           // noReply, and the message holds none of the memory budget, for which its queue's consumer may wait
 	noDrop     bool           // refuse the message if it would displace an older one
 	copied     bool           // an operator copies the message; see park
 	only       *mailbox       // if not nil, the only target; the message is not routed
@@ -59,7 +60,18 @@ func (c *localConn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(e
 	if p.NoReply = false; p.Forwarded { // it is no part of the identity
 		return c.sendForwarded(p, m, tx, done)
 	}
-	return c.sendTo(outgoing{msg: m, producer: p, noReply: noReply}, tx, done)
+	err := c.sendTo(outgoing{msg: m, producer: p, noReply: noReply}, tx, done)
+	if err != nil && noReply {
+		c.logRefusal(m, err)
+	}
+	return err
+}
+
+// logRefusal logs a refused message whose client has not asked for the outcome. A reply to a requester that has left is ordinary.
+func (c *localConn) logRefusal(m *message.Message, err error) {
+	if !endsConnection(err) && !m.Destination.Kind.IsTemp() && c.r.usage.shouldLog(fmt.Sprint("refused ", KindOf(err), c.info.User)) {
+		c.r.cfg.Logger.Warn("Message refused", "client", clip(c.info.ClientID), "remote", c.info.Remote, "destination", clip(m.Destination.String()), "error", err)
+	}
 }
 
 func (c *localConn) SendTo(to *Subscription, m *message.Message, failed uint32, tx *Tx, done func(error)) error {
@@ -128,6 +140,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	if answered, err := c.accept(s, inflated, done); answered || err != nil {
 		return err
 	}
+	s.mayOutwait = s.noReply && s.size <= budget.FreeInput
 	if err := c.r.routeOrSchedule(c.ctx, s, c); err != nil {
 		return err
 	}
@@ -288,7 +301,7 @@ func (c *localConn) admit(op string, by *principal, sends []outgoing, acks []*ac
 		return room, nil
 	}
 	for {
-		if a.room, err = c.awaitQueueSpace(op, a.inFlight, len(sends) == 1 && sends[0].noReply, needs); err != nil {
+		if a.room, err = c.awaitQueueSpace(op, a.inFlight, len(sends) == 1 && sends[0].mayOutwait, needs); err != nil {
 			return a, err
 		}
 		a.epoch = c.r.registry.enterEpoch(sends)

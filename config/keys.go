@@ -176,7 +176,7 @@ var usageKeys = []Key{
 		Doc: "`usage.temp` as a percentage of the disk that holds the store."},
 	{Name: "usage.transactionLimit", Flag: "transaction-limit", Env: "QUORATE_TRANSACTION_LIMIT", XML: []string{pathUsage + "@transactionLimit"},
 		Type: "size", Default: "128 mb", Since: version02, set: size(func(t *target) *int64 { return &t.cfg.Usage.Transaction }, mib, 256*mib),
-		Doc: "Maximum size of a transaction, including its messages and acknowledgements. A transaction is held in memory until it commits. The same limit applies to all open transactions together. Quorate only."},
+		Doc: "Maximum size of a transaction, including its messages and acknowledgements. A transaction is held in memory until it commits. The same limit applies to all open transactions together, with a reserve of an eighth for small ones. Quorate only."},
 	{Name: "usage.handoverLimit", Flag: "handover-limit", Env: "QUORATE_HANDOVER_LIMIT", XML: []string{pathUsage + "@handoverLimit"},
 		Type: "size", Default: "64 mb", Since: version03, set: size(func(t *target) *int64 { return &t.cfg.Usage.Handover }, 0, gib),
 		Doc: "Maximum size of the non-persistent messages that a planned transfer passes to the next master. A transfer that would exceed the limit is refused. A forced transfer or a stop of the node discards and reports the excess. Messages that arrive during a transfer can exceed the limit. The messages travel through the log while no client is served, and both masters need about twice this much memory. Quorate only."},
@@ -194,7 +194,7 @@ var usageKeys = []Key{
 		Doc: "Whether a send fails immediately when there is no space, instead of blocking the producer."},
 	{Name: "usage.sendFailIfNoSpaceAfterTimeout", XML: []string{pathUsage + "@sendFailIfNoSpaceAfterTimeout"},
 		Type: "duration", Default: "10s", Since: version01, set: setNoSpaceWait,
-		Doc: "How long a send may be blocked before it fails. The timeout does not apply to a send that requests no confirmation, if its connection also has a consumer. In ActiveMQ, 0 means no timeout; here 0 selects the default of 10 seconds."},
+		Doc: "How long a send may be blocked before it fails. The timeout does not apply to a send of up to 1 MiB that requests no confirmation, if its connection also has a consumer. In ActiveMQ, 0 means no timeout; here 0 selects the default of 10 seconds."},
 }
 
 var logKeys = []Key{

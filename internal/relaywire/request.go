@@ -77,6 +77,7 @@ const (
 	FlagBarrier                            // no request of the connection may overtake the request
 	FlagFollows                            // Producer.Follows
 	FlagNoReply                            // Producer.NoReply
+	FlagWorker                             // the connection has had a consumer during such a send, perhaps at an earlier master
 )
 
 // Has reports whether one of the flags is set.
