@@ -26,7 +26,7 @@ type principal struct {
 	anyTopic bool
 
 	record  string // set if an edge has authenticated the user; see access.Identity.Record
-	final   bool   // never refreshed: the principal serves one piece of deferred work, or its user was removed
+	final   bool   // AccessChanged does not refresh it: the principal serves one piece of deferred work, or its user was removed
 	closing bool   // the connection is being closed, and its user may be able to log in again
 }
 
@@ -252,12 +252,38 @@ func (c *localConn) maySendAll(d message.Destination) error {
 	return c.mayRoute(d, nil)
 }
 
-// mayStillWrite checks the write permission again if the connection's permissions are no longer those of checked.
-func (c *localConn) mayStillWrite(checked *principal, d message.Destination) error {
-	if p := c.principal.Load(); p == nil || p == checked {
+// recheckRequest checks the sends and acknowledgements of a waiting request again, if the user's permissions are no
+// longer those of checked.
+func (c *localConn) recheckRequest(checked *principal, sends []outgoing, acks []*ackSet) error {
+	p := c.principal.Load()
+	if p != nil && p.final && !p.closing && p.guard != c.r.cfg.Access() { // AccessChanged does not reach deferred work
+		p = c.r.principalFor(c.userRecord())
+		c.principal.Store(p)
+	}
+	if p == nil || p == checked {
 		return nil
 	}
-	return c.mayAll(access.Write, d)
+	for i := range sends {
+		if err := c.mayAll(access.Write, sends[i].msg.Destination); err != nil {
+			return err
+		}
+	}
+	for _, a := range acks {
+		for _, d := range a.held {
+			if err := c.mayStillConsume(d.source); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// mayStillConsume checks that the user may read a stored queue or subscription, whose consumer may have closed.
+func (c *localConn) mayStillConsume(l *source) error {
+	if l.box.id == 0 {
+		return nil
+	}
+	return c.mayReadStored(l.box.dest)
 }
 
 // maySendOrRequest is like maySendAll, for a message that a client sends directly and that may
@@ -460,16 +486,12 @@ func (c *localConn) refreshPrincipal() {
 	}
 }
 
-// recheckTransactions checks again that the user may read the stored queues and subscriptions from which open
-// transactions consume. Their consumers may have closed.
+// recheckTransactions fails the open transactions that consume what the user may no longer read.
 func (c *localConn) recheckTransactions() error {
 	var refusal error
 	for _, t := range c.transactions() {
 		for l := range t.sources() {
-			if l.box.id == 0 {
-				continue
-			}
-			if err := c.mayReadStored(l.box.dest); err != nil {
+			if err := c.mayStillConsume(l); err != nil {
 				refusal = err
 				t.Fail(err) // the protocol may already have read the commit
 			}

@@ -498,8 +498,8 @@ func TestRollbackOnlyMarkBelongsToItsUser(t *testing.T) {
 	}
 }
 
-// rigWithRevocation returns a rig, and a function after which only root has permissions.
-func rigWithRevocation(t *testing.T, change func(*Config)) (*rig, func()) {
+// rigWithRevocation returns a rig, and a function after which only root has permissions, apart from its arguments.
+func rigWithRevocation(t *testing.T, change func(*Config)) (*rig, func(...access.Entry)) {
 	var now atomic.Pointer[access.Guard]
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
@@ -507,9 +507,9 @@ func rigWithRevocation(t *testing.T, change func(*Config)) (*rig, func()) {
 		c.Access = now.Load
 		change(c)
 	})
-	return r, func() {
+	return r, func(kept ...access.Entry) {
 		g, root := *now.Load(), []string{"root"}
-		g.Permissions = &access.Permissions{Entries: []access.Entry{{Kind: access.Queue, Pattern: ">", Read: root, Write: root, Admin: root}}}
+		g.Permissions = &access.Permissions{Entries: append(kept, access.Entry{Kind: access.Queue, Pattern: ">", Read: root, Write: root, Admin: root})}
 		now.Store(&g)
 		r.b.AccessChanged()
 	}
@@ -537,25 +537,39 @@ func TestCommitAfterLossOfRead(t *testing.T) {
 	}
 }
 
-func TestBlockedSendAfterLossOfWrite(t *testing.T) {
-	for name, transacted := range map[string]bool{"send": false, "commit": true} {
+func TestBlockedRequestAfterARevocation(t *testing.T) {
+	q, in := queueNamed("t.q"), queueNamed("t.in")
+	commit := func(r *rig, c *client, tx *Tx) error {
+		c.send(persistent(q, "2"), tx)
+		return wait(r.t, tx.Commit)
+	}
+	for name, request := range map[string]func(*rig, *client, *Tx) error{
+		"send":   func(_ *rig, c *client, _ *Tx) error { return c.trySend(persistent(q, "2"), nil) },
+		"will":   func(r *rig, c *client, _ *Tx) error { return c.c.SendDeferred(r.t.Context(), persistent(q, "2")) },
+		"commit": commit,
+		"acknowledgement": func(r *rig, c *client, tx *Tx) error {
+			s := c.subscribe(Spec{Destination: in})
+			s.Ack(c.expect("input")[0], false, tx, nil)
+			r.must(wait(r.t, s.Close))
+			return commit(r, c, tx)
+		},
+	} {
 		simulate(t, name, func(t *testing.T) {
 			r, revoke := rigWithRevocation(t, withPolicy(func(p *Policy) { p.QueueMessages = 1 }))
-			q, root, writer, result := queueNamed("t.q"), r.login("root"), r.login("w"), make(chan error, 1)
+			root, user, result := r.login("root"), r.login("rw"), make(chan error, 1)
 			root.send(persistent(q, "1"), nil)
-			if transacted {
-				tx, err := writer.c.Begin()
-				r.must(err)
-				writer.send(persistent(q, "2"), tx)
-				go tx.Commit(func(err error) { result <- err })
+			root.send(persistent(in, "input"), nil)
+			tx, err := user.c.Begin()
+			r.must(err)
+			go func() { result <- request(r, user, tx) }()
+			if synctest.Wait(); name == "acknowledgement" {
+				revoke(access.Entry{Kind: access.Queue, Pattern: q.Name, Write: []string{"w"}})
 			} else {
-				go func() { result <- writer.trySend(persistent(q, "2"), nil) }()
+				revoke()
 			}
-			synctest.Wait()
-			revoke()
 			root.subscribe(Spec{Destination: q}).Ack(root.expect("1")[0], false, nil, nil)
-			if wantKind(t, await(t, result), KindSecurity); r.depth(q) != 0 {
-				t.Error("the queue has the blocked message")
+			if wantKind(t, await(t, result), KindSecurity); r.depth(q) != 0 || r.depth(in) != 1 {
+				t.Error("the blocked request has taken effect")
 			}
 		})
 	}

@@ -196,7 +196,7 @@ func (p *pipeline) drain() {
 		if o.err != nil && o.undo != nil && !errors.Is(o.err, ErrUnknown) {
 			o.undo(o)
 		}
-		if o.err != nil && o.send != nil && o.send.noReply {
+		if o.err != nil && o.send != nil && o.send.noReply && !endsConnection(o.err) {
 			o.c.logRefusal(o.send.msg, o.err)
 		}
 		if o.done != nil {

@@ -61,7 +61,7 @@ func (c *localConn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(e
 		return c.sendForwarded(p, m, tx, done)
 	}
 	err := c.sendTo(outgoing{msg: m, producer: p, noReply: noReply}, tx, done)
-	if err != nil && noReply {
+	if err != nil && noReply && (!endsConnection(err) || !c.relayed() || c.dropped.Load()) { // otherwise the edge repeats the send
 		c.logRefusal(m, err)
 	}
 	return err
@@ -69,7 +69,7 @@ func (c *localConn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(e
 
 // logRefusal logs a refused message whose client has not asked for the outcome. A reply to a requester that has left is ordinary.
 func (c *localConn) logRefusal(m *message.Message, err error) {
-	if !endsConnection(err) && !m.Destination.Kind.IsTemp() && c.r.usage.shouldLog(fmt.Sprint("refused ", KindOf(err), c.info.User)) {
+	if !m.Destination.Kind.IsTemp() && c.r.usage.shouldLog(fmt.Sprint("refused ", KindOf(err), c.info.User)) {
 		c.r.cfg.Logger.Warn("Message refused", "client", clip(c.info.ClientID), "remote", c.info.Remote, "destination", clip(m.Destination.String()), "error", err)
 	}
 }
@@ -289,10 +289,10 @@ func (c *localConn) admit(op string, by *principal, sends []outgoing, acks []*ac
 	}
 	var credit reservation
 	needs := func() (room reservation, err error) {
+		if err := c.recheckRequest(by, sends, acks); err != nil {
+			return nil, err
+		}
 		for i := range sends {
-			if err := c.mayStillWrite(by, sends[i].msg.Destination); err != nil {
-				return nil, err
-			}
 			if err := c.confirmTargets(op, &sends[i], &room); err != nil {
 				return nil, err
 			}

@@ -352,11 +352,11 @@ func (t *Tx) admit(g *txWork) (err error) {
 	if earlier := t.c.limitRefusal.Load(); earlier != nil {
 		return *earlier
 	}
+	if err := t.c.recheckRequest(t.principal, sends, nil); err != nil { // routing can create destinations
+		return err
+	}
 	for i := range sends {
 		s := &sends[i]
-		if err := t.c.mayStillWrite(t.principal, s.msg.Destination); err != nil { // routing can create destinations
-			return err
-		}
 		if s.scheduled == nil {
 			if err := t.c.r.route(t.c.ctx, "commit", s, t.c); err != nil {
 				return err
