@@ -233,17 +233,22 @@ func TestReadersAfterRestart(t *testing.T) {
 	if _, err := before.Log(t.Context(), 8, "backup"); err != nil {
 		t.Fatal(err)
 	}
-	before.tick()
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	if err := before.Run(stopped); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		later time.Duration
 		want  wal.Index
 	}{{0, 7}, {-time.Hour, 7}, {readerIdle + time.Second, noReader}} {
 		now = now.Add(c.later)
+		log.above = 0
 		after := NewKeeper(cfg)
-		after.Tidy()
-		if after.tick(); log.above != c.want {
+		if after.Tidy(); log.above != c.want {
 			t.Errorf("%v later the log is kept above entry %d, want %d", c.later, log.above, c.want)
 		}
+		after.tick()
 	}
 }
 

@@ -83,10 +83,11 @@ func NewKeeper(cfg KeeperConfig) *Keeper {
 }
 
 // Tidy recovers from the previous run: it removes leftover checkpoints and loads the list of log
-// readers. It must be called before the Keeper serves requests.
+// readers. It must be called before the Keeper serves requests, and before the log is compacted.
 func (k *Keeper) Tidy() {
 	k.remove(k.cfg.Dir)
 	k.loadReaders()
+	k.cfg.Log.KeepLog(k.retainAbove(k.cfg.Now()))
 }
 
 // Run records commit times and removes idle checkpoints until ctx is canceled.
@@ -99,6 +100,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 			k.tick()
 		case <-ctx.Done():
 			k.expire(func(*checkpoint) bool { return true })
+			k.storeReaders(k.cfg.Now())
 			return nil
 		}
 	}
@@ -187,7 +189,7 @@ func (k *Keeper) Begin(ctx context.Context) (Shot, error) {
 	k.mu.Lock()
 	if len(k.checkpoints) >= maxCheckpoints {
 		k.mu.Unlock()
-		return Shot{}, fmt.Errorf("%d backups of this node are already in progress: try again when one has finished", maxCheckpoints)
+		return Shot{}, fmt.Errorf("%d backups of this node are already in progress: try again when one has finished; an interrupted one ends after a minute", maxCheckpoints)
 	}
 	k.count++
 	id := fmt.Sprintf("%d-%d", k.cfg.Now().UnixMilli(), k.count)

@@ -121,6 +121,9 @@ func (r *recoverRun) run(dirs []string) error {
 	if err != nil || r.json && !r.yes {
 		return errors.Join(err, plan.Discard())
 	}
+	if !r.json { // first, because a run that completes an interrupted commit no longer knows the value
+		fmt.Fprintf(r.out, "\nTo list the messages that only another store may have, run: quorate store salvage DIR --after %v\n", plan.Report.End)
+	}
 	old, err := plan.Commit()
 	if err != nil {
 		return err
@@ -130,8 +133,7 @@ func (r *recoverRun) run(dirs []string) error {
 %s now holds the store of a new cluster. The old store was moved to %s.
 Start this node: it will serve alone after a few seconds. Then move the old stores of the
 other nodes away, if they still exist, and start those nodes.
-To list the messages that only another store may have, run: quorate store salvage DIR --after %v
-`, plan.Report.Best, old, plan.Report.End)
+`, plan.Report.Best, old)
 	}
 	return nil
 }
