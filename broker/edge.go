@@ -470,8 +470,10 @@ func (q *edgeRequest) complete(a *answer) {
 		q.result(a)
 	case q.done != nil:
 		q.done(a.err)
-	case a.flags&relaywire.AnswerRefused != 0 && q.Kind == relaywire.RequestSend && q.ec.main.info.StopsAtLimit && KindOf(a.err) == KindResourceLimit:
-		q.ec.main.fail(a.err)
+	case a.flags&relaywire.AnswerRefused != 0 && q.Kind == relaywire.RequestSend && !endsConnection(a.err):
+		if q.ec.main.logRefusal(q.Message, a.err); q.ec.main.info.StopsAtLimit && KindOf(a.err) == KindResourceLimit {
+			q.ec.main.fail(a.err)
+		}
 	}
 	if endsConnection(a.err) {
 		q.ec.main.fail(a.err)

@@ -53,14 +53,12 @@ func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 }
 
 func TestWorkersResultOutlastsTheTimeoutOfTheNextMaster(t *testing.T) {
-	for name, size := range map[string]int{"small": 1, "large": 1 << 20} {
+	for name, from := range map[string]message.Destination{"worker": {Kind: message.Queue, Name: "in"}, "subscriber": topic("in")} {
 		simulate(t, name, func(t *testing.T) {
 			k, c := withFullQueue(t)
-			input, result := c.consume("in"), make(chan error, 1)
+			input, result := c.subscribe(broker.Spec{Destination: from}), make(chan error, 1)
 			go func() {
-				m := stored(q, "result")
-				m.Body = make([]byte, size)
-				if err := c.SendFrom(broker.Producer{NoReply: true}, m, nil, func(err error) { result <- err }); err != nil {
+				if err := c.SendFrom(broker.Producer{NoReply: true}, stored(q, "result"), nil, func(err error) { result <- err }); err != nil {
 					result <- err
 				}
 			}()
@@ -72,7 +70,7 @@ func TestWorkersResultOutlastsTheTimeoutOfTheNextMaster(t *testing.T) {
 			reader := k.connect(k.b, "")
 			reader.consume("q")
 			reader.ack(nil, reader.expect("first")...)
-			if err := await(t, result); (err == nil) != (size == 1) {
+			if err := await(t, result); (err == nil) != (name == "worker") {
 				t.Errorf("the send has returned %v", err)
 			}
 		})

@@ -373,7 +373,7 @@ func (o *queueFull) describeUsage(*master) string {
 // awaitQueueSpace acquires in-flight bytes and the reservation that needs returns. It calls needs for
 // each attempt, because routes and policies can change during a wait. If a queue is full and has
 // producer flow control, it waits for up to SendTimeout. Without flow control it fails at once.
-func (c *localConn) awaitQueueSpace(op string, inFlight int64, mayOutwait bool, needs func() (reservation, error)) (reservation, error) {
+func (c *localConn) awaitQueueSpace(op string, inFlight int64, noReply bool, needs func() (reservation, error)) (reservation, error) {
 	var b *blockedSend
 	defer func() {
 		if b != nil {
@@ -402,7 +402,7 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, mayOutwait bool, 
 			return nil, o.named(c.nameOf(o.box)).refuse(op)
 		}
 		if b == nil {
-			b = c.r.usage.block(c, o.box.dest, o, mayOutwait)
+			b = c.r.usage.block(c, o.box.dest, o, noReply)
 		}
 		if b.why = o; !o.policy.ProducerFlowControl {
 			b.stop()

@@ -380,7 +380,7 @@ func (u *usage) awaitSpace(ctx context.Context, c *localConn, s *outgoing, size 
 	if l == nil {
 		return nil
 	}
-	b := u.block(c, s.msg.Destination, l, s.mayOutwait)
+	b := u.block(c, s.msg.Destination, l, s.noReply)
 	defer b.end()
 	for {
 		changed := u.wait()
@@ -435,8 +435,8 @@ type blockedSend struct {
 }
 
 // block registers a blocked send, logs a warning and emits the events.
-func (u *usage) block(c *localConn, dest message.Destination, why blockReason, mayOutwait bool) *blockedSend {
-	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now(), patient: mayOutwait && c.isWorker()}
+func (u *usage) block(c *localConn, dest message.Destination, why blockReason, noReply bool) *blockedSend {
+	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now(), patient: noReply && c.isWorker()}
 	u.mu.Lock()
 	u.blocked[b] = struct{}{}
 	u.mu.Unlock()
@@ -466,7 +466,10 @@ func (c *localConn) isWorker() bool {
 	return c.worker.Load()
 }
 
-func (s *Subscription) takesWork() bool { return !s.spec.Browser && !s.readsAdvisories() }
+// takesWork reports whether the acknowledgements of a consumer remove messages that could otherwise be redelivered.
+func (s *Subscription) takesWork() bool {
+	return !s.spec.Browser && (s.spec.Destination.Kind == message.Queue || s.spec.durable() || s.spec.Group != "")
+}
 
 // stopMessage returns ActiveMQ's text for a blocked producer, which is used in the log and in the
 // error.
@@ -485,7 +488,7 @@ func (u *usage) shouldLog(key string) bool {
 	if len(u.lastLogged) > 1000 {
 		clear(u.lastLogged)
 	}
-	u.lastLogged[key] = now
+	put(&u.lastLogged, key, now) // an edge has no map yet
 	return true
 }
 

@@ -350,34 +350,30 @@ func (r *master) allVirtualConsumers(rules *ruleSet) (events []Event) {
 	return events
 }
 
-// A virtualAudit warns once if only this broker or only its bridges have useVirtualDestSubs, although a consumer needs it.
+// A virtualAudit warns once if only this broker or only one of its bridges has useVirtualDestSubs, although a consumer needs it.
 type virtualAudit struct {
 	r      *master
 	warned bool
 }
 
 func (a *virtualAudit) check() {
-	var bridged, asked bool
-	for _, c := range a.r.connections() {
-		if c.info.Via == "" {
-			continue
-		}
-		for _, s := range c.subscriptions() {
-			bridged, asked = bridged || s.advised.has("Consumer"), asked || s.advised.has(virtualSubject)
-		}
-	}
 	rules := a.r.rules()
-	if !bridged || asked == rules.Virtual.ConsumerDemand || a.warned {
+	differs := func(s *Subscription) bool {
+		return s.advised.has("Consumer") && s.advised.has(virtualSubject) != rules.Virtual.ConsumerDemand
+	}
+	all := a.r.connections()
+	i := slices.IndexFunc(all, func(c *localConn) bool { return c.info.Via != "" && slices.ContainsFunc(c.subscriptions(), differs) })
+	if i < 0 || a.warned {
 		return
 	}
 	if missing := a.r.allVirtualConsumers(rules); len(missing) > 0 {
 		lacking := "this <broker>"
-		if !asked {
+		if rules.Virtual.ConsumerDemand {
 			lacking = "the <networkConnector>"
 		}
 		a.warned = true
 		a.r.cfg.Logger.Warn(`A virtual destination can miss the messages of other brokers: set useVirtualDestSubs="true" on `+lacking+" too",
-			"destination", missing[0].Destination.String())
+			"destination", missing[0].Destination.String(), "broker", clip(brokerpath.Last(all[i].info.Via)))
 	}
 }
 

@@ -118,6 +118,9 @@ func TestOneSidedVirtualDemandIsReported(t *testing.T) {
 			_, err = bridge.Subscribe(Spec{Destination: topicNamed(c.watches), Pull: true})
 			r.must(err)
 			r.connect("").subscribe(Spec{Destination: queueNamed(c.queue)})
+			if c.broker { // a correct bridge must not hide the other one
+				r.connectAs(ConnInfo{Via: "[west]"}).subscribe(Spec{Destination: topicNamed(both), Pull: true})
+			}
 			advance(3 * auditPeriod)
 			if all, right := log.count("can miss the messages of other brokers"), log.count("on "+c.fix+" too"); all != min(len(c.fix), 1) || right != all {
 				t.Errorf("%d warnings, of which %d name %q", all, right, c.fix)

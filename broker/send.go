@@ -36,7 +36,6 @@ type outgoing struct {
 	unrecorded bool           // with only: see reached.Unknown
 	prepared   bool           // an XA branch prepares the message
 	noReply    bool           // see Producer.NoReply
-	mayOutwait bool           // noReply, and the message holds none of the memory budget, for which its queue's consumer may wait
 	noDrop     bool           // refuse the message if it would displace an older one
 	copied     bool           // an operator copies the message; see park
 	only       *mailbox       // if not nil, the only target; the message is not routed
@@ -55,12 +54,13 @@ func (c *localConn) Send(m *message.Message, tx *Tx, done func(error)) error {
 	return c.SendFrom(Producer{}, m, tx, done)
 }
 
-func (c *localConn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)) error {
+func (c *localConn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)) (err error) {
 	noReply := p.NoReply && tx == nil
 	if p.NoReply = false; p.Forwarded { // it is no part of the identity
-		return c.sendForwarded(p, m, tx, done)
+		err = c.sendForwarded(p, m, tx, done)
+	} else {
+		err = c.sendTo(outgoing{msg: m, producer: p, noReply: noReply}, tx, done)
 	}
-	err := c.sendTo(outgoing{msg: m, producer: p, noReply: noReply}, tx, done)
 	if err != nil && noReply && (!endsConnection(err) || !c.relayed() || c.dropped.Load()) { // otherwise the edge repeats the send
 		c.logRefusal(m, err)
 	}
@@ -68,7 +68,7 @@ func (c *localConn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(e
 }
 
 // logRefusal logs a refused message whose client has not asked for the outcome. A reply to a requester that has left is ordinary.
-func (c *localConn) logRefusal(m *message.Message, err error) {
+func (c *connBase) logRefusal(m *message.Message, err error) {
 	if !m.Destination.Kind.IsTemp() && c.r.usage.shouldLog(fmt.Sprint("refused ", KindOf(err), c.info.User)) {
 		c.r.cfg.Logger.Warn("Message refused", "client", clip(c.info.ClientID), "remote", c.info.Remote, "destination", clip(m.Destination.String()), "error", err)
 	}
@@ -140,7 +140,6 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	if answered, err := c.accept(s, inflated, done); answered || err != nil {
 		return err
 	}
-	s.mayOutwait = s.noReply && s.size <= budget.FreeInput
 	if err := c.r.routeOrSchedule(c.ctx, s, c); err != nil {
 		return err
 	}
@@ -301,7 +300,7 @@ func (c *localConn) admit(op string, by *principal, sends []outgoing, acks []*ac
 		return room, nil
 	}
 	for {
-		if a.room, err = c.awaitQueueSpace(op, a.inFlight, len(sends) == 1 && sends[0].mayOutwait, needs); err != nil {
+		if a.room, err = c.awaitQueueSpace(op, a.inFlight, len(sends) == 1 && sends[0].noReply, needs); err != nil {
 			return a, err
 		}
 		a.epoch = c.r.registry.enterEpoch(sends)

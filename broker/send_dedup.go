@@ -40,7 +40,7 @@ type Producer struct {
 	Follows bool
 
 	// NoReply means that the client has asked for no confirmation, so it would not repeat the message. If its connection
-	// also consumes, flow control times out only a large message: the client may have acknowledged the input of this result.
+	// also consumes stored work, the send has no timeout: the client may have acknowledged the input of this result.
 	NoReply bool
 }
 

@@ -91,9 +91,6 @@ func acknowledgement(t *testing.T, protocol string, output []byte) []byte {
 func TestWorkersResultOutlastsTheSendTimeout(t *testing.T) {
 	for name, consumes := range map[string]bool{"worker": true, "producer": false} {
 		for _, p := range protocols(t) {
-			if p.name == "MQTT" && !consumes {
-				continue
-			}
 			t.Run(name+"/"+p.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					var cfg broker.Config
@@ -105,8 +102,8 @@ func TestWorkersResultOutlastsTheSendTimeout(t *testing.T) {
 						w.write(subscription(t, p.name, "in"))
 					}
 					w.write(p.send("1"), p.send("2"), unconfirmed(t, p.name))
-					time.Sleep(25 * time.Second) // virtual time
-					if blocked := len(w.Broker.Blocked()) == 1; blocked != consumes {
+					time.Sleep(25 * time.Second)                                                            // virtual time
+					if blocked := len(w.Broker.Blocked()) == 1; blocked != (consumes && p.name != "MQTT") { // a will must not wait for QoS 0
 						t.Errorf("the send is still blocked: %t", blocked)
 					}
 					w.Broker.Stop(broker.ErrNotMaster)

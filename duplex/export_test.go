@@ -1,0 +1,4 @@
+package duplex
+
+// SharedUsed lets a test fill the space for blocked requests.
+var SharedUsed = &sharedUsed
