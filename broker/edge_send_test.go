@@ -52,13 +52,25 @@ func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 	}
 }
 
-func TestWorkersResultOutlastsTheTimeoutOfTheNextMaster(t *testing.T) {
-	for name, from := range map[string]message.Destination{"worker": {Kind: message.Queue, Name: "in"}, "subscriber": topic("in")} {
+func TestWorkersResultWaitsLongerAtTheNextMaster(t *testing.T) {
+	work := message.Destination{Kind: message.Queue, Name: "in"}
+	for name, tt := range map[string]struct {
+		from message.Destination
+		size int
+		wait time.Duration
+	}{
+		"worker":       {work, 1, 5 * time.Minute},
+		"large result": {work, 1 << 20, 10 * time.Second},
+		"subscriber":   {topic("in"), 1, 10 * time.Second},
+	} {
 		simulate(t, name, func(t *testing.T) {
-			k, c := withFullQueue(t)
-			input, result := c.subscribe(broker.Spec{Destination: from}), make(chan error, 1)
+			k := newCluster(t, withPolicy(func(p *broker.Policy) { p.QueueMessages = 1 }))
+			c, m, result := k.connect(k.a, ""), stored(q, "result"), make(chan error, 1)
+			c.send(nil, stored(q, "first"))
+			input := c.subscribe(broker.Spec{Destination: tt.from})
+			m.Body = make([]byte, tt.size)
 			go func() {
-				if err := c.SendFrom(broker.Producer{NoReply: true}, stored(q, "result"), nil, func(err error) { result <- err }); err != nil {
+				if err := c.SendFrom(broker.Producer{NoReply: true}, m, nil, func(err error) { result <- err }); err != nil {
 					result <- err
 				}
 			}()
@@ -66,12 +78,9 @@ func TestWorkersResultOutlastsTheTimeoutOfTheNextMaster(t *testing.T) {
 			input.Close(nil)
 			time.Sleep(time.Second)
 			k.Transfer()
-			time.Sleep(11 * patience)
-			reader := k.connect(k.b, "")
-			reader.consume("q")
-			reader.ack(nil, reader.expect("first")...)
-			if err := await(t, result); (err == nil) != (name == "worker") {
-				t.Errorf("the send has returned %v", err)
+			began := time.Now()
+			if err := <-result; broker.KindOf(err) != broker.KindResourceLimit || time.Since(began).Round(10*time.Second) != tt.wait {
+				t.Errorf("the send has returned %v after %v", err, time.Since(began))
 			}
 		})
 	}

@@ -372,8 +372,8 @@ func (o *queueFull) describeUsage(*master) string {
 
 // awaitQueueSpace acquires in-flight bytes and the reservation that needs returns. It calls needs for
 // each attempt, because routes and policies can change during a wait. If a queue is full and has
-// producer flow control, it waits for up to SendTimeout. Without flow control it fails at once.
-func (c *localConn) awaitQueueSpace(op string, inFlight int64, noReply bool, needs func() (reservation, error)) (reservation, error) {
+// producer flow control, it waits until the timeout of the first send. Without flow control it fails at once.
+func (c *localConn) awaitQueueSpace(op string, inFlight int64, first *outgoing, needs func() (reservation, error)) (reservation, error) {
 	var b *blockedSend
 	defer func() {
 		if b != nil {
@@ -402,7 +402,7 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, noReply bool, nee
 			return nil, o.named(c.nameOf(o.box)).refuse(op)
 		}
 		if b == nil {
-			b = c.r.usage.block(c, o.box.dest, o, noReply)
+			b = c.r.usage.block(c, o.box.dest, o, first.mayBeResult())
 		}
 		if b.why = o; !o.policy.ProducerFlowControl {
 			b.stop()

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -374,13 +375,13 @@ func (u *usage) warn(l *limit) {
 	}
 }
 
-// awaitSpace blocks while a limit refuses s in a request of size bytes, for at most SendTimeout.
+// awaitSpace blocks while a limit refuses s in a request of size bytes, until the send times out.
 func (u *usage) awaitSpace(ctx context.Context, c *localConn, s *outgoing, size int64) error {
 	l := u.fullFor(s, size)
 	if l == nil {
 		return nil
 	}
-	b := u.block(c, s.msg.Destination, l, s.noReply)
+	b := u.block(c, s.msg.Destination, l, s.mayBeResult())
 	defer b.end()
 	for {
 		changed := u.wait()
@@ -428,20 +429,30 @@ type blockedSend struct {
 	why     blockReason
 	first   string // the initial reason, for BlockedStats
 	since   time.Time
-	timer   *time.Timer // runs for SendTimeout; nil if the send fails without waiting
-	patient bool        // the send has no timeout; see Producer.NoReply
+	timer   *time.Timer // runs for timeout; nil if the send fails without waiting
+	timeout time.Duration
 	logged  bool
 	failed  bool // the send was refused, or its connection ended
 }
 
-// block registers a blocked send, logs a warning and emits the events.
-func (u *usage) block(c *localConn, dest message.Destination, why blockReason, noReply bool) *blockedSend {
-	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now(), patient: noReply && c.isWorker()}
+// resultTimeout is the least timeout for the result of a worker; see Producer.NoReply. It has a limit, because
+// the requests behind a blocked send keep their memory, and the connection may keep deliveries.
+const resultTimeout = 5 * time.Minute
+
+// mayBeResult reports whether resultTimeout can apply. A large message holds memory that its queue's consumer may need.
+func (s *outgoing) mayBeResult() bool { return s.noReply && s.msg.Size() <= budget.FreeInput }
+
+// block registers a blocked send, logs a warning and emits the events. For result, see mayBeResult.
+func (u *usage) block(c *localConn, dest message.Destination, why blockReason, result bool) *blockedSend {
+	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now(), timeout: u.r.cfg.Limits.SendTimeout}
 	u.mu.Lock()
 	u.blocked[b] = struct{}{}
 	u.mu.Unlock()
-	if d := u.r.cfg.Limits.SendTimeout; d > 0 {
-		b.timer = time.NewTimer(d)
+	if b.timeout > 0 {
+		if result && c.isWorker() {
+			b.timeout = max(b.timeout, resultTimeout)
+		}
+		b.timer = time.NewTimer(b.timeout)
 	}
 	if u.blockedCount.Add(1) == 1 {
 		select {
@@ -504,9 +515,6 @@ func (b *blockedSend) wait(ctx context.Context, one, other <-chan struct{}) erro
 	case <-other:
 		return nil
 	case <-b.timer.C:
-		if b.patient {
-			return nil // the timer does not fire again
-		}
 		return b.refuse()
 	case <-ctx.Done():
 		b.failed = true
@@ -526,7 +534,7 @@ func (b *blockedSend) refuse() error {
 		text += ": " + b.why.describeUsage(b.u.r)
 	}
 	if b.timer != nil {
-		text += fmt.Sprintf("; timed out after %v", b.u.r.cfg.Limits.SendTimeout)
+		text += fmt.Sprintf("; timed out after %v", b.timeout)
 	}
 	return &Error{Kind: KindResourceLimit, Op: "send", Detail: text, noSpace: true}
 }

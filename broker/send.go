@@ -300,7 +300,7 @@ func (c *localConn) admit(op string, by *principal, sends []outgoing, acks []*ac
 		return room, nil
 	}
 	for {
-		if a.room, err = c.awaitQueueSpace(op, a.inFlight, len(sends) == 1 && sends[0].noReply, needs); err != nil {
+		if a.room, err = c.awaitQueueSpace(op, a.inFlight, &sends[0], needs); err != nil {
 			return a, err
 		}
 		a.epoch = c.r.registry.enterEpoch(sends)

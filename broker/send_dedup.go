@@ -40,7 +40,7 @@ type Producer struct {
 	Follows bool
 
 	// NoReply means that the client has asked for no confirmation, so it would not repeat the message. If its connection
-	// also consumes stored work, the send has no timeout: the client may have acknowledged the input of this result.
+	// also consumes stored work, a small send waits for resultTimeout: the client may have acknowledged the input of this result.
 	NoReply bool
 }
 

@@ -21,7 +21,7 @@ func setHeartBeat(t *target, s string) (string, error) {
 
 const defaultNoSpaceWait = 10 * time.Second
 
-// setNoSpaceWait treats 0 as the default, because a producer that awaits a confirmation must get an answer.
+// setNoSpaceWait treats 0 as the default, because a producer must never block indefinitely.
 func setNoSpaceWait(t *target, s string) (string, error) {
 	d, err := parseDuration(s)
 	if err != nil {
@@ -29,7 +29,7 @@ func setNoSpaceWait(t *target, s string) (string, error) {
 	}
 	if d == 0 {
 		t.cfg.Usage.FailIfNoSpaceWait = defaultNoSpaceWait
-		return fmt.Sprintf("the default of %v applies, because a producer never waits indefinitely for a confirmation", defaultNoSpaceWait), nil
+		return fmt.Sprintf("the default of %v applies, because a producer never blocks indefinitely", defaultNoSpaceWait), nil
 	}
 	if d > 24*time.Hour {
 		return "", fmt.Errorf("%q is out of range: expected up to 24h", s)

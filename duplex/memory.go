@@ -61,14 +61,9 @@ func (c *Conn[T]) Handle(incomplete int, handle func()) {
 	size := m.received
 	m.received, c.Turns.input = incomplete, nil
 	if m.input != nil && incomplete <= budget.FreeInput {
-		request := &requestMemory{budget: c.Turns.budget.Load(), hold: m.input, size: size}
-		held := new(request)
+		held := new(&requestMemory{budget: c.Turns.budget.Load(), hold: m.input, size: size})
 		m.input.Watch(nil) // restarts the clock
-		m.input.Watch(func() {
-			if !request.yield() {
-				c.evict()
-			}
-		})
+		m.input.Watch((*held).yield)
 		m.input, c.Turns.input = nil, held
 		defer func() { (*held).release() }()
 	}
@@ -86,15 +81,14 @@ type requestMemory struct {
 }
 
 // yield charges a blocked request to sharedUsed, and ends its turn. It may be waiting for a full
-// queue whose consumer must first send a large message. yield reports false if the request does not fit.
-func (m *requestMemory) yield() bool {
+// queue whose consumer must first send a large message.
+func (m *requestMemory) yield() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.hold != nil && takeShared(m.size, m.budget) {
 		m.hold.Release()
 		m.hold, m.shared = nil, true
 	}
-	return m.hold == nil
 }
 
 // release returns the memory. m may be nil.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/duplex"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -41,17 +40,16 @@ func TestSenderThatStallsInALargeMessageLosesItsTurn(t *testing.T) {
 }
 
 func TestSenderThatWaitsForAFullQueueYieldsItsTurn(t *testing.T) {
-	p := protocols(t)[1] // STOMP
-	for _, disconnects := range []int{0, 1} { // 1: other blocked requests have taken the shared space
+	for _, p := range protocols(t) {
+		if p.name != "STOMP" {
+			continue
+		}
 		synctest.Test(t, func(t *testing.T) {
 			b, policy := budget.New(0), broker.DefaultPolicy()
 			policy.QueueMessages = 1
 			n := solo.Start(t, broker.Config{Limits: broker.Limits{Budget: b, SendTimeout: time.Hour}, Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}})
 			server, client := connect()
 			defer client.Close()
-			taken := int64(disconnects) << 40
-			duplex.SharedUsed.Add(taken)
-			defer duplex.SharedUsed.Add(-taken)
 			ended := make(chan error, 1)
 			go func() { ended <- p.serve(t.Context(), server, n.Broker) }()
 			go io.Copy(io.Discard, client)
@@ -64,8 +62,7 @@ func TestSenderThatWaitsForAFullQueueYieldsItsTurn(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			defer cancel()
 			began := time.Now()
-			err := b.Hold(budget.Receive, ctx.Done()).Resize(1)
-			if synctest.Wait(); err != nil || len(ended) != disconnects || time.Since(began) == 0 {
+			if err := b.Hold(budget.Receive, ctx.Done()).Resize(1); err != nil || len(ended) > 0 || time.Since(began) == 0 {
 				t.Errorf("the next turn returned %v after %s, and %d connections have ended", err, time.Since(began), len(ended))
 			}
 		})
