@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"sync"
 	"testing"
 	"time"
 
@@ -319,6 +320,48 @@ func TestInterruptedBackup(t *testing.T) {
 	}
 	if at, sum := h.Digest(); sumOf(t, made.Copy, fs, at) != sum {
 		t.Error("the contents differ")
+	}
+}
+
+// A busySource commits entries after its checkpoint, and fails once the backup has archived them.
+type busySource struct {
+	host
+	position wal.Index
+	archived chan struct{}
+	once     sync.Once
+}
+
+func (s *busySource) Begin(ctx context.Context) (Shot, error) {
+	shot, err := s.host.Begin(ctx)
+	s.Send(10)
+	s.position = shot.Position
+	return shot, err
+}
+
+func (s *busySource) Log(ctx context.Context, from wal.Index, name string) (Part, error) {
+	if s.position != 0 && from > s.position+1 && from != historyIndex {
+		defer s.once.Do(func() { close(s.archived) })
+	}
+	return s.host.Log(ctx, from, name)
+}
+
+func (s *busySource) Read(context.Context, string, string) (io.ReadCloser, error) {
+	<-s.archived
+	return nil, errLinkDown
+}
+
+func TestInterruptedBackupKeepsTheLogOfThePreviousOne(t *testing.T) {
+	h, fs, o := start(t, vfs.NewMem()), vfs.NewMem(), Options{Reader: "backup"}
+	r := open(t, fs)
+	h.Send(10)
+	if _, err := r.Make(t.Context(), h, o); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Make(t.Context(), &busySource{host: h, archived: make(chan struct{})}, o); !errors.Is(err, errLinkDown) {
+		t.Fatal(err)
+	}
+	if kept, end := h.retainAbove(time.Now()), copies(t, fs, 1)[0].End().Position; kept > end {
+		t.Errorf("the node keeps its log above entry %d, but the previous backup ends at %d", kept, end)
 	}
 }
 

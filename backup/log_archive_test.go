@@ -233,11 +233,6 @@ func TestReadersAfterRestart(t *testing.T) {
 	if _, err := before.Log(t.Context(), 8, "backup"); err != nil {
 		t.Fatal(err)
 	}
-	stopped, stop := context.WithCancel(t.Context())
-	stop()
-	if err := before.Run(stopped); err != nil {
-		t.Fatal(err)
-	}
 	for _, c := range []struct {
 		later time.Duration
 		want  wal.Index

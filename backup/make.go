@@ -256,7 +256,11 @@ func (m *maker) files(ctx context.Context, state string) error {
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go func() { logged <- m.r.follow(ctx, m.src, m.copy, m.o, over) }()
+	o := m.o
+	if m.previous != nil {
+		o.Reader = "" // the node must keep the log for the previous backup, in case this one is interrupted
+	}
+	go func() { logged <- m.r.follow(ctx, m.src, m.copy, o, over) }()
 	wg.Go(func() { m.growPrevious(ctx, over) })
 	err := m.copyFiles(ctx, state)
 	if err == nil {

@@ -58,7 +58,7 @@ type Keeper struct {
 
 	lowSpace bool // last result of cfg.Short; used only by Run
 
-	recording sync.Mutex // held while latestFile is written
+	recording sync.Mutex // held while latestFile or readersFile is written; locked before mu
 
 	mu          sync.Mutex
 	count       int
@@ -100,7 +100,6 @@ func (k *Keeper) Run(ctx context.Context) error {
 			k.tick()
 		case <-ctx.Done():
 			k.expire(func(*checkpoint) bool { return true })
-			k.storeReaders(k.cfg.Now())
 			return nil
 		}
 	}
@@ -346,6 +345,7 @@ func (k *Keeper) Log(_ context.Context, from wal.Index, name string) (Part, erro
 		es = []wal.Entry{{Index: from, Data: k.history()}}
 	}
 	p := Part{Cluster: k.cfg.About().Cluster, Stale: stale, Entries: es, Before: before, Last: last, Time: k.cfg.Now()}
+	defer k.storeReaders(p.Time) // a new reader must survive a crash
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if name = strings.TrimSpace(name); name != "" && (len(k.readers) < maxReaders || k.readers[name] != reader{}) {

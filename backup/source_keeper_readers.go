@@ -49,6 +49,8 @@ func (k *Keeper) loadReaders() {
 // storeReaders saves the list of log readers. It saves immediately if a reader was added or
 // removed. If only the readers' positions changed, it saves at most once per saveReadersInterval.
 func (k *Keeper) storeReaders(now time.Time) {
+	k.recording.Lock()
+	defer k.recording.Unlock()
 	k.mu.Lock()
 	same := func(a, b reader) bool { return a == b || now.Sub(k.savedAt) < saveReadersInterval }
 	if maps.EqualFunc(k.readers, k.saved, same) {
