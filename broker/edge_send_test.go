@@ -69,11 +69,12 @@ func TestWorkersResultWaitsLongerAtTheNextMaster(t *testing.T) {
 			c.send(nil, stored(q, "first"))
 			input := c.subscribe(broker.Spec{Destination: tt.from})
 			m.Body = make([]byte, tt.size)
-			go func() {
+			send := func() {
 				if err := c.SendFrom(broker.Producer{NoReply: true}, m, nil, func(err error) { result <- err }); err != nil {
 					result <- err
 				}
-			}()
+			}
+			go send()
 			synctest.Wait()
 			input.Close(nil)
 			time.Sleep(time.Second)
@@ -81,6 +82,10 @@ func TestWorkersResultWaitsLongerAtTheNextMaster(t *testing.T) {
 			began := time.Now()
 			if err := <-result; broker.KindOf(err) != broker.KindResourceLimit || time.Since(began).Round(10*time.Second) != tt.wait {
 				t.Errorf("the send has returned %v after %v", err, time.Since(began))
+			}
+			began = time.Now()
+			if send(); <-result == nil || time.Since(began).Round(10*time.Second) != 10*time.Second {
+				t.Errorf("the next send has waited for %v", time.Since(began))
 			}
 		})
 	}

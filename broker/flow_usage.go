@@ -449,7 +449,7 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason, r
 	u.blocked[b] = struct{}{}
 	u.mu.Unlock()
 	if b.timeout > 0 {
-		if result && c.isWorker() {
+		if result && c.isWorker() && !c.overdue.Load() {
 			b.timeout = max(b.timeout, resultTimeout)
 		}
 		b.timer = time.NewTimer(b.timeout)
@@ -554,6 +554,9 @@ func (b *blockedSend) end() {
 	delete(b.u.blocked, b)
 	b.u.mu.Unlock()
 	b.stop()
+	if !b.failed || b.timeout > b.u.r.cfg.Limits.SendTimeout {
+		b.c.overdue.Store(b.failed)
+	}
 	if b.logged && !b.failed {
 		b.u.r.cfg.Logger.Info(fmt.Sprintf("Producer (%s) to %v resumed after %v", b.c.name(), b.dest, time.Since(b.since).Round(time.Millisecond)))
 	}

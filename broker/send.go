@@ -69,7 +69,11 @@ func (c *localConn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(e
 
 // logRefusal logs a refused message whose client has not asked for the outcome. A reply to a requester that has left is ordinary.
 func (c *connBase) logRefusal(m *message.Message, err error) {
-	if !m.Destination.Kind.IsTemp() && c.r.usage.shouldLog(fmt.Sprint("refused ", KindOf(err), c.info.User)) {
+	key := fmt.Sprint("refused ", KindOf(err), c.info.User)
+	if e, ok := errors.AsType[*Error](err); ok && e.noSpace {
+		key += clip(m.Destination.String())
+	}
+	if !m.Destination.Kind.IsTemp() && c.r.usage.shouldLog(key) {
 		c.r.cfg.Logger.Warn("Message refused", "client", clip(c.info.ClientID), "remote", c.info.Remote, "destination", clip(m.Destination.String()), "error", err)
 	}
 }
