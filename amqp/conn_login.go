@@ -181,7 +181,8 @@ func (c *connection) open(o *wire.Open) error {
 		},
 	}
 	if c.opt.Inactivity > 0 {
-		c.Silence = 2 * c.opt.Inactivity                                                                 // ActiveMQ checks once per interval whether data has arrived, so it tolerates up to two
+		// ActiveMQ checks once per interval whether data has arrived, so it tolerates up to two intervals.
+		c.Silence = 2 * c.opt.Inactivity
 		answer.IdleTimeout = wire.Some(uint32(max(c.opt.Inactivity/2, time.Millisecond).Milliseconds())) // advertise half the timeout [AMQP 2.4.5]
 	}
 	c.out.push(item{body: answer})

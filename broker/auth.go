@@ -181,7 +181,7 @@ func (c *localConn) mayUseMailbox(box *mailbox) error {
 	return err
 }
 
-// hiddenRecipient stands in an error for a destination that its reader must not learn.
+// hiddenRecipient replaces the name of a destination in an error, if the user has no permission for it.
 const hiddenRecipient = "a recipient"
 
 // nameOf returns the destination of a mailbox for an error, if the user may read or write it.
@@ -486,7 +486,7 @@ func (c *localConn) refreshPrincipal() {
 	}
 }
 
-// recheckTransactions fails the open transactions that consume what the user may no longer read.
+// recheckTransactions fails the open transactions that consume from a destination that the user may no longer read.
 func (c *localConn) recheckTransactions() error {
 	var refusal error
 	for _, t := range c.transactions() {

@@ -66,7 +66,8 @@ type blockedSend struct {
 	failed  bool // the send was refused, or its connection ended
 }
 
-// resultTimeout is the least timeout for the result of a worker; see Producer.NoReply. It has a limit, because
+// resultTimeout is the minimum timeout for a result, which is a send with Producer.NoReply on a connection
+// that also consumes (see isWorker). The wait is limited, because
 // the requests behind a blocked send keep their memory, and the connection may keep deliveries.
 const resultTimeout = 5 * time.Minute
 

@@ -296,8 +296,8 @@ type queueFull struct {
 	box        *mailbox
 	policy     *Policy
 	used, need volume
-	undecided  bool // only the reservations of messages in flight are in the way
-	alias      string
+	undecided  bool   // only the reservations of messages in flight are in the way
+	alias      string // replaces the destination's name in errors, unless it is empty
 }
 
 // full returns the limit that refuses further messages, or nil if they fit.

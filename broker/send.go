@@ -56,7 +56,7 @@ func (c *localConn) Send(m *message.Message, tx *Tx, done func(error)) error {
 
 func (c *localConn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)) (err error) {
 	noReply := p.NoReply && tx == nil
-	if p.NoReply = false; p.Forwarded { // it is no part of the identity
+	if p.NoReply = false; p.Forwarded { // duplicate detection compares Producer values
 		err = c.sendForwarded(p, m, tx, done)
 	} else {
 		err = c.sendTo(outgoing{msg: m, producer: p, noReply: noReply}, tx, done)
@@ -261,8 +261,8 @@ func (a *admitted) leave() {
 }
 
 // admit waits until the disks, the bytes in flight and the target queues have space for the routed
-// messages of one request. by has permitted them, and acks free space in their queues. After success,
-// the caller must release room and the inFlight bytes, and call leave.
+// messages of one request. by is the principal that passed the permission check. acks free space in their queues.
+// After success, the caller must release the reservation and the bytes in flight, and call leave.
 func (c *localConn) admit(op string, by *principal, sends []outgoing, acks []*ackSet) (a admitted, err error) {
 	var disk, logged, copies int64
 	for i := range sends {
