@@ -55,16 +55,19 @@ func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 func TestWorkersResultWaitsLongerAtTheNextMaster(t *testing.T) {
 	work := message.Destination{Kind: message.Queue, Name: "in"}
 	for name, tt := range map[string]struct {
-		from message.Destination
-		size int
-		wait time.Duration
+		from          message.Destination
+		size          int
+		timeout, wait time.Duration
 	}{
-		"worker":       {work, 1, 5 * time.Minute},
-		"large result": {work, 1 << 20, 10 * time.Second},
-		"subscriber":   {topic("in"), 1, 10 * time.Second},
+		"worker":             {work, 1, 10 * time.Second, 5 * time.Minute},
+		"configured timeout": {work, 1, 20 * time.Second, 20 * time.Second},
+		"large result":       {work, 1 << 20, 10 * time.Second, 10 * time.Second},
+		"subscriber":         {topic("in"), 1, 10 * time.Second, 10 * time.Second},
 	} {
 		simulate(t, name, func(t *testing.T) {
-			k := newCluster(t, withPolicy(func(p *broker.Policy) { p.QueueMessages = 1 }))
+			cfg := withPolicy(func(p *broker.Policy) { p.QueueMessages = 1 })
+			cfg.Limits.SendTimeout = tt.timeout
+			k := newCluster(t, cfg)
 			c, m, result := k.connect(k.a, ""), stored(q, "result"), make(chan error, 1)
 			c.send(nil, stored(q, "first"))
 			input := c.subscribe(broker.Spec{Destination: tt.from})
@@ -84,7 +87,7 @@ func TestWorkersResultWaitsLongerAtTheNextMaster(t *testing.T) {
 				t.Errorf("the send has returned %v after %v", err, time.Since(began))
 			}
 			began = time.Now()
-			if send(); <-result == nil || time.Since(began).Round(10*time.Second) != 10*time.Second {
+			if send(); <-result == nil || time.Since(began).Round(10*time.Second) != tt.timeout {
 				t.Errorf("the next send has waited for %v", time.Since(began))
 			}
 		})

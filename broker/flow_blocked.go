@@ -66,8 +66,10 @@ type blockedSend struct {
 	failed  bool // the send was refused, or its connection ended
 }
 
-// resultTimeout is the minimum timeout for a result, which is a send with Producer.NoReply on a connection
-// that also consumes (see isWorker). The wait is limited, because
+const defaultSendTimeout = 10 * time.Second
+
+// resultTimeout replaces defaultSendTimeout for a result, which is a send with Producer.NoReply on a connection
+// that also consumes (see isWorker). Any other Limits.SendTimeout applies to all sends. The wait is limited, because
 // the requests behind a blocked send keep their memory, and the connection may keep deliveries.
 const resultTimeout = 5 * time.Minute
 
@@ -81,8 +83,8 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason, r
 	u.blocked[b] = struct{}{}
 	u.mu.Unlock()
 	if b.timeout > 0 {
-		if result && c.isWorker() && !c.overdue.Load() {
-			b.timeout = max(b.timeout, resultTimeout)
+		if result && b.timeout == defaultSendTimeout && c.isWorker() && !c.overdue.Load() {
+			b.timeout = resultTimeout
 		}
 		b.timer = time.NewTimer(b.timeout)
 	}

@@ -50,7 +50,7 @@ func (l Limits) withDefaults() Limits {
 		l.Reconnect = 30 * time.Second
 	}
 	if l.SendTimeout == 0 {
-		l.SendTimeout = 10 * time.Second
+		l.SendTimeout = defaultSendTimeout
 	}
 	if l.InflatedSize <= 0 {
 		l.InflatedSize = 100 << 20

@@ -194,7 +194,7 @@ var usageKeys = []Key{
 		Doc: "Whether a send fails immediately when there is no space, instead of blocking the producer."},
 	{Name: "usage.sendFailIfNoSpaceAfterTimeout", XML: []string{pathUsage + "@sendFailIfNoSpaceAfterTimeout"},
 		Type: "duration", Default: "10s", Since: version01, set: setNoSpaceWait,
-		Doc: "How long a send may be blocked before it fails. A producer never blocks indefinitely. The timeout is at least five minutes for an OpenWire, STOMP or AMQP send of up to 1 MiB that requests no confirmation and is in no transaction, if its connection also consumes from a queue or from a durable or shared subscription. After such a timeout, the connection has the ordinary one until a blocked send succeeds. In ActiveMQ, 0 means no timeout; here 0 selects the default of 10 seconds."},
+		Doc: "How long a send may be blocked before it fails. A producer never blocks indefinitely. With the default of 10 seconds, the timeout is five minutes for an OpenWire, STOMP or AMQP send of up to 1 MiB that requests no confirmation and is in no transaction, if its connection also consumes from a queue or from a durable or shared subscription. Large messages behind such sends keep their memory, and can delay other clients' large messages. After such a timeout, the connection has the ordinary one until a blocked send succeeds. Any other value applies to all sends. In ActiveMQ, 0 means no timeout; here 0 selects the default."},
 }
 
 var logKeys = []Key{
