@@ -2,6 +2,8 @@ package mqtt
 
 import (
 	"cmp"
+	"fmt"
+	"hash/fnv"
 	"iter"
 	"slices"
 
@@ -56,6 +58,34 @@ func (c *connection) clearPendingRetained(s *subscription) {
 	}
 }
 
+// retainedChecksum identifies a retained message of a subscription in the notes of its QoS 2 exchange. It is never 0.
+func retainedChecksum(s *subscription, m *message.Message) uint64 {
+	h := fnv.New64a()
+	fmt.Fprintf(h, "%q %q %q %d", s.filter, m.Destination.Name, m.Key(), m.Timestamp)
+	return h.Sum64() | 1
+}
+
+// reserveRetained keeps the identifier of a retained message that awaits PUBREC, so that the client can detect the
+// resend as a duplicate [MQTT-4.4.0-1]. It reports whether it did. Half of the identifiers stay free, because a
+// resend may wait behind other messages.
+func (w *window) reserveRetained(at position) bool {
+	if at.Seq == 0 || w.retained[at.Seq] != nil || len(w.retained) >= maxSequentialID/2 {
+		return false
+	}
+	w.retained[at.Seq] = &outbound{qos: 2, id: at.ID, pos: at, reserved: true, completed: true}
+	w.addInFlight(w.retained[at.Seq])
+	w.completed++
+	return true
+}
+
+// cancelResend sends PUBREL for an entry of inFlight whose retained message is not resent after all. mu is held.
+func (c *connection) cancelResend(p *outbound) {
+	if p.reserved {
+		c.mu.window.completed--
+	}
+	c.releaseRemoved(p.pos)
+}
+
 // maxRetainedBytes limits the retained messages that are queued in memory for a client. The rest
 // stay in the store.
 const maxRetainedBytes = 1 << 20
@@ -66,6 +96,7 @@ type subscriptionStart struct {
 	retained iter.Seq2[broker.Retained, error] // nil if there are none
 	renewed  bool                              // an earlier start may still be running
 	owed     bool                              // the start counts in pendingRetained.open
+	resumed  bool                              // an earlier connection may have sent the messages
 }
 
 // retained returns the retained messages for a subscription, or nil if there are none.
@@ -127,7 +158,12 @@ func (c *connection) runStarts() {
 	for {
 		c.mu.Lock()
 		if len(c.mu.starts) == 0 {
-			c.mu.starts, c.mu.runningStarts = nil, false
+			for _, old := range c.mu.window.retained {
+				if old.reserved && !c.Turns.Closed() { // the message is no longer retained, or its subscription has ended
+					c.cancelResend(old)
+				}
+			}
+			c.mu.starts, c.mu.runningStarts, c.mu.window.retained = nil, false, nil
 			c.mu.Unlock()
 			return
 		}
@@ -209,8 +245,17 @@ func (c *connection) sendRetained(in subscriptionStart, m *message.Message) bool
 		return p.message.Key() == m.Key() && c.strategy.name(c.sourceOf(p)) == c.strategy.name(m.Destination)
 	}
 	if in.renewed || !slices.ContainsFunc(s.deferred, same) { // [MQTT-3.8.4-3]
-		c.mu.retainedBytes += m.Size()
 		p := &outbound{sub: s, message: m, retained: true, qos: min(s.currentQoS, publishedQoS(m))}
+		if c.persistent && publishedQoS(m) == 2 {
+			p.checksum = retainedChecksum(s, m)
+		}
+		if old := c.mu.window.retained[p.checksum]; old != nil && in.resumed && !in.renewed {
+			if delete(c.mu.window.retained, p.checksum); old.released {
+				return true // [MQTT-4.3.3-6]
+			}
+			p.qos, p.pos, p.resent = 2, old.pos, true
+		}
+		c.mu.retainedBytes += m.Size()
 		if p.qos > 0 && s.pendingRetained.stored {
 			p.pendingRetained = true
 			s.pendingRetained.open++

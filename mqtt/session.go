@@ -203,6 +203,8 @@ func (c *connection) openSession(p *wire.Connect, old *storedSession) (err error
 		c.received = next.Received
 		c.resumeExchanges(&old.Session)
 	}
+	resendsRetained := len(c.mu.window.retained) > 0
+	c.mu.runningStarts = resendsRetained // runStarts releases what no start has resent, so it needs all of them
 	c.mu.Unlock()
 	if !resumes {
 		return nil
@@ -222,6 +224,9 @@ func (c *connection) openSession(p *wire.Connect, old *storedSession) (err error
 				forbidden = append(forbidden, s)
 			}
 		}
+	}
+	if resendsRetained {
+		c.Work.Go(c.runStarts)
 	}
 	if forbidden != nil {
 		c.Work.Go(func() { c.awaitPermission(forbidden) })

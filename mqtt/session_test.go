@@ -229,9 +229,6 @@ func TestUnacknowledgedRetained(t *testing.T) {
 			want[*wire.Publish](sub) // not acknowledged
 			n.Failover()
 			sub, _ = login(t, address, "sub", keepSession)
-			if qos == 2 {
-				sub.ack(wire.TypePubcomp, sub.wantAck(wire.TypePubrel))
-			}
 			m := want[*wire.Publish](sub)
 			if m.Topic != "state/door" || !m.Retain || m.QoS != qos {
 				t.Fatalf("%+v", m)
@@ -335,25 +332,6 @@ func TestRefusedSubscription(t *testing.T) {
 		pub.publish("more", "nobody")
 		pub.publish("wanted", "x")
 		sub.receive("wanted", "x")
-	})
-}
-
-// TestResentRetainedGetsNewIdentifier checks that a resent retained message gets a new packet
-// identifier, and that the old one is released. A client that still holds it would drop a later
-// message as a duplicate.
-func TestResentRetainedGetsNewIdentifier(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
-		pub, _ := login(t, address, "pub")
-		pub.send(&wire.Publish{Topic: "state", QoS: 2, ID: 1, Retain: true, Payload: []byte("open")})
-		pub.wantAck(wire.TypePubrec)
-		sub, _ := login(t, address, "sub", keepSession)
-		sub.subscribe(2, "state")
-		first := want[*wire.Publish](sub).ID
-		sub, _ = login(t, address, "sub", keepSession)
-		if released, second := sub.wantAck(wire.TypePubrel), want[*wire.Publish](sub).ID; released != first || second == first {
-			t.Errorf("the message had the identifier %d: got PUBREL for %d, and the message with %d", first, released, second)
-		}
 	})
 }
 

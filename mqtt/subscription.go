@@ -227,7 +227,7 @@ func (c *connection) resume(s *subscription) error {
 	if err := c.open(s, true); err != nil || !owed {
 		return err
 	}
-	in := subscriptionStart{sub: s, retained: c.retained(s), owed: true}
+	in := subscriptionStart{sub: s, retained: c.retained(s), owed: true, resumed: true}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.pendingRetained.open++

@@ -29,6 +29,9 @@ type outbound struct {
 	firstSend       bool       // recordSent has stored the note, so the client has not seen the message before
 	logged          bool       // the release is committed to the log, so a PUBREL may be sent
 	pendingRetained bool       // see retained.go
+	checksum        uint64     // identifies a retained QoS 2 message of a persistent session, or is 0; see retainedChecksum
+	resent          bool       // an earlier connection has sent the retained message with the identifier in pos
+	reserved        bool       // the entry of inFlight only keeps its identifier for a resent message
 	released        bool       // PUBREC has arrived, so a PUBREL is due [MQTT-4.3.3-5]
 	maybeQueued     bool       // an earlier connection released the message, but it may still be in its queue
 	completed       bool       // PUBCOMP has arrived
@@ -40,7 +43,7 @@ type window struct {
 	limit       int                    // maximum number of messages in flight: the client's Receive Maximum
 	lastID      uint16                 // last sequential identifier assigned
 	inFlight    map[uint16]*outbound   // by packet identifier
-	completed   int                    // entries of inFlight that only reserve their identifier until their note is deleted
+	completed   int                    // entries of inFlight that only reserve their identifier, for a resend or until their note is deleted
 	waiting     []*outbound            // messages that wait for space in the window, in order
 	shared      []*outbound            // like waiting, for shared subscriptions; sent first
 	stalled     []*outbound            // like waiting; the first needs an identifier that is still in use
@@ -48,6 +51,7 @@ type window struct {
 	unrecorded  []*outbound            // see recordSent
 	released    map[position]*outbound // messages that earlier connections released, which may still be in their queues
 	maybeQueued int                    // number of entries of released with maybeQueued set
+	retained    map[uint64]*outbound   // unfinished exchanges of retained messages, by checksum, until the session has resumed
 
 	// The client of a restored session may hold any identifier from an exchange that the cluster has forgotten, and
 	// would drop a message with it. vacated has those that this connection has used. It is nil for other sessions.
@@ -108,7 +112,7 @@ func (c *connection) start(p *outbound) {
 		p.delivery.Pin(func(err error) { outcome <- err })
 	}
 	if p.qos == 2 && c.persistent && p.pos == (position{}) { // the client keeps a sequential identifier until PUBREL, too
-		p.pos.ID, p.unrecorded = p.id, true
+		p.pos, p.unrecorded = position{Seq: p.checksum, ID: p.id}, true
 		if vacated := c.mu.window.vacated; vacated != nil && !vacated[p.id] { // handleAck ignores the PUBCOMP, which precedes the PUBREC
 			vacated[p.id] = true
 			c.add(item{ack: wire.TypePubrel, id: p.id})
@@ -130,6 +134,9 @@ func (c *connection) expired(p *outbound) bool {
 // identifier that is still in use.
 func (w *window) assignID(p *outbound) bool {
 	switch {
+	case p.resent: // it replaces the reserved entry
+		p.id = p.pos.ID
+		w.completed--
 	case p.qos == 2 && p.pos != (position{}):
 		if w.inFlight[p.pos.ID] != nil {
 			return false
@@ -403,12 +410,14 @@ func (c *connection) markDequeued(p *outbound) {
 // order [MQTT-4.4.0-1]. mu is held.
 func (c *connection) resumeExchanges(s *session.Session) {
 	w := &c.mu.window
-	w.sent, w.released = map[uint16]position{}, map[position]*outbound{}
+	w.sent, w.released, w.retained = map[uint16]position{}, map[position]*outbound{}, map[uint64]*outbound{}
 	if s.Restored {
 		w.vacated = map[uint16]bool{}
 	}
 	for _, at := range s.Sent {
-		if w.sent[at.ID] = at; at.Queue == 0 { // such a message is sent again under a new identifier
+		if at.Queue != 0 {
+			w.sent[at.ID] = at
+		} else if s.Restored || !w.reserveRetained(at) { // the message is sent again under a new identifier
 			c.releaseRemoved(at)
 		}
 	}
@@ -416,6 +425,8 @@ func (c *connection) resumeExchanges(s *session.Session) {
 		if p := c.releaseRemoved(at); at.Queue != 0 {
 			w.released[at], p.maybeQueued = p, true
 			w.maybeQueued++
+		} else if at.Seq != 0 && !s.Restored && w.retained[at.Seq] == nil {
+			w.retained[at.Seq] = p
 		}
 	}
 }
@@ -461,7 +472,9 @@ func (p *outbound) settleAs(outcome broker.Outcome, done func(error)) {
 // drop removes a message that will not be written from the window.
 func (c *connection) drop(p *outbound) {
 	c.mu.Lock()
-	if c.mu.window.inFlight[p.id] == p {
+	if holder := c.mu.window.inFlight[p.pos.ID]; p.resent && holder != nil && (holder.reserved || holder == p && !p.released) {
+		c.cancelResend(holder)
+	} else if c.mu.window.inFlight[p.id] == p {
 		delete(c.mu.window.inFlight, p.id)
 		c.advance()
 	}

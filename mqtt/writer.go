@@ -192,7 +192,7 @@ func (c *connection) outgoing(p *outbound, m *message.Message) wire.Publish {
 	if from != c.lastDestination {
 		c.lastDestination, c.lastTopic = from, c.strategy.name(from)
 	}
-	pub := wire.Publish{Topic: c.lastTopic, QoS: p.qos, ID: p.id, Retain: p.retained || c.asPublished(p), Dup: p.qos > 0 && p.delivery != nil && p.delivery.Redelivered, Payload: m.Body}
+	pub := wire.Publish{Topic: c.lastTopic, QoS: p.qos, ID: p.id, Retain: p.retained || c.asPublished(p), Dup: p.resent || p.qos > 0 && p.delivery != nil && p.delivery.Redelivered, Payload: m.Body}
 	if c.version >= wire.V5 {
 		pub.Properties = c.exportProperties(p, m)
 	}

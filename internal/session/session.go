@@ -71,7 +71,8 @@ type Former struct {
 	QoS         byte
 }
 
-// A Position is the queue and sequence number of a stored message, and its packet identifier.
+// A Position is the queue and sequence number of a stored message, and its packet identifier. For a retained
+// message, Queue is 0 and Seq is a checksum or 0.
 type Position struct {
 	Queue, Seq uint64
 	ID         uint16
