@@ -14,6 +14,10 @@ import (
 // minHeartBeat is the shortest interval at which the server sends heart-beats.
 const minHeartBeat = 100 * time.Millisecond
 
+// silentIntervals is the number of heart-beat intervals for which a client may be silent, before Options.Grace
+// applies. ActiveMQ checks once per interval, and disconnects a client after two to three of them.
+const silentIntervals = 3
+
 // connect negotiates the version, authenticates the client, and sends CONNECTED.
 func (s *session) connect(f *frame.Frame) error {
 	if s.connected {
@@ -142,7 +146,7 @@ func (s *session) sendConnected(f *frame.Frame, requested heartBeatIntervals) {
 	b = frame.Close(b, nil)
 	s.Push(item{frame: b})
 	if agreed.receive > 0 {
-		s.Silence = time.Duration(float64(max(agreed.receive, minHeartBeat)) * s.opt.Grace)
+		s.Silence = time.Duration(silentIntervals * float64(max(agreed.receive, minHeartBeat)) * s.opt.Grace)
 	}
 	if agreed.send > 0 {
 		s.Beat(agreed.send*3/4, []byte{'\n'}) // send early, so that the heart-beat arrives in time

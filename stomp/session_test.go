@@ -58,7 +58,7 @@ func TestNothingLeavesWithoutTheLease(t *testing.T) {
 }
 
 // A client that misses its heart-beats is disconnected. Any byte counts as a heart-beat [STOMP 1.2
-// Heart-beating].
+// Heart-beating]. ActiveMQ disconnects a client after two to three intervals of silence.
 func TestHeartBeats(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		c, s := newTestServer(t, broker.Limits{}, nil).serve()
@@ -72,7 +72,7 @@ func TestHeartBeats(t *testing.T) {
 		if _, err := c.read(); err == nil {
 			t.Fatal("the connection is open")
 		}
-		if d := time.Since(last); d != 200*time.Millisecond || s.Cause() != errHeartBeatTimeout {
+		if d := time.Since(last); d != 300*time.Millisecond || s.Cause() != errHeartBeatTimeout {
 			t.Errorf("ended %v after the last heart-beat, with %v", d, s.Cause())
 		}
 	})

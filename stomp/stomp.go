@@ -54,8 +54,8 @@ type Options struct {
 	// [M8]. Nil means always. It is called just before MESSAGE and RECEIPT frames are written, and
 	// the frames wait while it returns false.
 	Leased func() bool
-	// Grace is the factor by which a client may exceed its heart-beat interval before it is
-	// disconnected. The default is 2.
+	// Grace is ActiveMQ's hbGracePeriodMultiplier. A client is disconnected when it has been silent
+	// for three heart-beat intervals times this factor. The default is 1.
 	Grace float64
 	// HeartBeat holds the send and receive intervals that are assumed for a client without a
 	// heart-beat header. Zero means no heart-beats.
@@ -85,7 +85,7 @@ func (o Options) withDefaults() Options {
 		o.Leased = func() bool { return true }
 	}
 	if o.Grace <= 0 {
-		o.Grace = 2
+		o.Grace = 1
 	}
 	if o.MaxBody <= 0 {
 		o.MaxBody = 100 << 20
