@@ -47,7 +47,9 @@ func (c *connection) handle(p wire.Packet) {
 	default:
 		c.violated.Store(true)
 		c.Turns.Close()
-		c.awaitConfirmations()
+		if c.confirms.Load() {
+			c.awaitConfirmations(false)
+		}
 		c.detachSession()
 		c.fail(err)
 	}
@@ -55,8 +57,8 @@ func (c *connection) handle(p wire.Packet) {
 
 // reject ends the connection for a packet that the reader cannot pass on.
 func (c *connection) reject(err error) {
-	if !c.Turns.Blocked() {
-		c.awaitConfirmations()
+	if blocked := c.Turns.Blocked(); blocked || c.confirms.Load() {
+		c.awaitConfirmations(blocked)
 	}
 	c.detachSession()
 	c.fail(err)
@@ -66,13 +68,13 @@ func (c *connection) reject(err error) {
 const confirmationTimeout = 5 * time.Second
 
 // awaitConfirmations precedes the end of a connection for a bad packet. The client would otherwise repeat
-// its earlier messages with each attempt to send that packet.
-func (c *connection) awaitConfirmations() {
-	if !c.confirms.Load() {
-		return
-	}
+// its earlier messages with each attempt to send that packet. queued means that the packet follows a blocked request.
+func (c *connection) awaitConfirmations(queued bool) {
 	confirmed := make(chan struct{})
-	c.bc.After(func(error) { close(confirmed) })
+	after := func() { c.bc.After(func(error) { close(confirmed) }) }
+	if !queued || !c.Turns.Leave(&c.requests, 0, after) {
+		after()
+	}
 	select {
 	case <-confirmed:
 	case <-c.Over:

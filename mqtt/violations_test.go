@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -129,5 +131,32 @@ func TestMessagesBeforeABadPacketAreConfirmed(t *testing.T) {
 				p.wantEnd()
 			})
 		})
+	}
+}
+
+func TestBadPacketBehindABlockedPublish(t *testing.T) {
+	for _, route := range []string{"master", "edge"} {
+		for _, outcome := range []string{"unblocked", "still blocked"} {
+			inCluster(t, route+"/"+outcome, blocking(), func(c *cluster) {
+				p := c.login(map[string]*solo.Edge{"edge": c.a}[route], "device")
+				p.publish(fullTopic, "fits")
+				p.publish("t", "creates the topic")
+				synctest.Wait()
+				c.Hold(true, false)
+				p.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Retain: true, Payload: []byte("waits for the log")}, &wire.Publish{Topic: fullTopic, QoS: 1, ID: 2})
+				if _, err := p.Write(rawPacket(p.v, 0xc1, "")); err != nil {
+					c.t.Fatal(err)
+				}
+				pass(time.Second)
+				c.Hold(false, false)
+				if p.wantAck(wire.TypePuback); outcome == "unblocked" {
+					if err := c.Broker.Purge(c.t.Context(), fullQueue.Name); err != nil {
+						c.t.Fatal(err)
+					}
+					p.wantAck(wire.TypePuback)
+				}
+				p.wantEnd()
+			})
+		}
 	}
 }
