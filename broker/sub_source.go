@@ -300,6 +300,12 @@ func (r *master) restoreNoLocal(ctx context.Context, client string) {
 			reg.generation.Add(1)
 		}
 	}
+	for name := range reg.queueNames.withPrefix(session.QueuePrefix(client)) {
+		_, topic, _ := strings.Cut(strings.TrimPrefix(name, session.QueuePrefix(client)), ".VirtualTopic.")
+		if stored.Subscriptions[session.UnescapeCommas(session.SwapSeparators(topic))].NoLocal && reg.queues[name].omitsClient.Swap(&client) == nil {
+			reg.generation.Add(1)
+		}
+	}
 }
 
 // fromOthers is the condition of a queue or durable subscription that omits the messages of one client.

@@ -200,6 +200,17 @@ func TestPendingWillInTransfer(t *testing.T) {
 		pass(time.Minute)
 		c.login(nil, "absent", mqtt5(3600)).wantWillAfter(0)
 	})
+	inCluster(t, "No Local with virtual topics", broker.Config{}, func(c *cluster) {
+		c.virtual = true
+		watcher, own := c.watcher(), c.login(c.a, "absent", offlineAfter(30))
+		own.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "status", QoS: 1, NoLocal: true}}})
+		want[*wire.Suback](own)
+		own.Close()
+		pass(10 * time.Second)
+		c.Transfer()
+		watcher.wantWillAfter(20 * time.Second)
+		c.login(nil, "absent", mqtt5(3600)).quietFor(time.Second)
+	})
 	inCluster(t, "lost edge", broker.Config{}, func(c *cluster) {
 		watcher := c.watcher()
 		c.login(c.a, "absent", offlineAfter(0))
