@@ -550,5 +550,5 @@ func (c *Conn) RevokeWill() { c.impl.RevokeWill() }
 func (c *Conn) LimitWillDelay(d time.Duration) { c.impl.LimitWillDelay(d) }
 
 // DelayedWill returns the destination of a delayed will that SetWill would discard or publish early.
-// The destination is zero if the client has no such will.
+// The destination is zero if the client has no such will, or if the will belongs to the same user.
 func (c *Conn) DelayedWill() (message.Destination, error) { return c.impl.DelayedWill() }

@@ -39,7 +39,7 @@ func (c *localConn) LimitWillDelay(d time.Duration) {
 }
 
 func (c *localConn) DelayedWill() (message.Destination, error) {
-	return c.r.wills.delayedDestination(c.info.ClientID), nil
+	return c.r.wills.delayedDestination(c), nil
 }
 
 const (
@@ -272,10 +272,10 @@ func (ws *wills) limitDelay(c *localConn, d time.Duration) {
 	}
 }
 
-func (ws *wills) delayedDestination(client string) (d message.Destination) {
+func (ws *wills) delayedDestination(c *localConn) (d message.Destination) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if w := ws.byClient[client]; w != nil && w.Delay > elapsedDelay && w.state != willPublishing {
+	if w := ws.byClient[c.info.ClientID]; w != nil && w.Delay > elapsedDelay && w.state != willPublishing && !c.isUser(w.record) {
 		return w.Message.Destination
 	}
 	return d

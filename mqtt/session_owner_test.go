@@ -590,3 +590,24 @@ func TestMessageToAnEvictedTopicIsNotConfirmed(t *testing.T) {
 		late.wantEnd()
 	})
 }
+
+// A login is replaced after it has set its delayed will, and before the log has the owner of its session.
+func TestOwnWillDoesNotLockItsUserOut(t *testing.T) {
+	g := guardWith("sales")
+	g.Permissions.Entries = append(g.Permissions.Entries, access.Entry{Kind: access.Topic, Pattern: "status", Write: []string{"sales"}, Admin: []string{"sales"}})
+	inCluster(t, "master", broker.Config{Access: func() *access.Guard { return g }}, func(c *cluster) {
+		c.login(nil, "loader", asUser("ann")).disconnect()
+		bc, err := c.Broker.Connect(broker.ConnInfo{ID: "first", ClientID: "till", User: "ann", Password: "pw"}, new(connection))
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		if err := bc.SetWill(&broker.Will{Message: &message.Message{ID: "will", Destination: topicNamed("status")}, Delay: time.Minute}, false); err != nil {
+			c.t.Fatal(err)
+		}
+		bc.Close()
+		if ack := want[*wire.Connack](c.begin(nil, "till", mqtt5(60), asUser("bob"))); ack.Code != wire.NotAuthorized {
+			c.t.Errorf("another user gets the code %s", ack.Code)
+		}
+		c.login(nil, "till", mqtt5(60), asUser("ann"))
+	})
+}
