@@ -20,7 +20,8 @@ import (
 )
 
 // Stopped is a Source that reads the directory of a stopped node. It treats all log entries as
-// committed, as a forced recovery from this store would. The node's data is not modified.
+// committed, as a forced recovery from this store would. The node's data is not modified, but the node
+// retains its log for the readers of Log.
 type Stopped struct {
 	*Keeper
 	fs    vfs.FS
@@ -73,10 +74,11 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 	}
 	about := Shot{Node: identity.Seat, Cluster: hex.EncodeToString(identity.Cluster[:]), Version: version}
 	log := stoppedLog{Offline{s.log}, replica.StoredHistory(disk, dir, s.log)}
-	s.Keeper = NewKeeper(KeeperConfig{
-		FS: disk, Dir: disk.PathJoin(s.tmp, "shots"), State: s.state, Log: log, About: func() Shot { return about },
+	s.Keeper = NewKeeper(KeeperConfig{ // Dir is that of the node's own Keeper, so both have one list of readers
+		FS: disk, Dir: s.tmp, State: s.state, Log: log, About: func() Shot { return about },
 		Near: func() bool { return true }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 	})
+	s.loadReaders()
 	return s, nil
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/platform"
+	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/replica"
 )
@@ -227,7 +228,12 @@ func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (
 		if err != nil {
 			return nil, nil, errors.Join(err, checkNotStandby(o.store))
 		}
-		return s, s.Close, nil
+		return s, func() (err error) {
+			if readers := filepath.Join(o.store, "READERS"); exists(readers) { // the node must be able to read it after a backup by root
+				err = recovery.CopyOwner(recovery.Disk, o.store, readers)
+			}
+			return errors.Join(err, s.Close())
+		}, nil
 	}
 	clients, err := o.clients()
 	if err != nil {
