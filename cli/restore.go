@@ -27,6 +27,8 @@ import (
 // missingSubscriptions is the warning of each command that continues from an earlier state.
 const missingSubscriptions = "any later durable subscriptions are missing and collect nothing: create them again before producers and bridges connect\n"
 
+const salvageAdvice = "after this restore, to list the messages that only a former store may have, run: quorate store salvage DIR --after %v\n"
+
 // A restoreRun holds the options that apply to every kind of backup.
 type restoreRun struct {
 	keys        []age.Identity
@@ -171,6 +173,18 @@ func earlierUnrelatedCopy(all []*backup.Copy, from *backup.Copy) *backup.Copy {
 
 func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Copy, at wal.Index, dir string) error {
 	from.Identities, from.AllowDamage = o.keys, o.allowDamage
+	if err := backup.Vacant(vfs.Default, dir); err != nil { // the advice must not seem to describe an existing store
+		return err
+	}
+	// The advice comes first if the manifest determines it, because a command that is killed at its end leaves a usable store.
+	end := replica.LandmarkAt(nil, from.History, at)
+	early := end != replica.LandmarkAt(nil, from.History, at-1)
+	if o.allowDamage { // a former store may have intact copies of earlier messages
+		end, early = replica.Landmark{}, true
+	}
+	if early {
+		fmt.Fprintf(out, salvageAdvice, end)
+	}
 	if err := from.Restore(ctx, vfs.Default, dir, at); err != nil {
 		return err
 	}
@@ -178,11 +192,11 @@ func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Cop
 		fmt.Fprintf(out, "the damage has made %s unreadable; unless they were consumed, the count below includes them, and the node logs them as lost\n", plural(from.Unreadable, "message"))
 	}
 	contents, end := describeRestored(from, dir, at)
-	if o.allowDamage { // a former store may have intact copies of earlier messages
-		end = replica.Landmark{}
+	if !early {
+		fmt.Fprintf(out, salvageAdvice, end)
 	}
 	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n"+
-		"to list the messages that only a former store may have, run: quorate store salvage DIR --after %v\n"+missingSubscriptions, dir, cmp.Or(from.Broker, from.Node), at, contents, end)
+		missingSubscriptions, dir, cmp.Or(from.Broker, from.Node), at, contents)
 	return err
 }
 

@@ -130,6 +130,40 @@ func TestNoArchive(t *testing.T) {
 	}
 }
 
+// A restoreWatcher collects the output that a restore prints before a node can start from its store.
+type restoreWatcher struct {
+	store string
+	early bytes.Buffer
+}
+
+func (w *restoreWatcher) Write(b []byte) (int, error) {
+	if _, err := seat.LoadIdentity(vfs.Default, w.store); err == nil {
+		return len(b), nil
+	}
+	return w.early.Write(b)
+}
+
+// A restore that is killed at its end leaves a usable store.
+func TestRestorePrintsAfterBeforeTheStoreIsUsable(t *testing.T) {
+	dir, w := t.TempDir(), &restoreWatcher{store: t.TempDir()}
+	must(t, "backup", dir, "--store", storeWithTail(t, true))
+	all, err := backup.Copies(vfs.Default, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const at = 4 // the first send
+	if err := (restoreRun{}).restore(t.Context(), w, all[0], at, w.store); err != nil {
+		t.Fatal(err)
+	}
+	if _, end := describeRestored(all[0], w.store, at); !strings.Contains(w.early.String(), "--after "+end.String()+"\n") {
+		t.Errorf("got %q, want --after %v", &w.early, end)
+	}
+	var refused strings.Builder // the value must not seem to describe the existing store
+	if err := (restoreRun{}).restore(t.Context(), &refused, all[0], at, w.store); err == nil || refused.Len() > 0 {
+		t.Errorf("a second restore printed %q: %v", &refused, err)
+	}
+}
+
 // An archive holds a single point in time, so --until must be rejected.
 func TestArchiveHasNoLog(t *testing.T) {
 	if _, errs, code := quorate(t, "restore", "-", "--until", "90m", "--store", t.TempDir()); code == 0 || !strings.Contains(errs, "--until requires a backup directory") {
