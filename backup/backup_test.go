@@ -669,13 +669,34 @@ func TestBackupOfReplacedCluster(t *testing.T) {
 	restored := start(t, fs)
 	restored.Send(1)
 	makeCopy(t, r, restored)
+	makeCopy(t, r, restored)
 	if _, err := r.Make(t.Context(), former, Options{Keep: 1}); err == nil {
 		t.Error("the replaced cluster has the latest backup")
 	}
-	copies(t, fs, 2)
+	copies(t, fs, 3)
 	makeCopy(t, r, start(t, vfs.NewMem()))
 	if _, err := r.Make(t.Context(), former, Options{}); err == nil {
 		t.Error("the backup of an unrelated cluster hides the replacement")
+	}
+}
+
+func TestRefusedBackupPrunesNothing(t *testing.T) {
+	_, encrypted := newKey(t)
+	for name, o := range map[string]Options{"lagging node": {}, "missing key": encrypted} {
+		h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+		var src Source = outdatedStore(t, &h, 0)
+		if name == "missing key" {
+			src = h
+		}
+		r := open(t, fs)
+		for range 2 {
+			if _, err := r.Make(t.Context(), h, o); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if made, err := r.Make(t.Context(), src, Options{Keep: 1}); err == nil || len(made.Gone) > 0 {
+			t.Errorf("%s: removed %v: %v", name, made.Gone, err)
+		}
 	}
 }
 

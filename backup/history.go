@@ -16,13 +16,13 @@ const historyIndex = wal.Index(1<<62 - 1)
 
 var errDiverged = errors.New("the node's history differs")
 
-// fetchHistory returns the cluster and the history of a node. The history is empty if it is unknown.
+// fetchHistory returns the cluster, the last committed entry and the history of a node. The history is empty if it is unknown.
 func fetchHistory(ctx context.Context, src Source) (*Shot, error) {
 	part, err := src.Log(ctx, historyIndex, "")
 	if err != nil {
 		return nil, fmt.Errorf("read the node's history: %w", err)
 	}
-	s := &Shot{Cluster: part.Cluster}
+	s := &Shot{Cluster: part.Cluster, Position: part.Last}
 	if len(part.Entries) > 0 {
 		s.History = part.Entries[0].Data
 	}

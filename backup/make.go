@@ -51,7 +51,7 @@ const extraSpace = 64 << 20 // for the log after the checkpoint and for file sys
 // hard-linked. After an error, the partial backup is never listed or restored, and the next run
 // reuses the files that were transferred.
 func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made, err error) {
-	if r.justMade = ""; o.Keep > 0 {
+	if r.justMade = ""; o.Keep > 0 && r.accepts(ctx, src, o) {
 		if made.Gone, err = r.prune(ctx, o.Keep); err != nil {
 			return made, err
 		}
@@ -114,6 +114,20 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 	made.Copy, r.justMade = c, c.Name
 	sendReceipt(ctx, src, c, o)
 	return made, nil
+}
+
+// accepts reports whether the existing backups allow a backup of src. Make repeats these checks and reports their
+// errors. It cannot prune after them, because they write to a disk that may be full, and hold a checkpoint that expires.
+func (r *Repository) accepts(ctx context.Context, src Source, o Options) bool {
+	if newest, err := r.Newest(); err != nil || newest != nil && len(newest.Recipients) > 0 && len(o.Recipients) == 0 {
+		return false
+	}
+	node, err := fetchHistory(ctx, src)
+	if err != nil {
+		return false
+	}
+	required, err := r.requiredEnd(node)
+	return err == nil && node.Position >= required.index
 }
 
 // requiredEnd returns the entry that a new backup of s must reach, because a restore selects the latest backup.
