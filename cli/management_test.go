@@ -158,7 +158,12 @@ func TestJobCommands(t *testing.T) {
 	if err := json.Unmarshal([]byte(run("job", "list", "--json")), &jobs); err != nil || len(jobs) != 1 {
 		t.Fatalf("%+v, %v", jobs, err)
 	}
-	id := jobs[0].Name
+	id, number := jobs[0].Name, strconv.FormatUint(jobs[0].ID, 10)
+	for _, args := range [][]string{{"job", "remove", number}, {"job", "move", number, "90m"}} {
+		if _, errs, code := quorate(t, args...); code != 1 || !strings.Contains(errs, `use the field "name"`) {
+			t.Errorf("%v: exit status %d: %s", args, code, errs)
+		}
+	}
 	if out, want := run("job", "move", id, "2096-12-24T18:00:00Z"), "moved "+id+" to 2096-12-24T18:00:00Z\n"; out != want {
 		t.Errorf("%q, want %q", out, want)
 	}

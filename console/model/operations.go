@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 	"time"
 
@@ -261,7 +262,16 @@ func (s *Session) Disconnect(id string) error {
 
 // RemoveJob removes a scheduled message.
 func (s *Session) RemoveJob(ctx context.Context, id string) error {
-	return s.onMaster(Operator, "remove-job", id+forceMark(broker.ReviewOf(ctx).Force), func(b *broker.Broker) error { return b.RemoveJob(s.withUser(ctx), id) })
+	return s.onMaster(Operator, "remove-job", id+forceMark(broker.ReviewOf(ctx).Force), func(b *broker.Broker) error { return explainJobNumber(id, b.RemoveJob(s.withUser(ctx), id)) })
+}
+
+// explainJobNumber adds the remedy if a request has failed because it names a job by its number. A number cannot
+// select a job, because it may also be a JMSMessageID, and a restored cluster reuses numbers.
+func explainJobNumber(id string, err error) error {
+	if _, notNumber := strconv.ParseUint(id, 10, 64); notNumber != nil || broker.KindOf(err) != broker.KindNotFound {
+		return err
+	}
+	return fmt.Errorf(`%w: use the field "name" of the job list, because its field "id" is only a position in that list`, err)
 }
 
 // RemoveJobs removes the scheduled messages that are due in an inclusive range, or all of them if both times are zero.
@@ -275,7 +285,7 @@ func (s *Session) RemoveJobs(ctx context.Context, from, to time.Time) error {
 
 // Reschedule changes the due time of a scheduled message.
 func (s *Session) Reschedule(ctx context.Context, id string, at time.Time) error {
-	return s.onMaster(Operator, "move-job", id, func(b *broker.Broker) error { return b.Reschedule(ctx, id, at) })
+	return s.onMaster(Operator, "move-job", id, func(b *broker.Broker) error { return explainJobNumber(id, b.Reschedule(ctx, id, at)) })
 }
 
 // EndTransaction commits or rolls back a prepared XA transaction branch.
