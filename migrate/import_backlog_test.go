@@ -3,6 +3,7 @@ package migrate
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -149,6 +150,40 @@ func TestImportFlagsASubscriptionsSecondCopy(t *testing.T) {
 		got := to.consumeAll(app, &wire.ConsumerInfo{Destination: topic("t.>"), SubscriptionName: "s"})
 		if len(got) != 2 || got[0].RedeliveryCounter != 0 || got[1].RedeliveryCounter == 0 {
 			t.Errorf("%s: got %d copies, want two, of which only the second is flagged", name, len(got))
+		}
+	}
+}
+
+// A migration receives only one of the copies of a message to a list of topics. The others remain in ActiveMQ's files.
+func TestImportFlagsTheRemainingCopiesOfAMessage(t *testing.T) {
+	for name, c := range map[string]struct {
+		format, subscribed, sentTo string
+		stored                     []string
+		flagged                    []bool
+	}{
+		"first has moved":  {"KahaDB", "t.>", "t.a,t.b", []string{"t.b"}, []bool{true}},
+		"second has moved": {"KahaDB", "t.a,t.b", "t.a,t.b", []string{"t.a"}, []bool{true}},
+		"one of three":     {"KahaDB", "t.*", "t.a,t.b,t.c", []string{"t.b", "t.c"}, []bool{true, true}},
+		"none has moved":   {"KahaDB", "t.>", "t.a,t.b", []string{"t.a", "t.b"}, []bool{false, true}},
+		"one topic counts": {"KahaDB", "t.>", "u,queue://t.a,t.b", []string{"t.b"}, []bool{false}},
+		"salvage":          {"Quorate", "t.>", "t.a,t.b", []string{"t.a"}, []bool{false}},
+	} {
+		var all []*wire.Message
+		for _, name := range c.stored {
+			m := text(topic(name), "m")
+			m.MessageID = &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:old"}, ProducerSequenceID: 1}
+			m.OriginalDestination = topic(c.sentTo)
+			all = append(all, m)
+		}
+		old, to := subscriptionStore(all...), start(t, broker.Config{})
+		old.Format, old.Backlogs[0].Topic = c.format, c.subscribed
+		to.importTwice(old)
+		var got []bool
+		for _, d := range to.consumeAll(to.client("c"), &wire.ConsumerInfo{Destination: topic(c.subscribed), SubscriptionName: "s"}) {
+			got = append(got, d.RedeliveryCounter > 0)
+		}
+		if !slices.Equal(got, c.flagged) {
+			t.Errorf("%s: the flags are %v, want %v", name, got, c.flagged)
 		}
 	}
 }
