@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,6 +65,7 @@ whose loss it cannot count.`,
 		}
 		i := max(slices.IndexFunc(answers, func(st console.Status) bool { return st.Node == member }), 0) // only the member reports its transfer
 		result, err := drainNode(ctx, responders[i], member, &answers[i])
+		printDrainWarnings(ctx, c.OutOrStdout(), responders[i], member, err == nil)
 		if err != nil {
 			return err
 		}
@@ -98,6 +101,21 @@ func drainNode(ctx context.Context, node *console.Client, member string, before 
 		return fmt.Sprintf("%s is drained already: the earlier drain has discarded %s", member, plural(int(lost), "message")), nil
 	}
 	return "", fmt.Errorf("%s is drained, but the drain has discarded %s: see the log of that node", member, plural(int(lost), "message"))
+}
+
+// printDrainWarnings prints the warnings about a drain, which only the status of the member itself has. If the member is
+// known to be drained, a missing status is a warning too.
+func printDrainWarnings(ctx context.Context, out io.Writer, node *console.Client, member string, drained bool) {
+	var st console.Status
+	if err := node.Ask(ctx, http.MethodGet, "/api/v1/cluster?on="+url.QueryEscape(member), nil, &st); drained && (err != nil || st.Node != member) {
+		fmt.Fprintf(out, "warning: only %s knows whether it has disconnected clients that were still sending: run quorate cluster status there\n", printable(member))
+		return
+	}
+	for _, note := range st.Notes {
+		if warning, ok := strings.CutPrefix(note, "during the drain: "); ok && st.Node == member {
+			fmt.Fprintln(out, "warning:", printable(warning))
+		}
+	}
 }
 
 // masterChanged reports whether a master's term has ended during a drain, apart from the drain's own transfer.

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -78,6 +79,35 @@ func TestDrainReportsItsLoss(t *testing.T) {
 		st.Master, st.Term = c.to, c.term
 		if _, err := drainNode(t.Context(), node, c.member, &console.Status{Master: c.from, Term: 1, LastTransfer: loss}); (err != nil) != c.fails {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestDrainReportsInterruptedSenders(t *testing.T) {
+	node := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		st := console.Status{Node: "a"}
+		for _, name := range []string{"a", "b", "c"} {
+			st.Members = append(st.Members, console.Member{Seat: name, Up: true, Edge: console.EdgeDrained})
+		}
+		switch r.FormValue("on") {
+		case "b":
+			st.Node, st.Notes = "b", []string{"another note", "during the drain: still sending"}
+		case "c":
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		_ = json.NewEncoder(w).Encode(st)
+	})
+	data := t.TempDir()
+	socket, err := console.Listen(filepath.Join(data, "quorate.sock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{Handler: node}
+	go func() { _ = server.Serve(socket) }()
+	defer server.Close()
+	for member, want := range map[string]string{"a": "a is drained", "b": "warning: still sending\nb is drained", "c": "warning: only c knows"} {
+		if out := must(t, "cluster", "drain", member, "--data", data); !strings.HasPrefix(out, want) {
+			t.Errorf("got %q, want %q", out, want)
 		}
 	}
 }

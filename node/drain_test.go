@@ -126,10 +126,10 @@ func TestStopDrains(t *testing.T) {
 	expect("before", "after")
 }
 
-func TestStopOfASlaveReportsAClientThatKeepsSending(t *testing.T) {
-	t.Parallel()
-	slave := startEdges(t, nil, "all", "all", "all")[1]
-	conn, err := net.Dial("tcp", slave.address)
+// keepSending logs in, calls begin, and sends until the node closes the connection.
+func keepSending(t *testing.T, address string, begin func()) {
+	t.Helper()
+	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,9 +140,34 @@ func TestStopOfASlaveReportsAClientThatKeepsSending(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for slave.Stop(); err == nil; {
+	for begin(); err == nil; {
 		_, err = io.WriteString(conn, "SEND\ndestination:/topic/t\n\n\x00")
 	}
+}
+
+func TestDrainReportsAClientThatKeepsSending(t *testing.T) {
+	t.Parallel()
+	all := startEdges(t, nil, "all", "all", "all")
+	slave := all[1]
+	keepSending(t, slave.address, func() {
+		if err := slave.Drain(t.Context(), "", false); err != nil {
+			t.Fatal(err)
+		}
+	})
+	slave.awaitClosed(console.EdgeDrained)
+	for _, asked := range all[1:] {
+		var st console.Status
+		err := asked.admin.Ask(t.Context(), http.MethodGet, "/api/v1/cluster?on="+slave.name, nil, &st)
+		if notes := strings.Join(st.Notes, "\n"); err != nil || !strings.Contains(notes, "during the drain: clients that were still sending when they were disconnected: 1") {
+			t.Errorf("through %s: the notes are %q: %v", asked.name, notes, err)
+		}
+	}
+}
+
+func TestStopOfASlaveReportsAClientThatKeepsSending(t *testing.T) {
+	t.Parallel()
+	slave := startEdges(t, nil, "all", "all", "all")[1]
+	keepSending(t, slave.address, slave.Stop)
 	<-slave.Done()
 	if h := slave.lastTransfer.Load(); h == nil || h.Cut != 1 {
 		t.Fatalf("the report is %+v, want one client that was still sending", h)

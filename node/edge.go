@@ -46,6 +46,7 @@ type edge struct {
 		beforeDrain *console.Handover // the last transfer before the drain
 		reported    int64             // the part of relay.Discarded that the report of the stop has
 		discarded   int64             // the loss of the finished drain
+		cut         int64             // the senders that it has interrupted; see console.Handover.Cut
 	}
 }
 
@@ -282,7 +283,7 @@ func (e *edge) setPorts(ports *connectorSet) {
 	if e.mu.draining && !e.mu.open { // the first report of the drained node must have the count
 		loss, _ = e.drainReport()
 	}
-	e.mu.discarded = loss.Discarded
+	e.mu.discarded, e.mu.cut = loss.Discarded, loss.Cut
 	e.mu.Unlock()
 	if loss.Discarded > 0 {
 		e.n.log.Warn("The drain has discarded messages", "discarded", loss.Discarded, "reason", loss.Reason)

@@ -50,7 +50,7 @@ func (e *edge) setDraining(on bool) {
 	e.mu.Lock()
 	changed := e.mu.draining != on
 	if changed {
-		e.mu.discarded = 0
+		e.mu.discarded, e.mu.cut = 0, 0
 	}
 	if changed || !e.mu.open { // otherwise the request continues a running drain, and its count
 		e.relay.ResetDiscarded()

@@ -85,6 +85,9 @@ func (n *Node) addEdges(s *console.Status, st *replica.Status) {
 		}
 		m.Edge, m.Connections, m.DrainDiscarded = edgeState(r), int(r.Connections), r.Discarded
 	}
+	if s.Edge == console.EdgeDrained {
+		s.Notes = append(s.Notes, n.edge.Load().drainNotes()...)
+	}
 	if s.Edge != console.EdgeClosed || !s.Ready {
 		return
 	}
@@ -95,6 +98,16 @@ func (n *Node) addEdges(s *console.Status, st *replica.Status) {
 	if s.Ready, s.Reason = false, n.edge.Load().whyUnserved(st); s.Reason == "" {
 		s.Reason = "the client ports are not open yet"
 	}
+}
+
+// drainNotes returns the warnings of the finished drain. "quorate cluster drain" looks for their prefix.
+func (e *edge) drainNotes() (notes []string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, warning := range (&console.Handover{Cut: e.mu.cut}).Warnings() {
+		notes = append(notes, "during the drain: "+warning)
+	}
+	return notes
 }
 
 // peerURLs returns the published URLs of another node that accepts clients, or "". The node is
