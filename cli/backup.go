@@ -229,8 +229,10 @@ func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (
 			return nil, nil, errors.Join(err, checkNotStandby(o.store))
 		}
 		return s, func() (err error) {
-			if readers := filepath.Join(o.store, "READERS"); exists(readers) { // the node must be able to read it after a backup by root
-				err = recovery.CopyOwner(recovery.Disk, o.store, readers)
+			for _, name := range []string{"READERS", "LATEST-BACKUP"} { // the node must be able to read them after a backup by root
+				if file := filepath.Join(o.store, name); exists(file) {
+					err = errors.Join(err, recovery.CopyOwner(recovery.Disk, o.store, file))
+				}
 			}
 			return errors.Join(err, s.Close())
 		}, nil

@@ -146,12 +146,12 @@ func (w *restoreWatcher) Write(b []byte) (int, error) {
 // A restore that is killed at its end leaves a usable store.
 func TestRestorePrintsAfterBeforeTheStoreIsUsable(t *testing.T) {
 	dir, w := t.TempDir(), &restoreWatcher{store: t.TempDir()}
-	must(t, "backup", dir, "--store", storeWithTail(t, true))
+	must(t, "backup", dir, "--store", stoppedStore(t))
 	all, err := backup.Copies(vfs.Default, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	const at = 4 // the first send
+	at := all[0].End().Position
 	if err := (restoreRun{}).restore(t.Context(), w, all[0], at, w.store); err != nil {
 		t.Fatal(err)
 	}
