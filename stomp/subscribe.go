@@ -3,7 +3,6 @@ package stomp
 import (
 	"cmp"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/stomp/frame"
-	"github.com/quorate/quorate/store"
 )
 
 // An ackMode is the acknowledgement mode of a subscription [STOMP 1.2 SUBSCRIBE ack Header].
@@ -118,7 +116,6 @@ func (s *session) parseSubscribe(f *frame.Frame) (*subscription, broker.Spec, er
 		return nil, spec, err
 	}
 	s.keepMovedDefinition(f, &spec)
-	s.keepUnconvertedSelector(cmp.Or(f.Value("selector"), (&subscribeOptions{f: f, query: options}).text("selector")), &spec)
 	sub.durable = spec.DurableName
 	return sub, spec, s.checkSubscription(sub, &spec)
 }
@@ -137,32 +134,6 @@ func (s *session) keepMovedDefinition(f *frame.Frame, spec *broker.Spec) {
 		}
 	}
 }
-
-// keepUnconvertedSelector resumes a durable subscription that an operator has created with the client's selector text,
-// because a replacement would remove its backlog. Without the conversion, a comparison with a number or boolean
-// matches no message from STOMP, so such a subscription is replaced once it is empty.
-func (s *session) keepUnconvertedSelector(text string, spec *broker.Spec) {
-	if spec.DurableName == "" || text == spec.Selector {
-		return
-	}
-	if !slices.ContainsFunc(s.bc.OwnDurables(), func(d store.Subscription) bool {
-		return d.Name == spec.DurableName && d.Selector == text && d.NoLocal == spec.NoLocal
-	}) {
-		return
-	}
-	if numberOrBoolean.MatchString(stringLiteral.ReplaceAllString(text, "")) {
-		if pending, _ := s.bc.Backlogs(); pending[[2]string{s.clientID, spec.DurableName}] == 0 {
-			return
-		}
-	}
-	spec.Selector = text
-}
-
-// The literals of a selector.
-var (
-	stringLiteral   = regexp.MustCompile(`'[^']*'`)
-	numberOrBoolean = regexp.MustCompile(`(?i)\b(\d|true\b|false\b)`)
-)
 
 // readOptions reads the activemq.* headers and consumer.* options. Options that the broker does not
 // need, such as dispatchAsync, are ignored.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
-	"github.com/quorate/quorate/store"
 )
 
 func TestDurableKeepsTheDefinitionOfActiveMQ(t *testing.T) {
@@ -34,34 +33,6 @@ func TestDurableKeepsTheDefinitionOfActiveMQ(t *testing.T) {
 			request(consumer, subscribe+c.resumed, "")
 			request(producer, send, "live")
 			request(producer, send+"\nn:2", "selected")
-			if f := consumer.want("MESSAGE"); string(f.Body) != c.want {
-				t.Errorf("got %s, want %s", print(f), c.want)
-			}
-		})
-	}
-}
-
-func TestDurableOfAnOperatorKeepsItsBacklog(t *testing.T) {
-	for _, c := range []struct{ name, stored, resumed, want string }{
-		{"selector", "n='1'", "\nselector:n='1'", "backlog"},
-		{"selector option", "n='1'", "?consumer.selector=n='1'", "backlog"},
-		{"number", "JMSPriority=4", "\nselector:JMSPriority=4", "backlog"},
-		{"number that needs the conversion", "n=1", "\nselector:n=1", "live"},
-		{"other selector", "n='1'", "\nselector:n<>'2'", "live"},
-		{"explicit conversion", "n='1'", "\nselector:convert_string_expressions:n='1'", "live"},
-	} {
-		solo.Run(t, c.name, func(t *testing.T) {
-			h := newTestServer(t, broker.Limits{}, nil)
-			if err := h.log.Broker.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "d", Topic: "t", Selector: c.stored}); err != nil {
-				t.Fatal(err)
-			}
-			const send = "SEND\ndestination:/topic/t\npersistent:true\nn:1\nreceipt:r\n\n"
-			producer, consumer := h.login(), h.login("client-id:c")
-			producer.send(send + "backlog^@")
-			producer.want("RECEIPT")
-			consumer.send("SUBSCRIBE\nid:1\nreceipt:r\nactivemq.subscriptionName:d\ndestination:/topic/t" + c.resumed + "\n\n^@")
-			consumer.want("RECEIPT")
-			producer.send(send + "live^@")
 			if f := consumer.want("MESSAGE"); string(f.Body) != c.want {
 				t.Errorf("got %s, want %s", print(f), c.want)
 			}
