@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -71,7 +69,7 @@ a backup only if a later one is intact.`,
 	c.Flags().BoolVar(&o.logOnly, "log", false, "only append new log entries to the latest backup in DIR, for point-in-time restore")
 	c.Flags().StringArrayVar(&o.recipients, "recipient", nil, "encrypt to this age public `key`, or to the keys in this file; can be repeated")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM)
+		ctx, stop := interruptible(c.Context())
 		defer stop()
 		if !o.logOnly { // a starved archive would fall behind the node's logLimit, and get a gap
 			lowerPriority()

@@ -163,7 +163,11 @@ func confirmRecover(dir string) confirmation {
 // tables that the node later deletes.
 func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
 	signal.Ignore(syscall.SIGPIPE) // a closed output fails the write instead of killing the process
-	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // a command under nohup must continue
+		signals = append(signals, syscall.SIGHUP)
+	}
+	return signal.NotifyContext(ctx, signals...)
 }
 
 // explainLock returns err. If err reports that a running node has locked a store, explainLock first
