@@ -307,6 +307,20 @@ func (e *Edge) AwaitIdle(ctx context.Context) error {
 	}
 }
 
+// WaitingSenders returns the number of connections with an unanswered send that has Producer.NoReply.
+// Closing them can lose that message.
+func (e *Edge) WaitingSenders() int {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	senders := map[*edgeConn]bool{}
+	for _, q := range e.requests {
+		if q.Producer.NoReply && q.inTx == nil {
+			senders[q.ec] = true
+		}
+	}
+	return len(senders)
+}
+
 // connections returns the connections that are logged in.
 func (e *Edge) connections() (all []*edgeLine) {
 	e.mu.Lock()

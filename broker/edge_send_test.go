@@ -3,6 +3,7 @@ package broker_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"math"
 	"strings"
@@ -50,6 +51,29 @@ func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 			eventually(t, func() error { return k.Broker.CheckIdle(c.Conn) })
 		})
 	}
+}
+
+func TestLostSendWithoutAReplyIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		cfg := withPolicy(func(p *broker.Policy) { p.QueueMessages = 1 })
+		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		k, login := newCluster(t, cfg), broker.ConnInfo{ID: "failover", Resumes: true}
+		c, err := dial(t, k.a.Broker(), login)
+		check(t, err)
+		c.send(nil, stored(q, "first"))
+		check(t, c.SendFrom(broker.Producer{NoReply: true}, stored(q, "blocked"), nil, func(error) {}))
+		synctest.Wait()
+		if n := k.a.WaitingSenders(); n != 1 {
+			t.Errorf("the edge has %d waiting senders, want 1", n)
+		}
+		_, err = dial(t, k.Broker, login)
+		check(t, err)
+		synctest.Wait()
+		if n := strings.Count(log.String(), "Message refused"); n != 1 {
+			t.Errorf("the reconnect has discarded the send with %d log lines, want 1", n)
+		}
+	})
 }
 
 func TestWorkersResultWaitsLongerAtTheNextMaster(t *testing.T) {

@@ -61,10 +61,16 @@ func (c *localConn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(e
 	} else {
 		err = c.sendTo(outgoing{msg: m, producer: p, noReply: noReply}, tx, done)
 	}
-	if err != nil && noReply && (!endsConnection(err) || !c.relayed() || c.dropped.Load()) { // otherwise the edge repeats the send
+	if err != nil && noReply && !c.edgeRepeats(err) {
 		c.logRefusal(m, err)
 	}
 	return err
+}
+
+// edgeRepeats reports whether the next master gets a send that has failed with err. It does not if the
+// broker has ended the connection, or the client's next login has replaced it.
+func (c *localConn) edgeRepeats(err error) bool {
+	return endsConnection(err) && c.relayed() && !c.dropped.Load() && c.outletClosed.Load() == nil
 }
 
 // logRefusal logs a refused message whose client has not asked for the outcome. A reply to a requester that has left is ordinary.

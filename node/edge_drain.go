@@ -117,6 +117,7 @@ func (d *drainer) run(ctx context.Context) {
 	defer cancel()
 	if err := d.relay.AwaitIdle(ctx); err != nil {
 		n.log.Warn("The master has not answered all requests of the disconnected clients", "error", err)
+		d.cut.Store(max(d.cut.Load(), int64(d.relay.WaitingSenders()))) // the disconnects may have counted the same clients
 	}
 	d.closePorts("the node is drained")
 	n.log.Info("Drained: this node has no clients")
