@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
@@ -291,16 +290,15 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		}
 		s.keys = append(s.keys, key)
 	}
-	storedCopies := sync.OnceValues(func() (map[content.Key]int, error) { return im.countCopies(b) })
+	// ActiveMQ's files can keep messages that a migration has moved to the subscription. open reports a failed listing.
+	mayHaveMoved := b.Queue == "" && im.store.Format != "Quorate" && im.listDefinitions(ctx) == nil &&
+		im.counterpart(&Subscription{Client: b.Client, Name: b.Name}) != nil
 	for _, ref := range b.Messages {
 		m, err := im.store.Read(ref)
-		if err == nil && im.copiesFor(b.Target, m) > 1 {
-			var stored map[content.Key]int
-			if stored, err = storedCopies(); stored[content.KeyOf(b.Target, m)] < im.copiesFor(b.Target, m) {
-				flagRepeat(b.Target, m) // a migration or the subscriber has received the missing copy
-			}
-		}
 		if err == nil {
+			if mayHaveMoved {
+				flagRepeat(b.Target, m)
+			}
 			im.ledger.flagJobDelivery(m)
 			err = s.add(ctx, content.KeyOf(b.Target, m), m)
 		}
@@ -309,34 +307,6 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		}
 	}
 	return s.flush(ctx)
-}
-
-// copiesFor returns how many topics of a subscription at ActiveMQ are in the list to which m was sent.
-func (im *importer) copiesFor(t content.Target, m *wire.Message) (n int) {
-	if t.Queue != "" || im.store.Format == "Quorate" || m.OriginalDestination == nil || !isList(m.OriginalDestination.Name) {
-		return 0
-	}
-	for _, d := range partsOf(m.OriginalDestination) {
-		if d.Kind == wire.TypeTopic && overlap(message.Topic, t.Topic, d.Name) {
-			n++
-		}
-	}
-	return n
-}
-
-// countCopies returns the number of pending copies of each message that ActiveMQ has stored several times for b.
-func (im *importer) countCopies(b *content.Backlog) (map[content.Key]int, error) {
-	stored := map[content.Key]int{}
-	for _, ref := range b.Messages {
-		m, err := im.store.Read(ref)
-		if err != nil {
-			return nil, err
-		}
-		if im.copiesFor(b.Target, m) > 1 {
-			stored[content.KeyOf(b.Target, m)]++
-		}
-	}
-	return stored, nil
 }
 
 // lacks reports whether the broker is known to lack a queue or subscription, with either QoS of an MQTT session.

@@ -3,7 +3,6 @@ package migrate
 import (
 	"fmt"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -154,36 +153,20 @@ func TestImportFlagsASubscriptionsSecondCopy(t *testing.T) {
 	}
 }
 
-// A migration receives only one of the copies of a message to a list of topics. The others remain in ActiveMQ's files.
-func TestImportFlagsTheRemainingCopiesOfAMessage(t *testing.T) {
-	for name, c := range map[string]struct {
-		format, subscribed, sentTo string
-		stored                     []string
-		flagged                    []bool
-	}{
-		"first has moved":  {"KahaDB", "t.>", "t.a,t.b", []string{"t.b"}, []bool{true}},
-		"second has moved": {"KahaDB", "t.a,t.b", "t.a,t.b", []string{"t.a"}, []bool{true}},
-		"one of three":     {"KahaDB", "t.*", "t.a,t.b,t.c", []string{"t.b", "t.c"}, []bool{true, true}},
-		"none has moved":   {"KahaDB", "t.>", "t.a,t.b", []string{"t.a", "t.b"}, []bool{false, true}},
-		"one topic counts": {"KahaDB", "t.>", "u,queue://t.a,t.b", []string{"t.b"}, []bool{false}},
-		"salvage":          {"Quorate", "t.>", "t.a,t.b", []string{"t.a"}, []bool{false}},
-	} {
-		var all []*wire.Message
-		for _, name := range c.stored {
-			m := text(topic(name), "m")
-			m.MessageID = &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:old"}, ProducerSequenceID: 1}
-			m.OriginalDestination = topic(c.sentTo)
-			all = append(all, m)
+// ActiveMQ's files can keep copies of the messages that a migration has moved.
+func TestImportFlagsTheBacklogOfAnExistingSubscription(t *testing.T) {
+	for _, exists := range []bool{false, true} {
+		m := text(topic("t"), "m")
+		m.MessageID = &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:old"}, ProducerSequenceID: 1}
+		old, to := subscriptionStore(m), start(t, broker.Config{})
+		client, subscription := to.client("c"), &wire.ConsumerInfo{Destination: topic(old.Backlogs[0].Topic), SubscriptionName: "s"}
+		if exists {
+			to.consumeAll(client, subscription)
 		}
-		old, to := subscriptionStore(all...), start(t, broker.Config{})
-		old.Format, old.Backlogs[0].Topic = c.format, c.subscribed
+		client.Close()
 		to.importTwice(old)
-		var got []bool
-		for _, d := range to.consumeAll(to.client("c"), &wire.ConsumerInfo{Destination: topic(c.subscribed), SubscriptionName: "s"}) {
-			got = append(got, d.RedeliveryCounter > 0)
-		}
-		if !slices.Equal(got, c.flagged) {
-			t.Errorf("%s: the flags are %v, want %v", name, got, c.flagged)
+		if got := to.consumeAll(to.client("c"), subscription); len(got) != 1 || got[0].RedeliveryCounter > 0 != exists {
+			t.Errorf("the subscription exists: %t; got %+v", exists, got)
 		}
 	}
 }
