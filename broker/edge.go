@@ -307,20 +307,6 @@ func (e *Edge) AwaitIdle(ctx context.Context) error {
 	}
 }
 
-// WaitingSenders returns the number of connections with an unanswered send that has Producer.NoReply.
-// Closing them can lose that message.
-func (e *Edge) WaitingSenders() int {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	senders := map[*edgeConn]bool{}
-	for _, q := range e.requests {
-		if q.Producer.NoReply && q.inTx == nil {
-			senders[q.ec] = true
-		}
-	}
-	return len(senders)
-}
-
 // connections returns the connections that are logged in.
 func (e *Edge) connections() (all []*edgeLine) {
 	e.mu.Lock()
@@ -583,6 +569,9 @@ func (e *Edge) later(fn func()) { e.callbacks.post(edgeCallback{fn: fn}) }
 
 // finish passes the outcome of a request that is no longer registered to its caller.
 func (e *Edge) finish(q *edgeRequest, a *answer) {
+	if q.Producer.NoReply && q.inTx == nil && endsConnection(a.err) && !q.logged {
+		e.discarded.Add(1)
+	}
 	if q.waiter != nil {
 		copied := *a
 		q.waiter <- &copied

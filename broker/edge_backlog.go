@@ -61,7 +61,8 @@ func (ec *edgeConn) recordDiscarded(a *answer) {
 }
 
 // Discarded returns the number of messages in temporary queues and non-durable subscriptions that planned disconnects
-// have discarded since ResetDiscarded. A master of release 0.3 reports none.
+// have discarded since ResetDiscarded. A master of release 0.3 reports none. The number includes the sends with
+// Producer.NoReply that have failed because their connection has ended.
 func (e *Edge) Discarded() int64 { return max(e.discarded.Load(), 0) }
 
 // ResetDiscarded restarts the count of Discarded.

@@ -64,14 +64,11 @@ func TestLostSendWithoutAReplyIsReported(t *testing.T) {
 		c.send(nil, stored(q, "first"))
 		check(t, c.SendFrom(broker.Producer{NoReply: true}, stored(q, "blocked"), nil, func(error) {}))
 		synctest.Wait()
-		if n := k.a.WaitingSenders(); n != 1 {
-			t.Errorf("the edge has %d waiting senders, want 1", n)
-		}
 		_, err = dial(t, k.Broker, login)
 		check(t, err)
 		synctest.Wait()
-		if n := strings.Count(log.String(), "Message refused"); n != 1 {
-			t.Errorf("the reconnect has discarded the send with %d log lines, want 1", n)
+		if n := strings.Count(log.String(), "Message refused"); n != 1 || k.a.Discarded() != 1 {
+			t.Errorf("%d log lines and a count of %d report the send, want 1 each", n, k.a.Discarded())
 		}
 	})
 }

@@ -155,7 +155,7 @@ func (e *edge) recordStopLoss() {
 	}
 }
 
-const whyDrainDiscards = "the disconnected clients cannot resume a temporary queue or subscription"
+const whyDrainDiscards = "the disconnected clients cannot resume a temporary queue or subscription, or had asynchronous sends that were still waiting"
 
 // addUnreported adds the messages that disconnects have discarded since recordStopLoss to a report.
 func (e *edge) addUnreported(report *console.Handover) {

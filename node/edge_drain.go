@@ -115,11 +115,12 @@ func (d *drainer) run(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.plan.grace)
 	defer cancel()
+	const reason = "the node is drained"
 	if err := d.relay.AwaitIdle(ctx); err != nil {
 		n.log.Warn("The master has not answered all requests of the disconnected clients", "error", err)
-		d.cut.Store(max(d.cut.Load(), int64(d.relay.WaitingSenders()))) // the disconnects may have counted the same clients
+		d.relay.CloseClients(reason) // before closePorts, which reports the discarded sends
 	}
-	d.closePorts("the node is drained")
+	d.closePorts(reason)
 	n.log.Info("Drained: this node has no clients")
 }
 
