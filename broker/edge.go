@@ -569,8 +569,8 @@ func (e *Edge) later(fn func()) { e.callbacks.post(edgeCallback{fn: fn}) }
 
 // finish passes the outcome of a request that is no longer registered to its caller.
 func (e *Edge) finish(q *edgeRequest, a *answer) {
-	if q.Producer.NoReply && q.inTx == nil && endsConnection(a.err) && !q.logged {
-		e.discarded.Add(1)
+	if a.err != nil && q.Kind == relaywire.RequestSend {
+		e.countLostSend(q, a.err)
 	}
 	if q.waiter != nil {
 		copied := *a

@@ -60,9 +60,18 @@ func (ec *edgeConn) recordDiscarded(a *answer) {
 	}
 }
 
+// countLostSend counts a failed send whose client expects no reply, if a disconnect has caused the failure or hides it.
+func (e *Edge) countLostSend(q *edgeRequest, err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if (q.Producer.NoReply || q.done == nil) && q.inTx == nil && !q.logged && (endsConnection(err) || q.ec.departing && KindOf(err) == KindResourceLimit) {
+		e.discarded.Add(1)
+	}
+}
+
 // Discarded returns the number of messages in temporary queues and non-durable subscriptions that planned disconnects
-// have discarded since ResetDiscarded. A master of release 0.3 reports none. The number includes the sends with
-// Producer.NoReply that have failed because their connection has ended.
+// have discarded since ResetDiscarded. A master of release 0.3 reports none. The number includes the sends that
+// were lost with their connection, if their client expected no reply.
 func (e *Edge) Discarded() int64 { return max(e.discarded.Load(), 0) }
 
 // ResetDiscarded restarts the count of Discarded.

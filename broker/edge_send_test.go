@@ -73,6 +73,22 @@ func TestLostSendWithoutAReplyIsReported(t *testing.T) {
 	})
 }
 
+func TestSendThatTimesOutDuringADisconnectIsCounted(t *testing.T) {
+	for name, want := range map[string]int64{"connected": 0, "disconnecting": 1} {
+		simulate(t, name, func(t *testing.T) {
+			k, c := withFullQueue(t)
+			check(t, c.Send(stored(q, "blocked"), nil, nil))
+			if want > 0 {
+				c.PrepareDisconnect(t.Context())
+			}
+			time.Sleep(11 * patience)
+			if n := k.a.Discarded(); n != want {
+				t.Errorf("the edge has counted %d messages, want %d", n, want)
+			}
+		})
+	}
+}
+
 func TestWorkersResultWaitsLongerAtTheNextMaster(t *testing.T) {
 	work := message.Destination{Kind: message.Queue, Name: "in"}
 	for name, tt := range map[string]struct {
