@@ -103,7 +103,6 @@ type mailbox struct {
 	retryGate      retryGate
 	noLocalChanged atomic.Bool            // see Subscription.SetNoLocal
 	omitsClient    atomic.Pointer[string] // the counterpart of noLocalChanged for a queue; see Subscription.SetNoLocal
-	bridgedTo      atomic.Pointer[string] // the broker for which a bridge has last opened the durable subscription; see withoutEchoes
 }
 
 func (b *mailbox) limits() queue.Limits {

@@ -94,9 +94,6 @@ func (r *master) route(ctx context.Context, op string, s *outgoing, from *localC
 			}
 		}
 	}
-	if from != nil && from.info.Via != "" {
-		s.boxes = withoutEchoes(s.boxes, s.msg)
-	}
 	s.topics = rt.topics
 	if slices.ContainsFunc(rt.topics, func(t topicTarget) bool { return t.condition != nil && !t.condition(s.msg, from) }) {
 		s.topics = nil

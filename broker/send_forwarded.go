@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/access"
-	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/orphan"
 	"github.com/quorate/quorate/internal/wildcard"
@@ -43,19 +42,6 @@ func (c *localConn) sendForwarded(p Producer, m *message.Message, tx *Tx, done f
 
 // The limit of localConn.refused, and the bytes of one entry besides its name, which the error repeats.
 const maxRefusedBytes, refusalOverhead = 4 << 20, 400
-
-// withoutEchoes omits the limited subscriptions of bridges to the brokers that m has passed, because those bridges would
-// skip m. Two brokers with full subscriptions for each other would otherwise wait forever, or drop older messages.
-func withoutEchoes(targets []*mailbox, m *message.Message) []*mailbox {
-	echoes := func(b *mailbox) bool {
-		to := b.bridgedTo.Load()
-		return to != nil && b.bounded(true) && slices.Contains(brokerpath.Parse(textProperty(m, message.BrokerPath)), *to)
-	}
-	if !slices.ContainsFunc(targets, echoes) {
-		return targets
-	}
-	return slices.DeleteFunc(slices.Clone(targets), echoes) // the route's cache shares the slice
-}
 
 // sharedKeys relates a forwarded message to the copies that take other routes.
 type sharedKeys struct {

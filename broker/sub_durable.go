@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
@@ -44,9 +43,6 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 	}
 	if err != nil {
 		return err
-	}
-	if box.ofBridge() && c.info.Via != "" && !c.isTool() {
-		box.bridgedTo.Store(new(brokerpath.Last(c.info.Via)))
 	}
 	s.prefetch(box.policy().DurableTopicPrefetch)
 	s.attach(s.newSource(box))
