@@ -90,9 +90,9 @@ func drainNode(ctx context.Context, node *console.Client, member string, before 
 		return "", fmt.Errorf("%s is drained, but its transfer of leadership has discarded %d messages: %s", member, h.Discarded, h.Reason)
 	case transferred && lost == 0 && h.Unconfirmed != "":
 		return "", fmt.Errorf("%s is drained, but only the log of the next master shows whether it has kept the messages: %s", member, h.Unconfirmed)
-	case lost == 0 && masterChanged(before, &st, before.Master == member && (transferred || st.Node != member)):
-		return "", fmt.Errorf("%s is drained, but the master has failed or changed meanwhile, so the number of discarded messages is unknown: "+
-			"a failover discards non-persistent messages, and those in temporary queues and non-durable subscriptions", member)
+	case masterChanged(before, &st, before.Master == member && (transferred || st.Node != member)):
+		return "", fmt.Errorf("%s is drained, but the master has failed or changed meanwhile, so the number of discarded messages is unknown (at least %d): "+
+			"a failover discards non-persistent messages, and those in temporary queues and non-durable subscriptions", member, lost)
 	case lost == 0 && st.Master == member:
 		return member + " is drained: it has no clients, and its client ports are closed. It is still the master, so run quorate cluster transfer before you stop it", nil
 	case lost == 0:
