@@ -362,7 +362,7 @@ func (c *localConn) mayReadSession(client string, counts func(name string) bool)
 		}
 	}
 	for _, name := range c.QueuesWith(session.QueuePrefix(client)) {
-		if err == nil && session.IsQueue(name) && session.ClientOf(name) == client {
+		if err == nil && session.IsQueueOf(name, client) {
 			err = c.MayRead(message.Destination{Kind: message.Queue, Name: name}, false)
 		}
 	}

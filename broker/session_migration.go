@@ -128,7 +128,9 @@ func (c *localConn) mayKeepSession(client string, notes []string) (err error) {
 		}
 	}
 	for _, name := range c.QueuesWith(session.QueuePrefix(client)) {
-		err = cmp.Or(err, c.mayReadStored(message.Destination{Kind: message.Queue, Name: name}))
+		if session.IsQueueOf(name, client) {
+			err = cmp.Or(err, c.mayReadStored(message.Destination{Kind: message.Queue, Name: name}))
+		}
 	}
 	if err != nil {
 		return c.RefuseSession(err)

@@ -301,6 +301,9 @@ func (r *master) restoreNoLocal(ctx context.Context, client string) {
 		}
 	}
 	for name := range reg.queueNames.withPrefix(session.QueuePrefix(client)) {
+		if !session.IsQueueOf(name, client) {
+			continue
+		}
 		_, topic, _ := strings.Cut(strings.TrimPrefix(name, session.QueuePrefix(client)), ".VirtualTopic.")
 		if stored.Subscriptions[session.UnescapeCommas(session.SwapSeparators(topic))].NoLocal && reg.queues[name].omitsClient.Swap(&client) == nil {
 			reg.generation.Add(1)

@@ -20,6 +20,9 @@ func TopicOf(queue string) string {
 // QueuePrefix returns the beginning of the names of a session's queues.
 func QueuePrefix(client string) string { return "Consumer." + escapeClient.Replace(client) + ":" }
 
+// IsQueueOf reports whether a queue belongs to the session of a client. QueuePrefix("a") also begins the names of the client "a:b".
+func IsQueueOf(queue, client string) bool { return IsQueue(queue) && ClientOf(queue) == client }
+
 // ClientOf returns the client id in the name of a session's queue.
 func ClientOf(queue string) string {
 	element, _, _ := strings.Cut(strings.TrimPrefix(queue, "Consumer."), ".")
