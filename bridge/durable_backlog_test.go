@@ -201,31 +201,6 @@ func TestReplacementWaitsForAFullTarget(t *testing.T) {
 	l.source.expectDeadLetters(old)
 }
 
-func TestFullSubscriptionsInBothDirections(t *testing.T) {
-	t.Parallel()
-	p := broker.DefaultPolicy()
-	p.QueueMessages = 3
-	limited := func(name string) *testBroker {
-		cfg := broker.Config{Name: name, Limits: broker.Limits{SendTimeout: probeInterval}}
-		cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
-		return startWith(t, cfg, 0)
-	}
-	l := link{limited("east"), limited("west"), false}
-	subs := map[*testBroker]*client.Subscription{l.source: l.source.resume("ann", "t"), l.target: l.target.resume("bob", "t")}
-	l.up(duplex)
-	l.source.awaitBridgeTopics("t")
-	l.target.awaitBridgeTopics("t")
-	l.down()
-	for b, sub := range subs {
-		b.send(b.client(), "/topic/t", numbers(1, 3)...)
-		b.receive(sub, numbers(1, 3)...)
-	}
-	l.up(duplex)
-	for b, sub := range subs {
-		b.receive(sub, numbers(1, 3)...)
-	}
-}
-
 // The source has no room for a second subscription, so the old one serves bob after its own subscriber has left.
 func TestReplacementWaitsForEveryRefusedSubscription(t *testing.T) {
 	t.Parallel()

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/orphan"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
@@ -58,31 +57,6 @@ func (b *mailbox) exceedsBridgeTTL(m *message.Message) bool {
 	}
 	ttl, err := strconv.Atoi(mark[3] + mark[4])
 	return err != nil || 0 <= ttl && ttl <= strings.Count(path, ",")+1 // a name without a number stands for one hop
-}
-
-// omitFullBridges removes the full subscriptions whose bridges would skip a forwarded message. Brokers with full
-// subscriptions for each other would otherwise wait forever, or drop older messages for it. Any other subscription
-// still stores the message, because only a log entry has the keys that detect its copy from another route.
-func (r *master) omitFullBridges(s *outgoing) {
-	omits := func(b *mailbox) bool {
-		return b.ofBridge() && b.bounded(true) &&
-			b.full(b.intake.reserved.Load().orZero(), volume{1, int64(storedSize(s.msg, len(s.msg.Body)))}) != nil && r.registry.bridgeSkips(b, s.msg)
-	}
-	if slices.ContainsFunc(s.boxes, omits) {
-		s.dropTargets(omits)
-	}
-}
-
-// bridgeSkips reports whether the names of a bridge's subscriptions show that b will not forward m, because of its path.
-func (d *registry) bridgeSkips(b *mailbox, m *message.Message) bool {
-	mark, path := bridgeMark.FindStringSubmatch(b.durable.Name), brokerpath.Parse(textProperty(m, message.BrokerPath))
-	if mark != nil && mark[1] != "" && slices.Contains(path, brokerpath.Last(bridgeTarget(b.durable))) { // only Quorate's id is its name
-		return true
-	}
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	// Another subscription records a raised messageTTL until b is replaced.
-	return b.exceedsBridgeTTL(m) && !slices.ContainsFunc(d.clients[b.durable.Client], func(o *mailbox) bool { return o.ofBridge() && !o.exceedsBridgeTTL(m) })
 }
 
 // onlyBridges reports whether all targets are subscriptions of bridges. A message might then reach no subscriber, because

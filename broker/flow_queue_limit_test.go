@@ -695,35 +695,3 @@ func TestCopyReportsDeletedSource(t *testing.T) {
 		time.Sleep(time.Second)
 	})
 }
-
-func TestFullBridgeSubscriptionRefusesOnlyWhatItWouldForward(t *testing.T) {
-	const oneHop, twoHops = bridgePrefix + "hub_@0123abcd_t", bridgePrefix + "hub_@0123abcd_@h2_t"
-	for name, c := range map[string]struct {
-		subscriptions []string // only the first stores messages
-		path          string
-		refused       bool
-	}{
-		"echo":              {[]string{twoHops}, "[east]", false},
-		"beyond the TTL":    {[]string{oneHop}, "[west]", false},
-		"within the TTL":    {[]string{twoHops}, "[west]", true},
-		"raised TTL":        {[]string{oneHop, twoHops}, "[west]", true},
-		"ActiveMQ's TTL":    {[]string{bridgePrefix + "hub_t"}, "[west]", true},
-		"ActiveMQ namesake": {[]string{bridgePrefix + "hub_@h2_t"}, "[east]", true},
-	} {
-		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, func(cfg *Config) {
-				p := DefaultPolicy()
-				p.QueueMessages = 1
-				cfg.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "t", Policy: p}}
-			})
-			for i, name := range c.subscriptions {
-				r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "NC_east_inbound_hub", Name: name, Topic: "t", Selector: []string{"", "FALSE"}[i]}))
-			}
-			r.connect("").sends(topicNamed("t"), 1, 1)
-			err := r.connectAs(ConnInfo{Via: c.path}).trySend(persistent(topicNamed("t"), "").With(message.BrokerPath, c.path), nil)
-			if n := r.b.current().recipient("NC_east_inbound_hub", c.subscriptions[0]).pending(); err != nil != c.refused || n != 1 {
-				t.Errorf("the subscription has %d messages, and the send has returned %v", n, err)
-			}
-		})
-	}
-}

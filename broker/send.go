@@ -410,9 +410,6 @@ func (c *localConn) confirmTargets(op string, s *outgoing, room *reservation) er
 	if err := c.refreshRoute(op, s); err != nil {
 		return err
 	}
-	if c.info.Via != "" && s.only == nil {
-		c.r.omitFullBridges(s)
-	}
 	if s.wide() {
 		if err := c.r.activate(c.ctx, fmt.Sprintf("%s to more than %d queues and subscriptions", op, feature.Width()), feature.WideFanOut); err != nil {
 			return c.closedError(err)
