@@ -204,7 +204,7 @@ func (c *connection) openSession(p *wire.Connect, old *storedSession) (err error
 		c.resumeExchanges(&old.Session)
 	}
 	resendsRetained := len(c.mu.window.retained) > 0
-	c.mu.runningStarts = resendsRetained // runStarts releases what no start has resent, so it needs all of them
+	c.mu.runningStarts = resendsRetained // runStarts must wait for all starts, because it releases the identifiers that none has resent
 	c.mu.Unlock()
 	if !resumes {
 		return nil
