@@ -39,6 +39,7 @@ func TestParse(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("a\\:b = c\\\n d\\u00fc\r\n# x"))
 	f.Add([]byte("\xff\xfea\x00=\x00"))
+	f.Add([]byte("\xff\xfe\xff\xfe"))
 	f.Add([]byte(`\ud83d\ude00=\`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		line := 0
@@ -70,6 +71,8 @@ func escape(s string) string {
 			b.WriteString(`\t`)
 		case r == '\f':
 			b.WriteString(`\f`)
+		case r == '\ufeff': // it would be a byte order mark
+			b.WriteString(`\ufeff`)
 		case strings.ContainsRune(`\ =:#!`, r):
 			b.WriteString(`\` + string(r))
 		default:
