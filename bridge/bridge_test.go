@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/store"
@@ -109,7 +110,7 @@ func TestDurableSubscriber(t *testing.T) {
 	far.consume(ann, spec)
 	near.await("the durable subscription", func() bool {
 		all := near.durables()
-		return len(all) == 1 && all[0].Name == "NC-DS_near_@"+clusterDigest(*far.cluster.Load(), "far")+digest(far.address)+"_news"
+		return len(all) == 1 && all[0].Name == "NC-DS_near_@"+brokerpath.Mark(*far.cluster.Load(), "far")+digest(far.address)+"_news"
 	})
 	ann.Close()
 	here := near.client()

@@ -201,6 +201,39 @@ func TestReplacementWaitsForAFullTarget(t *testing.T) {
 	l.source.expectDeadLetters(old)
 }
 
+// After an outage, each broker has a full subscription for the other one, which the arriving messages match too.
+func TestFullSubscriptionsInBothDirections(t *testing.T) {
+	t.Parallel()
+	for name, overflow := range map[string]broker.Overflow{"block": broker.DefaultPolicy().Overflow, "drop": broker.OverflowDropOldest} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := broker.DefaultPolicy()
+			p.QueueMessages, p.Overflow = 3, overflow
+			limited := func(name string) *testBroker {
+				cfg := broker.Config{Name: name, Limits: broker.Limits{SendTimeout: probeInterval}}
+				cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
+				return startWith(t, cfg, 0)
+			}
+			l := link{limited("east_inbound"), limited("east"), false}
+			subs := map[*testBroker]*client.Subscription{l.source: l.source.resume("ann", "t"), l.target: l.target.resume("bob", "t")}
+			l.up(duplex)
+			l.source.awaitBridgeTopics("t")
+			l.target.awaitBridgeTopics("t")
+			l.down()
+			for b, sub := range subs {
+				b.send(b.client(), "/topic/t", numbers(1, 3)...)
+				b.receive(sub, numbers(1, 3)...)
+			}
+			l.source.awaitPending("ann", 0)
+			l.target.awaitPending("bob", 0)
+			l.up(duplex)
+			for b, sub := range subs {
+				b.receive(sub, numbers(1, 3)...)
+			}
+		})
+	}
+}
+
 // The source has no room for a second subscription, so the old one serves bob after its own subscriber has left.
 func TestReplacementWaitsForEveryRefusedSubscription(t *testing.T) {
 	t.Parallel()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -309,7 +310,7 @@ func TestInheritedSubscriptionFollowsTheNewCluster(t *testing.T) {
 	b.receive(sub, "1", "2")
 	a.await("the new mark", func() bool {
 		all := a.durables()
-		return len(all) == 1 && markOf(all[0].Name, "t").cluster == clusterDigest("replacement", "b")
+		return len(all) == 1 && markOf(all[0].Name, "t").cluster == brokerpath.Mark("replacement", "b")
 	})
 	l.down()
 	a.send(a.client(), "/topic/t", "3")

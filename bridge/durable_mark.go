@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -15,7 +16,7 @@ import (
 // subscription's name, because the client ID has only the brokerName, which several clusters can share. The zero
 // mark means an unknown cluster.
 type mark struct {
-	cluster string // see clusterDigest
+	cluster string // see brokerpath.Mark
 	place   string // digest of the addresses in the connector; empty if the cluster fetches its messages
 	scope
 }
@@ -96,22 +97,13 @@ func (b *Bridge) markFor(remote *wire.BrokerInfo, inward bool) mark {
 	case cluster == "", inward && b.near.Cluster == "":
 		return mark{}
 	case inward:
-		return mark{cluster: clusterDigest(b.near.Cluster, b.near.Name)}
+		return mark{cluster: brokerpath.Mark(b.near.Cluster, b.near.Name)}
 	}
-	return mark{cluster: clusterDigest(cluster, remote.BrokerName), place: b.place()}
+	return mark{cluster: brokerpath.Mark(cluster, remote.BrokerName), place: b.place()}
 }
 
 func (b *Bridge) place() string {
 	return digest(strings.Join(slices.Sorted(slices.Values(b.far.Target.Addresses)), ","))
-}
-
-// clusterName matches the part of a cluster's ID that depends on its brokerName.
-var clusterName = regexp.MustCompile(`(?s)^ID:.*-[0-9]+-([0-9]{13}-0:1)$`)
-
-// clusterDigest identifies the cluster with an ID while it has a brokerName. The name counts, because the copies of one store
-// differ in nothing else. The ID may be from a time when the cluster had another name.
-func clusterDigest(id, name string) string {
-	return digest(clusterName.ReplaceAllString(id, "$1") + "\n" + name)
 }
 
 // brokerName returns the target's name in the client ID of a marked subscription. It returns "" unless the target was the
@@ -122,7 +114,7 @@ func (m mark) brokerName(cluster, client string) string {
 		return ""
 	}
 	for name, ok := client[:end], true; ok; {
-		if _, name, ok = strings.Cut(name, "_"); ok && clusterDigest(cluster, name) == m.cluster {
+		if _, name, ok = strings.Cut(name, "_"); ok && brokerpath.Mark(cluster, name) == m.cluster {
 			return name
 		}
 	}

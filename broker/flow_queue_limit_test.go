@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -694,4 +695,49 @@ func TestCopyReportsDeletedSource(t *testing.T) {
 		r.must(r.b.Purge(t.Context(), "small"))
 		time.Sleep(time.Second)
 	})
+}
+
+func TestEchoTakesNoSpace(t *testing.T) {
+	fromEast := ConnInfo{Via: "[east]", Cluster: "1"}
+	for name, c := range map[string]struct {
+		from       ConnInfo
+		path       string
+		subscriber bool // another target stores the message
+		volatile   bool
+		limit      int64
+		stored     bool // the subscription for east gets the message
+	}{
+		"echo":              {from: fromEast, path: "[west, east]", subscriber: true},
+		"non-persistent":    {from: fromEast, path: "[east]", volatile: true},
+		"only target":       {from: fromEast, path: "[east]", stored: true},
+		"only target, full": {from: fromEast, path: "[east]", limit: 1},
+		"other path":        {from: fromEast, path: "[west]", subscriber: true, stored: true},
+		"other name":        {from: ConnInfo{Via: "[west]", Cluster: "1"}, path: "[west]", subscriber: true, stored: true},
+		"namesake":          {from: ConnInfo{Via: "[east]", Cluster: "2"}, path: "[east]", subscriber: true, stored: true},
+		"ActiveMQ":          {from: ConnInfo{Via: "[east]"}, path: "[east]", subscriber: true, stored: true},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(cfg *Config) {
+				p := DefaultPolicy()
+				p.QueueMessages = c.limit
+				cfg.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "t", Policy: p}}
+			})
+			toEast := store.Subscription{Client: "NC_east_inbound_hub", Name: bridgePrefix + "hub_@" + brokerpath.Mark("1", "east") + "_t", Topic: "t"}
+			r.must(r.b.CreateDurable(t.Context(), toEast))
+			if c.subscriber {
+				r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "ann", Name: "s", Topic: "t"}))
+			}
+			r.connect("").sends(topicNamed("t"), 1, 1)
+			m := persistent(topicNamed("t"), "").With(message.BrokerPath, c.path)
+			m.Persistent = !c.volatile
+			r.must(r.connectAs(c.from).trySend(m, nil))
+			synctest.Wait()
+			if n := r.b.current().recipient(toEast.Client, toEast.Name).pending(); n == 2 != c.stored {
+				t.Errorf("the subscription for east has %d messages", n)
+			}
+			if c.subscriber && r.b.current().recipient("ann", "s").pending() != 2 {
+				t.Error("the subscriber has missed the message")
+			}
+		})
+	}
 }

@@ -273,6 +273,7 @@ func (c *localConn) admit(op string, by *principal, sends []outgoing, acks []*ac
 	var disk, logged, copies int64
 	for i := range sends {
 		s := &sends[i]
+		c.omitEchoes(s)
 		if err := c.checkKeepable(op, s); err != nil {
 			return a, err
 		}
@@ -410,6 +411,7 @@ func (c *localConn) confirmTargets(op string, s *outgoing, room *reservation) er
 	if err := c.refreshRoute(op, s); err != nil {
 		return err
 	}
+	c.omitEchoes(s) // the route may be new, or a subscription full by now
 	if s.wide() {
 		if err := c.r.activate(c.ctx, fmt.Sprintf("%s to more than %d queues and subscriptions", op, feature.Width()), feature.WideFanOut); err != nil {
 			return c.closedError(err)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/orphan"
 	"github.com/quorate/quorate/internal/wildcard"
@@ -42,6 +43,26 @@ func (c *localConn) sendForwarded(p Producer, m *message.Message, tx *Tx, done f
 
 // The limit of localConn.refused, and the bytes of one entry besides its name, which the error repeats.
 const maxRefusedBytes, refusalOverhead = 4 << 20, 400
+
+// omitEchoes keeps a forwarded message out of the subscriptions that lead back to the cluster that has sent it. Their
+// bridges would skip it, and two brokers with full subscriptions for each other would wait forever. The store records
+// duplicate keys only with a message, so the subscriptions that have space keep it if no other target does.
+func (c *localConn) omitEchoes(s *outgoing) {
+	if c.bridgeMark == "" || s.only != nil || len(s.topics) == 0 {
+		return
+	}
+	leadsBack := func(b *mailbox) bool {
+		return b.ofBridge() && strings.Contains(strings.TrimSuffix(b.durable.Name, b.durable.Topic), c.bridgeMark)
+	}
+	if !slices.ContainsFunc(s.boxes, leadsBack) || brokerpath.Last(textProperty(s.msg, message.BrokerPath)) != brokerpath.Last(c.info.Via) {
+		return
+	}
+	forKeys := s.stored > 0 && !slices.ContainsFunc(s.boxes[:s.stored], func(b *mailbox) bool { return !leadsBack(b) }) && c.r.usage.subscriptionLimit(s) == nil
+	hasSpace := func(b *mailbox) bool {
+		return !b.bounded(true) || b.full(b.intake.reserved.Load().orZero(), volume{1, int64(storedSize(s.msg, len(s.msg.Body)))}) == nil
+	}
+	s.dropTargets(func(b *mailbox) bool { return leadsBack(b) && (!forKeys || !hasSpace(b)) })
+}
 
 // sharedKeys relates a forwarded message to the copies that take other routes.
 type sharedKeys struct {
