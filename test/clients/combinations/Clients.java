@@ -25,9 +25,12 @@ import javax.transaction.xa.XAResource;
 import javax.transaction.xa.Xid;
 import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
+import org.apache.activemq.ActiveMQMessageConsumer;
 import org.apache.activemq.ActiveMQSession;
 import org.apache.activemq.ActiveMQXAConnectionFactory;
 import org.apache.activemq.command.ActiveMQDestination;
+import org.apache.activemq.command.SessionId;
+import org.apache.activemq.command.SessionInfo;
 import org.apache.activemq.command.XATransactionId;
 
 /** The JMS connections of the combination test. Each instance is one connection with one session. */
@@ -50,6 +53,7 @@ public final class Clients {
     private XAResource resource;
     private String branch;
     private boolean prepared;
+    private boolean pulled;
     private volatile Thread receiving;
 
     private Clients() {
@@ -133,6 +137,7 @@ public final class Clients {
     }
 
     private String receive(long wait) throws JMSException, XAException {
+        awaitConnectionForFirstPull();
         begin();
         Message message;
         receiving = Thread.currentThread();
@@ -151,6 +156,17 @@ public final class Clients {
             return new String(body, StandardCharsets.UTF_8);
         }
         return ((TextMessage) message).getText();
+    }
+
+    /**
+     * Works around a fault of the client, which also occurs with ActiveMQ. With a prefetch of 0, a consumer's first
+     * receive never returns if it starts while the client notices a disconnect. A request waits for the reconnect.
+     */
+    private void awaitConnectionForFirstPull() throws JMSException {
+        if (!pulled && ((ActiveMQMessageConsumer) consumer).getPrefetchNumber() == 0) {
+            connection.syncSendPacket(new SessionInfo(new SessionId(connection.getConnectionInfo().getConnectionId(), -1)));
+        }
+        pulled = true;
     }
 
     /**
