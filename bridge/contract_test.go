@@ -246,6 +246,33 @@ func TestOrderAtAFullTarget(t *testing.T) {
 	}
 }
 
+func TestFullQueueDelaysNoOtherDestination(t *testing.T) {
+	t.Parallel()
+	for _, fetched := range []bool{false, true} {
+		t.Run(fmt.Sprint("fetched ", fetched), func(t *testing.T) {
+			t.Parallel()
+			cfg, p := broker.Config{Name: "target", Limits: broker.Limits{SendTimeout: 2 * timeout}}, broker.DefaultPolicy()
+			p.QueueMessages = 10
+			cfg.Policies.Entries = []broker.Entry{{Pattern: "full", Policy: p}}
+			l := link{start(t, "source"), startWith(t, cfg, 0), fetched}
+			full := l.target.consume(l.target.client(), client.Spec{Destination: "/queue/full"})
+			others := map[string]*client.Subscription{
+				"/queue/q": l.target.consume(l.target.client(), client.Spec{Destination: "/queue/q"}),
+				"/topic/t": l.target.resume("ann", "t"),
+			}
+			l.up()
+			l.source.awaitBridgeTopics("t")
+			l.source.send(l.source.client(), "/queue/full", numbers(1, 30)...)
+			l.target.await("a blocked send", func() bool { return len(l.target.Broker.Blocked()) > 0 })
+			for name, sub := range others {
+				l.source.send(l.source.client(), name, "m")
+				l.target.receive(sub, "m")
+			}
+			l.target.receive(full, numbers(1, 30)...)
+		})
+	}
+}
+
 // A refused message returns to the source even if the pause ends before the later messages are confirmed.
 func TestPauseEndsWhileMessagesAreInFlight(t *testing.T) {
 	t.Parallel()

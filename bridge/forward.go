@@ -3,6 +3,7 @@ package bridge
 import (
 	"cmp"
 	"errors"
+	"hash/crc32"
 	"net/url"
 	"regexp"
 	"slices"
@@ -268,6 +269,22 @@ type transfer struct {
 	skipped     bool        // this subscription did not forward the message
 	undelivered error       // if set, the message is dead-lettered with this cause instead of acknowledged
 	duplicates  []*transfer // copies that other subscriptions delivered
+}
+
+// queueSessions is the number of sessions among which a flow divides its queues. Each blocked one holds a message in memory.
+const queueSessions = 64
+
+// producer returns the producer of a message for Quorate. A full destination there blocks the later messages of
+// its session, so queues use several. Topics share one, because a wildcard subscriber sees their order.
+func (p *transfer) producer() *wire.ProducerID {
+	id := p.f.to.Producer(producerNumber)
+	if p.follows {
+		id.Value = wire.FollowingProducer
+	}
+	if p.dest.Kind == wire.TypeQueue {
+		id.SessionID += 1 + int64(crc32.ChecksumIEEE([]byte(p.dest.Name))%queueSessions)
+	}
+	return id
 }
 
 // settle applies the target's response to a message and to its duplicates.

@@ -113,8 +113,8 @@ func (f *flow) prepare(m *wire.Message, p *transfer) (*peer.Peer, error) {
 func (f *flow) transmit(via *peer.Peer, p *transfer, in *wire.MessageDispatch) error {
 	m := f.outgoing(in)
 	if via == nil {
-		if p.follows && isQuorate(f.to) {
-			m.ProducerID = f.to.Producer(wire.FollowingProducer)
+		if isQuorate(f.to) {
+			m.ProducerID = p.producer()
 		}
 		return f.to.Send(m, p.settle)
 	}

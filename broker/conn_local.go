@@ -24,9 +24,6 @@ type localConn struct {
 	nextTag    requestTag // set by a relay for the duration of a send
 
 	resumesClosing bool // set by a relay while it restores a consumer that only settles its last deliveries
-
-	refused      map[message.Destination]error // the destinations whose last forwarded message found no space
-	refusedBytes int
 }
 
 // newLine returns a new request queue.
@@ -75,6 +72,7 @@ type connection struct {
 	opened    atomic.Uint64     // counts how often space became available in the byte budget
 	stats     counters
 	label     *traceLabel
+	refusals  refusals
 
 	formerID, formerClient string // see precede
 

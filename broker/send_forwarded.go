@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/brokerpath"
@@ -22,27 +23,48 @@ import (
 // sendForwarded keeps the pipelined messages of a bridge in order while flow control refuses them; see
 // Producer.Follows. They fail at once, so they do not hold up the bridge's other destinations.
 func (c *localConn) sendForwarded(p Producer, m *message.Message, tx *Tx, done func(error)) error {
-	to := m.Destination
-	if err := c.refused[to]; err != nil && p.Follows {
+	if err := c.refusals.repeat(m.Destination, p.Follows); err != nil {
 		return err
-	}
-	if c.refused[to] != nil {
-		delete(c.refused, to)
-		c.refusedBytes -= refusalOverhead + 2*len(to.Name)
 	}
 	p.Follows = false // the keys of two copies must be equal
 	err := c.sendTo(outgoing{msg: m, producer: p}, tx, done)
-	if e, ok := errors.AsType[*Error](err); ok && e.noSpace {
-		put(&c.refused, to, err)
-		if c.refusedBytes += refusalOverhead + 2*len(to.Name); c.refusedBytes > maxRefusedBytes {
-			c.fail(err) // forgetting a refusal would break the order, whereas the bridge resends after a reconnect
-		}
+	if e, ok := errors.AsType[*Error](err); ok && e.noSpace && !c.refusals.add(m.Destination, err) {
+		c.fail(err) // forgetting a refusal would break the order, whereas the bridge resends after a reconnect
 	}
 	return err
 }
 
-// The limit of localConn.refused, and the bytes of one entry besides its name, which the error repeats.
+// refusals holds the destinations whose last forwarded message found no space. It belongs to the
+// connection, because a relay releases idle request queues.
+type refusals struct {
+	mu    sync.Mutex
+	last  map[message.Destination]error
+	bytes int
+}
+
+// The limit of refusals, and the bytes of one entry besides its name, which the error repeats.
 const maxRefusedBytes, refusalOverhead = 4 << 20, 400
+
+// repeat returns the refusal for a message that follows a refused one. Any other message ends that refusal.
+func (r *refusals) repeat(to message.Destination, follows bool) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := r.last[to]; err == nil || follows {
+		return err
+	}
+	delete(r.last, to)
+	r.bytes -= refusalOverhead + 2*len(to.Name)
+	return nil
+}
+
+// add records a refusal, and reports whether all are within their limit.
+func (r *refusals) add(to message.Destination, err error) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	put(&r.last, to, err)
+	r.bytes += refusalOverhead + 2*len(to.Name)
+	return r.bytes <= maxRefusedBytes
+}
 
 // omitEchoes keeps a forwarded message out of the subscriptions that lead back to the cluster that has sent it. Their
 // bridges would skip it, and two brokers with full subscriptions for each other would wait forever. The store records
