@@ -697,8 +697,12 @@ func TestCopyReportsDeletedSource(t *testing.T) {
 	})
 }
 
+var (
+	fromEast            = ConnInfo{Via: "[east]", Cluster: "1"}
+	subscriptionForEast = store.Subscription{Client: "NC_east_inbound_hub", Name: bridgePrefix + "hub_@" + brokerpath.Mark("1", "east") + "_t", Topic: "t"}
+)
+
 func TestEchoTakesNoSpace(t *testing.T) {
-	fromEast := ConnInfo{Via: "[east]", Cluster: "1"}
 	for name, c := range map[string]struct {
 		from       ConnInfo
 		path       string
@@ -707,14 +711,14 @@ func TestEchoTakesNoSpace(t *testing.T) {
 		limit      int64
 		stored     bool // the subscription for east gets the message
 	}{
-		"echo":              {from: fromEast, path: "[west, east]", subscriber: true},
-		"non-persistent":    {from: fromEast, path: "[east]", volatile: true},
-		"only target":       {from: fromEast, path: "[east]", stored: true},
-		"only target, full": {from: fromEast, path: "[east]", limit: 1},
-		"other path":        {from: fromEast, path: "[west]", subscriber: true, stored: true},
-		"other name":        {from: ConnInfo{Via: "[west]", Cluster: "1"}, path: "[west]", subscriber: true, stored: true},
-		"namesake":          {from: ConnInfo{Via: "[east]", Cluster: "2"}, path: "[east]", subscriber: true, stored: true},
-		"ActiveMQ":          {from: ConnInfo{Via: "[east]"}, path: "[east]", subscriber: true, stored: true},
+		"echo":                 {from: fromEast, path: "[west, east]", subscriber: true},
+		"non-persistent":       {from: fromEast, path: "[east]", volatile: true},
+		"only target":          {from: fromEast, path: "[east]", stored: true},
+		"only target, limited": {from: fromEast, path: "[east]", limit: 100},
+		"other path":           {from: fromEast, path: "[west]", subscriber: true, stored: true},
+		"other name":           {from: ConnInfo{Via: "[west]", Cluster: "1"}, path: "[west]", subscriber: true, stored: true},
+		"namesake":             {from: ConnInfo{Via: "[east]", Cluster: "2"}, path: "[east]", subscriber: true, stored: true},
+		"ActiveMQ":             {from: ConnInfo{Via: "[east]"}, path: "[east]", subscriber: true, stored: true},
 	} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, func(cfg *Config) {
@@ -722,8 +726,7 @@ func TestEchoTakesNoSpace(t *testing.T) {
 				p.QueueMessages = c.limit
 				cfg.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "t", Policy: p}}
 			})
-			toEast := store.Subscription{Client: "NC_east_inbound_hub", Name: bridgePrefix + "hub_@" + brokerpath.Mark("1", "east") + "_t", Topic: "t"}
-			r.must(r.b.CreateDurable(t.Context(), toEast))
+			r.must(r.b.CreateDurable(t.Context(), subscriptionForEast))
 			if c.subscriber {
 				r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "ann", Name: "s", Topic: "t"}))
 			}
@@ -732,7 +735,7 @@ func TestEchoTakesNoSpace(t *testing.T) {
 			m.Persistent = !c.volatile
 			r.must(r.connectAs(c.from).trySend(m, nil))
 			synctest.Wait()
-			if n := r.b.current().recipient(toEast.Client, toEast.Name).pending(); n == 2 != c.stored {
+			if n := r.b.current().recipient(subscriptionForEast.Client, subscriptionForEast.Name).pending(); n == 2 != c.stored {
 				t.Errorf("the subscription for east has %d messages", n)
 			}
 			if c.subscriber && r.b.current().recipient("ann", "s").pending() != 2 {
@@ -740,4 +743,28 @@ func TestEchoTakesNoSpace(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The first copy has stored its keys with a subscription that is gone when the resend arrives.
+func TestResentEchoIsDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(cfg *Config) {
+			p := DefaultPolicy()
+			p.QueueMessages = 100
+			cfg.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "t", Policy: p}}
+		})
+		r.must(r.b.CreateDurable(t.Context(), subscriptionForEast))
+		r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "ann", Name: "s", Topic: "t"}))
+		east, m := r.connectAs(fromEast), persistent(topicNamed("t"), "").With(message.BrokerPath, fromEast.Via)
+		send := func() {
+			r.must(east.c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, m, nil, r.must))
+			synctest.Wait()
+		}
+		send()
+		r.must(r.b.DeleteDurable(t.Context(), "ann", "s"))
+		send()
+		if n := r.b.Totals().Count(ReasonDuplicate); n != 1 {
+			t.Errorf("%d messages are dropped as duplicates, want 1", n)
+		}
+	})
 }

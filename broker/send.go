@@ -411,7 +411,7 @@ func (c *localConn) confirmTargets(op string, s *outgoing, room *reservation) er
 	if err := c.refreshRoute(op, s); err != nil {
 		return err
 	}
-	c.omitEchoes(s) // the route may be new, or a subscription full by now
+	c.omitEchoes(s) // the route may be new
 	if s.wide() {
 		if err := c.r.activate(c.ctx, fmt.Sprintf("%s to more than %d queues and subscriptions", op, feature.Width()), feature.WideFanOut); err != nil {
 			return c.closedError(err)

@@ -68,7 +68,7 @@ func (r *refusals) add(to message.Destination, err error) bool {
 
 // omitEchoes keeps a forwarded message out of the subscriptions that lead back to the cluster that has sent it. Their
 // bridges would skip it, and two brokers with full subscriptions for each other would wait forever. The store records
-// duplicate keys only with a message, so the subscriptions that have space keep it if no other target does.
+// duplicate keys only with a message, so subscriptions without a limit keep it if no other target does.
 func (c *localConn) omitEchoes(s *outgoing) {
 	if c.bridgeMark == "" || s.only != nil || len(s.topics) == 0 {
 		return
@@ -79,11 +79,12 @@ func (c *localConn) omitEchoes(s *outgoing) {
 	if !slices.ContainsFunc(s.boxes, leadsBack) || brokerpath.Last(textProperty(s.msg, message.BrokerPath)) != brokerpath.Last(c.info.Via) {
 		return
 	}
-	forKeys := s.stored > 0 && !slices.ContainsFunc(s.boxes[:s.stored], func(b *mailbox) bool { return !leadsBack(b) }) && c.r.usage.subscriptionLimit(s) == nil
-	hasSpace := func(b *mailbox) bool {
-		return !b.bounded(true) || b.full(b.intake.reserved.Load().orZero(), volume{1, int64(storedSize(s.msg, len(s.msg.Body)))}) == nil
+	forKeys := s.stored > 0 && !slices.ContainsFunc(s.boxes[:s.stored], func(b *mailbox) bool { return !leadsBack(b) })
+	if forKeys && c.r.isDuplicate(s) { // the store drops it
+		return
 	}
-	s.dropTargets(func(b *mailbox) bool { return leadsBack(b) && (!forKeys || !hasSpace(b)) })
+	forKeys = forKeys && c.r.usage.subscriptionLimit(s) == nil
+	s.dropTargets(func(b *mailbox) bool { return leadsBack(b) && (!forKeys || b.bounded(true)) })
 }
 
 // sharedKeys relates a forwarded message to the copies that take other routes.
