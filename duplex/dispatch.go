@@ -197,12 +197,23 @@ func (t *Turns) takeOver() {
 	t.busy++
 	t.reader.Add(1)
 	t.work.Add(1)
+	if t.input != nil {
+		t.limitTurns(*t.input)
+	}
 	t.mu.Unlock()
 	defer t.work.Done()
 	if l.Held != nil {
 		l.Held()
 	}
 	t.read()
+}
+
+// limitTurns ends the turn of a large request while several Lines are blocked. One connection could otherwise
+// hold the whole budget. m may be nil. The caller holds t.mu.
+func (t *Turns) limitTurns(m *requestMemory) {
+	if m != nil && t.busy > 1 {
+		m.yield()
+	}
 }
 
 // Finish handles the queued requests of a Line until it is empty.
@@ -216,7 +227,12 @@ func (t *Turns) Finish(l *Line) {
 		j := l.waiting[0]
 		l.waiting[0] = job{}
 		l.waiting = l.waiting[1:]
-		t.release(j)
+		if j.shared && j.size > Waiting { // it may block too, and so stays charged
+			j.memory = &requestMemory{size: j.size, shared: true}
+		} else {
+			t.release(j)
+			t.limitTurns(j.memory)
+		}
 		t.mu.Unlock()
 		j.handle()
 		j.memory.release()

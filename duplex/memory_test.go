@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 func TestSenderThatStallsInALargeMessageLosesItsTurn(t *testing.T) {
@@ -67,4 +69,32 @@ func TestSenderThatWaitsForAFullQueueYieldsItsTurn(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBlockedSessionsTakeOneTurn(t *testing.T) {
+	all := protocols(t)
+	p := all[slices.IndexFunc(all, func(p protocol) bool { return p.name == "OpenWire" })]
+	synctest.Test(t, func(t *testing.T) {
+		const memory = 320 << 20
+		b, policy := budget.New(memory), broker.DefaultPolicy()
+		policy.QueueMessages = 1
+		n := solo.Start(t, broker.Config{Limits: broker.Limits{Budget: b, SendTimeout: time.Hour}, Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}})
+		server, client := connect()
+		defer client.Close()
+		go func() { _ = p.serve(t.Context(), server, n.Broker) }()
+		go io.Copy(io.Discard, client)
+		const sessions, size = 8, 6 << 20 // their turns would exceed the pool
+		input := slices.Clone(p.login)
+		for session := range int64(sessions + 1) { // the first fills the queue
+			from := &wire.ProducerID{ConnectionID: "c", SessionID: session, Value: 1}
+			input = append(input, encodeOpenWire(t, &wire.Message{Kind: wire.TypeBytesMessage, ProducerID: from, MessageID: &wire.MessageID{ProducerID: from, ProducerSequenceID: 1},
+				Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Content: make([]byte, size)})...)
+		}
+		go client.Write(input)
+		time.Sleep(time.Second)
+		began := time.Now()
+		if err := b.Hold(budget.Receive, nil).Resize(2 * size); err != nil || time.Since(began) > 0 || len(n.Broker.Blocked()) != sessions {
+			t.Errorf("the next turn returned %v after %s, and %d sends are blocked", err, time.Since(began), len(n.Broker.Blocked()))
+		}
+	})
 }
