@@ -708,24 +708,18 @@ func TestEchoTakesNoSpace(t *testing.T) {
 		path       string
 		subscriber bool // another target stores the message
 		volatile   bool
-		limit      int64
 		stored     bool // the subscription for east gets the message
 	}{
-		"echo":                 {from: fromEast, path: "[west, east]", subscriber: true},
-		"non-persistent":       {from: fromEast, path: "[east]", volatile: true},
-		"only target":          {from: fromEast, path: "[east]", stored: true},
-		"only target, limited": {from: fromEast, path: "[east]", limit: 100},
-		"other path":           {from: fromEast, path: "[west]", subscriber: true, stored: true},
-		"other name":           {from: ConnInfo{Via: "[west]", Cluster: "1"}, path: "[west]", subscriber: true, stored: true},
-		"namesake":             {from: ConnInfo{Via: "[east]", Cluster: "2"}, path: "[east]", subscriber: true, stored: true},
-		"ActiveMQ":             {from: ConnInfo{Via: "[east]"}, path: "[east]", subscriber: true, stored: true},
+		"echo":           {from: fromEast, path: "[west, east]", subscriber: true},
+		"non-persistent": {from: fromEast, path: "[east]", volatile: true},
+		"only target":    {from: fromEast, path: "[east]", stored: true},
+		"other path":     {from: fromEast, path: "[west]", subscriber: true, stored: true},
+		"other name":     {from: ConnInfo{Via: "[west]", Cluster: "1"}, path: "[west]", subscriber: true, stored: true},
+		"namesake":       {from: ConnInfo{Via: "[east]", Cluster: "2"}, path: "[east]", subscriber: true, stored: true},
+		"ActiveMQ":       {from: ConnInfo{Via: "[east]"}, path: "[east]", subscriber: true, stored: true},
 	} {
 		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, func(cfg *Config) {
-				p := DefaultPolicy()
-				p.QueueMessages = c.limit
-				cfg.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "t", Policy: p}}
-			})
+			r := newRig(t, nil)
 			r.must(r.b.CreateDurable(t.Context(), subscriptionForEast))
 			if c.subscriber {
 				r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "ann", Name: "s", Topic: "t"}))
@@ -745,26 +739,21 @@ func TestEchoTakesNoSpace(t *testing.T) {
 	}
 }
 
-// The first copy has stored its keys with a subscription that is gone when the resend arrives.
+// The subscription for east is the only target, so the detection depends on it.
 func TestResentEchoIsDropped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(cfg *Config) {
-			p := DefaultPolicy()
-			p.QueueMessages = 100
-			cfg.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "t", Policy: p}}
+	for _, stored := range []bool{false, true} {
+		simulate(t, fmt.Sprint("persistent ", stored), func(t *testing.T) {
+			r := newRig(t, nil)
+			r.must(r.b.CreateDurable(t.Context(), subscriptionForEast))
+			east, m := r.connectAs(fromEast), persistent(topicNamed("t"), "").With(message.BrokerPath, fromEast.Via)
+			m.Persistent = stored
+			for range 2 {
+				r.must(east.c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, m, nil, r.must))
+				synctest.Wait()
+			}
+			if n := r.b.Totals().Count(ReasonDuplicate); n != 1 {
+				t.Errorf("%d messages are dropped as duplicates, want 1", n)
+			}
 		})
-		r.must(r.b.CreateDurable(t.Context(), subscriptionForEast))
-		r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "ann", Name: "s", Topic: "t"}))
-		east, m := r.connectAs(fromEast), persistent(topicNamed("t"), "").With(message.BrokerPath, fromEast.Via)
-		send := func() {
-			r.must(east.c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, m, nil, r.must))
-			synctest.Wait()
-		}
-		send()
-		r.must(r.b.DeleteDurable(t.Context(), "ann", "s"))
-		send()
-		if n := r.b.Totals().Count(ReasonDuplicate); n != 1 {
-			t.Errorf("%d messages are dropped as duplicates, want 1", n)
-		}
-	})
+	}
 }

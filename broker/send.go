@@ -41,6 +41,7 @@ type outgoing struct {
 	only       *mailbox       // if not nil, the only target; the message is not routed
 	failed     uint32         // failed deliveries at another broker
 	retain     bool           // the message becomes the retained message of its topic
+	omitsEcho  bool           // see omitEchoes
 	tag        requestTag
 	note       *[2]string // owner and name of a note to store with the message, see SendOnce; may be nil
 }

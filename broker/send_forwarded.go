@@ -67,8 +67,7 @@ func (r *refusals) add(to message.Destination, err error) bool {
 }
 
 // omitEchoes keeps a forwarded message out of the subscriptions that lead back to the cluster that has sent it. Their
-// bridges would skip it, and two brokers with full subscriptions for each other would wait forever. The store records
-// duplicate keys only with a message, so subscriptions without a limit keep it if no other target does.
+// bridges would skip it, and two brokers with full subscriptions for each other would wait forever.
 func (c *localConn) omitEchoes(s *outgoing) {
 	if c.bridgeMark == "" || s.only != nil || len(s.topics) == 0 {
 		return
@@ -76,15 +75,15 @@ func (c *localConn) omitEchoes(s *outgoing) {
 	leadsBack := func(b *mailbox) bool {
 		return b.ofBridge() && strings.Contains(strings.TrimSuffix(b.durable.Name, b.durable.Topic), c.bridgeMark)
 	}
-	if !slices.ContainsFunc(s.boxes, leadsBack) || brokerpath.Last(textProperty(s.msg, message.BrokerPath)) != brokerpath.Last(c.info.Via) {
-		return
+	switch {
+	case !slices.ContainsFunc(s.boxes, leadsBack):
+	case brokerpath.Last(textProperty(s.msg, message.BrokerPath)) != brokerpath.Last(c.info.Via):
+	case s.stored > 0 && !slices.ContainsFunc(s.boxes[:s.stored], func(b *mailbox) bool { return !leadsBack(b) }):
+		// The store records duplicate keys only with a message.
+	default:
+		s.dropTargets(leadsBack)
+		s.omitsEcho = true
 	}
-	forKeys := s.stored > 0 && !slices.ContainsFunc(s.boxes[:s.stored], func(b *mailbox) bool { return !leadsBack(b) })
-	if forKeys && c.r.isDuplicate(s) { // the store drops it
-		return
-	}
-	forKeys = forKeys && c.r.usage.subscriptionLimit(s) == nil
-	s.dropTargets(func(b *mailbox) bool { return leadsBack(b) && (!forKeys || b.bounded(true)) })
 }
 
 // sharedKeys relates a forwarded message to the copies that take other routes.
