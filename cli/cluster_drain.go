@@ -63,8 +63,9 @@ whose loss it cannot count.`,
 			}
 			return printResult(c, "%s accepts clients", member)
 		}
-		i := max(slices.IndexFunc(answers, func(st console.Status) bool { return st.Node == member }), 0) // only the member reports its transfer
-		result, err := drainNode(ctx, responders[i], member, &answers[i])
+		i := max(slices.IndexFunc(answers, func(st console.Status) bool { return st.Node == member }), 0)
+		before := ownStatus(ctx, responders[i], member, answers[i])
+		result, err := drainNode(ctx, responders[i], member, &before)
 		printDrainWarnings(ctx, c.OutOrStdout(), responders[i], member, err == nil)
 		if err != nil {
 			return err
@@ -74,7 +75,17 @@ whose loss it cannot count.`,
 	return c
 }
 
-// drainNode drains a member, and fails if that discards messages. before is the status of node before the request.
+// ownStatus returns the status that a member itself reports, because no other has its transfers and warnings. It
+// returns known if that is the member's, or if node cannot forward the request.
+func ownStatus(ctx context.Context, node *console.Client, member string, known console.Status) console.Status {
+	var st console.Status
+	if known.Node == member || node.Ask(ctx, http.MethodGet, "/api/v1/cluster?on="+url.QueryEscape(member), nil, &st) != nil || st.Node != member {
+		return known
+	}
+	return st
+}
+
+// drainNode drains a member, and fails if that discards messages. before is the status before the request.
 func drainNode(ctx context.Context, node *console.Client, member string, before *console.Status) (result string, err error) {
 	if err := node.Ask(ctx, http.MethodPost, "/api/v1/cluster/drain", api.Drain{Node: member}, nil); err != nil {
 		return "", err
@@ -82,6 +93,9 @@ func drainNode(ctx context.Context, node *console.Client, member string, before 
 	st, err := awaitEdge(ctx, node, member, console.EdgeDrained)
 	if err != nil {
 		return "", err
+	}
+	if before.Node == member {
+		st = ownStatus(ctx, node, member, st)
 	}
 	lost, h := int64(drainLoss(&st, member)), st.LastTransfer
 	transferred := st.Node == member && h != nil && (before.LastTransfer == nil || !h.At.Equal(before.LastTransfer.At))
@@ -106,13 +120,13 @@ func drainNode(ctx context.Context, node *console.Client, member string, before 
 // printDrainWarnings prints the warnings about a drain, which only the status of the member itself has. If the member is
 // known to be drained, a missing status is a warning too.
 func printDrainWarnings(ctx context.Context, out io.Writer, node *console.Client, member string, drained bool) {
-	var st console.Status
-	if err := node.Ask(ctx, http.MethodGet, "/api/v1/cluster?on="+url.QueryEscape(member), nil, &st); drained && (err != nil || st.Node != member) {
+	st := ownStatus(ctx, node, member, console.Status{})
+	if drained && st.Node != member {
 		fmt.Fprintf(out, "warning: only %s knows whether it has disconnected clients that were still sending: run quorate cluster status there\n", printable(member))
 		return
 	}
 	for _, note := range st.Notes {
-		if warning, ok := strings.CutPrefix(note, "during the drain: "); ok && st.Node == member {
+		if warning, ok := strings.CutPrefix(note, "during the drain: "); ok {
 			fmt.Fprintln(out, "warning:", printable(warning))
 		}
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -97,6 +99,16 @@ func TestDrainReportsInterruptedSenders(t *testing.T) {
 		}
 		_ = json.NewEncoder(w).Encode(st)
 	})
+	data := serveConsole(t, node)
+	for member, want := range map[string]string{"a": "a is drained", "b": "warning: still sending\nb is drained", "c": "warning: only c knows"} {
+		if out := must(t, "cluster", "drain", member, "--data", data); !strings.HasPrefix(out, want) {
+			t.Errorf("got %q, want %q", out, want)
+		}
+	}
+}
+
+// serveConsole returns a data directory whose socket leads to node.
+func serveConsole(t *testing.T, node http.Handler) string {
 	data := t.TempDir()
 	socket, err := console.Listen(filepath.Join(data, "quorate.sock"))
 	if err != nil {
@@ -104,10 +116,28 @@ func TestDrainReportsInterruptedSenders(t *testing.T) {
 	}
 	server := &http.Server{Handler: node}
 	go func() { _ = server.Serve(socket) }()
-	defer server.Close()
-	for member, want := range map[string]string{"a": "a is drained", "b": "warning: still sending\nb is drained", "c": "warning: only c knows"} {
-		if out := must(t, "cluster", "drain", member, "--data", data); !strings.HasPrefix(out, want) {
-			t.Errorf("got %q, want %q", out, want)
+	t.Cleanup(func() { server.Close() })
+	return data
+}
+
+// Only the drained master knows whether the new term is its own transfer.
+func TestDrainOfTheMasterThroughAnotherNode(t *testing.T) {
+	for name, transfer := range map[string]*console.Handover{"transfer": {At: time.Unix(1, 0)}, "failover": nil} {
+		var drained atomic.Bool
+		data := serveConsole(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			st := console.Status{Node: cmp.Or(r.FormValue("on"), "a"), Master: "b", Term: 1, Members: []console.Member{{Seat: "b", Up: true, Edge: console.EdgeDrained}}}
+			if r.Method == http.MethodPost {
+				drained.Store(true)
+			}
+			if drained.Load() {
+				if st.Master, st.Term = "a", 2; st.Node == "b" {
+					st.LastTransfer = transfer
+				}
+			}
+			_ = json.NewEncoder(w).Encode(st)
+		}))
+		if out, stderr, code := quorate(t, "cluster", "drain", "b", "--data", data); (code == 0) != (transfer != nil) {
+			t.Errorf("after a %s, the command exits with %d: %s%s", name, code, out, stderr)
 		}
 	}
 }
