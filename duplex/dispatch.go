@@ -29,7 +29,6 @@ type Line struct {
 	Held func()
 
 	busy    atomic.Bool // a request has blocked, and a dedicated goroutine handles the queued requests
-	running job         // the queue space that the blocked request takes
 	waiting []job
 }
 
@@ -57,7 +56,6 @@ type Turns struct {
 
 	current      atomic.Pointer[Line] // Line of the reader's current call, if that call may block
 	calls        atomic.Uint64        // number of such calls so far
-	inputSize    atomic.Int64         // bytes of the reader's current request, unless the budget has them
 	timerRunning atomic.Bool          // the timer is left running, because stopping it after each call would dominate the cost
 
 	mu        sync.Mutex
@@ -187,26 +185,14 @@ func (t *Turns) takeOver() {
 	t.mu.Lock()
 	t.timerRunning.Store(false) // before current is read, so that a call that starts now restarts the timer
 	l := t.current.Load()
-	if l == nil || t.closed.Load() {
-		t.mu.Unlock()
-		return
-	}
-	// While another Line is blocked, the request needs queue space. Each session or link could otherwise keep a message in memory.
-	var running job
-	if t.busy > 0 {
-		running.size = int(t.inputSize.Load()) + overhead
-	}
-	if t.timedCall != t.calls.Load() || running.size > 0 && !t.admit(&running) {
+	if l != nil && t.timedCall != t.calls.Load() {
 		t.startTimer()
+		l = nil
+	}
+	if l == nil || t.closed.Load() || !t.current.CompareAndSwap(l, nil) {
 		t.mu.Unlock()
 		return
 	}
-	if !t.current.CompareAndSwap(l, nil) {
-		t.release(running)
-		t.mu.Unlock()
-		return
-	}
-	l.running = running
 	l.busy.Store(true)
 	t.busy++
 	t.reader.Add(1)
@@ -234,8 +220,6 @@ func (t *Turns) limitTurns(m *requestMemory) {
 func (t *Turns) Finish(l *Line) {
 	for {
 		t.mu.Lock()
-		t.release(l.running)
-		l.running = job{}
 		t.changed.Broadcast()
 		if len(l.waiting) == 0 || t.closed.Load() {
 			break
@@ -243,10 +227,11 @@ func (t *Turns) Finish(l *Line) {
 		j := l.waiting[0]
 		l.waiting[0] = job{}
 		l.waiting = l.waiting[1:]
-		if t.limitTurns(j.memory); j.shared || t.busy > 1 { // it may block too
-			l.running = j
+		if j.shared && j.size > Waiting { // it may block too, and so stays charged
+			j.memory = &requestMemory{size: j.size, shared: true}
 		} else {
 			t.release(j)
+			t.limitTurns(j.memory)
 		}
 		t.mu.Unlock()
 		j.handle()

@@ -60,13 +60,11 @@ func (c *Conn[T]) Handle(incomplete int, handle func()) {
 	m := &c.memory
 	size := m.received
 	m.received, c.Turns.input = incomplete, nil
-	c.Turns.inputSize.Store(int64(max(size-incomplete, 0)))
 	if m.input != nil && incomplete <= budget.FreeInput {
 		held := new(&requestMemory{budget: c.Turns.budget.Load(), hold: m.input, size: size})
 		m.input.Watch(nil) // restarts the clock
 		m.input.Watch((*held).yield)
 		m.input, c.Turns.input = nil, held
-		c.Turns.inputSize.Store(0)
 		defer func() { (*held).release() }()
 	}
 	handle()
