@@ -65,6 +65,7 @@ whose loss it cannot count.`,
 		}
 		i := max(slices.IndexFunc(answers, func(st console.Status) bool { return st.Node == member }), 0)
 		before := ownStatus(ctx, responders[i], member, answers[i])
+		before.Term, before.Master = answers[i].Term, answers[i].Master // a stalled member answers only after its failover
 		result, err := drainNode(ctx, responders[i], member, &before)
 		printDrainWarnings(ctx, c.OutOrStdout(), responders[i], member, err == nil)
 		if err != nil {

@@ -122,11 +122,11 @@ func serveConsole(t *testing.T, node http.Handler) string {
 
 // Only the drained master knows whether the new term is its own transfer.
 func TestDrainOfTheMasterThroughAnotherNode(t *testing.T) {
-	for name, transfer := range map[string]*console.Handover{"transfer": {At: time.Unix(1, 0)}, "failover": nil} {
+	for name, transfer := range map[string]*console.Handover{"transfer": {At: time.Unix(1, 0)}, "failover": nil, "stall": nil} {
 		var drained atomic.Bool
 		data := serveConsole(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			st := console.Status{Node: cmp.Or(r.FormValue("on"), "a"), Master: "b", Term: 1, Members: []console.Member{{Seat: "b", Up: true, Edge: console.EdgeDrained}}}
-			if r.Method == http.MethodPost {
+			if r.Method == http.MethodPost || name == "stall" && st.Node == "b" {
 				drained.Store(true)
 			}
 			if drained.Load() {
