@@ -16,7 +16,7 @@ func (u *usage) awaitSpace(ctx context.Context, c *localConn, s *outgoing, size 
 	if l == nil {
 		return nil
 	}
-	b := u.block(c, s.msg.Destination, l, s.mayBeResult())
+	b := u.block(c, s.msg.Destination, l, s)
 	defer b.end()
 	for {
 		changed := u.wait()
@@ -62,7 +62,9 @@ type blockedSend struct {
 	since   time.Time
 	timer   *time.Timer // runs for timeout; nil if the send fails without waiting
 	timeout time.Duration
+	size    int64 // its part of connection.blockedBytes
 	logged  bool
+	excess  bool // see maxBlockedBytes
 	failed  bool // the send was refused, or its connection ended
 }
 
@@ -76,14 +78,27 @@ const resultTimeout = 5 * time.Minute
 // mayBeResult reports whether resultTimeout can apply. A large message holds memory that its queue's consumer may need.
 func (s *outgoing) mayBeResult() bool { return s.noReply && s.msg.Size() <= budget.FreeInput }
 
-// block registers a blocked send, logs a warning and emits the events. For result, see mayBeResult.
-func (u *usage) block(c *localConn, dest message.Destination, why blockReason, result bool) *blockedSend {
+// maxBlockedBytes limits the blocked sends of one connection, each of whose sessions or links can have one. Further sends
+// fail at once, because a node that stopped reading would miss the acknowledgements that free the others.
+const maxBlockedBytes = 128 << 20
+
+// maxUnbudgeted is the size in bytes above which the budget has the memory of a blocked message in every protocol.
+const maxUnbudgeted = 2 * budget.FreeInput
+
+// block registers a blocked request whose first message is s, logs a warning and emits the events.
+func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s *outgoing) *blockedSend {
 	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now(), timeout: u.r.cfg.Limits.SendTimeout}
 	u.mu.Lock()
 	u.blocked[b] = struct{}{}
 	u.mu.Unlock()
+	if size := s.msg.Size(); size <= maxUnbudgeted {
+		b.size = int64(size)
+	}
+	if c.blockedBytes.Add(b.size) > maxBlockedBytes && b.size > 0 {
+		b.timeout, b.excess = 0, true
+	}
 	if b.timeout > 0 {
-		if result && b.timeout == defaultSendTimeout && c.isWorker() && !c.overdue.Load() {
+		if s.mayBeResult() && b.timeout == defaultSendTimeout && c.isWorker() && !c.overdue.Load() {
 			b.timeout = resultTimeout
 		}
 		b.timer = time.NewTimer(b.timeout)
@@ -154,6 +169,8 @@ func (b *blockedSend) refuse() error {
 	}
 	if b.timer != nil {
 		text += fmt.Sprintf("; timed out after %v", b.timeout)
+	} else if b.excess {
+		text += fmt.Sprintf("; the connection already has %d MiB of blocked sends", maxBlockedBytes>>20)
 	}
 	return &Error{Kind: KindResourceLimit, Op: "send", Detail: text, noSpace: true}
 }
@@ -169,6 +186,7 @@ func (b *blockedSend) stop() {
 // end unregisters the blocked send.
 func (b *blockedSend) end() {
 	b.u.blockedCount.Add(-1)
+	b.c.blockedBytes.Add(-b.size)
 	b.u.mu.Lock()
 	delete(b.u.blocked, b)
 	b.u.mu.Unlock()

@@ -402,7 +402,7 @@ func (c *localConn) awaitQueueSpace(op string, inFlight int64, first *outgoing, 
 			return nil, o.named(c.nameOf(o.box)).refuse(op)
 		}
 		if b == nil {
-			b = c.r.usage.block(c, o.box.dest, o, first.mayBeResult())
+			b = c.r.usage.block(c, o.box.dest, o, first)
 		}
 		if b.why = o; !o.policy.ProducerFlowControl {
 			b.stop()

@@ -757,3 +757,29 @@ func TestResentEchoIsDropped(t *testing.T) {
 		})
 	}
 }
+
+func TestBlockedSendsOfAConnectionAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			limitedTo3(func(p *Policy) { p.ProducerFlowControl = true })(c)
+			c.Limits.SendTimeout = time.Minute
+		})
+		c, m := r.connect(""), &message.Message{Destination: queueNamed("small"), Persistent: true, Body: make([]byte, 1<<20)}
+		c.sends(m.Destination, 1, 3)
+		fit := maxBlockedBytes / m.Size()
+		for range 2 { // the timeouts return the bytes
+			refusals := make(chan error, fit+1)
+			for range fit + 1 {
+				go func() { refusals <- c.c.Session().Send(m, nil, nil) }()
+				synctest.Wait()
+			}
+			if n := len(r.b.Blocked()); n != fit || len(refusals) != 1 {
+				t.Fatalf("%d sends are blocked and %d refused, want %d and 1", n, len(refusals), fit)
+			}
+			if err := <-refusals; !strings.Contains(err.Error(), "MiB of blocked sends") {
+				t.Error(err)
+			}
+			time.Sleep(2 * time.Minute)
+		}
+	})
+}

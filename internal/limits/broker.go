@@ -17,6 +17,8 @@ var connections = []Limit{
 		Beyond: "The connection is closed."},
 	{Resource: "Frame or packet", Scope: "connection", Key: "connector.maxFrameSize",
 		Beyond: "The frame is refused."},
+	{Resource: "Blocked sends of up to 2 MiB, one for each session or link", Scope: "connection", Source: "broker.maxBlockedBytes", Unit: Bytes,
+		Beyond: "A further send fails without waiting for space."},
 	{Resource: "Requests queued after a blocked send", Scope: "connection", Source: "duplex.Waiting", Unit: Bytes,
 		Beyond: "The connection uses the shared buffer in the next row."},
 	{Resource: "Requests queued after blocked sends", Scope: "node", Value: BlockedMemory.Base, Unit: Bytes,
