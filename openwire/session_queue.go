@@ -149,7 +149,8 @@ func txKey(tx wire.TransactionID) any {
 }
 
 // maxEndedBranches is the number of ended or prepared XA branches for which a connection remembers
-// the sessionQueue.
+// the sessionQueue, unless it has more sessions. The other branches share the main queue, where a blocked prepare
+// delays the commits that would free its space.
 const maxEndedBranches = 64
 
 // step removes the queue assignment of a transaction that is ending.
@@ -172,7 +173,7 @@ func (s *sessionQueues) step(id any, step wire.TransactionStep) {
 // forgetEnded removes the queue assignments of the branches beyond maxEndedBranches. A busy queue keeps its branches,
 // because it may hold the work of a second session, whose End and commit must not overtake that work.
 func (s *sessionQueues) forgetEnded(busy func(*duplex.Line) bool) {
-	for i := len(s.ended) - maxEndedBranches - 1; i >= 0; i-- {
+	for i := len(s.ended) - max(maxEndedBranches, len(s.sessions)) - 1; i >= 0; i-- {
 		if l := s.txs[s.ended[i]]; l == nil || !busy(&l.Line) {
 			delete(s.txs, s.ended[i])
 			s.ended = slices.Delete(s.ended, i, i+1)

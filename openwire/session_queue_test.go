@@ -91,6 +91,23 @@ func TestBranchesThatEndElsewhere(t *testing.T) {
 	}
 }
 
+func TestEachSessionKeepsAnEndedBranch(t *testing.T) {
+	var s sessionQueues
+	s.init()
+	for i := range int64(2 * maxEndedBranches) {
+		id := branchID(strconv.FormatInt(i, 10))
+		s.sessions[i] = newSessionQueue(nil)
+		s.queueFor(&wire.Message{ProducerID: &wire.ProducerID{SessionID: i}, TransactionID: id})
+		s.queueFor(&wire.TransactionInfo{TransactionID: id, Step: wire.End})
+		s.forgetEnded(func(*duplex.Line) bool { return false })
+	}
+	for i, l := range s.sessions {
+		if s.queueFor(&wire.TransactionInfo{TransactionID: branchID(strconv.FormatInt(i, 10)), Step: wire.Prepare}) != l {
+			t.Fatalf("the prepare of branch %d has left its session's queue", i)
+		}
+	}
+}
+
 // TestResumedBranchKeepsItsQueue resumes a branch, whose last send then waits for its queue to be created
 // while other branches end. The commit must not overtake that send.
 func TestResumedBranchKeepsItsQueue(t *testing.T) { testBranchKeepsItsQueue(t, wire.Begin, "done") }
