@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -218,9 +219,10 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	return nil
 }
 
-// clusterProperties returns the network properties with which a broker detects two neighbours of the same name.
+// clusterProperties returns the network properties with which a broker detects two neighbours of the same name, and the
+// messages that the bridge would skip.
 func (t *Terms) clusterProperties(cluster string) string {
-	text := "quorateCluster=" + cluster + "\n"
+	text := "quorateCluster=" + cluster + "\nquorateMessageTTL=" + strconv.Itoa(t.MessageTTL) + "\n"
 	if t.MessageTTL != 1 || t.ConsumerTTL != 1 {
 		text += "quorateRelays=true\n"
 	}

@@ -201,34 +201,42 @@ func TestReplacementWaitsForAFullTarget(t *testing.T) {
 	l.source.expectDeadLetters(old)
 }
 
-// After an outage, each broker has a full subscription for the other one, which the arriving messages match too.
-func TestFullSubscriptionsInBothDirections(t *testing.T) {
+// After an outage, each broker of a mesh has a full subscription for every other one, which the arriving messages match too.
+func TestFullSubscriptionsInAllDirections(t *testing.T) {
 	t.Parallel()
 	for name, overflow := range map[string]broker.Overflow{"block": broker.DefaultPolicy().Overflow, "drop": broker.OverflowDropOldest} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := broker.DefaultPolicy()
 			p.QueueMessages, p.Overflow = 3, overflow
-			limited := func(name string) *testBroker {
+			var all []*testBroker
+			for _, name := range []string{"east_inbound", "east", "west"} {
 				cfg := broker.Config{Name: name, Limits: broker.Limits{SendTimeout: probeInterval}}
 				cfg.Policies.Entries = []broker.Entry{{Pattern: "t", Policy: p}}
-				return startWith(t, cfg, 0)
+				all = append(all, startWith(t, cfg, 0))
 			}
-			l := link{limited("east_inbound"), limited("east"), false}
-			subs := map[*testBroker]*client.Subscription{l.source: l.source.resume("ann", "t"), l.target: l.target.resume("bob", "t")}
-			l.up(duplex)
-			l.source.awaitBridgeTopics("t")
-			l.target.awaitBridgeTopics("t")
-			l.down()
-			for b, sub := range subs {
-				b.send(b.client(), "/topic/t", numbers(1, 3)...)
-				b.receive(sub, numbers(1, 3)...)
+			connect := func() {
+				for i, b := range all {
+					b.connect(all[(i+1)%len(all)], duplex, func(t *Terms) { t.Static, t.ForceDurable = topics("t"), topics("t") })
+				}
 			}
-			l.source.awaitPending("ann", 0)
-			l.target.awaitPending("bob", 0)
-			l.up(duplex)
+			connect()
+			for _, b := range all {
+				b.await("two open subscriptions", func() bool {
+					return len(slices.DeleteFunc(b.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Durable == nil || d.Consumers == 0 })) == 2
+				})
+			}
+			for _, b := range all {
+				link{source: b}.down()
+			}
+			subs := map[*testBroker]*client.Subscription{}
+			for _, b := range all {
+				b.send(b.client(), "/topic/t", "x", "x", "x")
+				subs[b] = b.consume(b.client(), client.Spec{Destination: "/topic/t"})
+			}
+			connect()
 			for b, sub := range subs {
-				b.receive(sub, numbers(1, 3)...)
+				b.receive(sub, slices.Repeat([]string{"x"}, 6)...)
 			}
 		})
 	}

@@ -427,16 +427,17 @@ func TestChangedConfiguration(t *testing.T) {
 }
 
 // A bridge's durable subscription does not send a message back to the broker that the message came
-// from. It stores such a message if no other subscription does, and counts it as skipped.
+// from. Such a message is counted as skipped.
 func TestSkippedMessagesAreCounted(t *testing.T) {
 	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.subscribe("ann", "t", wire.ConsumerInfo{})
-	far.subscribe("bob", "t", wire.ConsumerInfo{Selector: "FALSE"})
+	far.subscribe("bob", "t", wire.ConsumerInfo{})
 	near.connect(far, duplex)
 	near.awaitBridgeTopics("t")
 	far.awaitBridgeTopics("t")
 	near.send(near.client(), "/topic/t", numbers(1, 3)...)
+	far.awaitPending("bob", 3)
 	far.await("three skipped messages", func() bool {
 		return slices.ContainsFunc(far.Broker.Destinations(), func(d broker.DestinationStats) bool {
 			return d.Durable != nil && isBridgeSubscription(d.Durable.Name) && d.Balance.Count(broker.ReasonSkipped) == 3

@@ -232,9 +232,10 @@ type ConnInfo struct {
 	DuplexName, DuplexURL string
 
 	// Cluster distinguishes Quorate brokers with the same Via, and may be empty. Relays means that their bridge
-	// forwards messages for more than one hop.
-	Cluster string
-	Relays  bool
+	// forwards messages or demand for more than one hop. MessageTTL is that of the bridge, or 0 if it is unknown.
+	Cluster    string
+	Relays     bool
+	MessageTTL int
 
 	// StopsAtLimit means that the protocol closes the connection when a limit refuses a message, so
 	// that no later message overtakes it. An edge pipelines sends, so the master must refuse them too.

@@ -77,7 +77,7 @@ type connection struct {
 	formerID, formerClient string // see precede
 
 	bridgeUser  string // see clientKey
-	bridgeMark  string // the part of a subscription's name that identifies the Quorate cluster behind a bridge, or ""
+	clusterMark string // the part of a subscription's name that identifies the Quorate cluster behind a bridge, or ""
 	scheduledBy string // the propOwner of an internal connection without permissions
 
 	unackedBytes atomic.Int64 // see countUnacked

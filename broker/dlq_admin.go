@@ -386,7 +386,7 @@ func (r *master) subscriptionNamed(m *message.Message) *mailbox {
 	if b == nil {
 		b = reg.bridgeSuccessor(subscriberOf(name), m)
 	}
-	if b != nil && b.isOriginOf(m) && !b.exceedsBridgeTTL(m) && !slices.Contains(reg.backfilling, b) && b.admitRetry() {
+	if b != nil && b.isOriginOf(m) && !exceedsTTL(pathOf(m), b.namedTTL()) && !slices.Contains(reg.backfilling, b) && b.admitRetry() {
 		return b
 	}
 	return nil

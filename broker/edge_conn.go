@@ -78,7 +78,7 @@ func (e *Edge) newConn(info ConnInfo, p *principal, out Outlet) *edgeLine {
 	ec.main = c
 	ec.login = relaywire.Login{
 		ID: info.ID, Protocol: info.Protocol, ClientID: info.ClientID, User: info.User, Remote: info.Remote, Via: info.Via, Record: c.userRecord(),
-		DuplexName: info.DuplexName, DuplexURL: info.DuplexURL, Cluster: info.Cluster, Relays: info.Relays,
+		DuplexName: info.DuplexName, DuplexURL: info.DuplexURL, Cluster: info.Cluster, Relays: info.Relays, MessageTTL: info.MessageTTL,
 		Steal: info.Steal, StopsAtLimit: info.StopsAtLimit, Resumes: info.Resumes, MaxConsumers: info.MaxConsumers, MaxProducers: info.MaxProducers,
 	}
 	_, ec.login.Drainer = out.(Drainer)

@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -695,67 +694,6 @@ func TestCopyReportsDeletedSource(t *testing.T) {
 		r.must(r.b.Purge(t.Context(), "small"))
 		time.Sleep(time.Second)
 	})
-}
-
-var (
-	fromEast            = ConnInfo{Via: "[east]", Cluster: "1"}
-	subscriptionForEast = store.Subscription{Client: "NC_east_inbound_hub", Name: bridgePrefix + "hub_@" + brokerpath.Mark("1", "east") + "_t", Topic: "t"}
-)
-
-func TestEchoTakesNoSpace(t *testing.T) {
-	for name, c := range map[string]struct {
-		from       ConnInfo
-		path       string
-		subscriber bool // another target stores the message
-		volatile   bool
-		stored     bool // the subscription for east gets the message
-	}{
-		"echo":           {from: fromEast, path: "[west, east]", subscriber: true},
-		"non-persistent": {from: fromEast, path: "[east]", volatile: true},
-		"only target":    {from: fromEast, path: "[east]", stored: true},
-		"other path":     {from: fromEast, path: "[west]", subscriber: true, stored: true},
-		"other name":     {from: ConnInfo{Via: "[west]", Cluster: "1"}, path: "[west]", subscriber: true, stored: true},
-		"namesake":       {from: ConnInfo{Via: "[east]", Cluster: "2"}, path: "[east]", subscriber: true, stored: true},
-		"ActiveMQ":       {from: ConnInfo{Via: "[east]"}, path: "[east]", subscriber: true, stored: true},
-	} {
-		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, nil)
-			r.must(r.b.CreateDurable(t.Context(), subscriptionForEast))
-			if c.subscriber {
-				r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "ann", Name: "s", Topic: "t"}))
-			}
-			r.connect("").sends(topicNamed("t"), 1, 1)
-			m := persistent(topicNamed("t"), "").With(message.BrokerPath, c.path)
-			m.Persistent = !c.volatile
-			r.must(r.connectAs(c.from).trySend(m, nil))
-			synctest.Wait()
-			if n := r.b.current().recipient(subscriptionForEast.Client, subscriptionForEast.Name).pending(); n == 2 != c.stored {
-				t.Errorf("the subscription for east has %d messages", n)
-			}
-			if c.subscriber && r.b.current().recipient("ann", "s").pending() != 2 {
-				t.Error("the subscriber has missed the message")
-			}
-		})
-	}
-}
-
-// The subscription for east is the only target, so the detection depends on it.
-func TestResentEchoIsDropped(t *testing.T) {
-	for _, stored := range []bool{false, true} {
-		simulate(t, fmt.Sprint("persistent ", stored), func(t *testing.T) {
-			r := newRig(t, nil)
-			r.must(r.b.CreateDurable(t.Context(), subscriptionForEast))
-			east, m := r.connectAs(fromEast), persistent(topicNamed("t"), "").With(message.BrokerPath, fromEast.Via)
-			m.Persistent = stored
-			for range 2 {
-				r.must(east.c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, m, nil, r.must))
-				synctest.Wait()
-			}
-			if n := r.b.Totals().Count(ReasonDuplicate); n != 1 {
-				t.Errorf("%d messages are dropped as duplicates, want 1", n)
-			}
-		})
-	}
 }
 
 func TestBlockedSendsOfAConnectionAreLimited(t *testing.T) {

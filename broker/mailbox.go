@@ -101,8 +101,9 @@ type mailbox struct {
 
 	afterEmptyPull atomic.Uint64 // the first sequence number after the last empty pull; 0: none
 	retryGate      retryGate
-	noLocalChanged atomic.Bool            // see Subscription.SetNoLocal
-	omitsClient    atomic.Pointer[string] // the counterpart of noLocalChanged for a queue; see Subscription.SetNoLocal
+	bridgeReach    atomic.Pointer[bridgeReach] // nil unless a bridge to Quorate was the last consumer in this term
+	noLocalChanged atomic.Bool                 // see Subscription.SetNoLocal
+	omitsClient    atomic.Pointer[string]      // the counterpart of noLocalChanged for a queue; see Subscription.SetNoLocal
 }
 
 func (b *mailbox) limits() queue.Limits {

@@ -200,7 +200,7 @@ func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*localConn, e
 		c.bridgeUser = c.userRecord()
 	}
 	if info.Via != "" && info.Cluster != "" {
-		c.bridgeMark = "_@" + brokerpath.Mark(info.Cluster, brokerpath.Last(info.Via))
+		c.clusterMark = "_@" + brokerpath.Mark(info.Cluster, brokerpath.Last(info.Via))
 	}
 	c.room = queue.NewByteBudget(maxUnwritten, c.reopened)
 	c.ctx, c.cancel = context.WithCancel(r.ctx)

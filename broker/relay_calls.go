@@ -192,7 +192,7 @@ func (rc *relayConn) open(l relaywire.Login, isNew bool) error {
 	info := ConnInfo{
 		ID: l.ID, Protocol: l.Protocol, ClientID: l.ClientID, Steal: l.Steal && isNew, User: l.User, Remote: l.Remote, Via: l.Via,
 		MaxConsumers: l.MaxConsumers, MaxProducers: l.MaxProducers, Node: rc.rl.node, Resumes: l.Resumes, StopsAtLimit: l.StopsAtLimit, DuplexName: l.DuplexName, DuplexURL: l.DuplexURL,
-		Cluster: l.Cluster, Relays: l.Relays,
+		Cluster: l.Cluster, Relays: l.Relays, MessageTTL: l.MessageTTL,
 	}
 	if rc.login = l; isNew {
 		info.Gone = rc.rl.ctx.Done()

@@ -41,7 +41,6 @@ type outgoing struct {
 	only       *mailbox       // if not nil, the only target; the message is not routed
 	failed     uint32         // failed deliveries at another broker
 	retain     bool           // the message becomes the retained message of its topic
-	omitsEcho  bool           // see omitEchoes
 	tag        requestTag
 	note       *[2]string // owner and name of a note to store with the message, see SendOnce; may be nil
 }
@@ -274,7 +273,6 @@ func (c *localConn) admit(op string, by *principal, sends []outgoing, acks []*ac
 	var disk, logged, copies int64
 	for i := range sends {
 		s := &sends[i]
-		c.omitEchoes(s)
 		if err := c.checkKeepable(op, s); err != nil {
 			return a, err
 		}
@@ -412,13 +410,12 @@ func (c *localConn) confirmTargets(op string, s *outgoing, room *reservation) er
 	if err := c.refreshRoute(op, s); err != nil {
 		return err
 	}
-	c.omitEchoes(s) // the route may be new
 	if s.wide() {
 		if err := c.r.activate(c.ctx, fmt.Sprintf("%s to more than %d queues and subscriptions", op, feature.Width()), feature.WideFanOut); err != nil {
 			return c.closedError(err)
 		}
 	}
-	room.needFor(s)
+	room.needFor(s, c)
 	return nil
 }
 
@@ -653,7 +650,7 @@ func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 				continue
 			}
 			box.enqueued(s.msg, s.missing > 0, out.Seqs[i], from, now)
-			if many && s.failed == 0 && box.stats.consumers.Load() == 0 {
+			if many && s.failed == 0 && box.stats.consumers.Load() == 0 && !box.ofBridge() {
 				put(&offline, box.shard, append(offline[box.shard], storedCopy{box, s.lane(i), uint64(out.Seqs[i])}))
 				continue
 			}

@@ -263,11 +263,8 @@ func (f *forwardedKeys) knows(k forwardedKey) bool {
 	return ok
 }
 
-// onlyPublished reports whether the route of a message has no queue or durable subscription.
-func (s *outgoing) onlyPublished() bool { return len(s.boxes) == 0 && !s.omitsEcho }
-
 func (s *outgoing) forwardedKey() (k forwardedKey, ok bool) {
-	if s.onlyPublished() {
+	if len(s.boxes) == 0 {
 		return k, false
 	}
 	return s.producer.forwardedKey()
@@ -337,7 +334,7 @@ type publishedKeys struct{ forwardedKeys }
 
 // audit returns the topicAudit of a message that is about to be published.
 func (f *publishedKeys) audit(s *outgoing) *topicAudit {
-	if k, ok := s.producer.forwardedKey(); ok && s.onlyPublished() {
+	if k, ok := s.producer.forwardedKey(); ok && len(s.boxes) == 0 {
 		if first, known := f.loadOrStore(digestOf(string(k[:])+s.msg.Destination.String(), 0), lastSubSerial.Load()); known {
 			return &topicAudit{earlierCopy: first}
 		}

@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/access"
-	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/orphan"
 	"github.com/quorate/quorate/internal/wildcard"
@@ -64,26 +63,6 @@ func (r *refusals) add(to message.Destination, err error) bool {
 	put(&r.last, to, err)
 	r.bytes += refusalOverhead + 2*len(to.Name)
 	return r.bytes <= maxRefusedBytes
-}
-
-// omitEchoes keeps a forwarded message out of the subscriptions that lead back to the cluster that has sent it. Their
-// bridges would skip it, and two brokers with full subscriptions for each other would wait forever.
-func (c *localConn) omitEchoes(s *outgoing) {
-	if c.bridgeMark == "" || s.only != nil || len(s.topics) == 0 {
-		return
-	}
-	leadsBack := func(b *mailbox) bool {
-		return b.ofBridge() && strings.Contains(strings.TrimSuffix(b.durable.Name, b.durable.Topic), c.bridgeMark)
-	}
-	switch {
-	case !slices.ContainsFunc(s.boxes, leadsBack):
-	case brokerpath.Last(textProperty(s.msg, message.BrokerPath)) != brokerpath.Last(c.info.Via):
-	case s.stored > 0 && !slices.ContainsFunc(s.boxes[:s.stored], func(b *mailbox) bool { return !leadsBack(b) }):
-		// The store records duplicate keys only with a message.
-	default:
-		s.dropTargets(leadsBack)
-		s.omitsEcho = true
-	}
 }
 
 // sharedKeys relates a forwarded message to the copies that take other routes.

@@ -44,6 +44,7 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 	if err != nil {
 		return err
 	}
+	box.noteBridge(c)
 	s.prefetch(box.policy().DurableTopicPrefetch)
 	s.attach(s.newSource(box))
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/url"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/quorate/quorate/internal/brokerpath"
@@ -50,6 +51,8 @@ func (c *connection) handleBrokerInfo(info *wire.BrokerInfo) {
 			c.remoteCluster = value
 		case name == "quorateRelays":
 			c.remoteRelays = true
+		case name == "quorateMessageTTL":
+			c.remoteTTL, _ = strconv.Atoi(value) // 0 means unknown
 		case name == "quorateQueues":
 			c.queueFilter, _ = url.QueryUnescape(value) // without a filter, the bridge returns the messages
 		}

@@ -42,6 +42,7 @@ type connection struct {
 	identified        sync.Once
 	remoteCluster     string // see broker.ConnInfo.Cluster
 	remoteRelays      bool
+	remoteTTL         int
 	remoteBrokerPath  string // ID of that broker, in the format of message.BrokerPath
 	duplex            bool   // the remote broker also wants to receive messages
 	duplexName        string // see broker.ConnInfo

@@ -44,7 +44,7 @@ func (c *connection) connect(info *wire.ConnectionInfo) error {
 	c.base = c.opt.Now().UnixNano()
 	bc, err := c.broker.Connect(broker.ConnInfo{
 		ID: c.id.Value, Protocol: "openwire+" + strconv.Itoa(int(c.agreed.Version)), ClientID: c.clientID, User: user, Password: info.Password, TLS: sslcontext.StateOf(c.conn),
-		DuplexName: c.duplexName, DuplexURL: c.duplexURL, Cluster: c.remoteCluster, Relays: c.remoteRelays,
+		DuplexName: c.duplexName, DuplexURL: c.duplexURL, Cluster: c.remoteCluster, Relays: c.remoteRelays, MessageTTL: c.remoteTTL,
 		Remote: c.remote, Via: c.remoteBrokerPath, Steal: c.opt.Steal, Gone: c.Over, Resumes: c.failover, MaxConsumers: c.opt.MaxConsumers, MaxProducers: c.opt.MaxProducers,
 	}, c)
 	if err != nil {

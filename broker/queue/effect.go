@@ -93,11 +93,12 @@ const (
 	Rejected         // rejected by its consumer
 	Overflow         // the queue was full
 	AfterPurge       // see Machine.PurgeStored
+	Skipped          // see Entry.Skipped
 )
 
 // String returns the name of the cause in lower case.
 func (c Cause) String() string {
-	return [...]string{"", "expired", "exhausted", "rejected", "overflow", "purged"}[c]
+	return [...]string{"", "expired", "exhausted", "rejected", "overflow", "purged", "skipped"}[c]
 }
 
 // An Effect is an action that a Machine asks its caller to perform. Effects must be performed in

@@ -108,11 +108,12 @@ func (m *Machine) arrive(e *Entry) bool {
 		if loaded := m.window.list[i]; e.Count > loaded.Count { // the count of a migrated message is logged after the message
 			loaded.Count, loaded.Redelivered, loaded.Inherited = e.Count, true, false
 		}
-		if loaded := m.window.list[i]; loaded.state.waiting() && m.oversized(e) {
+		if loaded := m.window.list[i]; loaded.state.waiting() && m.dropsOnArrival(e) {
+			loaded.Skipped = e.Skipped
 			m.dropExcess(loaded)
 		}
 		return false
-	case m.oversized(e):
+	case m.dropsOnArrival(e):
 		m.insertAt(i, e)
 		m.dropExcess(e)
 		return true
@@ -146,7 +147,7 @@ func (m *Machine) arrive(e *Entry) bool {
 func (m *Machine) ArriveVolatile(e *Entry) {
 	m.sub++
 	e.Seq, e.Sub, e.Volatile = m.tail, m.sub, true
-	if m.oversized(e) {
+	if m.dropsOnArrival(e) {
 		m.insert(e)
 		m.dropExcess(e)
 		return

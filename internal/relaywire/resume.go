@@ -12,6 +12,7 @@ type Login struct {
 	Record                                    string // see access.Identity.Record; empty if the edge has no access control
 	DuplexName, DuplexURL, Cluster            string `cbor:",omitempty"`
 	Relays                                    bool   `cbor:",omitempty"`
+	MessageTTL                                int    `cbor:",omitempty"`
 	FormerID, FormerClientID                  string `cbor:",omitempty"` // of a connection whose sends outlive it
 	Steal, Resumes                            bool
 	StopsAtLimit                              bool

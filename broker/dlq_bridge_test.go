@@ -1,0 +1,148 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/internal/brokerpath"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+var (
+	bridgeToEast = ConnInfo{Via: "[east]", Cluster: "1", MessageTTL: 1}
+	bridgeToWest = ConnInfo{Via: "[west]", Cluster: "2", MessageTTL: 1}
+)
+
+// A fullBridge is a broker whose subscription for the broker east has its limit of three messages.
+type fullBridge struct {
+	*rig
+	sub store.Subscription
+}
+
+func newFullBridge(t *testing.T, overflow Overflow, scope string) fullBridge {
+	r := newRig(t, func(c *Config) {
+		c.Limits.SendTimeout = time.Minute
+		c.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "t", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 3, overflow })}}
+	})
+	f := fullBridge{r, store.Subscription{Client: "NC_east_inbound_hub", Name: bridgePrefix + "hub_@" + brokerpath.Mark("1", "east") + scope + "_t", Topic: "t"}}
+	r.must(r.b.CreateDurable(t.Context(), f.sub))
+	r.connect("").sends(topicNamed("t"), 1, 3)
+	return f
+}
+
+// open opens the subscription like a bridge.
+func (f fullBridge) open(info ConnInfo) *client {
+	info.ClientID = f.sub.Client
+	c := f.connectAs(info)
+	c.subscribe(Spec{Destination: topicNamed("t"), DurableName: f.sub.Name, Prefetch: 10})
+	return c
+}
+
+func forwardedOver(path string) *message.Message {
+	return persistent(topicNamed("t"), "forwarded").With(message.BrokerPath, path)
+}
+
+func TestSkippedMessageTakesNoSpace(t *testing.T) {
+	withTTL := func(ttl int) ConnInfo { return ConnInfo{Via: "[east]", Cluster: "1", MessageTTL: ttl} }
+	for name, c := range map[string]struct {
+		consumers []ConnInfo // the earlier consumers of the subscription
+		scope     string
+		from      ConnInfo
+		path      string
+		skipped   bool
+	}{
+		"echo":                    {from: bridgeToEast, path: "[west, east]", skipped: true},
+		"other path":              {from: bridgeToEast, path: "[west]"},
+		"other name":              {from: ConnInfo{Via: "[west]", Cluster: "1"}, path: "[west]"},
+		"namesake":                {from: ConnInfo{Via: "[east]", Cluster: "2"}, path: "[east]"},
+		"ActiveMQ":                {from: ConnInfo{Via: "[east]"}, path: "[east]"},
+		"no consumer yet":         {from: bridgeToWest, path: "[west]"},
+		"beyond the TTL":          {consumers: []ConnInfo{bridgeToEast}, from: bridgeToWest, path: "[west]", skipped: true},
+		"from ActiveMQ":           {consumers: []ConnInfo{bridgeToEast}, from: ConnInfo{Via: "[west]"}, path: "[west]", skipped: true},
+		"no path":                 {consumers: []ConnInfo{bridgeToEast}, from: bridgeToWest},
+		"no bridge":               {consumers: []ConnInfo{bridgeToEast}, path: "[west]"},
+		"raised TTL":              {consumers: []ConnInfo{bridgeToEast, withTTL(2)}, from: bridgeToWest, path: "[west]"},
+		"beyond the raised TTL":   {consumers: []ConnInfo{withTTL(2)}, from: bridgeToWest, path: "[north, west]", skipped: true},
+		"lowered TTL":             {consumers: []ConnInfo{bridgeToEast}, scope: "_@h2", from: bridgeToWest, path: "[west]"},
+		"formerly unlimited":      {consumers: []ConnInfo{bridgeToEast}, scope: "_@h-1", from: bridgeToWest, path: "[west]"},
+		"unlimited":               {consumers: []ConnInfo{withTTL(-1)}, from: bridgeToWest, path: "[north, west]"},
+		"unknown TTL":             {consumers: []ConnInfo{withTTL(0)}, from: bridgeToWest, path: "[west]"},
+		"around a ring":           {consumers: []ConnInfo{withTTL(-1)}, from: bridgeToWest, path: "[east, west]", skipped: true},
+		"consumer has no mark":    {consumers: []ConnInfo{bridgeToWest}, from: bridgeToWest, path: "[west]"},
+		"earlier release is back": {consumers: []ConnInfo{bridgeToEast, {Via: "[east]"}}, from: bridgeToWest, path: "[west]"},
+	} {
+		for _, overflow := range []Overflow{DefaultPolicy().Overflow, OverflowDropOldest} {
+			for _, stored := range []bool{true, false} {
+				simulate(t, fmt.Sprint(name, " ", overflow, " persistent ", stored), func(t *testing.T) {
+					f := newFullBridge(t, overflow, c.scope)
+					for _, info := range c.consumers {
+						f.open(info).c.Close()
+						synctest.Wait()
+					}
+					m := forwardedOver(c.path)
+					m.Persistent = stored
+					refused := f.connectAs(c.from).c.Send(m, nil, f.must) != nil
+					synctest.Wait()
+					totals := f.b.Totals()
+					if tookSpace := refused || totals.Count(ReasonQueueFull) > 0; tookSpace == c.skipped || totals.Count(ReasonSkipped) == 1 != c.skipped {
+						t.Errorf("refused: %v, %d messages are displaced and %d skipped", refused, totals.Count(ReasonQueueFull), totals.Count(ReasonSkipped))
+					}
+					if n := f.b.current().recipient(f.sub.Client, f.sub.Name).pending(); n != 3 {
+						t.Errorf("the subscription has %d messages, want 3", n)
+					}
+				})
+			}
+		}
+	}
+}
+
+// The store counts the messages of a burst before the shard sees them.
+func TestSkippedBurstDisplacesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFullBridge(t, OverflowDropOldest, "")
+		east := f.connectAs(bridgeToEast)
+		for range 2000 {
+			f.must(east.c.Send(forwardedOver("[east]"), nil, f.must))
+		}
+		synctest.Wait()
+		f.open(bridgeToEast).expect("1", "2", "3")
+	})
+}
+
+func TestBridgeReleasesTheSendsThatItWouldSkip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, sent := newFullBridge(t, DefaultPolicy().Overflow, ""), make(chan error, 1)
+		go func() { sent <- f.connectAs(bridgeToWest).c.Send(forwardedOver("[west]"), nil, f.must) }()
+		if synctest.Wait(); len(sent) > 0 {
+			t.Fatal("the send has not waited: ", <-sent)
+		}
+		f.open(bridgeToEast).expect("1", "2", "3")
+		if synctest.Wait(); len(sent) == 0 {
+			t.Fatal("the send is still blocked")
+		}
+		f.must(<-sent)
+	})
+}
+
+// The subscription for east is the only target, so the detection depends on it.
+func TestResentEchoIsDropped(t *testing.T) {
+	for _, stored := range []bool{false, true} {
+		simulate(t, fmt.Sprint("persistent ", stored), func(t *testing.T) {
+			f, m := newFullBridge(t, DefaultPolicy().Overflow, ""), forwardedOver("[east]")
+			m.Persistent = stored
+			for i := range 2 {
+				if i > 0 && stored {
+					f.failover()
+				}
+				f.must(f.connectAs(bridgeToEast).c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, m, nil, f.must))
+				synctest.Wait()
+			}
+			if n := f.b.Totals().Count(ReasonDuplicate); n != 1 {
+				t.Errorf("%d messages are dropped as duplicates, want 1", n)
+			}
+		})
+	}
+}
