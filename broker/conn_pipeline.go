@@ -18,7 +18,7 @@ type pipeline struct {
 	mu       sync.Mutex
 	ops      []*op
 	head     int // index of the next op whose callback is due
-	acted    int // index of the next op whose effect is due; never less than head
+	acted    int // index of the next op whose effect is due or running; never less than head
 	draining bool
 	err      error // the first refused or unknown outcome, which also fails all later requests [M11]
 
@@ -133,7 +133,7 @@ func (p *pipeline) add(o *op) {
 func (p *pipeline) applyEffects() {
 	p.effects.Lock()
 	defer p.effects.Unlock()
-	for o := p.nextEffect(); o != nil; o = p.nextEffect() {
+	for o := p.nextEffect(false); o != nil; o = p.nextEffect(true) {
 		if o.err == nil && o.local != nil {
 			o.local()
 		}
@@ -141,13 +141,16 @@ func (p *pipeline) applyEffects() {
 	}
 }
 
-// nextEffect advances to the next ready request that has an effect, and returns it or nil.
-func (p *pipeline) nextEffect() *op {
+// nextEffect advances to the next ready request that has an effect, and returns it or nil. applied means that the
+// previous result has had its effect. Only then may another goroutine run that request's callback.
+func (p *pipeline) nextEffect(applied bool) *op {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for p.acted < len(p.ops) && p.ops[p.acted].ready {
-		o := p.ops[p.acted]
+	if applied {
 		p.acted++
+	}
+	for ; p.acted < len(p.ops) && p.ops[p.acted].ready; p.acted++ {
+		o := p.ops[p.acted]
 		o.countUnlogged(-1)
 		if p.err != nil {
 			o.err = p.err

@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/store"
 )
@@ -99,4 +101,24 @@ func TestOrderAcrossKindsWhileAnotherCompletes(t *testing.T) {
 	}
 	b.subscribe(Spec{Destination: q})
 	b.expect("0", "1", "2", "3")
+}
+
+// One goroutine runs the callback of a request while another applies the effect of the next one.
+func TestCallbackFollowsItsEffect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, endCallback, endEffect := &localConn{}, make(chan struct{}), make(chan struct{})
+		var confirmed atomic.Bool
+		go c.submit(&op{done: func(error) { <-endCallback }})
+		synctest.Wait()
+		go c.submit(&op{local: func() { <-endEffect }, done: func(error) { confirmed.Store(true) }})
+		synctest.Wait()
+		close(endCallback)
+		if synctest.Wait(); confirmed.Load() {
+			t.Error("the request is confirmed before its effect")
+		}
+		close(endEffect)
+		if synctest.Wait(); !confirmed.Load() {
+			t.Error("the request is not confirmed")
+		}
+	})
 }
