@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 )
 
@@ -62,9 +63,9 @@ type blockedSend struct {
 	since   time.Time
 	timer   *time.Timer // runs for timeout; nil if the send fails without waiting
 	timeout time.Duration
-	size    int64 // its part of connection.blockedBytes
+	size    int64 // its part of the blockedBytes of u and c
 	logged  bool
-	excess  bool // see maxBlockedBytes
+	excess  bool // see ownBlockedBytes
 	failed  bool // the send was refused, or its connection ended
 }
 
@@ -78,9 +79,10 @@ const resultTimeout = 5 * time.Minute
 // mayBeResult reports whether resultTimeout can apply. A large message holds memory that its queue's consumer may need.
 func (s *outgoing) mayBeResult() bool { return s.noReply && s.msg.Size() <= budget.FreeInput }
 
-// maxBlockedBytes limits the blocked sends of one connection, each of whose sessions or links can have one. Further sends
-// fail at once, because a node that stopped reading would miss the acknowledgements that free the others.
-const maxBlockedBytes = 128 << 20
+// ownBlockedBytes is what the blocked sends of a connection may hold although those of all connections exceed
+// limits.BlockedSendMemory. Each session or link can have one. Further sends fail at once, because a node that
+// stopped reading would miss the acknowledgements that free the others.
+const ownBlockedBytes = 4 << 20
 
 // maxUnbudgeted is the size in bytes above which the budget has the memory of a blocked message in every protocol.
 const maxUnbudgeted = 2 * budget.FreeInput
@@ -94,7 +96,8 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s
 	if size := s.msg.Size(); size <= maxUnbudgeted {
 		b.size = int64(size)
 	}
-	if c.blockedBytes.Add(b.size) > maxBlockedBytes && b.size > 0 {
+	own, all := c.blockedBytes.Add(b.size), u.blockedBytes.Add(b.size)
+	if b.size > 0 && own > ownBlockedBytes && all > u.r.share(limits.BlockedSendMemory) {
 		b.timeout, b.excess = 0, true
 	}
 	if b.timeout > 0 {
@@ -170,7 +173,7 @@ func (b *blockedSend) refuse() error {
 	if b.timer != nil {
 		text += fmt.Sprintf("; timed out after %v", b.timeout)
 	} else if b.excess {
-		text += fmt.Sprintf("; the connection already has %d MiB of blocked sends", maxBlockedBytes>>20)
+		text += fmt.Sprintf("; the broker already has %d MiB of blocked sends, and over %d MiB from this connection", b.u.r.share(limits.BlockedSendMemory)>>20, ownBlockedBytes>>20)
 	}
 	return &Error{Kind: KindResourceLimit, Op: "send", Detail: text, noSpace: true}
 }
@@ -187,6 +190,7 @@ func (b *blockedSend) stop() {
 func (b *blockedSend) end() {
 	b.u.blockedCount.Add(-1)
 	b.c.blockedBytes.Add(-b.size)
+	b.u.blockedBytes.Add(-b.size)
 	b.u.mu.Lock()
 	delete(b.u.blocked, b)
 	b.u.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -696,7 +697,7 @@ func TestCopyReportsDeletedSource(t *testing.T) {
 	})
 }
 
-func TestBlockedSendsOfAConnectionAreLimited(t *testing.T) {
+func TestBlockedSendsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			limitedTo3(func(p *Policy) { p.ProducerFlowControl = true })(c)
@@ -704,19 +705,22 @@ func TestBlockedSendsOfAConnectionAreLimited(t *testing.T) {
 		})
 		c, m := r.connect(""), &message.Message{Destination: queueNamed("small"), Persistent: true, Body: make([]byte, 1<<20)}
 		c.sends(m.Destination, 1, 3)
-		fit := maxBlockedBytes / m.Size()
-		for range 2 { // the timeouts return the bytes
-			refusals := make(chan error, fit+1)
+		fill := func(c *client, fit int) {
+			refusals, earlier := make(chan error, fit+1), len(r.b.Blocked())
 			for range fit + 1 {
 				go func() { refusals <- c.c.Session().Send(m, nil, nil) }()
 				synctest.Wait()
 			}
-			if n := len(r.b.Blocked()); n != fit || len(refusals) != 1 {
+			if n := len(r.b.Blocked()) - earlier; n != fit || len(refusals) != 1 {
 				t.Fatalf("%d sends are blocked and %d refused, want %d and 1", n, len(refusals), fit)
 			}
 			if err := <-refusals; !strings.Contains(err.Error(), "MiB of blocked sends") {
 				t.Error(err)
 			}
+		}
+		for range 2 { // the timeouts return the bytes
+			fill(c, int(limits.BlockedSendMemory.Base)/m.Size())
+			fill(r.connect(""), ownBlockedBytes/m.Size())
 			time.Sleep(2 * time.Minute)
 		}
 	})

@@ -38,6 +38,7 @@ var (
 	SessionMemory     = Share{"persistent MQTT sessions, within the limit for destinations", 96 << 20, shrinks | grows, ""}
 	RetainedMemory    = Share{"names of retained messages, within the limit for destinations", 32 << 20, shrinks | grows, ""}
 	TransactionMemory = Share{"open transactions", 128 << 20, shrinks, "usage.transactionLimit"}
+	BlockedSendMemory = Share{"blocked sends of up to 2 MiB", 128 << 20, shrinks, ""}
 	BlockedMemory     = Share{"requests behind blocked sends", 128 << 20, shrinks, ""}
 	DeliveryMemory    = Share{"unacknowledged or suspended deliveries, for each connection", 128 << 20, shrinks, ""}
 	UnsettledMemory   = Share{"unsettled non-persistent deliveries, for each AMQP connection", 64 << 20, shrinks, ""}
@@ -72,7 +73,7 @@ var Buffers = []Share{
 // typical node uses a small part of each, and dividing the memory among them would refuse workloads
 // that need much of only one.
 var Ceilings = []Share{
-	ObjectMemory, ConnectionMemory, SessionMemory, RetainedMemory, TransactionMemory, BlockedMemory,
+	ObjectMemory, ConnectionMemory, SessionMemory, RetainedMemory, TransactionMemory, BlockedSendMemory, BlockedMemory,
 	DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
 	AdvisoryMemory, PermissionMemory, AppendMemory, BulkMemory, BridgeMemory, ConversionMemory, HeaderMemory,
 }
