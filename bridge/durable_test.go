@@ -426,18 +426,17 @@ func TestChangedConfiguration(t *testing.T) {
 	}
 }
 
-// A bridge's durable subscription does not send a message back to the broker that the message came
-// from. Such a message is counted as skipped.
+// A bridge's wildcard subscription also stores the excluded topics, and counts their messages as skipped.
 func TestSkippedMessagesAreCounted(t *testing.T) {
 	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
-	near.subscribe("ann", "t", wire.ConsumerInfo{})
-	far.subscribe("bob", "t", wire.ConsumerInfo{})
-	near.connect(far, duplex)
-	near.awaitBridgeTopics("t")
-	far.awaitBridgeTopics("t")
-	near.send(near.client(), "/topic/t", numbers(1, 3)...)
-	far.awaitPending("bob", 3)
+	near.subscribe("ann", "t.>", wire.ConsumerInfo{})
+	far.subscribe("bob", "t.>", wire.ConsumerInfo{})
+	near.connect(far, duplex, func(t *Terms) { t.Excluded = topics("t.local") })
+	near.awaitBridgeTopics("t.>")
+	far.awaitBridgeTopics("t.>")
+	near.send(near.client(), "/topic/t.a", numbers(1, 3)...)
+	far.send(far.client(), "/topic/t.local", numbers(1, 3)...)
 	far.await("three skipped messages", func() bool {
 		return slices.ContainsFunc(far.Broker.Destinations(), func(d broker.DestinationStats) bool {
 			return d.Durable != nil && isBridgeSubscription(d.Durable.Name) && d.Balance.Count(broker.ReasonSkipped) == 3

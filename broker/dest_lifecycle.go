@@ -643,10 +643,15 @@ func (c *localConn) refreshRoute(op string, s *outgoing) error {
 // dropDeleted forgets the targets that were deleted on request. A topic with many subscriptions can
 // lose one during every build of its route.
 func (s *outgoing) dropDeleted() {
+	s.dropTargets(func(b *mailbox) bool { return b.removed.Load() && !b.lastUse.ended() })
+}
+
+// dropTargets removes mailboxes from the targets, whose slice a cached route may share.
+func (s *outgoing) dropTargets(drop func(*mailbox) bool) {
 	all, stored := s.boxes, s.stored
 	s.boxes = make([]*mailbox, 0, len(all))
 	for i, b := range all {
-		if !b.removed.Load() || b.lastUse.ended() {
+		if !drop(b) {
 			s.boxes = append(s.boxes, b)
 		} else if i < stored {
 			s.stored--

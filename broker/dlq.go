@@ -115,12 +115,8 @@ func (b *mailbox) endRead(e *queue.Entry) {
 
 // moveMessageToDLQ continues moveToDLQ. bare means that m lacks its body.
 func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Message, bare bool, cause queue.Cause) {
-	switch cause {
-	case queue.AfterPurge:
+	if cause == queue.AfterPurge {
 		s.moves.add(s, dlqMove{box: box, entry: e, msg: m, reason: ReasonPurged, bin: box.purgeBin})
-		return
-	case queue.Skipped:
-		s.moves.add(s, dlqMove{box: box, entry: e, msg: m, reason: ReasonSkipped})
 		return
 	}
 	fate := box.fateOf(e, m, cause)

@@ -3,11 +3,9 @@ package broker
 import (
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 
-	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/orphan"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
@@ -48,65 +46,6 @@ func isOrphan(letter *message.Message) bool {
 // ofBridge reports whether b is the durable subscription of a bridge.
 func (b *mailbox) ofBridge() bool {
 	return b.durable != nil && strings.HasPrefix(b.durable.Name, bridgePrefix)
-}
-
-// namedTTL returns the messageTTL in the name of a bridge's subscription. It is negative if the name sets no limit.
-func (b *mailbox) namedTTL() int {
-	mark := bridgeMark.FindStringSubmatch(b.durable.Name)
-	if mark == nil {
-		return -1
-	}
-	if ttl, err := strconv.Atoi(mark[3] + mark[4]); err == nil {
-		return ttl
-	}
-	return 1
-}
-
-// exceedsTTL reports whether a bridge with a messageTTL skips a message that has passed the brokers in path.
-func exceedsTTL(path []string, ttl int) bool { return len(path) > 0 && 0 <= ttl && ttl <= len(path) }
-
-func pathOf(m *message.Message) []string {
-	return brokerpath.Parse(textProperty(m, message.BrokerPath))
-}
-
-// marks reports whether the name of a bridge's subscription has the mark of the cluster behind the connection.
-func (c *localConn) marks(b *mailbox) bool {
-	return c.clusterMark != "" && strings.Contains(strings.TrimSuffix(b.durable.Name, b.durable.Topic), c.clusterMark)
-}
-
-// A bridgeReach says which forwarded messages the bridge of a durable subscription passes on.
-type bridgeReach struct {
-	target string // the brokerName
-	ttl    int    // negative: no limit
-}
-
-// noteBridge records the reach of a new consumer. The name alone is not enough, because a subscription with a backlog
-// keeps it when the TTL is raised. The consumer alone is not enough, because any client can claim to be a bridge.
-func (b *mailbox) noteBridge(c *localConn) {
-	if !b.ofBridge() || !c.marks(b) {
-		b.bridgeReach.Store(nil)
-		return
-	}
-	reach := &bridgeReach{target: brokerpath.Last(c.info.Via), ttl: -1}
-	if named := b.namedTTL(); named > 0 && c.info.MessageTTL > 0 {
-		reach.ttl = max(named, c.info.MessageTTL)
-	}
-	b.bridgeReach.Store(reach)
-	b.gate.open()
-}
-
-// skips reports whether a limited subscription removes a forwarded message on arrival, because its bridge would skip
-// the message. Brokers with full subscriptions for each other would otherwise wait forever. The message is still
-// logged, because the store records duplicate keys only with a message. from may be nil.
-func (b *mailbox) skips(m *message.Message, from *localConn) bool {
-	if from == nil || from.info.Via == "" || !b.ofBridge() || !b.bounded(true) {
-		return false
-	}
-	path := pathOf(m)
-	if reach := b.bridgeReach.Load(); reach != nil {
-		return slices.Contains(path, reach.target) || exceedsTTL(path, reach.ttl)
-	}
-	return from.marks(b) && slices.Contains(path, brokerpath.Last(from.info.Via))
 }
 
 // onlyBridges reports whether all targets are subscriptions of bridges. A message might then reach no subscriber, because

@@ -41,6 +41,7 @@ func TestOneExit(t *testing.T) {
 		"sub_backfill.go dropUnfinished DeleteQueue": "deletes the copies for a subscription that was never confirmed",
 		"session.go logForget Remove":                "removes session state",
 		"queue_state.go fill Remove":                 "removes a redelivery delay or a cached selector",
+		"send_skipped.go log Remove":                 "removes a record that only carried duplicate keys",
 	}
 	files, err := filepath.Glob("*.go")
 	if err != nil {

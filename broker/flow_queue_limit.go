@@ -159,20 +159,14 @@ func (rv *reservation) need(boxes []*mailbox, noDrop bool, size func() int) {
 	}
 }
 
-// needFor adds the copies of a routed message. A duplicate needs no space, and neither does a copy that is skipped on arrival.
-func (rv *reservation) needFor(s *outgoing, from *localConn) {
+// needFor adds the copies of a routed message. A duplicate needs no space.
+func (rv *reservation) needFor(s *outgoing) {
 	i := slices.IndexFunc(s.boxes, func(b *mailbox) bool { return b.bounded(s.noDrop) })
 	if i < 0 || s.boxes[i].shard.r.isDuplicate(s) {
 		return
 	}
-	kept := func(boxes []*mailbox) []*mailbox {
-		if from.info.Via == "" || s.prepared {
-			return boxes
-		}
-		return slices.DeleteFunc(slices.Clone(boxes), func(b *mailbox) bool { return b.skips(s.msg, from) })
-	}
-	rv.need(kept(s.boxes[:s.stored]), s.noDrop, func() int { return storedSize(s.msg, len(s.msg.Body)) })
-	rv.need(kept(s.boxes[s.stored:]), s.noDrop, s.msg.Size)
+	rv.need(s.boxes[:s.stored], s.noDrop, func() int { return storedSize(s.msg, len(s.msg.Body)) })
+	rv.need(s.boxes[s.stored:], s.noDrop, s.msg.Size)
 }
 
 // deduct subtracts the messages that a commit consumes from the space that it needs. A stored message that

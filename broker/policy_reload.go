@@ -610,7 +610,7 @@ func (b *mailbox) binsOverflow(e *queue.Entry, m *message.Message) bool {
 // preserveStartExcess adds an oversized arrival to the start excess. It is dropped before the older messages, and
 // would otherwise use up their share of the bin. Only the shard calls it.
 func (b *mailbox) preserveStartExcess(e *queue.Entry, m *message.Message) {
-	if start := &b.startExcess; (start.messages > 0 || start.bytes > 0) && !e.Skipped && b.policy().oversized(e) {
+	if start := &b.startExcess; (start.messages > 0 || start.bytes > 0) && b.policy().oversized(e) {
 		*start = start.plus(pendingVolume(e, m))
 	}
 }

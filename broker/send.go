@@ -41,13 +41,15 @@ type outgoing struct {
 	only       *mailbox       // if not nil, the only target; the message is not routed
 	failed     uint32         // failed deliveries at another broker
 	retain     bool           // the message becomes the retained message of its topic
+	omitted    bool           // omitSkipped has removed a target
+	keysIn     *mailbox       // the mailbox for keysRecord, if no stored target has remained
 	tag        requestTag
 	note       *[2]string // owner and name of a note to store with the message, see SendOnce; may be nil
 }
 
 // logged reports whether the message needs a log entry.
 func (s *outgoing) logged() bool {
-	return s.stored > 0 || s.scheduled != nil || s.needsVolatileTarget() || s.bodyLost
+	return s.stored > 0 || s.keysIn != nil || s.scheduled != nil || s.needsVolatileTarget() || s.bodyLost
 }
 
 func (c *localConn) Send(m *message.Message, tx *Tx, done func(error)) error {
@@ -273,6 +275,9 @@ func (c *localConn) admit(op string, by *principal, sends []outgoing, acks []*ac
 	var disk, logged, copies int64
 	for i := range sends {
 		s := &sends[i]
+		if err := c.omitSkipped(s); err != nil {
+			return a, err
+		}
 		if err := c.checkKeepable(op, s); err != nil {
 			return a, err
 		}
@@ -410,12 +415,15 @@ func (c *localConn) confirmTargets(op string, s *outgoing, room *reservation) er
 	if err := c.refreshRoute(op, s); err != nil {
 		return err
 	}
+	if err := c.omitSkipped(s); err != nil { // the route may be new, or a bridge may have connected
+		return err
+	}
 	if s.wide() {
 		if err := c.r.activate(c.ctx, fmt.Sprintf("%s to more than %d queues and subscriptions", op, feature.Width()), feature.WideFanOut); err != nil {
 			return c.closedError(err)
 		}
 	}
-	room.needFor(s, c)
+	room.needFor(s)
 	return nil
 }
 
@@ -455,9 +463,12 @@ func (c *localConn) logAndPublish(o *op, from *localConn) {
 
 // log adds the operations for the message to a batch.
 func (s *outgoing) log(r *master, b *store.Batch) {
-	if s.scheduled != nil {
+	switch {
+	case s.scheduled != nil:
 		s.schedule(r, b)
-	} else {
+	case s.logsOnlyKeys():
+		r.retained.keys.log(s, b)
+	default:
 		s.enqueue(b)
 	}
 	if s.note != nil {
@@ -511,6 +522,9 @@ func sendApplied(o *op, res store.Result) error {
 	}
 	if n := o.send.note; n != nil && len(res.Ops) > 1 {
 		o.c.r.retained.noted(noteOf(n[0], n[1]), &res.Ops[1])
+	}
+	if o.send.logsOnlyKeys() {
+		o.c.r.retained.keys.applied(&res.Ops[0])
 	}
 	return o.c.publish(o.send, &res.Ops[0])
 }
@@ -650,7 +664,7 @@ func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 				continue
 			}
 			box.enqueued(s.msg, s.missing > 0, out.Seqs[i], from, now)
-			if many && s.failed == 0 && box.stats.consumers.Load() == 0 && !box.ofBridge() {
+			if many && s.failed == 0 && box.stats.consumers.Load() == 0 {
 				put(&offline, box.shard, append(offline[box.shard], storedCopy{box, s.lane(i), uint64(out.Seqs[i])}))
 				continue
 			}

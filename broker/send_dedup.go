@@ -263,8 +263,11 @@ func (f *forwardedKeys) knows(k forwardedKey) bool {
 	return ok
 }
 
+// onlyPublished reports whether the route of a message has no queue or durable subscription.
+func (s *outgoing) onlyPublished() bool { return len(s.boxes) == 0 && !s.omitted }
+
 func (s *outgoing) forwardedKey() (k forwardedKey, ok bool) {
-	if len(s.boxes) == 0 {
+	if s.onlyPublished() {
 		return k, false
 	}
 	return s.producer.forwardedKey()
@@ -334,7 +337,7 @@ type publishedKeys struct{ forwardedKeys }
 
 // audit returns the topicAudit of a message that is about to be published.
 func (f *publishedKeys) audit(s *outgoing) *topicAudit {
-	if k, ok := s.producer.forwardedKey(); ok && len(s.boxes) == 0 {
+	if k, ok := s.producer.forwardedKey(); ok && s.onlyPublished() {
 		if first, known := f.loadOrStore(digestOf(string(k[:])+s.msg.Destination.String(), 0), lastSubSerial.Load()); known {
 			return &topicAudit{earlierCopy: first}
 		}

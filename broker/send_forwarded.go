@@ -182,7 +182,7 @@ const maxMergedHops = 16
 // mergeRoutes adds the reach to the keys of an admitted topic message, and hides the message from the recipients that have
 // a copy. It flags a message of which a queue has a copy from another route.
 func (r *master) mergeRoutes(s *outgoing) {
-	if s.msg.Destination.Kind == message.Topic && s.msg.Persistent && s.stored > 0 {
+	if s.msg.Destination.Kind == message.Topic && s.msg.Persistent && (s.stored > 0 || s.logsOnlyKeys()) {
 		if reached := s.reach(); reached != reachedDurable && r.supports(feature.SenderKeys) {
 			s.producer = s.shared.after(r, furtherHops(s.msg), reached)
 		}

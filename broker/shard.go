@@ -170,7 +170,6 @@ func (s *shard) handle(ev *event) {
 				e.Count, e.Redelivered, e.Inherited = ev.failed, true, false
 				s.logCount(ev.box.id, ev.box.pos(e), e.Count)
 			}
-			e.Skipped = ev.box.skips(ev.msg, ev.from)
 			ev.box.preserveStartExcess(e, ev.msg)
 			m.Arrive(e)
 		}
@@ -294,7 +293,6 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn) {
 		s.r.trace.enqueued(box, m, 0, from, 0)
 	}
 	e := box.entryAt(queue.Place{Lane: box.lane(m)}, m)
-	e.Skipped = box.skips(m, from)
 	box.open().ArriveVolatile(e)
 	box.preserveStartExcess(e, m)
 	s.mark(box)
@@ -381,7 +379,7 @@ func (s *shard) act(box *mailbox, now int64) {
 	}
 	s.expire(box, now)
 	n, bytes := box.excess()
-	m.TrimThrough(box.lastCounted(n, bytes), n, bytes) // also without an excess, which ends a trim that waits for a page
+	m.TrimThrough(box.lastCounted(bytes), n, bytes) // also without an excess, which ends a trim that waits for a page
 	if n <= 0 && bytes <= 0 && box.intake.stalled.Load() {
 		box.intake.stalled.Store(false)
 	}

@@ -146,9 +146,9 @@ func (b *mailbox) excess() (n, bytes int) {
 	return int(v.messages), int(v.bytes)
 }
 
-// lastCounted returns the last Seq that an excess can include, or 0 if no message that is dropped on arrival can have caused it.
-func (b *mailbox) lastCounted(excess, excessBytes int) uint64 {
-	if excessBytes <= 0 && (excess <= 0 || !b.ofBridge()) || b.id == 0 {
+// lastCounted returns the last Seq that an excess of bytes can include, or 0 without such an excess.
+func (b *mailbox) lastCounted(excessBytes int) uint64 {
+	if excessBytes <= 0 || b.id == 0 {
 		return 0
 	}
 	info, _ := b.shard.r.cfg.Store.Queue(b.id)

@@ -43,6 +43,7 @@ type retainedStore struct {
 
 	state     queueState
 	selectors selectorCache
+	keys      keysRecords
 
 	spellings map[string][]string // the retaining topics from before the path separator, by converted name; constant after load
 

@@ -93,12 +93,11 @@ const (
 	Rejected         // rejected by its consumer
 	Overflow         // the queue was full
 	AfterPurge       // see Machine.PurgeStored
-	Skipped          // see Entry.Skipped
 )
 
 // String returns the name of the cause in lower case.
 func (c Cause) String() string {
-	return [...]string{"", "expired", "exhausted", "rejected", "overflow", "purged", "skipped"}[c]
+	return [...]string{"", "expired", "exhausted", "rejected", "overflow", "purged"}[c]
 }
 
 // An Effect is an action that a Machine asks its caller to perform. Effects must be performed in

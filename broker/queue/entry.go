@@ -111,14 +111,13 @@ type Entry struct {
 	Inherited   bool // marked as redelivered only because an earlier master or another broker may have delivered it; no delivery has been returned or has failed since
 	Bare        bool // Value lacks the body; see Query.Header
 	Pinned      bool // Expires was cleared; for the caller's use
-	Skipped     bool // no consumer wants the arriving message, so it leaves at once and displaces no other
 	// FirstInGroup reports that this delivery is the first of its group to this consumer
 	// (JMSXGroupFirstForConsumer). The machine sets it.
 	FirstInGroup bool
 
 	state          State
 	counted        bool // Size is included in the machine's totals
-	trimmed        bool // dropped on arrival, or because the queue was full
+	trimmed        bool // dead-lettered because the queue was full
 	joined         bool // counted as outstanding in its group
 	purged         bool // the queue was purged while a consumer held the message
 	tried          bool // Delivered: the consumer has failed once, and that failure is not counted yet

@@ -108,12 +108,11 @@ func (m *Machine) arrive(e *Entry) bool {
 		if loaded := m.window.list[i]; e.Count > loaded.Count { // the count of a migrated message is logged after the message
 			loaded.Count, loaded.Redelivered, loaded.Inherited = e.Count, true, false
 		}
-		if loaded := m.window.list[i]; loaded.state.waiting() && m.dropsOnArrival(e) {
-			loaded.Skipped = e.Skipped
+		if loaded := m.window.list[i]; loaded.state.waiting() && m.oversized(e) {
 			m.dropExcess(loaded)
 		}
 		return false
-	case m.dropsOnArrival(e):
+	case m.oversized(e):
 		m.insertAt(i, e)
 		m.dropExcess(e)
 		return true
@@ -147,7 +146,7 @@ func (m *Machine) arrive(e *Entry) bool {
 func (m *Machine) ArriveVolatile(e *Entry) {
 	m.sub++
 	e.Seq, e.Sub, e.Volatile = m.tail, m.sub, true
-	if m.dropsOnArrival(e) {
+	if m.oversized(e) {
 		m.insert(e)
 		m.dropExcess(e)
 		return

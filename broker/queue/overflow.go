@@ -20,7 +20,7 @@ type awaitedExcess struct {
 }
 
 // TrimThrough is Trim for an excess that includes the stored messages up to the Seq last. The excess applies only
-// after they have arrived, because one of them may be oversized or skipped. Further messages do not postpone it again.
+// after they have arrived, because one of them may be oversized. Further messages do not postpone it again.
 func (m *Machine) TrimThrough(last uint64, n, bytes int) {
 	switch earlier := m.awaited; {
 	case last <= m.tail:
@@ -35,8 +35,6 @@ func (m *Machine) TrimThrough(last uint64, n, bytes int) {
 }
 
 func (m *Machine) oversized(e *Entry) bool { return m.limits.Oversized != nil && m.limits.Oversized(e) }
-
-func (m *Machine) dropsOnArrival(e *Entry) bool { return e.Skipped || m.oversized(e) }
 
 // trimOversized takes the oversized messages of the window out of the excess, and drops those that nobody holds.
 // A page can load one before its arrival, and a full dead letter queue returns it.
@@ -62,11 +60,7 @@ func (m *Machine) dropExcess(e *Entry) {
 	m.trimmedCount++
 	m.trimmedBytes += e.Size
 	e.trimmed = true
-	if e.Skipped {
-		m.deadLetter(e, Skipped)
-	} else {
-		m.deadLetter(e, Overflow)
-	}
+	m.deadLetter(e, Overflow)
 }
 
 func (m *Machine) trimming() bool { return m.excess > 0 || m.excessBytes > 0 }

@@ -16,6 +16,10 @@ var (
 	bridgeToWest = ConnInfo{Via: "[west]", Cluster: "2", MessageTTL: 1}
 )
 
+func subscriptionForEast(scope string) store.Subscription {
+	return store.Subscription{Client: "NC_east_inbound_hub", Name: bridgePrefix + "hub_@" + brokerpath.Mark("1", "east") + scope + "_t", Topic: "t"}
+}
+
 // A fullBridge is a broker whose subscription for the broker east has its limit of three messages.
 type fullBridge struct {
 	*rig
@@ -27,7 +31,7 @@ func newFullBridge(t *testing.T, overflow Overflow, scope string) fullBridge {
 		c.Limits.SendTimeout = time.Minute
 		c.Policies.Entries = []Entry{{Kind: message.Topic, Pattern: "t", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 3, overflow })}}
 	})
-	f := fullBridge{r, store.Subscription{Client: "NC_east_inbound_hub", Name: bridgePrefix + "hub_@" + brokerpath.Mark("1", "east") + scope + "_t", Topic: "t"}}
+	f := fullBridge{r, subscriptionForEast(scope)}
 	r.must(r.b.CreateDurable(t.Context(), f.sub))
 	r.connect("").sends(topicNamed("t"), 1, 3)
 	return f
@@ -39,6 +43,10 @@ func (f fullBridge) open(info ConnInfo) *client {
 	c := f.connectAs(info)
 	c.subscribe(Spec{Destination: topicNamed("t"), DurableName: f.sub.Name, Prefetch: 10})
 	return c
+}
+
+func (f fullBridge) pending() uint64 {
+	return f.b.current().recipient(f.sub.Client, f.sub.Name).pending()
 }
 
 func forwardedOver(path string) *message.Message {
@@ -84,13 +92,12 @@ func TestSkippedMessageTakesNoSpace(t *testing.T) {
 					}
 					m := forwardedOver(c.path)
 					m.Persistent = stored
-					refused := f.connectAs(c.from).c.Send(m, nil, f.must) != nil
+					refused := f.connectAs(c.from).c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: c.from.Via != ""}, m, nil, f.must) != nil
 					synctest.Wait()
-					totals := f.b.Totals()
-					if tookSpace := refused || totals.Count(ReasonQueueFull) > 0; tookSpace == c.skipped || totals.Count(ReasonSkipped) == 1 != c.skipped {
-						t.Errorf("refused: %v, %d messages are displaced and %d skipped", refused, totals.Count(ReasonQueueFull), totals.Count(ReasonSkipped))
+					if displaced := f.b.Totals().Count(ReasonQueueFull) > 0; (refused || displaced) == c.skipped {
+						t.Errorf("the message is refused: %v, or has displaced another: %v", refused, displaced)
 					}
-					if n := f.b.current().recipient(f.sub.Client, f.sub.Name).pending(); n != 3 {
+					if n := f.pending(); n != 3 {
 						t.Errorf("the subscription has %d messages, want 3", n)
 					}
 				})
@@ -99,23 +106,65 @@ func TestSkippedMessageTakesNoSpace(t *testing.T) {
 	}
 }
 
-// The store counts the messages of a burst before the shard sees them.
-func TestSkippedBurstDisplacesNothing(t *testing.T) {
+// The messages in flight exceed the limit many times.
+func TestSkippedBurstLeavesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFullBridge(t, OverflowDropOldest, "")
-		east := f.connectAs(bridgeToEast)
-		for range 2000 {
-			f.must(east.c.Send(forwardedOver("[east]"), nil, f.must))
+		east, sent := f.connectAs(bridgeToEast), uint64(0)
+		send := func() {
+			sent++
+			f.must(east.c.SendFrom(Producer{Name: "p", Sequence: sent, Forwarded: true}, forwardedOver("[east]"), nil, f.must))
 		}
+		burst := func() {
+			resume := f.log.pause()
+			for range 100 {
+				send()
+			}
+			resume()
+			synctest.Wait()
+		}
+		expectOneRecord := func() {
+			t.Helper()
+			if n := f.b.current().retained.box.pending(); n != 1 {
+				t.Errorf("%d records of keys remain, want 1", n)
+			}
+		}
+		send()
+		burst()
+		for range 100 {
+			send()
+			synctest.Wait()
+		}
+		expectOneRecord()
+		burst()
+		f.failover()
 		synctest.Wait()
+		expectOneRecord()
 		f.open(bridgeToEast).expect("1", "2", "3")
+	})
+}
+
+// A bridge that is disconnected may return with a higher TTL.
+func TestUnlimitedSubscriptionKeepsTheMessagesOfAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := fullBridge{newRig(t, nil), subscriptionForEast("")}
+		east, west := f.open(bridgeToEast), f.connectAs(bridgeToWest)
+		for want := range uint64(2) {
+			f.must(west.c.SendFrom(Producer{Name: "p", Sequence: want + 1, Forwarded: true}, forwardedOver("[west]"), nil, f.must))
+			if synctest.Wait(); f.pending() != want {
+				t.Errorf("the subscription has %d messages, want %d", f.pending(), want)
+			}
+			east.c.Close()
+		}
 	})
 }
 
 func TestBridgeReleasesTheSendsThatItWouldSkip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, sent := newFullBridge(t, DefaultPolicy().Overflow, ""), make(chan error, 1)
-		go func() { sent <- f.connectAs(bridgeToWest).c.Send(forwardedOver("[west]"), nil, f.must) }()
+		go func() {
+			sent <- f.connectAs(bridgeToWest).c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, forwardedOver("[west]"), nil, f.must)
+		}()
 		if synctest.Wait(); len(sent) > 0 {
 			t.Fatal("the send has not waited: ", <-sent)
 		}
