@@ -160,14 +160,15 @@ func (s *sessionQueues) step(id any, step wire.TransactionStep) {
 	}
 	switch step {
 	case wire.Begin: // the client resumes or joins the branch
-		s.ended = slices.DeleteFunc(s.ended, func(ended any) bool { return ended == id })
 	case wire.End, wire.Prepare:
 		if !slices.Contains(s.ended, id) {
 			s.ended = append(s.ended, id)
 		}
+		return
 	default:
 		delete(s.txs, id)
 	}
+	s.ended = slices.DeleteFunc(s.ended, func(ended any) bool { return ended == id })
 }
 
 // forgetEnded removes the queue assignments of the branches beyond maxEndedBranches. A busy queue keeps its branches,

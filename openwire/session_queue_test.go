@@ -101,6 +101,13 @@ func TestEachSessionKeepsAnEndedBranch(t *testing.T) {
 		s.queueFor(&wire.TransactionInfo{TransactionID: id, Step: wire.End})
 		s.forgetEnded(func(*duplex.Line) bool { return false })
 	}
+	for i := range 4 * maxEndedBranches { // completed branches displace no other
+		id := branchID("complete " + strconv.Itoa(i))
+		s.queueFor(&wire.Message{ProducerID: &wire.ProducerID{}, TransactionID: id})
+		s.queueFor(&wire.TransactionInfo{TransactionID: id, Step: wire.End})
+		s.queueFor(&wire.TransactionInfo{TransactionID: id, Step: wire.CommitOnePhase})
+		s.forgetEnded(func(*duplex.Line) bool { return false })
+	}
 	for i, l := range s.sessions {
 		if s.queueFor(&wire.TransactionInfo{TransactionID: branchID(strconv.FormatInt(i, 10)), Step: wire.Prepare}) != l {
 			t.Fatalf("the prepare of branch %d has left its session's queue", i)
