@@ -434,7 +434,8 @@ func (c *Conn) Branch(x store.Xid, again bool) (*Tx, error) { return c.impl.Bran
 
 // RepeatBranch reports that the client is replaying the work of a branch from an earlier
 // connection. The branch's acknowledgements and the work of other connections may be lost. The
-// branch therefore becomes rollback-only, unless it is in the store.
+// branch therefore becomes rollback-only, unless it is prepared or an operator has ended it. A repeated
+// commit of a committed branch still succeeds.
 func (c *Conn) RepeatBranch(x store.Xid) error { return c.impl.RepeatBranch(x) }
 
 // Prepare prepares an XA branch. The branch then survives disconnects and failovers until it is

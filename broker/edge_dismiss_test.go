@@ -55,16 +55,23 @@ func TestHeldRequestsPrecedeADismissal(t *testing.T) {
 }
 
 func TestOpenBranchIsRollbackOnlyAtTheNextMaster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		k := newCluster(t, broker.Config{})
-		c, manager := k.connect(k.a, ""), k.connect(k.b, "")
-		c.send(c.branch(), stored(q, "lost"))
-		k.Transfer()
-		synctest.Wait()
-		if _, err := manager.Branch(branchID, false); !errors.Is(err, broker.ErrTorn) {
-			t.Errorf("joining the branch returned %v", err)
-		}
-	})
+	for name, reused := range map[string]bool{"new id": false, "id of a committed branch": true} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			c, manager := k.connect(k.a, ""), k.connect(k.b, "")
+			if reused {
+				c.send(c.branch(), stored(q, "committed"))
+				check(t, finish(t, c.prepare))
+				check(t, finish(t, func(done func(error)) { c.CommitBranch(branchID, false, done) }))
+			}
+			c.send(c.branch(), stored(q, "lost"))
+			k.Transfer()
+			synctest.Wait()
+			if _, err := manager.Branch(branchID, false); !errors.Is(err, broker.ErrTorn) {
+				t.Errorf("joining the branch returned %v", err)
+			}
+		})
+	}
 }
 
 func TestLostBacklogDisconnectsItsOwner(t *testing.T) {

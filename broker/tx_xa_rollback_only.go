@@ -141,10 +141,10 @@ func (c *localConn) RepeatBranch(x store.Xid) error {
 		return err
 	}
 	tx, prepared := bs.get(b)
-	switch {
+	switch state := c.r.cfg.Store.Branch(x).State; {
 	case tx != nil:
 		tx.Fail(ErrTorn)
-	case prepared == nil && c.r.cfg.Store.Branch(x).State == store.BranchUnknown:
+	case prepared == nil && (state == store.BranchUnknown || state == store.BranchCommitted): // Branch accepts new work in both states
 		bs.markRollbackOnly(c.Sender(), x)
 	}
 	return nil
