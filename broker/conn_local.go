@@ -81,7 +81,7 @@ type connection struct {
 	scheduledBy string // the propOwner of an internal connection without permissions
 
 	unackedBytes atomic.Int64 // see countUnacked
-	blockedBytes atomic.Int64 // see ownBlockedBytes
+	blockedBytes atomic.Int64 // see overBlockedLimit
 	admitting    atomic.Int32 // commits and prepares of its transactions that wait for flow control
 
 	limitRefusal atomic.Pointer[error] // no later message may overtake it; see ConnInfo.StopsAtLimit

@@ -65,7 +65,7 @@ type blockedSend struct {
 	timeout time.Duration
 	size    int64 // its part of the blockedBytes of u and c
 	logged  bool
-	excess  bool // see ownBlockedBytes
+	excess  bool // see overBlockedLimit
 	failed  bool // the send was refused, or its connection ended
 }
 
@@ -79,10 +79,16 @@ const resultTimeout = 5 * time.Minute
 // mayBeResult reports whether resultTimeout can apply. A large message holds memory that its queue's consumer may need.
 func (s *outgoing) mayBeResult() bool { return s.noReply && s.msg.Size() <= budget.FreeInput }
 
-// ownBlockedBytes is what the blocked sends of a connection may hold although those of all connections exceed
-// limits.BlockedSendMemory. Each session or link can have one. Further sends fail at once, because a node that
-// stopped reading would miss the acknowledgements that free the others.
-const ownBlockedBytes = 4 << 20
+// ownBlockedBytes is the part of a connection's blocked sends that other connections cannot take; see overBlockedLimit.
+const ownBlockedBytes = 2 << 20
+
+// overBlockedLimit reports whether a send fails at once, given the bytes of the blocked sends of its connection and of all.
+// Each session or link can have one. A node that stopped reading instead would miss the acknowledgements that free them.
+// A refusal loses a send that requests no confirmation, so other connections do not count against it.
+func (u *usage) overBlockedLimit(s *outgoing, own, all int64) bool {
+	limit := u.r.share(limits.BlockedSendMemory)
+	return own > limit || !s.noReply && own > ownBlockedBytes && all > limit
+}
 
 // maxUnbudgeted is the size in bytes above which the budget has the memory of a blocked message in every protocol.
 const maxUnbudgeted = 2 * budget.FreeInput
@@ -97,7 +103,7 @@ func (u *usage) block(c *localConn, dest message.Destination, why blockReason, s
 		b.size = int64(size)
 	}
 	own, all := c.blockedBytes.Add(b.size), u.blockedBytes.Add(b.size)
-	if b.size > 0 && own > ownBlockedBytes && all > u.r.share(limits.BlockedSendMemory) {
+	if b.size > 0 && u.overBlockedLimit(s, own, all) {
 		b.timeout, b.excess = 0, true
 	}
 	if b.timeout > 0 {

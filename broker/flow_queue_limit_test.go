@@ -705,10 +705,10 @@ func TestBlockedSendsAreLimited(t *testing.T) {
 		})
 		c, m := r.connect(""), &message.Message{Destination: queueNamed("small"), Persistent: true, Body: make([]byte, 1<<20)}
 		c.sends(m.Destination, 1, 3)
-		fill := func(c *client, fit int) {
+		fill := func(c *client, p Producer, fit int) {
 			refusals, earlier := make(chan error, fit+1), len(r.b.Blocked())
 			for range fit + 1 {
-				go func() { refusals <- c.c.Session().Send(m, nil, nil) }()
+				go func() { refusals <- c.c.Session().SendFrom(p, m, nil, nil) }()
 				synctest.Wait()
 			}
 			if n := len(r.b.Blocked()) - earlier; n != fit || len(refusals) != 1 {
@@ -719,8 +719,10 @@ func TestBlockedSendsAreLimited(t *testing.T) {
 			}
 		}
 		for range 2 { // the timeouts return the bytes
-			fill(c, int(limits.BlockedSendMemory.Base)/m.Size())
-			fill(r.connect(""), ownBlockedBytes/m.Size())
+			all := int(limits.BlockedSendMemory.Base) / m.Size()
+			fill(c, Producer{}, all)
+			fill(r.connect(""), Producer{}, ownBlockedBytes/m.Size())
+			fill(r.connect(""), Producer{NoReply: true}, all)
 			time.Sleep(2 * time.Minute)
 		}
 	})

@@ -35,7 +35,7 @@ type usage struct {
 	memory       atomic.Int64
 	inflow       inflow
 	blockedCount atomic.Int32  // senders that are blocked by these limits or by the limits of a queue
-	blockedBytes atomic.Int64  // see ownBlockedBytes
+	blockedBytes atomic.Int64  // see overBlockedLimit
 	wake         chan struct{} // holds a token when a sender has become blocked
 
 	// See subscriptionLimit and checkOffline.

@@ -20,7 +20,7 @@ var connections = []Limit{
 	{Resource: "Blocked sends of up to 2 MiB, one for each session or link", Scope: "connection", Source: "broker.ownBlockedBytes", Unit: Bytes,
 		Beyond: "The connection uses the shared limit in the next row."},
 	{Resource: "Blocked sends of up to 2 MiB", Scope: "broker", Value: BlockedSendMemory.Base, Unit: Bytes,
-		Beyond: "A further send fails without waiting for space."},
+		Beyond: "A further send fails without waiting for space. For a send that requests no confirmation, only its own connection counts."},
 	{Resource: "Requests queued after a blocked send", Scope: "connection", Source: "duplex.Waiting", Unit: Bytes,
 		Beyond: "The connection uses the shared buffer in the next row."},
 	{Resource: "Requests queued after blocked sends", Scope: "node", Value: BlockedMemory.Base, Unit: Bytes,
