@@ -348,6 +348,7 @@ func (p *producer) send(in *incoming) {
 func (p *producer) toMessage(in *incoming) (*message.Message, error) {
 	transformer, _ := mapping.ParseTransformer(p.s.c.opt.Transformer)
 	payload := in.payload
+	in.payload = nil // in waits for the outcome, and the message may need only a part
 	if p.s.c.opt.UserIDs {
 		var err error
 		if payload, err = mapping.WithUser(payload, p.s.c.userID); err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/internal/payload"
@@ -214,4 +215,22 @@ func TestLargestMapIsConverted(t *testing.T) {
 	const size = 99 << 20
 	m := JMS.Message(wire.AppendMessage(nil, withValue(wire.Map{{Key: "k", Value: make([]byte, size)}})), 0, now)
 	wantJMSForm(t, payload.Portable(m), message.Map, size+12, 0)
+}
+
+// A broker drops delivery annotations, and its limits do not count them.
+func TestMessageKeepsNoDroppedSection(t *testing.T) {
+	now := time.Now()
+	accept := func(note string) *message.Message {
+		encoded := wire.AppendMessage(nil, &wire.Message{Header: &wire.Header{Durable: wire.Some(true)},
+			DeliveryAnnotations: wire.Map{{Key: wire.Symbol("x-opt-note"), Value: note}}, Body: wire.Data{[]byte("body")}})
+		m := JMS.Message(encoded, 0, now)
+		if note != "" {
+			clear(encoded)
+		}
+		return m
+	}
+	got, want := accept(strings.Repeat("x", 100_000)), accept("")
+	if !bytes.Equal(got.AppendHeader(nil), want.AppendHeader(nil)) || string(got.Body) != "body" {
+		t.Errorf("the message is %+v, want %+v", got, want)
+	}
 }

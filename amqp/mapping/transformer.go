@@ -62,6 +62,10 @@ func (t Transformer) Accept(payload []byte, format uint32, now time.Time, older 
 	return m, omitted.check(headerLimit)
 }
 
+// maxDropped limits the bytes of the header and delivery annotations that stay in memory. The message shares the memory
+// of its payload, but no limit counts those sections.
+const maxDropped = 256
+
 // transform chooses the stored form. A payload without well-formed sections is stored as bytes.
 func (t Transformer) transform(payload []byte, now time.Time, older func() bool, headerLimit int64) (_ *message.Message, o omission) {
 	if t == Raw && wire.HasSections(payload) {
@@ -77,6 +81,9 @@ func (t Transformer) transform(payload []byte, now time.Time, older func() bool,
 	}
 	i := incoming{&message.Message{}, w, now.UnixMilli()}
 	if later := i.convertsLater(payload) && !older(); t == JMS && i.body(later) {
+		if rest := wire.WithoutHeader(payload); len(payload)-len(rest) > maxDropped {
+			return t.transform(append(wire.AppendMessage(nil, &wire.Message{Header: w.Header}), rest...), now, older, headerLimit)
+		}
 		if i.fields(); later || !i.keepNative(payload) && !(older() && i.keepPartialNative(payload)) {
 			o = i.postpone(payload)
 		}

@@ -200,7 +200,7 @@ func (c *coder) data(p *[]byte) {
 	case c.err != nil:
 	case n == 0:
 		*p = []byte{}
-	case c.ownsInput:
+	case c.ownsInput && len(b) > len(c.in)/2: // a smaller part would keep memory that no limit counts
 		*p = b
 	default:
 		*p = slices.Clone(b)

@@ -199,3 +199,24 @@ func TestRecordedOptions(t *testing.T) {
 	}
 	t.Fatal("no recording")
 }
+
+// A broker counts only the body and the fields that it keeps.
+func TestSmallBodyKeepsNoLargeFrame(t *testing.T) {
+	o, e := Options{Version: 12}, NewEncoder()
+	e.Use(o)
+	long := &BrokerID{Value: strings.Repeat("x", maxBuffer/3)}
+	b, err := e.Append(nil, &Message{Kind: TypeBytesMessage, Content: []byte("body"), Cluster: []*BrokerID{long, long, long, long}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := NewReader(bytes.NewReader(b))
+	r.Use(o)
+	if err := r.readFrame(); err != nil {
+		t.Fatal(err)
+	}
+	r.c.objects = 100
+	d, err := r.c.command()
+	if clear(r.c.in); err != nil || string(d.(*Message).Content) != "body" {
+		t.Errorf("the body shares the frame's memory, or the error is %v", err)
+	}
+}
