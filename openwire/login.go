@@ -3,7 +3,6 @@ package openwire
 import (
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
@@ -36,7 +35,7 @@ func (c *connection) connect(info *wire.ConnectionInfo) error {
 	c.mu.Unlock()
 	c.failover, c.reconnected = info.FaultTolerant || info.FailoverReconnect, info.FailoverReconnect
 	if c.reconnected {
-		c.xaReplay.left, c.xaReplay.stallEnd = replayWindow, time.Now().Add(stallLimit)
+		c.xaReplay.start()
 	}
 	// Clients remember the highest broker sequence that they have received, even across
 	// connections. The base is the login time in nanoseconds, so that the sequences of two

@@ -34,7 +34,7 @@ var xaCodes = []struct {
 const (
 	xaRolledBack  = 100 // XA_RBROLLBACK
 	xaFailed      = -3  // XAER_RMERR
-	xaUnavailable = -7  // XAER_RMFAIL: the branch is unchanged
+	xaUnavailable = -7  // XAER_RMFAIL: the branch is unchanged, or its outcome is unknown
 )
 
 // xaError converts a branch error to an XAException. Java clients parse the error code from the end
@@ -251,7 +251,7 @@ func (c *connection) checkResumed(l *sessionQueue, d wire.Data) {
 // transactXA handles a TransactionInfo for an XA branch.
 func (c *connection) transactXA(l *sessionQueue, r request, info *wire.TransactionInfo, id *wire.XATransactionID) {
 	c.xaReplay.usesXA.Store(true)
-	x := xid(id)
+	x, mayBeResent := xid(id), c.xaReplay.noteStep(id, info.Step)
 	done := func(err error) { c.answer(r, xaError(err)) }
 	if err := l.checkDropped(id, info.Step); err != nil {
 		done(err)
@@ -285,7 +285,15 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 			})
 		})
 	case wire.CommitOnePhase:
-		c.blocking(l, func() { l.conn.CommitBranch(x, true, done) })
+		c.blocking(l, func() {
+			l.conn.CommitBranch(x, true, func(err error) {
+				if mayBeResent && (errors.Is(err, broker.ErrTorn) || errors.Is(err, broker.ErrNoBranch)) {
+					c.answer(r, xaErrorOr(xaUnavailable, fmt.Errorf("transaction %s has ended, and may have been committed before the reconnect", x)))
+				} else {
+					done(err)
+				}
+			})
+		})
 	case wire.CommitTwoPhase: // XAER_RMERR would mean that the branch is rolled back [XA xa_commit]
 		c.blocking(l, func() { l.conn.CommitBranch(x, false, func(err error) { c.answer(r, xaErrorOr(xaUnavailable, err)) }) })
 	case wire.Rollback:

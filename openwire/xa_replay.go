@@ -62,6 +62,8 @@ type xaReplay struct {
 	holding       *time.Timer                             // calls release at the end of the window; nil unless responses are held
 	held          []func()                                // the held responses, oldest first
 	local         map[wire.LocalTransactionID]replayedLocal
+	resendEnd     time.Time                     // the end of stallLimit
+	begun         map[wire.XATransactionID]bool // the open branches that this connection has begun until resendEnd
 }
 
 // A replayedLocal is a local transaction that may have been replayed.
@@ -83,6 +85,33 @@ func (s *xaReplay) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replayed, s.anyReplayed, s.local, s.failedPrepare = nil, false, nil, wire.XATransactionID{}
+	s.resendEnd, s.begun = time.Time{}, nil
+}
+
+// start expects a replay after a login. Only the reading goroutine calls it.
+func (s *xaReplay) start() {
+	s.left, s.stallEnd = replayWindow, time.Now().Add(stallLimit)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.resendEnd, s.begun = s.stallEnd, map[wire.XATransactionID]bool{}
+}
+
+// noteStep reports whether a one-phase commit may have taken effect on an earlier connection. The store has no record of
+// that. The Java client resends such a commit only if another connection has begun the branch.
+func (s *xaReplay) noteStep(id *wire.XATransactionID, step wire.TransactionStep) (mayBeResent bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.begun == nil || time.Now().After(s.resendEnd) {
+		s.begun = nil
+		return false
+	}
+	mayBeResent = !s.begun[*id]
+	if step == wire.Begin && len(s.begun) < maxTracked {
+		s.begun[*id] = true
+	} else if step != wire.Begin && step != wire.End {
+		delete(s.begun, *id)
+	}
+	return mayBeResent
 }
 
 // read returns the next command, and deducts the pause before it from the window.

@@ -298,6 +298,28 @@ func TestSharedBranch(t *testing.T) {
 	}
 }
 
+// The first connection replays the branch, because it has not seen the commit of the second.
+func TestResentOnePhaseCommitReportsNoRollback(t *testing.T) {
+	for _, replayed := range []bool{false, true} {
+		solo.Run(t, fmt.Sprint("replayed ", replayed), func(t *testing.T) {
+			n, address := serve(t, broker.Config{}, Options{})
+			c, d, x := login(t, address, "c", failover(false)), login(t, address, "d", failover(false)), branchID("x")
+			began := c.command
+			c.sendInBranch(x, "1")
+			d.steps(x, wire.CommitOnePhase, "done")
+			n.Failover()
+			if c = login(t, address, "c", failover(true)); replayed {
+				c.command = began
+				c.sendInBranch(x, "1")
+			}
+			d = login(t, address, "d", failover(true))
+			d.steps(x, wire.CommitOnePhase, "-7")
+			d.consume("out", 1, 10)
+			d.receive("1+1")
+		})
+	}
+}
+
 // TestAbandonedBranch closes the connection that began a branch. The other connection continues,
 // but it cannot prepare the incomplete branch. It still holds the message that it acknowledged in
 // the branch.
