@@ -425,7 +425,7 @@ func (b *Broker) Usage() UsageStats {
 	}
 	l, st := &b.cfg.Limits, r.cfg.Store.Usage()
 	return UsageStats{
-		Stored: st.Messages, Jobs: st.Jobs, JobBytes: st.JobBytes, Accepted: r.accepted.Load(),
+		Stored: st.Messages - min(st.Messages, r.retained.records()), Jobs: st.Jobs, JobBytes: st.JobBytes, Accepted: r.accepted.Load(),
 		InFlight: r.admission.inFlight(), InFlightLimit: l.InFlight,
 		Memory: r.usage.memory.Load(), MemoryLimit: l.Memory,
 		Store: r.usage.store.used.Load(), StoreLimit: r.usage.storeLimit().max,

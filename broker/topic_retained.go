@@ -240,6 +240,17 @@ func (ret *retainedStore) mailbox(ctx context.Context, op string) (*mailbox, err
 	return ret.box, nil
 }
 
+// records returns the number of stored retained messages and notes, which no consumer is waiting for.
+func (ret *retainedStore) records() uint64 {
+	ret.mu.Lock()
+	box := ret.box
+	ret.mu.Unlock()
+	if box == nil {
+		return 0
+	}
+	return box.pending()
+}
+
 // noteOf returns the message that represents a note in the store.
 func noteOf(owner, name string) *message.Message {
 	return &message.Message{Destination: message.Destination{Kind: message.TempQueue, Name: owner}, ID: name, Persistent: true}
