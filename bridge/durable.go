@@ -30,11 +30,12 @@ type durableState struct {
 	misnamed   bool    // the name is that of another topic's subscription, so no consumer joins
 
 	// Computed by review.
-	stale   bool             // review must run before the fields below are used
-	needed  bool             // if false, the subscription is drained and deleted
-	covers  bool             // the subscription makes those of narrower topics unnecessary
-	dormant bool             // dynamicOnly or adopted: the subscription is not read until a subscriber connects
-	path    []*wire.BrokerID // the brokers beyond the target that lead to the consumers
+	stale     bool             // review must run before the fields below are used
+	needed    bool             // if false, the subscription is drained and deleted
+	covers    bool             // the subscription makes those of narrower topics unnecessary
+	dormant   bool             // dynamicOnly or adopted: the subscription is not read until a subscriber connects
+	connected bool             // dynamicOnly: a subscriber is connected
+	path      []*wire.BrokerID // the brokers beyond the target that lead to the consumers
 
 	// The steps of a deletion. See durable_delete.go.
 	awaiting  bool // the backlog is not read yet, to give consumers time to reconnect
@@ -284,7 +285,7 @@ func (t *table) review(d *demand) {
 	}
 	d.stale = false
 	d.needed = exact && !d.superseded && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
-	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected ||
+	d.dormant = t.lacksReader(d, connected) && d.needed && d.exists ||
 		d.adopted && !t.passive && !d.unlisted && !d.replaced && !d.wanted() && !t.covered(d)
 	if d.needed {
 		d.probing, d.idle, d.replaced, d.drained = false, false, false, false
@@ -298,6 +299,22 @@ func (t *table) review(d *demand) {
 		d.covers = covers
 		t.invalidateNarrower(d)
 	}
+}
+
+// lacksReader records whether a demand has a connected subscriber, and reports whether dynamicOnly leaves its subscription
+// unread. The subscriber of an overlapping pattern counts, because the backlog can be older than that pattern's subscription.
+func (t *table) lacksReader(d *demand, connected bool) bool {
+	if !t.terms.DynamicOnly {
+		return false
+	}
+	changed, read := d.connected != connected, connected
+	d.connected = connected
+	for _, o := range t.overlapping(*d.info.Destination) {
+		if read = read || o.connected; changed && o != d && o.durable() {
+			t.invalidate(o)
+		}
+	}
+	return !read
 }
 
 // addStoredParts lets the subscribers of a refused pattern join the stored subscriptions that overlap it. d is

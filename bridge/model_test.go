@@ -32,7 +32,7 @@ func TestModel(t *testing.T) {
 		seed.Each(t, 100, run)
 		return
 	}
-	for _, n := range []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 82, 134, 136, 3368} { // the large seeds reach rare combinations
+	for _, n := range []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 82, 134, 136, 3368, 8014469928} { // the large seeds reach rare combinations
 		t.Run(fmt.Sprint(n), func(t *testing.T) { run(t, n) })
 	}
 }
