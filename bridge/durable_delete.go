@@ -36,7 +36,7 @@ func (f *flow) stepDurable(d *demand) {
 		}
 	case d.drained:
 		f.delete(d)
-	case read, d.awaiting && !d.exists && !d.paused: // a new subscription must collect messages during the wait
+	case read, d.awaiting && !d.paused && (!d.exists || d.superseded && d.number == 0): // it must collect during the wait, with the current TTL
 		d.info.BrokerPath, d.round, d.idle = d.path, 0, false
 		f.subscribe(d)
 		d.mustClose = !read

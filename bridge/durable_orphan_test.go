@@ -211,6 +211,21 @@ func TestForcedBacklogAwaitsItsWidestConsumer(t *testing.T) {
 	})
 }
 
+// No subscriber is connected, so the bridge does not read the backlog yet.
+func TestHigherTTLAppliesWhileAForcedBacklogWaits(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		forced := func(t *Terms) { t.Static, t.ForceDurable = topics("t.>"), topics("t.>") }
+		l.up(forced)
+		l.source.awaitBridgeTopics("t.>")
+		l.down()
+		l.up(forced, twoHops)
+		l.owner().await("a connection", func() bool { return l.owner().network.Bridges()[0].Connected })
+		l.owner().await("a consumer that tells the source the TTL", func() bool {
+			return l.owner().anyDemand(func(d *demand) bool { return d.superseded && d.awaiting && d.number != 0 })
+		})
+	})
+}
+
 // The consumer is connected, but the bridge may not read its advisory yet.
 func TestForcedBacklogAwaitsTheAdvisories(t *testing.T) {
 	t.Parallel()

@@ -25,11 +25,12 @@ type bridgeReach struct {
 // noteBridge records the reach of a new consumer. The name alone is not enough, because a subscription with a backlog
 // keeps it when the TTL is raised. The consumer alone is not enough, because any client can claim to be a bridge.
 func (b *mailbox) noteBridge(c *localConn) {
-	if !b.ofBridge() || !c.marks(b) {
+	target := brokerpath.Last(c.info.Via) // the client id names it too, even if the mark is missing or outdated
+	if !b.ofBridge() || c.clusterMark == "" || !strings.Contains(b.durable.Client, "_"+target+"_inbound") {
 		b.bridgeReach.Store(nil)
 		return
 	}
-	reach := &bridgeReach{target: brokerpath.Last(c.info.Via), ttl: -1, conn: c.ctx}
+	reach := &bridgeReach{target: target, ttl: -1, conn: c.ctx}
 	if named := b.namedTTL(); named > 0 && c.info.MessageTTL > 0 {
 		reach.ttl = max(named, c.info.MessageTTL)
 	}

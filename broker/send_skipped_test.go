@@ -62,25 +62,26 @@ func TestSkippedMessageTakesNoSpace(t *testing.T) {
 		path      string
 		skipped   bool
 	}{
-		"echo":                    {from: bridgeToEast, path: "[west, east]", skipped: true},
-		"other path":              {from: bridgeToEast, path: "[west]"},
-		"other name":              {from: ConnInfo{Via: "[west]", Cluster: "1"}, path: "[west]"},
-		"namesake":                {from: ConnInfo{Via: "[east]", Cluster: "2"}, path: "[east]"},
-		"ActiveMQ":                {from: ConnInfo{Via: "[east]"}, path: "[east]"},
-		"no consumer yet":         {from: bridgeToWest, path: "[west]"},
-		"beyond the TTL":          {consumers: []ConnInfo{bridgeToEast}, from: bridgeToWest, path: "[west]", skipped: true},
-		"from ActiveMQ":           {consumers: []ConnInfo{bridgeToEast}, from: ConnInfo{Via: "[west]"}, path: "[west]", skipped: true},
-		"no path":                 {consumers: []ConnInfo{bridgeToEast}, from: bridgeToWest},
-		"no bridge":               {consumers: []ConnInfo{bridgeToEast}, path: "[west]"},
-		"raised TTL":              {consumers: []ConnInfo{bridgeToEast, withTTL(2)}, from: bridgeToWest, path: "[west]"},
-		"beyond the raised TTL":   {consumers: []ConnInfo{withTTL(2)}, from: bridgeToWest, path: "[north, west]", skipped: true},
-		"lowered TTL":             {consumers: []ConnInfo{bridgeToEast}, scope: "_@h2", from: bridgeToWest, path: "[west]"},
-		"formerly unlimited":      {consumers: []ConnInfo{bridgeToEast}, scope: "_@h-1", from: bridgeToWest, path: "[west]"},
-		"unlimited":               {consumers: []ConnInfo{withTTL(-1)}, from: bridgeToWest, path: "[north, west]"},
-		"unknown TTL":             {consumers: []ConnInfo{withTTL(0)}, from: bridgeToWest, path: "[west]"},
-		"around a ring":           {consumers: []ConnInfo{withTTL(-1)}, from: bridgeToWest, path: "[east, west]", skipped: true},
-		"consumer has no mark":    {consumers: []ConnInfo{bridgeToWest}, from: bridgeToWest, path: "[west]"},
-		"earlier release is back": {consumers: []ConnInfo{bridgeToEast, {Via: "[east]"}}, from: bridgeToWest, path: "[west]"},
+		"echo":                     {from: bridgeToEast, path: "[west, east]", skipped: true},
+		"other path":               {from: bridgeToEast, path: "[west]"},
+		"other name":               {from: ConnInfo{Via: "[west]", Cluster: "1"}, path: "[west]"},
+		"namesake":                 {from: ConnInfo{Via: "[east]", Cluster: "2"}, path: "[east]"},
+		"ActiveMQ":                 {from: ConnInfo{Via: "[east]"}, path: "[east]"},
+		"no consumer yet":          {from: bridgeToWest, path: "[west]"},
+		"beyond the TTL":           {consumers: []ConnInfo{bridgeToEast}, from: bridgeToWest, path: "[west]", skipped: true},
+		"from ActiveMQ":            {consumers: []ConnInfo{bridgeToEast}, from: ConnInfo{Via: "[west]"}, path: "[west]", skipped: true},
+		"no path":                  {consumers: []ConnInfo{bridgeToEast}, from: bridgeToWest},
+		"no bridge":                {consumers: []ConnInfo{bridgeToEast}, path: "[west]"},
+		"raised TTL":               {consumers: []ConnInfo{bridgeToEast, withTTL(2)}, from: bridgeToWest, path: "[west]"},
+		"beyond the raised TTL":    {consumers: []ConnInfo{withTTL(2)}, from: bridgeToWest, path: "[north, west]", skipped: true},
+		"lowered TTL":              {consumers: []ConnInfo{bridgeToEast}, scope: "_@h2", from: bridgeToWest, path: "[west]"},
+		"formerly unlimited":       {consumers: []ConnInfo{bridgeToEast}, scope: "_@h-1", from: bridgeToWest, path: "[west]"},
+		"unlimited":                {consumers: []ConnInfo{withTTL(-1)}, from: bridgeToWest, path: "[north, west]"},
+		"unknown TTL":              {consumers: []ConnInfo{withTTL(0)}, from: bridgeToWest, path: "[west]"},
+		"around a ring":            {consumers: []ConnInfo{withTTL(-1)}, from: bridgeToWest, path: "[east, west]", skipped: true},
+		"replaced cluster":         {consumers: []ConnInfo{{Via: "[east]", Cluster: "3"}}, from: bridgeToWest, path: "[east, west]", skipped: true},
+		"consumer of another name": {consumers: []ConnInfo{bridgeToWest}, from: bridgeToWest, path: "[west]"},
+		"earlier release is back":  {consumers: []ConnInfo{bridgeToEast, {Via: "[east]"}}, from: bridgeToWest, path: "[west]"},
 	} {
 		for _, overflow := range []Overflow{DefaultPolicy().Overflow, OverflowDropOldest} {
 			for _, stored := range []bool{true, false} {
@@ -127,6 +128,9 @@ func TestSkippedBurstLeavesNothing(t *testing.T) {
 			t.Helper()
 			if n := f.b.current().retained.box.pending(); n != 1 {
 				t.Errorf("%d records of keys remain, want 1", n)
+			}
+			if n := f.b.Usage().Stored; n != 3 {
+				t.Errorf("the broker reports %d stored messages, want 3", n)
 			}
 		}
 		send()
