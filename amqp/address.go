@@ -22,7 +22,7 @@ func parseAddress(address string) (message.Destination, url.Values, error) {
 	if err != nil {
 		return message.Destination{}, nil, newError(wire.InvalidField, "cannot parse the options of address %.200q", address)
 	}
-	d := mapping.ParseAddress(strings.TrimSpace(base))
+	d := mapping.ParseAddress(strings.Clone(strings.TrimSpace(base))) // no limit counts the rest of the address
 	if d.Name == "" {
 		return d, nil, newError(wire.InvalidField, "address %.200q has no destination name", address)
 	}

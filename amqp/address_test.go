@@ -1,7 +1,9 @@
 package amqp
 
 import (
+	"strings"
 	"testing"
+	"unsafe"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
@@ -75,4 +77,11 @@ func TestSubscriptionNameOptionIsRefused(t *testing.T) {
 			t.Error("the link has a subscription that is not durable")
 		}
 	})
+}
+
+func TestNameKeepsNoOptionsInMemory(t *testing.T) {
+	address := "q?a=" + strings.Repeat("x", 10_000)
+	if d, _, err := parseAddress(address); err != nil || d.Name != "q" || unsafe.StringData(d.Name) == unsafe.StringData(address) {
+		t.Errorf("the name %q shares the memory of the address, or the error is %v", d.Name, err)
+	}
 }

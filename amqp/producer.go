@@ -66,6 +66,9 @@ type incoming struct {
 	err error        // set if the message names an unknown transaction
 }
 
+// maxTxnID is the length in bytes of the longest transaction id [AMQP 4.5.4]. The broker's own ids are shorter.
+const maxTxnID = 32
+
 // partBytes is the size from which a payload is collected in parts. Growing one slice would allocate
 // five times the size of the message.
 const partBytes = 64 << 10
@@ -291,8 +294,10 @@ func (p *producer) addTransfer(t *wire.Transfer, payload []byte) (*incoming, err
 		p.current = m
 	}
 	m.settled, m.resumed = m.settled || t.Settled.Or(false), m.resumed || t.Resume
-	if t.State != nil {
-		m.state = t.State
+	if tx, ok := t.State.(*wire.TransactionalState); ok { // no limit counts the state, so only its id is kept
+		m.state = &wire.TransactionalState{TxnID: slices.Clone(tx.TxnID[:min(len(tx.TxnID), maxTxnID)])}
+	} else if t.State != nil {
+		m.state = nil
 	}
 	if int32(p.limit-p.count) < 0 {
 		return m, newError(wire.TransferLimitExceeded, "link credit exceeded: received message %d, but the credit ends at %d", p.count, p.limit)

@@ -9,17 +9,32 @@ import (
 // request handles a packet that may block, in order with earlier requests. Flow control can block a
 // PUBLISH, and a new subscription waits for the log.
 func (c *connection) request(p wire.Packet) {
-	c.Turns.Do(&c.requests, weight(p), func() { c.handle(p) })
+	size := 0
+	if c.Turns.Busy(&c.requests) {
+		size = weight(p)
+	}
+	c.Turns.Do(&c.requests, size, func() { c.handle(p) })
 }
 
+// weight returns the bytes that a queued packet keeps in memory.
 func weight(p wire.Packet) int {
+	const entry = 64 // a filter or a user property, without its text
+	var n int
+	var properties *wire.Properties
 	switch p := p.(type) {
 	case *wire.Publish:
-		return len(p.Payload)
+		n, properties = len(p.AppendHead(nil, wire.V5))+len(p.Payload), p.Properties
 	case *wire.Subscribe:
-		return 64 * len(p.Filters)
+		n, properties = len(p.Append(nil, wire.V5))+entry*len(p.Filters), p.Properties
+	case *wire.Unsubscribe:
+		n, properties = len(p.Append(nil, wire.V5))+entry*len(p.Filters), p.Properties
+	case *wire.Ack:
+		n, properties = len(p.Append(nil, wire.V5)), p.Properties
 	}
-	return 0
+	if properties != nil {
+		n += entry * len(properties.User)
+	}
+	return n
 }
 
 // handle executes a request.

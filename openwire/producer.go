@@ -80,6 +80,7 @@ func (c *connection) producersOf(id *wire.SessionID) []wire.ProducerID {
 func (c *connection) publish(l *sessionQueue, r request, w *wire.Message) {
 	done := c.sendCallback(r, w)
 	m, err := c.incoming(w)
+	w.Cluster, w.DataStructure, w.Properties = nil, nil, nil // a blocked send counts only m
 	var tx *broker.Tx
 	if w.TransactionID != nil {
 		var txErr error

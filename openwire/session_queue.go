@@ -217,7 +217,7 @@ func (c *connection) enqueue(l *sessionQueue, d wire.Data) bool {
 		}
 	}
 	count(1)
-	queued := c.Turns.Leave(&l.Line, payloadSize(d), func() {
+	queued := c.Turns.Leave(&l.Line, c.reader.Size(), func() {
 		c.handle(l, d)
 		count(-1)
 		c.waitForWriter()
@@ -245,13 +245,6 @@ func (c *connection) mayOvertake(l *sessionQueue, d wire.Data) bool {
 		return c.consumer(d.ConsumerID) != nil
 	}
 	return false
-}
-
-func payloadSize(d wire.Data) int {
-	if m, ok := d.(*wire.Message); ok {
-		return len(m.Content) + len(m.Properties)
-	}
-	return 0
 }
 
 // blocking runs a broker call that may block.

@@ -27,6 +27,7 @@ func (s *session) destination(name string) (message.Destination, url.Values, err
 	base, query, hasQuery := strings.Cut(name, "?")
 	var options url.Values
 	if hasQuery {
+		base = strings.Clone(base) // no limit counts the options
 		var err error
 		if options, err = url.ParseQuery(query); err != nil {
 			return message.Destination{}, nil, protocolErrorf(badHeader, "The options of destination %.200q are invalid. Use the form ?consumer.prefetchSize=10.", name)

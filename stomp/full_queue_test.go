@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/stomp/frame"
 )
 
 // fillQueue returns a server whose queue q is full with the message "1".
@@ -94,4 +95,11 @@ func TestBlockedResultsOutliveTheirWorker(t *testing.T) {
 			reader.send("ACK\nid:${ack1}\n\n^@DISCONNECT\n\n^@")
 		}
 	})
+}
+
+func TestQueuedFrameCountsItsHeaders(t *testing.T) {
+	f := &frame.Frame{Command: frame.Send, Headers: []frame.Header{{Name: "a", Value: strings.Repeat("x", 10_000)}}, Body: make([]byte, 5000)}
+	if n := weight(f); n < 15_000 || n > 15_200 {
+		t.Errorf("the frame counts as %d bytes, want about 15000", n)
+	}
 }

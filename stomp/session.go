@@ -114,7 +114,7 @@ func (s *session) route(f *frame.Frame) {
 			s.countQueued(&kept, sub, -1)
 			s.WaitForWriter(maxPendingReplies)
 		}
-		if s.Turns.Leave(&s.requests, len(f.Body), handle) {
+		if s.Turns.Leave(&s.requests, weight(f), handle) {
 			return
 		}
 		s.countQueued(&kept, sub, -1)
@@ -220,4 +220,14 @@ func (s *session) Close(err error) {
 		return
 	}
 	s.fail("", err)
+}
+
+// weight returns the bytes that a queued frame keeps in memory.
+func weight(f *frame.Frame) int {
+	const header = 32 // size of a frame.Header
+	n := len(f.Body)
+	for _, h := range f.Headers {
+		n += header + len(h.Name) + len(h.Value)
+	}
+	return n
 }

@@ -12,6 +12,7 @@ type decoder struct {
 	b         []byte
 	version   Version
 	lastTopic *string // topic of the previous PUBLISH, which most clients repeat
+	size      int     // of the packet
 	shared    bool    // b will be reused, so bytes that outlive the packet must be copied
 	err       error
 }
@@ -78,9 +79,9 @@ func (d *decoder) length() int {
 
 func (d *decoder) binary() []byte { return d.own(d.take(int(d.uint16()))) }
 
-// own returns b, or a copy of b if the buffer will be reused.
+// own returns b, or a copy of b if the buffer will be reused. It also copies a small part, which would keep the whole packet in memory.
 func (d *decoder) own(b []byte) []byte {
-	if d.shared && b != nil {
+	if (d.shared || len(b) < d.size/2) && b != nil {
 		return append(make([]byte, 0, len(b)), b...)
 	}
 	return b

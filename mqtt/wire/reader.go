@@ -64,7 +64,7 @@ func (r *Reader) Read() (Packet, error) {
 	if n > r.limit {
 		return nil, fmt.Errorf("%w: %s of %d bytes, at most %d are allowed", ErrTooLarge, p.Type(), n, r.limit)
 	}
-	r.decoder = decoder{version: r.version, lastTopic: &r.topic}
+	r.decoder = decoder{size: n, version: r.version, lastTopic: &r.topic}
 	d := &r.decoder
 	defer func() { *d = decoder{} }() // an idle connection must not keep the packet
 	if d.b, d.shared, err = r.body(n); err != nil {

@@ -24,7 +24,7 @@ type Reader struct {
 	pos, end   int
 	full       bool // the last read filled buf
 	smallReads int  // consecutive reads that filled at most a quarter of buf
-	total      int  // bytes read so far of a frame that is read in pieces
+	total      int  // bytes read so far of the frame
 	oversized  oversizedFrame
 }
 
@@ -78,6 +78,9 @@ func (r *Reader) Read() (Data, error) {
 	return d, err
 }
 
+// Size returns the encoded bytes of the last command, without those that the Reader has dropped.
+func (r *Reader) Size() int { return r.total }
+
 // Decode decodes one command without a size prefix, using the options o, the limits l and an empty
 // cache.
 func Decode(frame []byte, o Options, l Limits) (Data, error) {
@@ -123,6 +126,7 @@ func (r *Reader) readFrame() error {
 		return nil
 	}
 	var err error
+	r.total = size
 	r.c.in, r.c.ownsInput, err = r.take(size)
 	return unexpectedEOF(err)
 }

@@ -214,7 +214,9 @@ func TestSmallBodyKeepsNoLargeFrame(t *testing.T) {
 	if err := r.readFrame(); err != nil {
 		t.Fatal(err)
 	}
-	r.c.objects = 100
+	if r.c.objects = 100; r.Size() != len(b)-4 {
+		t.Errorf("Size returns %d for a frame of %d bytes", r.Size(), len(b)-4)
+	}
 	d, err := r.c.command()
 	if clear(r.c.in); err != nil || string(d.(*Message).Content) != "body" {
 		t.Errorf("the body shares the frame's memory, or the error is %v", err)
