@@ -80,7 +80,6 @@ func (c *connection) producersOf(id *wire.SessionID) []wire.ProducerID {
 func (c *connection) publish(l *sessionQueue, r request, w *wire.Message) {
 	done := c.sendCallback(r, w)
 	m, err := c.incoming(w)
-	w.Cluster, w.DataStructure, w.Properties = nil, nil, nil // a blocked send counts only m
 	var tx *broker.Tx
 	if w.TransactionID != nil {
 		var txErr error
@@ -121,6 +120,7 @@ func (c *connection) sendToTarget(l *sessionQueue, w *wire.Message, m *message.M
 	if w.TargetConsumerID == nil {
 		from := c.producerOf(w)
 		from.NoReply = !w.ResponseRequired
+		w.Cluster, w.DataStructure, w.Properties = nil, nil, nil // a blocked send counts only m
 		return l.conn.SendFrom(from, m, tx, done)
 	}
 	if k := c.consumer(w.TargetConsumerID); k != nil {
