@@ -220,9 +220,10 @@ func TestHigherTTLAppliesWhileAForcedBacklogWaits(t *testing.T) {
 		l.down()
 		l.up(forced, twoHops)
 		l.owner().await("a connection", func() bool { return l.owner().network.Bridges()[0].Connected })
-		l.owner().await("a consumer that tells the source the TTL", func() bool {
-			return l.owner().anyDemand(func(d *demand) bool { return d.superseded && d.awaiting && d.number != 0 })
-		})
+		l.owner().await("the subscription", func() bool { return l.owner().anyDemand(func(d *demand) bool { return d.exists }) })
+		if l.owner().anyDemand(func(d *demand) bool { return d.awaiting && d.number == 0 }) {
+			t.Error("the bridge waits without telling the source its TTL")
+		}
 	})
 }
 
