@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 )
 
@@ -42,6 +43,7 @@ type connection struct {
 		lastTx        uint64
 		producers     int  // producers created so far; used for their ids
 		partialBytes  int  // total size of partly received messages
+		controlBytes  int  // memory of the links to the transaction coordinator
 		closeReceived bool // the client has sent Close
 
 		retained      int                   // bytes of unsettled deliveries, see Options.UnsettledBytes
@@ -78,17 +80,22 @@ func (c *connection) read() {
 		if c.Turns.Reader() != me {
 			return
 		}
-		c.Handle(c.partialBytes(), func() {}) // only incomplete messages outlast their frames
+		partial, kept := c.memoryUse()
+		c.Handle(partial, func() {}) // only incomplete messages outlast their frames
+		if err := c.Keep(kept); err != nil {
+			c.fail(newError(wire.ResourceLimitExceeded, "%v", err))
+		}
 		if !c.WaitForWriter(maxQueuedFrames) {
 			return
 		}
 	}
 }
 
-func (c *connection) partialBytes() int {
+// memoryUse returns the bytes of incomplete messages, and those of the objects that the broker does not count.
+func (c *connection) memoryUse() (partial, kept int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mu.partialBytes
+	return c.mu.partialBytes, (len(c.mu.channels)+len(c.mu.txs))*limits.StateBytes + c.mu.controlBytes
 }
 
 // handle processes one frame. An error closes the connection.

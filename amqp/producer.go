@@ -47,6 +47,8 @@ type producer struct {
 	detachOnError bool // an error detaches the link, because its source does not allow the rejected outcome
 
 	current *incoming // the partly received message, or nil
+
+	controlBytes int // memory of a link to the coordinator, which is no producer of the broker
 }
 
 // An incoming is a message received from the client.
@@ -207,6 +209,7 @@ func (p *producer) detach(_ bool, done func(error)) {
 	})
 	c.mu.Lock()
 	p.closed = true
+	c.mu.controlBytes -= p.controlBytes
 	var incomplete *transaction
 	if m := p.current; m != nil {
 		c.mu.partialBytes -= m.size
@@ -270,7 +273,8 @@ func (s *session) transfer(t *wire.Transfer, payload []byte) error {
 		}
 		m.tx, m.err = c.enlist(m.state)
 		if err == nil {
-			c.Handle(c.partialBytes(), func() { c.Turns.Do(&l.line, m.size, func() { l.execute(m) }) })
+			partial, _ := c.memoryUse()
+			c.Handle(partial, func() { c.Turns.Do(&l.line, m.size, func() { l.execute(m) }) })
 			break
 		}
 		m.tx.markRollbackOnly(err)

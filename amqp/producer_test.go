@@ -69,7 +69,7 @@ func TestFramesAreJoinedOnce(t *testing.T) {
 	}
 	m, err := p.addTransfer(&wire.Transfer{}, nil)
 	runtime.ReadMemStats(&after)
-	if err != nil || !bytes.Equal(m.payload, sent) || p.s.c.partialBytes() != 0 {
+	if err != nil || !bytes.Equal(m.payload, sent) || p.s.c.mu.partialBytes != 0 {
 		t.Fatalf("the payload has changed or is still counted: %v", err)
 	}
 	if n := after.TotalAlloc - before.TotalAlloc; n > 4*uint64(len(sent)) {

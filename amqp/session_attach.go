@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/amqp/wire"
-	"github.com/quorate/quorate/internal/limits"
 )
 
 // delayedDelivery is the capability of targets that support scheduled messages.
@@ -22,8 +21,6 @@ func (s *session) handleAttach(a *wire.Attach) error {
 		s.fail(wire.HandleInUse, "handle %d is already in use", a.Handle)
 	case n >= maxLinks:
 		s.fail(wire.ResourceLimitExceeded, "a session can have at most %d links", maxLinks)
-	case a.Coordinator != nil && s.countCoordinators() >= limits.AMQPCoordinators:
-		s.fail(wire.ResourceLimitExceeded, "a session can have at most %d links to the transaction coordinator", limits.AMQPCoordinators)
 	case a.Coordinator != nil && a.Role == wire.RoleSender:
 		s.attachCoordinator(a)
 	case a.Role == wire.RoleSender:
@@ -32,19 +29,6 @@ func (s *session) handleAttach(a *wire.Attach) error {
 		s.attachConsumer(a)
 	}
 	return nil
-}
-
-// countCoordinators returns the number of the session's links to the transaction coordinator. These
-// links are not registered as producers in the broker.
-func (s *session) countCoordinators() (n int) {
-	s.c.mu.Lock()
-	defer s.c.mu.Unlock()
-	for _, l := range s.links {
-		if p, ok := l.(*producer); ok && p.id == "" {
-			n++
-		}
-	}
-	return n
 }
 
 // addLink registers a link before its Attach is answered, because the client may use the link

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/limits"
 )
 
 // maxTransactions limits the number of open transactions per connection.
@@ -128,6 +129,8 @@ func (s *session) attachCoordinator(a *wire.Attach) {
 	s.addLink(a.Handle, l.producer)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	l.controlBytes = 2*limits.StateBytes + len(l.name)
+	c.mu.controlBytes += l.controlBytes
 	c.out.add(item{session: s, body: b})
 	l.replenish()
 }

@@ -18,9 +18,9 @@ const (
 	recheckInterval = time.Second           // interval between checks for free space in the shared queue space
 )
 
-// queuedPerFree limits a connection's queued bytes to this multiple of the shared space that is still free. One connection
+// usedPerFree limits a connection's part of a shared space to this multiple of what is still free. One connection
 // thus leaves a quarter of that space to the others, and the next one a quarter of the rest.
-const queuedPerFree = 3
+const usedPerFree = 3
 
 // sharedUsed is the number of bytes that all connections together have queued beyond Waiting.
 var sharedUsed atomic.Int64
@@ -119,17 +119,21 @@ func (t *Turns) admit(j *job) bool {
 		t.bytes += j.size
 		return true
 	}
-	if j.shared = takeShared(j.size, t.shared/queuedPerFree, t.budget.Load()); j.shared {
+	if j.shared = takeShared(j.size, t.shared/usedPerFree, t.budget.Load()); j.shared {
 		t.shared += j.size
 	}
 	return j.shared
 }
 
-// takeShared charges n bytes to sharedUsed if that leaves at least spare bytes, and reports whether it did.
 func takeShared(n, spare int, b *budget.Budget) bool {
-	fits := sharedUsed.Add(int64(n))+int64(spare) <= b.Of(limits.BlockedMemory)
+	return take(&sharedUsed, n, spare, b.Of(limits.BlockedMemory))
+}
+
+// take adds n bytes to used if that leaves at least spare bytes below the limit, and reports whether it did.
+func take(used *atomic.Int64, n, spare int, limit int64) bool {
+	fits := used.Add(int64(n))+int64(spare) <= limit
 	if !fits {
-		sharedUsed.Add(-int64(n))
+		used.Add(-int64(n))
 	}
 	return fits
 }

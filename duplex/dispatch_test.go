@@ -1,6 +1,7 @@
 package duplex
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -141,6 +142,22 @@ func TestHeldCallbackRace(t *testing.T) {
 		synctest.Wait()
 		if busy {
 			t.Error("the line stays blocked forever")
+		}
+	})
+}
+
+func TestKeepLeavesSpaceForOtherConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var got []int
+		for range 3 {
+			c, mib := newTextConn(t), 0
+			for c.Keep((mib+1)<<20) == nil {
+				mib++
+			}
+			got = append(got, mib)
+		}
+		if want := []int{72, 18, 4}; !slices.Equal(got, want) {
+			t.Errorf("the connections may keep %v MiB, want %v", got, want)
 		}
 	})
 }

@@ -18,6 +18,7 @@ const inputCopies = 2
 
 // memory is a connection's use of the node's budget.
 type memory struct {
+	state int // bytes charged to stateUsed
 
 	// Used only by the reader.
 	received int // bytes of incomplete requests
@@ -197,4 +198,6 @@ func (m *memory) release() {
 	for _, h := range append(m.output, m.input) {
 		h.Release()
 	}
+	stateUsed.Add(int64(-m.state))
+	m.state = 0
 }

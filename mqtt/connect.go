@@ -205,6 +205,10 @@ func (c *connection) topicOf(p *wire.Publish) (string, error) {
 	if c.aliases == nil {
 		c.aliases = make(map[uint16]string)
 	}
+	c.aliasBytes += len(p.Topic) - len(c.aliases[n])
 	c.aliases[n] = strings.Clone(p.Topic)
+	if err := c.Keep(c.aliasBytes); err != nil {
+		return "", &broker.Error{Kind: broker.KindResourceLimit, Err: err}
+	}
 	return p.Topic, nil
 }

@@ -59,9 +59,10 @@ type connection struct {
 	lastTopic       string            // lastDestination as an MQTT topic name
 	received        map[uint16]string // notes of unreleased inbound QoS 2 messages, by packet identifier
 	aliases         map[uint16]string // topic names by topic alias
-	requests        duplex.Line       // requests that may block on flow control or on the log
-	disconnected    bool              // DISCONNECT has been read; used only by the reader
-	detachOnce      sync.Once         // see detachSession
+	aliasBytes      int
+	requests        duplex.Line // requests that may block on flow control or on the log
+	disconnected    bool        // DISCONNECT has been read; used only by the reader
+	detachOnce      sync.Once   // see detachSession
 
 	mu struct {
 		sync.Mutex

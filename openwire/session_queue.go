@@ -1,7 +1,6 @@
 package openwire
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -40,7 +39,10 @@ type sessionQueues struct {
 	sessions map[int64]*sessionQueue // by session number
 	txs      map[any]*sessionQueue   // the queue of each transaction, by txKey
 	ended    []any                   // keys in txs of ended XA branches, oldest first; another connection may finish them
-	exceeded bool                    // checkLimit or checkTransactionID has failed: commands are ignored until the error is written
+	exceeded bool                    // checkLimits has failed: commands are ignored until the error is written
+
+	begun     int // records of transactions outside txs, as of the last TransactionInfo
+	longestID int // bytes of the longest transaction id so far
 
 	unfinished *sync.Map // the keys are the session queues that may have incomplete requests; any goroutine may use it
 }
@@ -51,10 +53,25 @@ func (s *sessionQueues) init() {
 	s.txs = make(map[any]*sessionQueue)
 }
 
-// checkLimit returns an error if the client has too many sessions or transactions.
-func (s *sessionQueues) checkLimit() error {
-	if max(len(s.sessions), len(s.txs)) > limits.OpenWireSessions {
-		return invalid("too many sessions or open transactions: the limit is %d of each per connection", limits.OpenWireSessions)
+// usualCache is the text that the default marshalling cache of a busy client can have. It belongs to the connection's own cost.
+const usualCache = 256 << 10
+
+// checkLimits returns an error if a command has an invalid transaction id, or makes the connection keep too much.
+func (c *connection) checkLimits(d wire.Data) error {
+	s := &c.queues
+	size, err := transactionIDSize(d)
+	if err != nil {
+		return err
+	}
+	s.longestID = max(s.longestID, size)
+	if _, ok := d.(*wire.TransactionInfo); ok {
+		s.begun = c.countEmpty() + c.xaReplay.count()
+	}
+	const recordBytes = 64
+	bytes := len(s.sessions)*limits.StateBytes + len(s.txs)*(limits.StateBytes+s.longestID) +
+		s.begun*(recordBytes+s.longestID) + max(c.reader.CachedText()-usualCache, 0)
+	if err := c.Keep(bytes); err != nil {
+		return &broker.Error{Kind: broker.KindResourceLimit, Err: err}
 	}
 	return nil
 }
@@ -190,7 +207,7 @@ func (c *connection) route(d wire.Data) (l *sessionQueue, handled bool) {
 	}
 	c.queues.forgetEnded(c.Turns.Busy)
 	l = c.queues.queueFor(d)
-	if err := cmp.Or(c.queues.checkLimit(), c.xaReplay.checkLimit(), checkTransactionID(d)); err != nil {
+	if err := c.checkLimits(d); err != nil {
 		c.queues.exceeded = true
 		c.answer(request{}, fatal(err))
 		return l, true

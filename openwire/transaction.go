@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -61,13 +60,17 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 	c.blocking(l, func() { tx.Commit(c.callback(r)) })
 }
 
-// noteEmpty records the Begin of a local transaction. Beyond the limit, only transactions with work can commit.
+// noteEmpty records the Begin of a local transaction.
 func (c *connection) noteEmpty(id *wire.LocalTransactionID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.mu.emptyTxs) < limits.OpenWireSessions {
-		c.mu.emptyTxs[id.Value] = true
-	}
+	c.mu.emptyTxs[id.Value] = true
+}
+
+func (c *connection) countEmpty() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.mu.emptyTxs)
 }
 
 // takeEmpty removes the record of noteEmpty, and reports whether there was one.

@@ -69,8 +69,8 @@ func xid(id *wire.XATransactionID) store.Xid {
 // which the prepare enforces with an XAException.
 const maxTransactionID = 1024
 
-// checkTransactionID returns an error if a command names a transaction whose id exceeds maxTransactionID.
-func checkTransactionID(d wire.Data) error {
+// transactionIDSize returns the bytes of a command's transaction id, or an error if they exceed maxTransactionID.
+func transactionIDSize(d wire.Data) (size int, err error) {
 	var tx wire.TransactionID
 	switch d := d.(type) {
 	case *wire.Message:
@@ -80,13 +80,17 @@ func checkTransactionID(d wire.Data) error {
 	case *wire.TransactionInfo:
 		tx = d.TransactionID
 	}
-	if x, ok := tx.(*wire.XATransactionID); ok && len(x.GlobalTransactionID)+len(x.BranchQualifier) > maxTransactionID {
-		return invalid("the Xid is too long: each of its parts may have %d bytes", store.MaxXid)
+	switch id := tx.(type) {
+	case *wire.XATransactionID:
+		if size = len(id.GlobalTransactionID) + len(id.BranchQualifier); size > maxTransactionID {
+			err = invalid("the Xid is too long: each of its parts may have %d bytes", store.MaxXid)
+		}
+	case *wire.LocalTransactionID:
+		if size = len(id.ConnectionID.Value); size > maxTransactionID {
+			err = invalid("the connection id of a transaction has %d bytes, the limit is %d: shorten connectionIDPrefix", size, maxTransactionID)
+		}
 	}
-	if l, ok := tx.(*wire.LocalTransactionID); ok && len(l.ConnectionID.Value) > maxTransactionID {
-		return invalid("the connection id of a transaction has %d bytes, the limit is %d: shorten connectionIDPrefix", len(l.ConnectionID.Value), maxTransactionID)
-	}
-	return nil
+	return size, err
 }
 
 // errIgnored means that a command in an XA branch has no effect. There are two cases: the client is

@@ -222,17 +222,11 @@ func (s *xaReplay) addBegin(id *wire.XATransactionID, reported bool) {
 	s.replayed[*id] = replayedBranch{begins: s.replayed[*id].begins + 1, reported: reported}
 }
 
-// checkLimit returns an error if too many replayed branches are recorded. A branch stays if the broker refuses its replay.
-func (s *xaReplay) checkLimit() error {
-	if s.left == 0 {
-		return nil
-	}
+// count returns the number of recorded transactions. A branch stays if the broker refuses its replay.
+func (s *xaReplay) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.replayed) > maxTracked {
-		return invalid("too many replayed XA branches were refused: the limit is %d", maxTracked)
-	}
-	return nil
+	return len(s.replayed) + len(s.local) + len(s.begun)
 }
 
 // pace sends the response to an End, or holds it until the replay is over.

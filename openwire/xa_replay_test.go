@@ -354,28 +354,6 @@ func TestBeginOvertakesABlockedCommand(t *testing.T) {
 	})
 }
 
-func TestRefusedReplaysAreLimited(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		_, address := serve(t, broker.Config{}, Options{})
-		p := dial(t, address, wire.Options{})
-		p.write(&wire.BrokerInfo{NetworkConnection: true})
-		p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, FailoverReconnect: true})
-		begins := make([]wire.Data, 500)
-		for n := 0; n <= maxTracked; n += len(begins) {
-			for i := range begins {
-				begins[i] = &wire.TransactionInfo{TransactionID: &wire.XATransactionID{FormatID: int32(n + i)}}
-			}
-			p.write(begins...)
-			for range begins {
-				if strings.Contains(p.expect(wire.TypeConnectionError).(*wire.ConnectionError).Exception.Message, "too many") {
-					return
-				}
-			}
-		}
-		t.Error("the connection keeps every refused id")
-	})
-}
-
 // A replay that counted as a reuse would make the rollback succeed and leave the branch prepared.
 func TestReplayIsNoReuse(t *testing.T) {
 	for name, c := range map[string]struct {

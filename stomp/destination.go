@@ -97,21 +97,19 @@ func (s *session) singleDestination(name string, kind message.Kind) (message.Des
 	return message.Destination{Kind: kind, Name: name}, nil
 }
 
-// maxTempName limits the bytes of a client's own name for a temporary destination, which the broker does not count.
-const maxTempName = 1024
-
 // temporary returns the client's temporary destination with this name, and creates it on first use.
 func (s *session) temporary(kind message.Kind, name string) (message.Destination, error) {
 	if d, ok := s.temps[name]; ok {
 		return d, nil
 	}
-	if len(name) > maxTempName {
-		return message.Destination{}, protocolErrorf(badHeader, "The temporary destination %.100q has %d bytes, and the limit is %d.", name, len(name), maxTempName)
+	if err := s.keep(len(name)); err != nil {
+		return message.Destination{}, err
 	}
 	name = strings.Clone(name)
 	// Generate a unique name, because other clients may choose the same name.
 	d, err := s.bc.TempDestination(kind, s.id+":"+strconv.Itoa(len(s.temps)+1))
 	if err != nil {
+		s.drop(len(name))
 		return message.Destination{}, err
 	}
 	if s.temps == nil {

@@ -43,6 +43,7 @@ type session struct {
 	nextSub  uint64                         // number of the last subscription
 	temps    map[string]message.Destination // temporary destinations, by the client's name for them
 	txs      map[string]*transaction
+	kept     int // bytes of temps and txs
 
 	loggedOut atomic.Bool // DISCONNECT was handled; later frames are ignored
 
@@ -231,3 +232,15 @@ func weight(f *frame.Frame) int {
 	}
 	return n
 }
+
+// keep counts the bytes of a new entry in temps or txs, unless they exceed the node's limit.
+func (s *session) keep(bytes int) error {
+	if err := s.Keep(s.kept + bytes); err != nil {
+		return &broker.Error{Kind: broker.KindResourceLimit, Err: err}
+	}
+	s.kept += bytes
+	return nil
+}
+
+// drop undoes keep.
+func (s *session) drop(bytes int) { _ = s.keep(-bytes) } // only growth fails

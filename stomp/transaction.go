@@ -1,9 +1,8 @@
 package stomp
 
 import (
-	"strings"
-
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/stomp/frame"
 )
 
@@ -53,8 +52,12 @@ func (s *session) begin(f *frame.Frame) error {
 	if len(s.txs) >= maxTransactions {
 		return protocolErrorf(duplicateTransaction, "A connection may have at most %d open transactions.", maxTransactions)
 	}
+	if err := s.keep(limits.StateBytes + len(name)); err != nil {
+		return err
+	}
 	tx, err := s.bc.Begin()
 	if err != nil {
+		s.drop(limits.StateBytes + len(name))
 		return err
 	}
 	if s.txs == nil {
@@ -100,10 +103,14 @@ func (s *session) abort(f *frame.Frame) error {
 }
 
 func (s *session) endTransaction(f *frame.Frame) (*transaction, error) {
-	if _, err := requiredHeader(f, "transaction"); err != nil {
+	name, err := requiredHeader(f, "transaction")
+	if err != nil {
 		return nil, err
 	}
 	t, err := s.transaction(f)
-	delete(s.txs, strings.TrimSpace(f.Value("transaction")))
+	if err == nil {
+		delete(s.txs, name)
+		s.drop(limits.StateBytes + len(name))
+	}
 	return t, err
 }

@@ -11,8 +11,6 @@ var amqp = []Limit{
 		Beyond: "The connection is closed with `amqp:resource-limit-exceeded`."},
 	{Resource: "Links", Scope: "session", Source: "amqp.maxLinks",
 		Beyond: "The session ends with `amqp:resource-limit-exceeded`."},
-	{Resource: "Links to the transaction coordinator", Scope: "session", Value: AMQPCoordinators,
-		Beyond: "The session ends with `amqp:resource-limit-exceeded`."},
 	{Resource: "Open transactions", Scope: "connection", Source: "amqp.maxTransactions",
 		Beyond: "The declaration is rejected with `amqp:resource-limit-exceeded`."},
 	{Resource: "Unsettled deliveries", Scope: "session", Source: "amqp.withDefaults.Unsettled",

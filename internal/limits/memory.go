@@ -40,6 +40,7 @@ var (
 	TransactionMemory = Share{"open transactions", 128 << 20, shrinks, "usage.transactionLimit"}
 	BlockedSendMemory = Share{"blocked sends of up to 2 MiB", 128 << 20, shrinks, ""}
 	BlockedMemory     = Share{"requests behind blocked sends", 128 << 20, shrinks, ""}
+	StateMemory       = Share{"sessions, transaction ids and cached names beyond 64 KiB for each connection", 96 << 20, shrinks | grows, ""}
 	DeliveryMemory    = Share{"unacknowledged or suspended deliveries, for each connection", 128 << 20, shrinks, ""}
 	UnsettledMemory   = Share{"unsettled non-persistent deliveries, for each AMQP connection", 64 << 20, shrinks, ""}
 	HandoverMemory    = Share{"non-persistent messages in a planned transfer", 64 << 20, shrinks, "usage.handoverLimit"}
@@ -74,7 +75,7 @@ var Buffers = []Share{
 // that need much of only one.
 var Ceilings = []Share{
 	ObjectMemory, ConnectionMemory, SessionMemory, RetainedMemory, TransactionMemory, BlockedSendMemory, BlockedMemory,
-	DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
+	StateMemory, DeliveryMemory, UnsettledMemory, HandoverMemory, SelectorMemory, WillMemory, ChartMemory,
 	AdvisoryMemory, PermissionMemory, AppendMemory, BulkMemory, BridgeMemory, ConversionMemory, HeaderMemory,
 }
 

@@ -9,8 +9,6 @@ var openWire = []Limit{
 		Beyond: "The frame is refused."},
 	{Resource: "Compressed body after inflation", Scope: "message", Key: "messaging.maxInflatedDataSize", Unit: Bytes,
 		Beyond: "Other protocols and the console get the compressed body as bytes. OpenWire consumers are not affected."},
-	{Resource: "Sessions, and open transactions", Scope: "connection", Value: OpenWireSessions,
-		Beyond: "The connection is closed."},
 	{Resource: "Open transactions", Scope: "session", Source: "openwire.maxTransactions",
 		Beyond: "The transaction is refused."},
 	{Resource: "Ids and destinations in the marshalling cache", Scope: "connection", Source: "openwire/wire.maxCacheText", Unit: Bytes,

@@ -11,8 +11,6 @@ var stomp = []Limit{
 		Beyond: "`ERROR`, and the connection is closed."},
 	{Resource: "Open transactions", Scope: "connection", Source: "stomp.maxTransactions",
 		Beyond: "`ERROR`."},
-	{Resource: "Name after `/temp-queue/` or `/temp-topic/`, with that prefix", Scope: "name", Source: "stomp.maxTempName", Unit: Bytes,
-		Beyond: "`ERROR`."},
 	{Resource: "Receipts not yet written", Scope: "connection", Source: "stomp.maxPendingReplies",
 		Beyond: "The node stops reading from the connection."},
 }

@@ -24,12 +24,8 @@ const GroupName = 256
 // SessionMemory.
 const SessionRecords = 1000
 
-// OpenWireSessions is the maximum number of sessions of one connection. It also limits the number
-// of the connection's non-empty transactions.
-const OpenWireSessions = 100_000
-
-// AMQPCoordinators is the maximum number of links to the transaction coordinator in one session.
-const AMQPCoordinators = 100
+// StateBytes is the estimate for one session, transaction or control link in StateMemory, without its name.
+const StateBytes = 512
 
 // Limits on the elements of one MQTT packet.
 const (

@@ -85,6 +85,9 @@ func (r *Reader) Size() int {
 	return r.total + r.c.reused + max(r.objects-usual, 0)*object
 }
 
+// CachedText returns the bytes of the ids and destinations in the marshalling cache.
+func (r *Reader) CachedText() int { return r.c.cacheText }
+
 // Decode decodes one command without a size prefix, using the options o, the limits l and an empty
 // cache.
 func Decode(frame []byte, o Options, l Limits) (Data, error) {

@@ -44,7 +44,7 @@ func TestRefusal(t *testing.T) {
 		{"destinations", limits.Destinations, "maxDestinations", openWireCommands(10_000, temporaryQueue)},
 		{"queues with a message", limits.Destinations, "maxDestinations", stompFrames(never, "SEND", "destination:/queue/q.#")},
 		{"destinations with long names", limits.Destinations / 17, "maxDestinations", stompFrames(never, "SEND", "destination:/queue/#"+longName)},
-		{"OpenWire sessions", limits.OpenWireSessions, "sessions", openWireCommands(never, openWireSession)},
+		{"OpenWire sessions", int(limits.StateMemory.Base) / limits.StateBytes, "sessions", openWireCommands(never, openWireSession)},
 		{"AMQP sessions", 1000, "resource-limit-exceeded", amqpSenders(1, never)},
 		{"AMQP links of a session", 10_000, "resource-limit-exceeded", amqpSenders(never, never)},
 		{"AMQP links of a connection", limits.ConnectionProducers, "ProducersAllowed", amqpSenders(1000, never)},

@@ -1,0 +1,129 @@
+package duplex_test
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	amqpwire "github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	mqttwire "github.com/quorate/quorate/mqtt/wire"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// A keptObject is an object of a protocol that the broker does not count.
+type keptObject struct {
+	name        string // begins with that of the protocol
+	login       []byte // nil: that of the protocol
+	create, end func(i int) []byte
+}
+
+func keptObjects(t *testing.T) []keptObject {
+	name := func(i int) string { return strconv.Itoa(i) + padding[:900] }
+	local := func(i int) *wire.LocalTransactionID {
+		return &wire.LocalTransactionID{ConnectionID: wire.ConnectionID{Value: name(0)}, Value: int64(i)}
+	}
+	step := func(s wire.TransactionStep) func(int) []byte {
+		return func(i int) []byte { return encodeOpenWire(t, &wire.TransactionInfo{TransactionID: local(i), Step: s}) }
+	}
+	stomp := func(format string) func(int) []byte {
+		return func(i int) []byte { return fmt.Appendf(nil, format+"\n\n\x00", name(i)+padding[:4000]) }
+	}
+	alias := func(topic string) func(int) []byte {
+		return func(i int) []byte {
+			p := &mqttwire.Publish{Topic: topic, Properties: (&mqttwire.Properties{TopicAlias: uint16(i%64 + 1)}).Set(mqttwire.TopicAlias)}
+			return p.Append(nil, mqttwire.V5)
+		}
+	}
+	hello := openwireLogin(t)
+	hello = hello[:len(hello)-len(encodeOpenWire(t, &wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, ClientID: "c"}))]
+	return []keptObject{
+		{"OpenWire/session", nil, func(i int) []byte {
+			return encodeOpenWire(t, &wire.ConsumerControl{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: int64(i)}})
+		}, func(i int) []byte {
+			return encodeOpenWire(t, &wire.RemoveInfo{ObjectID: &wire.SessionID{ConnectionID: "c", Value: int64(i)}})
+		}},
+		{"OpenWire/empty transaction", nil, step(wire.Begin), step(wire.Rollback)},
+		{"OpenWire/transaction", nil, func(i int) []byte {
+			return encodeOpenWire(t, &wire.MessageAck{ConsumerID: &wire.ConsumerID{ConnectionID: "c"}, AckType: wire.AckStandard, TransactionID: local(i)})
+		}, step(wire.Rollback)},
+		{"OpenWire/refused replay", slices.Concat(hello, encodeOpenWire(t, &wire.BrokerInfo{NetworkConnection: true}),
+			encodeOpenWire(t, &wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, FailoverReconnect: true})), func(i int) []byte {
+			return encodeOpenWire(t, &wire.TransactionInfo{TransactionID: &wire.XATransactionID{GlobalTransactionID: name(i)}})
+		}, nil},
+		{"STOMP/transaction", nil, stomp("BEGIN\ntransaction:%s"), stomp("ABORT\ntransaction:%s")},
+		{"STOMP/temporary name", nil, stomp("SEND\ndestination:/topic/t\nreply-to:/temp-topic/%s"), nil},
+		{"AMQP/control link", nil, func(i int) []byte {
+			return amqpwire.AppendFrame(nil, 0, &amqpwire.Attach{Name: name(i), Handle: uint32(i + 1), Role: amqpwire.RoleSender, Coordinator: &amqpwire.Coordinator{}}, nil)
+		}, func(i int) []byte {
+			return amqpwire.AppendFrame(nil, 0, &amqpwire.Detach{Handle: uint32(i + 1), Closed: true}, nil)
+		}},
+		{"MQTT/alias", (&mqttwire.Connect{Version: mqttwire.V5, ClientID: "c"}).Append(nil, mqttwire.V5), alias("$" + padding), alias("t")},
+	}
+}
+
+// With 3 MiB of broker.memory, all connections together may keep 1 MiB.
+func TestKeptObjectsShareOneLimit(t *testing.T) {
+	for _, p := range protocols(t) {
+		for _, c := range keptObjects(t) {
+			if !strings.HasPrefix(c.name, p.name) {
+				continue
+			}
+			if c.login == nil {
+				c.login = p.login
+			}
+			solo.Run(t, c.name, func(t *testing.T) {
+				n := solo.Start(t, broker.Config{Limits: broker.Limits{Budget: budget.New(3 << 20)}})
+				// accepted returns how many of 2,000 requests a new connection sends before its refusal.
+				accepted := func(requests ...func(int) []byte) (i int) {
+					server, client := connect()
+					ended := make(chan error, 1)
+					go func() { ended <- p.serve(t.Context(), server, n.Broker) }()
+					var refused counter
+					go io.Copy(writerFunc(func(reply []byte) {
+						if bytes.Contains(reply, []byte("(broker.memory)")) {
+							refused.Add(1)
+						}
+					}), client)
+					defer func() { client.Close(); <-ended }()
+					for input := c.login; i < 2000; i++ {
+						for _, request := range requests {
+							input = append(slices.Clip(input), request(i)...)
+						}
+						_, err := client.Write(input)
+						if synctest.Wait(); refused.Load() > 0 {
+							break
+						} else if input = nil; err != nil {
+							t.Fatalf("request %d: %v", i, err)
+						}
+					}
+					return i
+				}
+				first := accepted(c.create)
+				if first < 10 || first == 2000 {
+					t.Fatalf("%d objects were accepted", first)
+				}
+				if again := accepted(c.create); again != first {
+					t.Errorf("the next connection could create %d objects instead of %d", again, first)
+				}
+				if c.end != nil && accepted(c.create, c.end) < 2000 {
+					t.Error("objects that have ended still count")
+				}
+			})
+		}
+	}
+}
+
+type writerFunc func([]byte)
+
+func (f writerFunc) Write(p []byte) (int, error) {
+	f(p)
+	return len(p), nil
+}
