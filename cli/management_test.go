@@ -34,6 +34,19 @@ func startMaster(t *testing.T) (st *station.Station, run func(args ...string) st
 	}
 }
 
+func TestListOfDeadLettersShowsOriginAndCause(t *testing.T) {
+	var out strings.Builder
+	cause := map[string]any{"dlqDeliveryFailureCause": "java.lang.Throwable: " + strings.Repeat("é", 61)}
+	err := printMessages(&out, []api.Message{
+		{ID: "1", Original: "queue://moved", Body: api.Body{Kind: "map"}},
+		{ID: "2", Original: "queue://orders", Properties: cause, Body: api.Body{Text: "text"}},
+	})
+	want := `MESSAGE SENT SIZE FAILED DELIVERIES CONSUMER BODY ORIGIN CAUSE 1 - 0 b 0 map 2 - 0 b 0 text queue://orders ` + strings.Repeat("é", 60) + "…"
+	if got := strings.Join(strings.Fields(out.String()), " "); err != nil || got != want {
+		t.Errorf("got %q, %v\nwant %q", got, err, want)
+	}
+}
+
 // TestQueueCommands checks the output and the effects of the queue commands.
 func TestQueueCommands(t *testing.T) {
 	st, run := startMaster(t)

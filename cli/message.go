@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -131,28 +132,40 @@ func noteTruncated(c *cobra.Command, shown int) {
 	fmt.Fprintf(c.ErrOrStderr(), "quorate: the list stops after %d entries; --count 0 lists all\n", shown)
 }
 
+// printMessages prints a table. Only a search shows the queue, and only a list with dead letters shows origins and causes.
 func printMessages(out io.Writer, all []api.Message) error {
-	const longest = 60
-	first := 1 // the first column: only a search shows the queue
-	if len(all) > 0 && all[0].Queue != "" {
-		first = 0
-	}
+	headings := []string{"QUEUE", "MESSAGE", "SENT", "SIZE", "FAILED DELIVERIES", "CONSUMER", "BODY", "ORIGIN", "CAUSE"}
+	first, end := 1, len(headings)-2
 	var rows [][]string
 	for i := range all {
 		m := &all[i]
-		sent, body := "-", []rune(m.Body.Text)
+		sent, origin := "-", ""
 		if m.Sent != nil {
 			sent = m.Sent.Local().Format(time.DateTime)
 		}
-		if len(body) > longest {
-			body = append(body[:longest], '…')
+		if m.Queue != "" {
+			first = 0
 		}
-		if len(body) == 0 {
-			body = []rune(m.Body.Kind)
+		cause, dead := m.Properties["dlqDeliveryFailureCause"].(string)
+		if dead {
+			origin, end = m.Original, len(headings)
 		}
-		rows = append(rows, []string{m.Queue, m.ID, sent, size(int64(m.Size)), strconv.Itoa(m.Failures), m.Consumer, string(body)}[first:])
+		rows = append(rows, []string{m.Queue, m.ID, sent, size(int64(m.Size)), strconv.Itoa(m.Failures), m.Consumer,
+			cmp.Or(shortText(m.Body.Text), m.Body.Kind), origin, shortText(strings.TrimPrefix(cause, "java.lang.Throwable: "))})
 	}
-	return printTable(out, []string{"QUEUE", "MESSAGE", "SENT", "SIZE", "FAILED DELIVERIES", "CONSUMER", "BODY"}[first:], rows, nil)
+	for i, row := range rows {
+		rows[i] = row[first:end]
+	}
+	return printTable(out, headings[first:end], rows, nil)
+}
+
+// shortText cuts a text to the width of a column.
+func shortText(text string) string {
+	const longest = 60
+	if runes := []rune(text); len(runes) > longest {
+		return string(runes[:longest]) + "…"
+	}
+	return text
 }
 
 func messageSendCommand() *cobra.Command {

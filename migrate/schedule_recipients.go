@@ -223,7 +223,7 @@ func (m *mover) holdForConsumers(q string, connected []string) {
 		}
 	}
 	m.holds = append(m.holds, hold{
-		why: fmt.Sprintf("some match no consumer of queue://%s at ActiveMQ, so a selectorAware virtual topic would skip it (selectors at the old broker: %s): "+
+		why: fmt.Sprintf("some match no consumer of queue://%s at ActiveMQ, so a selectorAware virtual topic would skip it (selectors at the old broker, or TRUE if this user may not read its consumer advisories: %s): "+
 			"run this again while a consumer that selects them is connected there, delete the queue if it is obsolete, %s", q, cmp.Or(strings.Join(cached, "; "), "unknown"), deliverOrResend),
 		fedBy: func(d wire.Destination) bool { return isTopic(d) && mayConsume(q, d.Name) },
 		safe: func(j *job) bool { // release 0.3 reports neither types nor selectorAware queues
