@@ -24,7 +24,8 @@ type overlaps struct {
 // noteOverlap records the deliveries of a refused range, if they lack its first delivery. The caller holds k.calls.
 func (k *consumer) noteOverlap(first uint64, list []broker.Unacked) {
 	o := &k.acks.overlaps
-	if _, has := find(list, first); has || first <= k.acks.old.adopted || len(list) == 0 { // an old copy explains the missing delivery
+	settledOldCopy := first <= k.acks.old.adopted && !k.sub.Holds(first) // explains the missing delivery
+	if _, has := find(list, first); has || settledOldCopy || len(list) == 0 {
 		return
 	}
 	if len(o.refused) == 0 {

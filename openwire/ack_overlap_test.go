@@ -9,6 +9,26 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
+// The first branch has the copy of an earlier connection, which the range of the second branch names too.
+func TestOverlapAfterAReconnectStrandsNothing(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		x, y := branchID("x"), branchID("y")
+		p, old := reconnected(t, "1")
+		p.consume("q", 1, 10)
+		p.confirmResent(p.receive("1+")...)
+		p.send("q", "2")
+		both := append(old, p.receive("2")...)
+		first, second := ack(wire.AckStandard, old...), ack(wire.AckStandard, both...)
+		first.TransactionID, second.TransactionID = x, y
+		p.mustSucceed(first)
+		p.mustSucceed(second)
+		p.steps(x, wire.CommitOnePhase, "done")
+		p.steps(y, wire.Prepare, "100")
+		time.Sleep(2 * strayWait)
+		p.receive("2+")
+	})
+}
+
 func TestOverlappingBranchesStrandNothing(t *testing.T) {
 	x, y, z := branchID("x"), branchID("y"), branchID("z")
 	// Each case ends both branches, and returns the messages that the client then processes again.
