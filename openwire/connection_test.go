@@ -528,11 +528,9 @@ func TestWindowOfARestoredProducerIsReopened(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		p, _ := reconnected(t, "1")
 		id := func(n int64) *wire.ProducerID { return &wire.ProducerID{ConnectionID: p.id, SessionID: 2, Value: n} }
-		for i, c := range []struct{ window, want int32 }{{10, 10240}, {5000, 1 << 20}, {8 << 20, 8 << 20}} {
-			p.write(&wire.ProducerInfo{ProducerID: id(int64(i)), WindowSize: c.window})
-			if got := p.expect(wire.TypeProducerAck).(*wire.ProducerAck); got.Size != c.want || *got.ProducerID != *id(int64(i)) {
-				t.Errorf("a window of %d bytes got %+v, want %d bytes", c.window, got, c.want)
-			}
+		p.write(&wire.ProducerInfo{ProducerID: id(1)}, &wire.ProducerInfo{ProducerID: id(2), WindowSize: 5000})
+		if got := p.expect(wire.TypeProducerAck).(*wire.ProducerAck); got.Size != 5000 || *got.ProducerID != *id(2) {
+			t.Errorf("got %+v, want one window", got)
 		}
 		p.send("q", "ends the replay")
 		p.mustSucceed(&wire.ProducerInfo{ProducerID: id(9), WindowSize: 5000}) // a ProducerAck would precede the response

@@ -24,16 +24,14 @@ type window struct {
 	freed    atomic.Int64 // bytes; the write queue has one item for the window while they are above 0
 }
 
-func (c *connection) reopen(w *window, bytes int64) {
-	if w.freed.Add(bytes) == bytes {
-		c.pushCounted(item{window: w})
+// reopenWindow frees one window of a restored producer. The Java client still counts the messages whose ProducerAck was
+// lost with the earlier connection, and would wait forever. Their size is unknown, but the client stops at one window.
+// A larger amount would add up with each reconnect, and put more unconfirmed messages at risk.
+func (c *connection) reopenWindow(d wire.Data) {
+	if info, ok := d.(*wire.ProducerInfo); ok && info.ProducerID != nil && info.WindowSize > 0 && c.xaReplay.restoresObjects() {
+		c.send(&wire.ProducerAck{ProducerID: info.ProducerID, Size: info.WindowSize})
 	}
 }
-
-// lostAckBytes returns the bytes by which a restored producer's window is reopened. The Java client still counts the
-// messages whose ProducerAck was lost with the earlier connection. Their size is unknown, and the last one can exceed
-// the window. A surplus only widens the window, but the client's percentage overflows at 20 million times its size.
-func lostAckBytes(window int64) int64 { return max(window, min(1<<20, 1024*window)) }
 
 func (c *connection) addProducer(l *sessionQueue, info *wire.ProducerInfo) error {
 	if info.ProducerID == nil {
@@ -48,9 +46,6 @@ func (c *connection) addProducer(l *sessionQueue, info *wire.ProducerInfo) error
 	var p producer
 	if info.WindowSize > 0 {
 		p.window = &window{producer: info.ProducerID}
-		if c.xaReplay.active.Load() {
-			c.reopen(p.window, lostAckBytes(int64(info.WindowSize)))
-		}
 	}
 	c.mu.Lock()
 	c.mu.producers[*info.ProducerID] = p
@@ -162,7 +157,9 @@ func (c *connection) sendCallback(r request, w *wire.Message) func(error) {
 	size := windowSize(w)
 	return func(err error) {
 		done(err)
-		c.reopen(p.window, size)
+		if p.window.freed.Add(size) == size {
+			c.pushCounted(item{window: p.window})
+		}
 	}
 }
 

@@ -216,6 +216,7 @@ func (c *connection) route(d wire.Data) (l *sessionQueue, handled bool) {
 		return l, false
 	}
 	c.checkResumed(l, d)
+	c.reopenWindow(d)
 	if !c.mayBeReplayedAck(d) { // further replayed transactions may follow it
 		c.xaReplay.note(d)
 	}

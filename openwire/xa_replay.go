@@ -144,7 +144,7 @@ func (s *xaReplay) note(d wire.Data) {
 		s.left, s.stallEnd = 0, time.Time{}
 		s.release()
 	}
-	if info, ok := d.(*wire.ConsumerInfo); ok && !s.inTransactions && (s.left > 0 || time.Now().Before(s.stallEnd)) {
+	if info, ok := d.(*wire.ConsumerInfo); ok && s.restoresObjects() {
 		s.consumers.Store(info, s.left > 0)
 	}
 	if s.active.Store(s.left > 0); s.left == 0 {
@@ -175,6 +175,11 @@ func (s *xaReplay) note(d wire.Data) {
 		}
 		s.unfinished = *id
 	}
+}
+
+// restoresObjects reports whether the replay may still be at the producers and consumers. Only the reading goroutine calls it.
+func (s *xaReplay) restoresObjects() bool {
+	return !s.inTransactions && (s.left > 0 || time.Now().Before(s.stallEnd))
 }
 
 // noteStalled is note for a command after replayWindow. A Begin that may belong to a stalled replay is no reuse of a
@@ -222,11 +227,12 @@ func (s *xaReplay) addBegin(id *wire.XATransactionID, reported bool) {
 	s.replayed[*id] = replayedBranch{begins: s.replayed[*id].begins + 1, reported: reported}
 }
 
-// count returns the number of recorded transactions. A branch stays if the broker refuses its replay.
+// count returns the number of recorded transactions. A branch stays if the broker refuses its replay. It omits begun: the
+// Java client replays every branch that another connection has committed, and would repeat that after each refusal.
 func (s *xaReplay) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.replayed) + len(s.local) + len(s.begun)
+	return len(s.replayed) + len(s.local)
 }
 
 // pace sends the response to an End, or holds it until the replay is over.
