@@ -42,8 +42,20 @@ func keptObjects(t *testing.T) []keptObject {
 			return p.Append(nil, mqttwire.V5)
 		}
 	}
-	hello := openwireLogin(t)
-	hello = hello[:len(hello)-len(encodeOpenWire(t, &wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}, ClientID: "c"}))]
+	// connection returns a function that encodes the commands of a new connection, and its first bytes.
+	connection := func(o wire.Options, login ...wire.Data) (encode func(wire.Data) []byte, first []byte) {
+		e := wire.NewEncoder()
+		encode = func(d wire.Data) []byte { return must(e.Append(nil, d)) }
+		first = encode(must(o.Info()))
+		e.Use(o)
+		for _, d := range login {
+			first = append(first, encode(d)...)
+		}
+		return encode, first
+	}
+	id := &wire.ConnectionID{Value: "c"}
+	_, bridge := connection(wire.Options{Version: 12}, &wire.BrokerInfo{NetworkConnection: true}, &wire.ConnectionInfo{ConnectionID: id, FailoverReconnect: true})
+	var cached func(wire.Data) []byte
 	return []keptObject{
 		{"OpenWire/session", nil, func(i int) []byte {
 			return encodeOpenWire(t, &wire.ConsumerControl{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: int64(i)}})
@@ -54,9 +66,14 @@ func keptObjects(t *testing.T) []keptObject {
 		{"OpenWire/transaction", nil, func(i int) []byte {
 			return encodeOpenWire(t, &wire.MessageAck{ConsumerID: &wire.ConsumerID{ConnectionID: "c"}, AckType: wire.AckStandard, TransactionID: local(i)})
 		}, step(wire.Rollback)},
-		{"OpenWire/refused replay", slices.Concat(hello, encodeOpenWire(t, &wire.BrokerInfo{NetworkConnection: true}),
-			encodeOpenWire(t, &wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, FailoverReconnect: true})), func(i int) []byte {
+		{"OpenWire/refused replay", bridge, func(i int) []byte {
 			return encodeOpenWire(t, &wire.TransactionInfo{TransactionID: &wire.XATransactionID{GlobalTransactionID: name(i)}})
+		}, nil},
+		{"OpenWire/cache", []byte{}, func(i int) (first []byte) {
+			if i == 0 {
+				cached, first = connection(wire.Options{Version: 12, Cache: true, CacheSize: 1024}, &wire.ConnectionInfo{ConnectionID: id, ClientID: "c"})
+			}
+			return append(first, cached(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: padding, Value: int64(i)}})...)
 		}, nil},
 		{"STOMP/transaction", nil, stomp("BEGIN\ntransaction:%s"), stomp("ABORT\ntransaction:%s")},
 		{"STOMP/temporary name", nil, stomp("SEND\ndestination:/topic/t\nreply-to:/temp-topic/%s"), nil},
@@ -119,6 +136,13 @@ func TestKeptObjectsShareOneLimit(t *testing.T) {
 			})
 		}
 	}
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
 }
 
 type writerFunc func([]byte)
