@@ -103,7 +103,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 	case set.incomplete && tx != nil:
 		tx.Fail(invalid("consumer %.200v acknowledged %d messages, but not all of them are assigned to it (overlapping XA branches of one consumer need jms.transactedIndividualAck=true)", a.ConsumerID, a.MessageCount))
 		if _, distributed := a.TransactionID.(*wire.XATransactionID); distributed {
-			k.noteOverlap(k.delivery(a.FirstMessageID, nil), set.list)
+			k.noteOverlap(a, set.list, tx)
 		}
 		set = ackSet{}
 	}

@@ -29,6 +29,27 @@ func TestOverlapAfterAReconnectStrandsNothing(t *testing.T) {
 	})
 }
 
+// The report of an earlier rollback does not show that the client still holds a message.
+func TestOverlapAfterARollbackStrandsNothing(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		x, y := branchID("x"), branchID("y")
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		p.send("q", "1", "2", "3")
+		p.consume("q", 1, 10)
+		all := p.receive("1", "2", "3")
+		p.mustSucceed(ack(wire.AckRedelivered, all...))
+		first, second := ack(wire.AckStandard, all[0]), ack(wire.AckStandard, all...)
+		first.TransactionID, second.TransactionID = x, y
+		p.mustSucceed(first)
+		p.mustSucceed(second)
+		p.steps(x, wire.CommitOnePhase, "done")
+		p.steps(y, wire.Prepare, "100")
+		time.Sleep(2 * strayWait)
+		p.receive("2+", "3+")
+	})
+}
+
 func TestOverlappingBranchesStrandNothing(t *testing.T) {
 	x, y, z := branchID("x"), branchID("y"), branchID("z")
 	// Each case ends both branches, and returns the messages that the client then processes again.
