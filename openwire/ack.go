@@ -89,6 +89,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 		k.adoptRedeliveries(a)
 	}
 	k.withdraw(a)
+	k.noteRollback(a)
 	set := k.resolve(a, outcome.Result, tx)
 	individual := a.AckType == wire.AckIndividual && tx != nil
 	if individual || outcome.Result == broker.Received {

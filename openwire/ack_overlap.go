@@ -18,13 +18,8 @@ import (
 // The messages of the refused range go back to their queue at least strayWait after that commit, unless the client has
 // reported their rollback or acknowledged them again.
 type overlaps struct {
-	refused  map[uint64]*refusedDelivery
-	returned atomic.Bool // the client may reject a returned message as a duplicate
-}
-
-type refusedDelivery struct {
-	first   uint64 // the first delivery of its range; 0 once that one is settled
-	retried bool   // the client had reported a rollback before, so a further report does not show
+	refused  map[uint64]uint64 // for each delivery, the first one of its range; 0 once that one is settled
+	returned atomic.Uint64     // the highest returned delivery. The client may still hold it, or reject it as a duplicate
 }
 
 // noteOverlap records the deliveries of a refused range, if they lack its first delivery. The caller holds k.calls.
@@ -39,11 +34,19 @@ func (k *consumer) noteOverlap(a *wire.MessageAck, list []broker.Unacked, tx *br
 		return
 	}
 	if len(o.refused) == 0 {
-		o.refused = make(map[uint64]*refusedDelivery)
+		o.refused = make(map[uint64]uint64)
 		time.AfterFunc(strayWait, k.sweepOverlaps)
 	}
 	for _, u := range list {
-		o.refused[u.ID] = &refusedDelivery{first, u.Retrying}
+		o.refused[u.ID] = first
+	}
+}
+
+// noteRollback forgets the refused deliveries that the client reports as rolled back. The caller holds k.calls.
+func (k *consumer) noteRollback(a *wire.MessageAck) {
+	if o := &k.acks.overlaps; len(o.refused) > 0 && a.AckType == wire.AckRedelivered && a.FirstMessageID != nil {
+		first, last := k.delivery(a.FirstMessageID, nil), k.delivery(a.LastMessageID, a.Destination)
+		maps.DeleteFunc(o.refused, func(id, _ uint64) bool { return min(first, last) <= id && id <= max(first, last) })
 	}
 }
 
@@ -56,15 +59,15 @@ func (k *consumer) sweepOverlaps() {
 	}
 	o := &k.acks.overlaps
 	for _, id := range slices.Sorted(maps.Keys(o.refused)) {
-		switch r, held := o.refused[id], k.unacked(id, id, nil); {
-		case len(held) == 0 || held[0].Retrying && !r.retried:
+		switch {
+		case len(k.unacked(id, id, nil)) == 0:
 			delete(o.refused, id)
-		case r.first == 0:
+		case o.refused[id] == 0:
 			delete(o.refused, id)
-			o.returned.Store(true)
+			o.returned.Store(max(o.returned.Load(), id))
 			k.sub.Settle(id, id, broker.Outcome{Result: broker.Returned}, nil, nil)
-		case !k.sub.Holds(r.first):
-			r.first = 0
+		case !k.sub.Holds(o.refused[id]):
+			o.refused[id] = 0
 		}
 	}
 	if len(o.refused) > 0 {
@@ -76,6 +79,6 @@ func (k *consumer) sweepOverlaps() {
 // a queue on one connection share the client's duplicate detection.
 func (k *consumer) followsOverlap(d message.Destination) bool {
 	return slices.ContainsFunc(k.c.consumersOf(nil), func(other *consumer) bool {
-		return other.acks.overlaps.returned.Load() && (other == k || other.sharesQueue(d))
+		return other.acks.overlaps.returned.Load() > 0 && (other == k || other.sharesQueue(d))
 	})
 }

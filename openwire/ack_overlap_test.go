@@ -9,44 +9,73 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
+// take acknowledges a range in a branch.
+func (p *peer) take(id *wire.XATransactionID, all ...*wire.MessageDispatch) {
+	p.t.Helper()
+	a := ack(wire.AckStandard, all...)
+	a.TransactionID = id
+	p.mustSucceed(a)
+}
+
+// overlap commits the first message in one branch, and has a second branch with all messages refused.
+func (p *peer) overlap(all []*wire.MessageDispatch) {
+	p.t.Helper()
+	p.take(branchID("x"), all[0])
+	p.take(branchID("y"), all...)
+	p.steps(branchID("x"), wire.CommitOnePhase, "done")
+	p.steps(branchID("y"), wire.Prepare, "100")
+}
+
 // The first branch has the copy of an earlier connection, which the range of the second branch names too.
 func TestOverlapAfterAReconnectStrandsNothing(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		x, y := branchID("x"), branchID("y")
 		p, old := reconnected(t, "1")
 		p.consume("q", 1, 10)
 		p.confirmResent(p.receive("1+")...)
 		p.send("q", "2")
-		both := append(old, p.receive("2")...)
-		first, second := ack(wire.AckStandard, old...), ack(wire.AckStandard, both...)
-		first.TransactionID, second.TransactionID = x, y
-		p.mustSucceed(first)
-		p.mustSucceed(second)
-		p.steps(x, wire.CommitOnePhase, "done")
-		p.steps(y, wire.Prepare, "100")
+		p.overlap(append(old, p.receive("2")...))
 		time.Sleep(2 * strayWait)
 		p.receive("2+")
 	})
 }
 
-// The report of an earlier rollback does not show that the client still holds a message.
-func TestOverlapAfterARollbackStrandsNothing(t *testing.T) {
+// Only a report that follows the refusal shows that the client still holds a message.
+func TestOverlapAfterARollback(t *testing.T) {
+	for name, reportsAgain := range map[string]bool{"dropped": false, "held": true} {
+		solo.Run(t, name, func(t *testing.T) {
+			_, address := serve(t, broker.Config{}, Options{})
+			p := login(t, address, "c")
+			p.send("q", "1", "2", "3")
+			p.consume("q", 1, 10)
+			all, want := p.receive("1", "2", "3"), []string{"2+", "3+", "last"}
+			p.mustSucceed(ack(wire.AckRedelivered, all...))
+			if p.overlap(all); reportsAgain {
+				p.mustSucceed(ack(wire.AckRedelivered, all...))
+				want = want[2:]
+			}
+			time.Sleep(3 * strayWait)
+			p.send("q", "last")
+			p.receive(want...)
+		})
+	}
+}
+
+// The client has rolled back without a report, and so still holds the returned message. Another message must not take its place in a range.
+func TestRangeWithAReturnedMessageIsRefused(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		x, y := branchID("x"), branchID("y")
 		_, address := serve(t, broker.Config{}, Options{})
 		p := login(t, address, "c")
-		p.send("q", "1", "2", "3")
+		p.send("q", "1", "2", "3", "4", "5")
 		p.consume("q", 1, 10)
-		all := p.receive("1", "2", "3")
-		p.mustSucceed(ack(wire.AckRedelivered, all...))
-		first, second := ack(wire.AckStandard, all[0]), ack(wire.AckStandard, all...)
-		first.TransactionID, second.TransactionID = x, y
-		p.mustSucceed(first)
-		p.mustSucceed(second)
-		p.steps(x, wire.CommitOnePhase, "done")
-		p.steps(y, wire.Prepare, "100")
+		all := p.receive("1", "2", "3", "4", "5")
+		p.take(branchID("x"), all[2])
+		p.take(branchID("y"), all[2:4]...)
+		p.steps(branchID("x"), wire.CommitOnePhase, "done")
+		p.steps(branchID("y"), wire.Prepare, "100")
 		time.Sleep(2 * strayWait)
-		p.receive("2+", "3+")
+		p.receive("4+")
+		p.take(branchID("z"), all[1], all[3], all[4])
+		p.steps(branchID("z"), wire.Prepare, "100")
 	})
 }
 
@@ -78,19 +107,14 @@ func TestOverlappingBranchesStrandNothing(t *testing.T) {
 		solo.Run(t, name, func(t *testing.T) {
 			_, address := serve(t, broker.Config{}, Options{})
 			p := login(t, address, "c")
-			take := func(id *wire.XATransactionID, all []*wire.MessageDispatch) {
-				a := ack(wire.AckStandard, all...)
-				a.TransactionID = id
-				p.mustSucceed(a)
-			}
 			p.send("q", "1", "2")
 			p.consume("q", 1, 10)
 			got := p.receive("1", "2")
-			take(x, got[:1])
-			take(y, got)
+			p.take(x, got[0])
+			p.take(y, got...)
 			again := end(p, got)
 			time.Sleep(3 * strayWait)
-			take(z, again)
+			p.take(z, again...)
 			p.steps(z, wire.CommitOnePhase, "done")
 			p.send("q", "last")
 			p.receive("last")

@@ -114,6 +114,9 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 		if n := len(held); n > 0 && held[0].ID == first && held[n-1].ID == last && (n == count || count <= 0) {
 			return ackSet{first: first, last: last}
 		}
+		if !settles && len(held) < count && first < b.overlaps.returned.Load() { // the count may include a returned message
+			return ackSet{list: held, incomplete: true}
+		}
 	}
 	return k.resolveRange(first, last, count, result, tx)
 }
