@@ -111,7 +111,7 @@ func (s *session) parseSubscribe(f *frame.Frame) (*subscription, broker.Spec, er
 	s.nextSub++
 	sub.number = s.nextSub
 	spec.ID = s.id + ":-1:" + strconv.FormatUint(sub.number, 10)
-	spec.ValueBytes = weight(f)
+	spec.ValueBytes = len(id) + len(name) + len(sub.transformation) + len(f.Value("receipt")) // the headers that outlast the frame
 	spec.Destination, spec.Selector = d, withStringConversion(f.Value("selector"))
 	if err := readOptions(&subscribeOptions{f: f, query: options}, &spec); err != nil {
 		return nil, spec, err
