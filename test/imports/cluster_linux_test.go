@@ -54,10 +54,9 @@ type cluster struct {
 }
 
 func freePort(t testing.TB) int {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	ports, err := proc.Ports(1)
 	check(t, err)
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
+	return ports[0]
 }
 
 // eventually polls until done returns true, and fails the test after two minutes.

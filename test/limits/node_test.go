@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
 // memoryCap is the resident memory that a node may reach, in bytes. Each test fails if the kernel's record of the
@@ -40,7 +42,9 @@ func start(t *testing.T) *node {
 		t.Skip("run by `make test-limits`")
 	}
 	dir := t.TempDir()
-	n := &node{t: t, address: freeAddress(t), web: freeAddress(t), log: filepath.Join(dir, "log")}
+	ports, err := proc.Ports(2)
+	check(t, err)
+	n := &node{t: t, address: fmt.Sprint("127.0.0.1:", ports[0]), web: fmt.Sprint("127.0.0.1:", ports[1]), log: filepath.Join(dir, "log")}
 	file := filepath.Join(dir, "activemq.xml")
 	check(t, os.WriteFile(file, fmt.Appendf(nil, `<beans xmlns="http://www.springframework.org/schema/beans"><broker xmlns="http://activemq.apache.org/schema/core">
 <transportConnectors><transportConnector name="all" uri="auto://%s"/></transportConnectors></broker></beans>`, n.address), 0o600))
@@ -83,13 +87,6 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func freeAddress(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	defer l.Close()
-	return l.Addr().String()
-}
-
 func (n *node) until(label string, done func() bool) {
 	ctx, cancel := context.WithTimeout(n.t.Context(), 2*time.Minute)
 	defer cancel()
@@ -97,7 +94,8 @@ func (n *node) until(label string, done func() bool) {
 		select {
 		case <-tick:
 		case <-ctx.Done():
-			n.t.Fatalf("timed out waiting until %s", label)
+			text, _ := os.ReadFile(n.log) // reportCrash reports an unreadable log
+			n.t.Fatalf("timed out waiting until %s; the log ends with:\n%s", label, text[max(len(text)-2000, 0):])
 		}
 	}
 }
