@@ -18,7 +18,7 @@ const (
 	recheckInterval = time.Second           // interval between checks for free space in the shared queue space
 )
 
-// usedPerFree limits a connection's part of a shared space to this multiple of what is still free. One connection
+// usedPerFree limits a connection's part of a shared space to this multiple of the free bytes. One connection
 // thus leaves a quarter of that space to the others, and the next one a quarter of the rest.
 const usedPerFree = 3
 
@@ -125,6 +125,7 @@ func (t *Turns) admit(j *job) bool {
 	return j.shared
 }
 
+// takeShared is take for sharedUsed.
 func takeShared(n, spare int, b *budget.Budget) bool {
 	return take(&sharedUsed, n, spare, b.Of(limits.BlockedMemory))
 }

@@ -26,7 +26,7 @@ type window struct {
 
 // reopenWindow frees one window of a restored producer. The Java client still counts the messages whose ProducerAck was
 // lost with the earlier connection, and would wait forever. Their size is unknown, but the client stops at one window.
-// A larger amount would add up with each reconnect, and put more unconfirmed messages at risk.
+// Any surplus widens the window permanently, so a larger amount would put more unconfirmed messages at risk.
 func (c *connection) reopenWindow(d wire.Data) {
 	if info, ok := d.(*wire.ProducerInfo); ok && info.ProducerID != nil && info.WindowSize > 0 && c.xaReplay.restoresObjects() {
 		c.send(&wire.ProducerAck{ProducerID: info.ProducerID, Size: info.WindowSize})

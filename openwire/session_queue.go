@@ -41,7 +41,7 @@ type sessionQueues struct {
 	ended    []any                   // keys in txs of ended XA branches, oldest first; another connection may finish them
 	exceeded bool                    // checkLimits has failed: commands are ignored until the error is written
 
-	begun     int // records of transactions outside txs, as of the last TransactionInfo
+	otherTxs  int // records of transactions outside txs, as of the last TransactionInfo
 	longestID int // bytes of the longest transaction id so far
 
 	unfinished *sync.Map // the keys are the session queues that may have incomplete requests; any goroutine may use it
@@ -65,11 +65,11 @@ func (c *connection) checkLimits(d wire.Data) error {
 	}
 	s.longestID = max(s.longestID, size)
 	if _, ok := d.(*wire.TransactionInfo); ok {
-		s.begun = c.countEmpty() + c.xaReplay.count()
+		s.otherTxs = c.countEmpty() + c.xaReplay.count()
 	}
 	const recordBytes = 64
 	bytes := len(s.sessions)*limits.StateBytes + len(s.txs)*(limits.StateBytes+s.longestID) +
-		s.begun*(recordBytes+s.longestID) + max(c.reader.CachedText()-usualCache, 0)
+		s.otherTxs*(recordBytes+s.longestID) + max(c.reader.CachedText()-usualCache, 0)
 	if err := c.Keep(bytes); err != nil {
 		return &broker.Error{Kind: broker.KindResourceLimit, Err: err}
 	}

@@ -227,8 +227,8 @@ func (s *xaReplay) addBegin(id *wire.XATransactionID, reported bool) {
 	s.replayed[*id] = replayedBranch{begins: s.replayed[*id].begins + 1, reported: reported}
 }
 
-// count returns the number of recorded transactions. A branch stays if the broker refuses its replay. It omits begun: the
-// Java client replays every branch that another connection has committed, and would repeat that after each refusal.
+// count returns the number of replayed transactions, including those that the broker has refused. The map begun does not
+// count. The Java client fills it at every reconnect, so a disconnect for exceeding the limit would repeat forever.
 func (s *xaReplay) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
