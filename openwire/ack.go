@@ -27,7 +27,8 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 	if c.reconnected {
 		l.noteAck(a)
 	}
-	result := ackResults[a.AckType]
+	result, k := ackResults[a.AckType], c.consumer(a.ConsumerID)
+	repeats := k != nil && k.mayRepeatRange(l, a)
 	var tx *broker.Tx
 	_, distributed := a.TransactionID.(*wire.XATransactionID)
 	if a.TransactionID != nil && (result == broker.Consumed || result == broker.Expired && !distributed) {
@@ -41,10 +42,13 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 			return
 		}
 		if id, local := a.TransactionID.(*wire.LocalTransactionID); local && c.reconnected && result == broker.Consumed {
-			c.xaReplay.noteLocalAck(id, c.consumer(a.ConsumerID))
+			c.xaReplay.noteLocalAck(id, k)
 		}
 	}
-	if k := c.consumer(a.ConsumerID); k == nil || a.LastMessageID == nil || k.mayBelongToBranch(a) || !k.settle(r, a, c.outcome(k, a, result, tx), tx) {
+	if repeats && tx != nil {
+		tx.Fail(invalid("consumer %.200v acknowledged messages of an earlier XA branch, and may have missed its end (overlapping XA branches of one consumer need jms.transactedIndividualAck=true)", a.ConsumerID))
+	}
+	if k == nil || a.LastMessageID == nil || repeats && tx == nil || k.mayBelongToBranch(a) || !k.settle(r, a, c.outcome(k, a, result, tx), tx) {
 		// The messages were delivered on an earlier connection and will be redelivered. A
 		// transaction that acknowledges them must not commit.
 		if tx != nil {
@@ -102,7 +106,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 	case a.AckType == wire.AckPoison && a.MessageCount == 1:
 		k.clearSuspect(set.last)
 	case set.incomplete && tx != nil:
-		tx.Fail(invalid("consumer %.200v acknowledged %d messages, but not all of them are assigned to it (overlapping XA branches of one consumer need jms.transactedIndividualAck=true)", a.ConsumerID, a.MessageCount))
+		tx.Fail(invalid("consumer %.200v acknowledged %d messages, but not all of them are assigned to it", a.ConsumerID, a.MessageCount))
 		if _, distributed := a.TransactionID.(*wire.XATransactionID); distributed {
 			k.noteOverlap(a, set.list, tx)
 		}

@@ -33,6 +33,7 @@ type ackState struct {
 	old          oldCopies
 	stray        strayAcks
 	overlaps     overlaps
+	lastRange    lastRange
 }
 
 // delivered records the priority of a delivery.

@@ -21,12 +21,9 @@ type sessionQueue struct {
 
 	dropped map[wire.XATransactionID]bool        // see dropWork; true if the work includes a new acknowledgement
 	unacked atomic.Pointer[wire.XATransactionID] // see noteAck; atomic because of mayOvertake
+	acked   atomic.Pointer[ackedBranch]          // the branch of the latest range
 
 	lostSend atomic.Bool // a planned disconnect has ignored a send that no failover transport repeats
-
-	// Only the reading goroutine uses these fields; see checkResumed.
-	ackedIn        wire.XATransactionID // the branch of the latest acknowledgement
-	ended, resumed bool                 // an End of that branch has followed, and then a Begin
 }
 
 func newSessionQueue(conn *broker.Conn) *sessionQueue {
@@ -215,7 +212,6 @@ func (c *connection) route(d wire.Data) (l *sessionQueue, handled bool) {
 	if c.Turns.Closed() {
 		return l, false
 	}
-	c.checkResumed(l, d)
 	c.reopenWindow(d)
 	if !c.mayBeReplayedAck(d) { // further replayed transactions may follow it
 		c.xaReplay.note(d)

@@ -232,40 +232,24 @@ func (c *connection) checkAcknowledged(l *sessionQueue, id *wire.XATransactionID
 	}
 }
 
-// checkResumed warns at the End of a branch that has acknowledged messages only before it was resumed. The Java
-// client drops its commit and rollback actions when it resumes a branch, so its next range can include those messages.
-func (c *connection) checkResumed(l *sessionQueue, d wire.Data) {
-	switch d := d.(type) {
-	case *wire.MessageAck:
-		if x, ok := d.TransactionID.(*wire.XATransactionID); ok && d.AckType != wire.AckDelivered {
-			l.ackedIn, l.ended, l.resumed = *x, false, false
-		}
-	case *wire.TransactionInfo:
-		switch x, ok := d.TransactionID.(*wire.XATransactionID); {
-		case !ok || *x != l.ackedIn:
-		case d.Step == wire.End && !l.resumed:
-			l.ended = true
-		case d.Step == wire.Begin:
-			l.resumed = l.ended // otherwise another session joins
-		case d.Step == wire.End:
-			c.warnedResumed.Do(func() {
-				c.opt.Logger.Warn("An OpenWire client received no message in a resumed XA branch, so it can lose the earlier messages after a rollback, or repeat them after a commit: close the consumer after such a branch", "client", c.clientID, "remote", c.remote)
-			})
-		}
-	}
-}
-
 // transactXA handles a TransactionInfo for an XA branch.
 func (c *connection) transactXA(l *sessionQueue, r request, info *wire.TransactionInfo, id *wire.XATransactionID) {
 	c.xaReplay.usesXA.Store(true)
 	x, mayBeResent := xid(id), c.xaReplay.noteStep(id, info.Step)
-	done := func(err error) { c.answer(r, xaError(err)) }
+	branch, step := *id, info.Step
+	done := func(err error) {
+		if step == wire.Rollback && err == nil || (step == wire.Prepare || step == wire.CommitOnePhase) && err != nil {
+			c.noteRolledBack(l, branch)
+		}
+		c.answer(r, xaError(err))
+	}
 	if err := l.checkDropped(id, info.Step); err != nil {
 		done(err)
 		return
 	}
 	switch info.Step {
 	case wire.Begin:
+		c.begins.Add(1)
 		_, err := c.branch(l, id)
 		if replayed := c.xaReplay.takeBegin(id); !replayed && errors.Is(err, errIgnored) && awaitsManager(err) {
 			l.reportReuse(id, err)

@@ -504,30 +504,3 @@ func TestLocalReplayContinuesAfterAnAcknowledgement(t *testing.T) {
 		})
 	}
 }
-
-func TestWarningForAResumedBranch(t *testing.T) {
-	for steps, want := range map[string]int{
-		"ack end rollback": 0, "end begin end rollback": 0, "ack end begin ack end rollback": 0, "ack end begin end commit": 1,
-		"ack begin end end rollback": 0, "ack end begin end rollback": 1,
-	} {
-		solo.Run(t, steps, func(t *testing.T) {
-			var log strings.Builder
-			p, _, pick := prefetchedWith(t, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}, []uint8{4, 4})
-			x, left := branchID("x"), pick(1, 2)
-			named := map[string]wire.TransactionStep{"begin": wire.Begin, "end": wire.End, "commit": wire.CommitOnePhase, "rollback": wire.Rollback}
-			for name := range strings.FieldsSeq("begin " + steps) {
-				if step, ok := named[name]; ok {
-					p.steps(x, step, "done")
-					continue
-				}
-				a := ack(wire.AckStandard, left[0])
-				a.TransactionID, left = x, left[1:]
-				p.mustSucceed(a)
-			}
-			synctest.Wait()
-			if got := strings.Count(log.String(), "resumed XA branch"); got != want {
-				t.Errorf("%d warnings, want %d", got, want)
-			}
-		})
-	}
-}
