@@ -36,7 +36,11 @@ func (c *edgeLine) send(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 	}
 	ec, e := c.ec, c.ec.e
 	q.Message, q.done, q.bytes = m, done, m.Size()+sendOverhead
+	// Another connection may prepare an XA branch at any time, and a protocol may let a transaction
+	// continue without a message to a temporary destination. The protocol holds the memory of a large
+	// message only during this call. Only the caller can fail the transaction of a refused request.
 	request := q.Sub == 0 && c.r.isRequest(m)
+	waits := q.bytes > lineWindow || tx != nil && (tx.xid != nil || m.Destination.Kind.IsTemp() || request)
 	if request {
 		tx = nil // the master executes it at once, so the replay of the transaction must not repeat it
 	}
@@ -66,10 +70,7 @@ func (c *edgeLine) send(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 		}
 		t.tracked, t.hasSends, t.hasNew = t.tracked || stored, true, t.hasNew || q.Producer.New
 	}
-	// Another connection may prepare an XA branch at any time, and a protocol may let a transaction
-	// continue without a message to a temporary destination. The protocol holds the memory of a large
-	// message only during this call.
-	if _, known := ec.accepting[maphash.Comparable(destinationSeed, m.Destination)]; known && q.bytes <= lineWindow && (tx == nil || tx.xid == nil && !m.Destination.Kind.IsTemp()) {
+	if _, known := ec.accepting[maphash.Comparable(destinationSeed, m.Destination)]; known && !waits {
 		e.submit(q)
 		return nil
 	}

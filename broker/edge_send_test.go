@@ -720,3 +720,16 @@ func TestTransferWaitsForAConnectionWithABacklog(t *testing.T) {
 		}
 	})
 }
+
+// The caller fails the transaction of a refused request, so Send must return the refusal even after an accepted request.
+func TestRefusedRequestInATransactionIsReturned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		request := stored(message.Topics("ActiveMQ.Scheduler.Management"), "").With("AMQ_SCHEDULER_ACTION", "REMOVEALL")
+		c.send(nil, request)
+		tx, err := c.Begin()
+		check(t, err)
+		wantKind(t, c.Send(request.With("ACTION_START_TIME", "1"), tx, func(error) {}), broker.KindInvalidArgument)
+	})
+}
