@@ -216,8 +216,8 @@ func (b *Broker) job(op, id string) (*master, store.JobID, error) {
 	if r == nil {
 		return nil, 0, &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
-	if n, ok := r.parseJobID(id); ok {
-		return r, n, nil
+	if n, ok, err := r.parseJobID(op, id); ok {
+		return r, n, err
 	}
 	n, err := r.jobOfMessage(op, id, func(*message.Message) error { return nil })
 	if err == nil && n == 0 {
@@ -238,9 +238,9 @@ func jobError(op, id string, err error) error {
 // the job id.
 func (c *localConn) jobToRemove(name string) (store.JobID, error) {
 	const op = "remove job"
-	n, isJobID := c.r.parseJobID(name)
-	if isJobID && !c.authEnabled() {
-		return n, nil
+	n, isJobID, err := c.r.parseJobID(op, name)
+	if err != nil || isJobID && !c.authEnabled() {
+		return n, err
 	}
 	if err := c.awaitRequests(); err != nil {
 		return 0, err
@@ -269,11 +269,12 @@ func (r *master) jobOfMessage(op, id string, permitted func(*message.Message) er
 	}
 	var found store.JobID
 	var denied error
+	spellings, _ := idSpellings(id)
 	err := r.eachJob(1, math.MaxInt64, func(page []store.Job) error {
 		for i := range page {
 			j := &page[i]
 			m, err := message.DecodeHeader(j.Header)
-			if err != nil || m.JMSMessageID() != id || j.ID == found { // a repeating job may be read twice
+			if err != nil || !slices.Contains(spellings, m.JMSMessageID()) || j.ID == found { // a repeating job may be read twice
 				continue
 			}
 			if err := permitted(m); err != nil {

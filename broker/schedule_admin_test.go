@@ -307,3 +307,31 @@ func TestDeferredMessagesAreFlaggedAfterARestore(t *testing.T) {
 		})
 	}
 }
+
+// Another cluster has a job with the same number. Its message arrives over a bridge.
+func TestJobIDOfAForwardedMessage(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.Name = "west" })
+	c := r.connect("")
+	c.send(scheduledAs("own"), nil)
+	c.subscribe(Spec{Destination: queueNamed("in")})
+	m := persistent(queueNamed("in"), "tick").With(propJob, jobName(1)).With(message.BrokerPath, "[east, hub]")
+	r.must(c.c.SendFrom(Producer{Forwarded: true}, m, nil, nil))
+	id := textProperty(c.expect("tick")[0].Message, propJob)
+	if id != "ID:job-1@east" {
+		t.Errorf("the job id is %q", id)
+	}
+	wantKind(t, c.cancel(id), KindInvalidArgument)
+	wantKind(t, r.b.RemoveJob(t.Context(), id), KindInvalidArgument)
+	r.wantJobs("own")
+	r.must(c.cancel("ID:job-1@west"))
+	r.wantJobs()
+}
+
+func TestRemoveByTheIDThatAnAMQPSenderChose(t *testing.T) {
+	r := newRig(t, nil)
+	c, m := r.connect(""), scheduledAs("a")
+	m.Native = &message.Native{ID: "ID:order-1", Form: message.Lost}
+	c.send(m, nil)
+	r.must(c.cancel("order-1"))
+	r.wantJobs()
+}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
 
@@ -59,19 +60,33 @@ func (r *master) knownJobID(n store.JobID) string {
 	return jobName(n)
 }
 
-// parseJobID is the inverse of jobID. It reports false if name is not a job id. The number is 0 if the id belongs to another
-// history of the cluster.
-func (r *master) parseJobID(name string) (store.JobID, bool) {
+// withJobOwner appends "@" and the first broker of its path to the job id of a forwarded message. Every cluster numbers
+// its jobs from 1, so a cancellation at this broker would otherwise remove an unrelated job.
+func withJobOwner(m *message.Message) *message.Message {
+	if id := textProperty(m, propJob); strings.HasPrefix(id, jobPrefix) && !strings.Contains(id, "@") {
+		if path := pathOf(m); len(path) > 0 {
+			return m.With(propJob, id+"@"+path[0])
+		}
+	}
+	return m
+}
+
+// parseJobID is the inverse of jobID and withJobOwner. It reports false if name is not a job id. The number is 0 if the id
+// belongs to another history of the cluster. The id of another broker's job is an error.
+func (r *master) parseJobID(op, name string) (store.JobID, bool, error) {
+	name, owner, forwarded := strings.Cut(name, "@")
 	text, ok := strings.CutPrefix(name, jobPrefix)
 	number, _, _ := strings.Cut(text, "-r")
 	n, err := strconv.ParseUint(number, 10, 64)
-	if !ok || err != nil {
-		return 0, false
+	switch {
+	case !ok || err != nil:
+		return 0, false, nil
+	case forwarded && owner != r.cfg.Name:
+		return 0, true, errorf(KindInvalidArgument, op, "the job %s belongs to the broker %q: send the request there", clip(name), clip(owner))
+	case r.jobID(store.JobID(n)) != name:
+		return 0, true, nil
 	}
-	if r.jobID(store.JobID(n)) != name {
-		return 0, true
-	}
-	return store.JobID(n), true
+	return store.JobID(n), true, nil
 }
 
 // isRestoredJob reports whether a job is older than the cluster's last restore.
