@@ -205,8 +205,11 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(&o, nil, done) })
 }
 
+// errNoRecipient refuses a copy that the routing rules lead nowhere.
+var errNoRecipient = errors.New("the copy has no recipient")
+
 // postAll sends messages on an internal connection, and may modify them. It returns the number of
-// confirmed messages, which is len(all) unless there is an error. The sends are pipelined, so that
+// confirmed messages, and skips those without a recipient. The sends are pipelined, so that
 // one log flush covers many of them.
 func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int, err error) {
 	r := b.current()
@@ -223,10 +226,12 @@ func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int,
 		} else {
 			m = r.asCopy(m)
 		}
-		if err = c.sendTo(outgoing{msg: m, noDrop: true, copied: true}, nil, func(err error) { ended <- err }); err != nil {
+		if refused := c.sendTo(outgoing{msg: m, noDrop: true, copied: true}, nil, func(err error) { ended <- err }); refused == nil {
+			sent++
+		} else if !errors.Is(refused, errNoRecipient) {
+			err = refused
 			break
 		}
-		sent++
 	}
 	for range sent {
 		select {
@@ -263,16 +268,19 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 	if err != nil {
 		return 0, err
 	}
-	done := 0
+	done, selected := 0, 0
 	err = r.eachSelected(ctx, op, &s, &bulkOp{box: box, copies: true}, false, func(ctx context.Context, page []Seen) error {
 		var copies []*message.Message
 		for _, seen := range page {
-			copies = append(copies, r.readdressed(seen.Message, box.dest, to).Without(message.BrokerPath)) // a bridge would not return it to an earlier broker
+			copies = append(copies, r.readdressed(seen.Message, box.dest, to))
 		}
 		n, err := b.postAll(ctx, copies)
-		done += n
+		done, selected = done+n, selected+len(page)
 		return err
 	})
+	if err == nil && done < selected {
+		err = errorf(KindInvalidDestination, op, "%d of the %d messages were not copied, because no routing rule of %s selects them", selected-done, selected, to)
+	}
 	return done, err
 }
 

@@ -95,13 +95,14 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 }
 
 // readdressed returns m as an operator moves or copies it. A dead letter keeps its origin in another dead letter queue.
+// The broker path starts anew, because a bridge would not return the message to an earlier broker.
 func (r *master) readdressed(m *message.Message, from, to message.Destination) *message.Message {
-	c := *m
+	c := *m.Without(message.BrokerPath)
 	switch c.Destination = to; {
 	case !hasFailed(m):
 		c.Original = m.Destination
 	case !r.keepsOriginIn(to, from, m):
-		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
+		c.Original, c.Properties = from, slices.DeleteFunc(c.Properties, describesOrigin)
 	}
 	return &c
 }

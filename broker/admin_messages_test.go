@@ -594,3 +594,17 @@ func TestExpiringMessageIsNotSplitBetweenLiveAndDeadLetterQueues(t *testing.T) {
 		r.wantBodies("DLQ.q", "m")
 	})
 }
+
+func TestCopyReportsUnroutedMessages(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		c.Virtual.Composites = []Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("b"), Selector: "JMSMessageID = 'ID:2'"}}}}
+	})
+	r.connect("").sends(queueNamed("a"), 1, 3)
+	if n, err := r.b.Copy(t.Context(), "a", Selection{}, queueNamed("in")); n != 1 || KindOf(err) != KindInvalidDestination {
+		t.Errorf("to a filter: copied %d, %v", n, err)
+	}
+	r.wantBodies("b", "2")
+	if n, err := r.b.Copy(t.Context(), "a", Selection{}, topicNamed("t")); n != 3 || err != nil {
+		t.Errorf("to a topic without subscribers: copied %d, %v", n, err)
+	}
+}

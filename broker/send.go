@@ -156,6 +156,9 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 		return err
 	}
 	if s.copied {
+		if len(s.boxes)+len(s.topics) == 0 && s.scheduled == nil {
+			return errNoRecipient
+		}
 		if err := c.r.park("copy", s); err != nil {
 			return err
 		}
