@@ -59,12 +59,12 @@ type connection struct {
 
 	newest     atomic.Uint64 // highest ID of a delivery sent to the client
 	foreignIDs atomic.Int64  // see publicID
-	begins     atomic.Uint64 // the Begin commands of XA branches; see noteRolledBack
 
 	byPriority atomic.Bool // an acknowledgement has shown that the client sorts its prefetched messages by priority
 	rolledBack atomic.Bool // the client has rolled back a transaction, see strayAcks
 
 	warnedUnacked sync.Once // see checkAcknowledged
+	warnedResumed sync.Once // see noteRequest
 	warnedRanges  sync.Once // see warnOfRanges
 	warnedPart    sync.Once // see warnOfPart
 
@@ -72,6 +72,7 @@ type connection struct {
 
 	queues       sessionQueues
 	xaReplay     xaReplay // detects replayed XA branches
+	branchEnds   branchEnds
 	seenMessages seenMessages
 	aliases      aliases
 	wireCache    wireCache

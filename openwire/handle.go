@@ -65,6 +65,7 @@ func (c *connection) dispatch(l *sessionQueue, r request, d wire.Data) {
 	case *wire.ConnectionInfo:
 		c.answer(r, c.connect(d))
 	case *wire.SessionInfo:
+		c.branchEnds.sessions.Add(1)
 		c.answer(r, nil) // sessions need no registration, because the IDs of producers and consumers name their session
 	case *wire.ConsumerInfo:
 		c.answer(r, c.subscribe(l, d))

@@ -21,7 +21,7 @@ type sessionQueue struct {
 
 	dropped map[wire.XATransactionID]bool        // see dropWork; true if the work includes a new acknowledgement
 	unacked atomic.Pointer[wire.XATransactionID] // see noteAck; atomic because of mayOvertake
-	acked   atomic.Pointer[ackedBranch]          // the branch of the latest range
+	acked   atomic.Pointer[ackedBranch]          // see ackedIn
 
 	lostSend atomic.Bool // a planned disconnect has ignored a send that no failover transport repeats
 }

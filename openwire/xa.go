@@ -147,7 +147,7 @@ func (c *connection) confirmsOutsideBranch(a *wire.MessageAck) bool {
 // received in a branch on an earlier connection. A Java consumer sends one when it closes after it has missed the
 // rollback. Only a consumer in a transaction confirms a resent message with a "delivered" acknowledgement that has no first ID.
 func (c *connection) consumesOutsideBranch(a *wire.MessageAck) bool {
-	if !c.reconnected || !c.xaReplay.usesXA.Load() {
+	if !c.reconnected {
 		return false
 	}
 	k := c.consumer(a.ConsumerID)
@@ -238,18 +238,16 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 	x, mayBeResent := xid(id), c.xaReplay.noteStep(id, info.Step)
 	branch, step := *id, info.Step
 	done := func(err error) {
-		if step == wire.Rollback && err == nil || (step == wire.Prepare || step == wire.CommitOnePhase) && err != nil {
-			c.noteRolledBack(l, branch)
-		}
+		c.noteOutcome(l, branch, step, err)
 		c.answer(r, xaError(err))
 	}
+	c.noteRequest(l, branch, step)
 	if err := l.checkDropped(id, info.Step); err != nil {
 		done(err)
 		return
 	}
 	switch info.Step {
 	case wire.Begin:
-		c.begins.Add(1)
 		_, err := c.branch(l, id)
 		if replayed := c.xaReplay.takeBegin(id); !replayed && errors.Is(err, errIgnored) && awaitsManager(err) {
 			l.reportReuse(id, err)
