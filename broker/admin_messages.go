@@ -147,6 +147,9 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		return hasFailed(m) && (box.isDLQ() || r.isDLQ(m.Destination) || !r.rules().Policies.isDLQ(m.Original.Name))
 	}
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+		if err := r.checkFailedHere(op, m); err != nil {
+			return nil, err
+		}
 		sub := r.subscriptionNamed(m)
 		_, unrouted := m.Property(propUnrouted)
 		if !retryable(m) {
@@ -171,7 +174,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 				return nil, err
 			}
 			q, err := r.originalQueue(ctx, op, m.Original)
-			back.boxes = []*mailbox{q}
+			back.msg, back.boxes = back.msg.Without(message.BrokerPath), []*mailbox{q} // as in readdressed
 			return back, err
 		}
 		if m.Original.Composite() {

@@ -608,3 +608,25 @@ func TestCopyReportsUnroutedMessages(t *testing.T) {
 		t.Errorf("to a topic without subscribers: copied %d, %v", n, err)
 	}
 }
+
+func TestRetryOfAForwardedDeadLetter(t *testing.T) {
+	r := newRig(t, nil)
+	c, dlq := r.connect("client"), queueNamed("ActiveMQ.DLQ")
+	c.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
+	c.subscribe(Spec{Destination: queueNamed("q")})
+	for _, original := range []message.Destination{queueNamed("q"), topicNamed("t")} {
+		m := persistent(dlq, original.Name).With(propCause, "failed").With(message.BrokerPath, "[east]")
+		m.Original = original
+		done := make(chan error, 1)
+		r.must(c.c.SendFrom(Producer{Forwarded: true}, m, nil, func(err error) { done <- err }))
+		r.must(await(t, done))
+	}
+	_, err := r.b.SendBack(t.Context(), dlq.Name, Selection{Most: 1})
+	if r.must(err); !local(c.expect("q")[0].Message, nil) {
+		t.Error("the retried message cannot return to its first broker")
+	}
+	if got, err := r.b.SendBack(t.Context(), dlq.Name, Selection{}); got != (Change{Left: 1}) || err != nil {
+		t.Errorf("the dead letter of the topic: %+v, %v", got, err)
+	}
+	r.wantBodies(dlq.Name, "t")
+}

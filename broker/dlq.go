@@ -31,6 +31,9 @@ const propUnrouted = "originalUnrouted"
 // propUnverified marks a dead letter that a client has sent, and may have forged; see checkVerified.
 const propUnverified = "quorate-unverified-origin"
 
+// propFailedAt names the broker from which a bridge has brought a topic's dead letter; see withFailedAt.
+const propFailedAt = "quorate-dead-lettered-at"
+
 // propTopic names the topic of a dead letter from a consumer queue with wildcards, because the name of
 // that queue does not identify the topic. A retry restores it. ActiveMQ has no such property. The prefix
 // keeps the name apart from the properties of applications. Beside propSubscription, it names the topics of that
@@ -208,7 +211,7 @@ func keepOrigin(letter, earlier *message.Message) {
 
 // describesOrigin reports whether p complements the original destination of a dead letter.
 func describesOrigin(p message.Property) bool {
-	return p.Name == propSubscription || p.Name == propUnrouted || p.Name == propUnverified || p.Name == propTopic
+	return p.Name == propSubscription || p.Name == propUnrouted || p.Name == propUnverified || p.Name == propTopic || p.Name == propFailedAt
 }
 
 // addResolved queues the move of a dead letter to g. It reads a missing body if g needs it.

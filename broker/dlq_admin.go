@@ -321,6 +321,23 @@ func checkVerified(op string, m *message.Message, several bool) error {
 		"so the other recipients of %s may or may not have it: a move sends it to all of them", m.Original)
 }
 
+// withFailedAt marks a topic's dead letter that arrives from the broker from. A retry here would miss the subscriber
+// that has failed, and could reach another one with the same name.
+func withFailedAt(m *message.Message, from string) *message.Message {
+	if m.Original.Kind != message.Topic || !hasFailed(m) || textProperty(m, propFailedAt) != "" {
+		return m
+	}
+	return m.With(propFailedAt, from)
+}
+
+// checkFailedHere refuses to retry a dead letter that withFailedAt has marked with another broker.
+func (r *master) checkFailedHere(op string, m *message.Message) error {
+	if at := textProperty(m, propFailedAt); at != "" && at != r.cfg.Name {
+		return errorf(KindInvalidDestination, op, "the dead letter of %s belongs to a subscriber at the broker %q: retry it there, or move it to that topic for all subscribers", m.Original, clip(at))
+	}
+	return nil
+}
+
 // onlyTemporary reports whether d is a temporary destination, or a list of them. A list has the kind of its first part.
 func onlyTemporary(d message.Destination) bool {
 	if !d.Kind.IsTemp() {
@@ -338,7 +355,7 @@ func withoutDeadLetterFields(m *message.Message) *message.Message {
 	c.Properties = nil
 	for _, p := range m.Properties {
 		switch p.Name {
-		case propCause, propExpiration, propMode, propSubscription, propUnrouted, propUnverified, propTopic:
+		case propCause, propExpiration, propMode, propSubscription, propUnrouted, propUnverified, propTopic, propFailedAt:
 		default:
 			c.Properties = append(c.Properties, p)
 		}

@@ -314,7 +314,7 @@ func TestJobIDOfAForwardedMessage(t *testing.T) {
 	c := r.connect("")
 	c.send(scheduledAs("own"), nil)
 	c.subscribe(Spec{Destination: queueNamed("in")})
-	m := persistent(queueNamed("in"), "tick").With(propJob, jobName(1)).With(message.BrokerPath, "[east, hub]")
+	m := persistent(queueNamed("in"), "tick").With(propJob, jobName(1)).With(message.BrokerPath, "[north, east]")
 	r.must(c.c.SendFrom(Producer{Forwarded: true}, m, nil, nil))
 	id := textProperty(c.expect("tick")[0].Message, propJob)
 	if id != "ID:job-1@east" {
@@ -322,6 +322,7 @@ func TestJobIDOfAForwardedMessage(t *testing.T) {
 	}
 	wantKind(t, c.cancel(id), KindInvalidArgument)
 	wantKind(t, r.b.RemoveJob(t.Context(), id), KindInvalidArgument)
+	wantKind(t, c.cancel("ID:job-1@"), KindInvalidArgument)
 	r.wantJobs("own")
 	r.must(c.cancel("ID:job-1@west"))
 	r.wantJobs()

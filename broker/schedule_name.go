@@ -60,13 +60,11 @@ func (r *master) knownJobID(n store.JobID) string {
 	return jobName(n)
 }
 
-// withJobOwner appends "@" and the first broker of its path to the job id of a forwarded message. Every cluster numbers
-// its jobs from 1, so a cancellation at this broker would otherwise remove an unrelated job.
-func withJobOwner(m *message.Message) *message.Message {
+// withJobOwner appends "@" and owner, which may be empty, to the job id of a message from another cluster. Every cluster
+// numbers its jobs from 1, so a cancellation at this broker would otherwise remove an unrelated job.
+func withJobOwner(m *message.Message, owner string) *message.Message {
 	if id := textProperty(m, propJob); strings.HasPrefix(id, jobPrefix) && !strings.Contains(id, "@") {
-		if path := pathOf(m); len(path) > 0 {
-			return m.With(propJob, id+"@"+path[0])
-		}
+		return m.With(propJob, id+"@"+owner)
 	}
 	return m
 }
@@ -74,14 +72,16 @@ func withJobOwner(m *message.Message) *message.Message {
 // parseJobID is the inverse of jobID and withJobOwner. It reports false if name is not a job id. The number is 0 if the id
 // belongs to another history of the cluster. The id of another broker's job is an error.
 func (r *master) parseJobID(op, name string) (store.JobID, bool, error) {
-	name, owner, forwarded := strings.Cut(name, "@")
+	name, owner, foreign := strings.Cut(name, "@")
 	text, ok := strings.CutPrefix(name, jobPrefix)
 	number, _, _ := strings.Cut(text, "-r")
 	n, err := strconv.ParseUint(number, 10, 64)
 	switch {
 	case !ok || err != nil:
 		return 0, false, nil
-	case forwarded && owner != r.cfg.Name:
+	case foreign && owner == "":
+		return 0, true, errorf(KindInvalidArgument, op, "the job %s belongs to an earlier cluster: browse the jobs for the current ids", clip(name))
+	case foreign && owner != r.cfg.Name:
 		return 0, true, errorf(KindInvalidArgument, op, "the job %s belongs to the broker %q: send the request there", clip(name), clip(owner))
 	case r.jobID(store.JobID(n)) != name:
 		return 0, true, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/limits"
@@ -220,6 +221,12 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 	}
 	if !m.ReplyTo.IsZero() && s.only == nil && c.r.answersStatistics(m.Destination) {
 		return true, c.answerStatistics(m, done)
+	}
+	if p.Forwarded {
+		from := brokerpath.Last(textProperty(m, message.BrokerPath))
+		m = withFailedAt(withJobOwner(m, from), from)
+	} else if c.migrates() && !IsMigrationQueue(m.Destination) {
+		m = withJobOwner(m, "") // the job is gone, or has a new id
 	}
 	if c.r.rules().stamped && s.only == nil && !IsMigrationQueue(m.Destination) {
 		m = c.r.stamp(m, c)

@@ -26,7 +26,7 @@ func (c *localConn) sendForwarded(p Producer, m *message.Message, tx *Tx, done f
 		return err
 	}
 	p.Follows = false // the keys of two copies must be equal
-	err := c.sendTo(outgoing{msg: withJobOwner(m), producer: p}, tx, done)
+	err := c.sendTo(outgoing{msg: m, producer: p}, tx, done)
 	if e, ok := errors.AsType[*Error](err); ok && e.noSpace && !c.refusals.add(m.Destination, err) {
 		c.fail(err) // forgetting a refusal would break the order, whereas the bridge resends after a reconnect
 	}
