@@ -279,7 +279,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 		return err
 	})
 	if err == nil && done < selected {
-		err = errorf(KindInvalidDestination, op, "%d of the %d messages were not copied, because no routing rule of %s selects them", selected-done, selected, to)
+		err = errorf(KindInvalidArgument, op, "%d of the %d messages were not copied, because no routing rule of %s selects them", selected-done, selected, to)
 	}
 	return done, err
 }

@@ -600,7 +600,7 @@ func TestCopyReportsUnroutedMessages(t *testing.T) {
 		c.Virtual.Composites = []Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("b"), Selector: "JMSMessageID = 'ID:2'"}}}}
 	})
 	r.connect("").sends(queueNamed("a"), 1, 3)
-	if n, err := r.b.Copy(t.Context(), "a", Selection{}, queueNamed("in")); n != 1 || KindOf(err) != KindInvalidDestination {
+	if n, err := r.b.Copy(t.Context(), "a", Selection{}, queueNamed("in")); n != 1 || KindOf(err) != KindInvalidArgument {
 		t.Errorf("to a filter: copied %d, %v", n, err)
 	}
 	r.wantBodies("b", "2")
