@@ -325,17 +325,3 @@ func TestMovedMessageInAQueueWithALongName(t *testing.T) {
 	a.connect(b)
 	b.receive(b.consume(b.client(), client.Spec{Destination: "/queue/" + name}), "1")
 }
-
-// The middle broker has received the message before, and must not take it for a resend.
-func TestMovedMessageReturnsToAnEarlierBroker(t *testing.T) {
-	t.Parallel()
-	a, b, c := start(t, "a"), start(t, "b"), start(t, "c")
-	forwardsQ := func(t *Terms) { t.Static = []message.Destination{queue("q")} }
-	a.connect(b, twoHops, forwardsQ)
-	b.connect(c, twoHops, forwardsQ)
-	a.post(queue("q"), "", "m")
-	b.await("the second hop", func() bool { return b.network.Bridges()[0].Forwarded == 1 })
-	c.move("q", "other")
-	c.connect(b)
-	b.receive(b.consume(b.client(), client.Spec{Destination: "/queue/other"}), "m")
-}

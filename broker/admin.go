@@ -272,7 +272,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 	err = r.eachSelected(ctx, op, &s, &bulkOp{box: box, copies: true}, false, func(ctx context.Context, page []Seen) error {
 		var copies []*message.Message
 		for _, seen := range page {
-			copies = append(copies, r.readdressed(seen.Message, box.dest, to))
+			copies = append(copies, r.readdressed(seen.Message, box.dest, to).Without(message.BrokerPath)) // a bridge would not return it to an earlier broker
 		}
 		n, err := b.postAll(ctx, copies)
 		done, selected = done+n, selected+len(page)

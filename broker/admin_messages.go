@@ -95,14 +95,14 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 }
 
 // readdressed returns m as an operator moves or copies it. A dead letter keeps its origin in another dead letter queue.
-// The broker path starts anew, because a bridge would not return the message to an earlier broker.
+// The broker path stays, or a static duplex bridge would return the message to a broker without a consumer.
 func (r *master) readdressed(m *message.Message, from, to message.Destination) *message.Message {
-	c := *m.Without(message.BrokerPath)
+	c := *m
 	switch c.Destination = to; {
 	case !hasFailed(m):
 		c.Original = m.Destination
 	case !r.keepsOriginIn(to, from, m):
-		c.Original, c.Properties = from, slices.DeleteFunc(c.Properties, describesOrigin)
+		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
 	}
 	return &c
 }
@@ -146,8 +146,9 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 	wants := func(m *message.Message) bool { // a message that an operator moved here from a dead letter queue must not return to that queue
 		return hasFailed(m) && (box.isDLQ() || r.isDLQ(m.Destination) || !r.rules().Policies.isDLQ(m.Original.Name))
 	}
+	forced := ReviewOf(ctx).Force
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
-		if err := r.checkFailedHere(op, m); err != nil {
+		if err := r.checkFailedHere(op, m); err != nil && !forced {
 			return nil, err
 		}
 		sub := r.subscriptionNamed(m)
@@ -174,7 +175,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 				return nil, err
 			}
 			q, err := r.originalQueue(ctx, op, m.Original)
-			back.msg, back.boxes = back.msg.Without(message.BrokerPath), []*mailbox{q} // as in readdressed
+			back.boxes = []*mailbox{q}
 			return back, err
 		}
 		if m.Original.Composite() {

@@ -622,11 +622,13 @@ func TestRetryOfAForwardedDeadLetter(t *testing.T) {
 		r.must(await(t, done))
 	}
 	_, err := r.b.SendBack(t.Context(), dlq.Name, Selection{Most: 1})
-	if r.must(err); !local(c.expect("q")[0].Message, nil) {
-		t.Error("the retried message cannot return to its first broker")
+	if r.must(err); local(c.expect("q")[0].Message, nil) {
+		t.Error("a static bridge could return the retried message to its first broker")
 	}
 	if got, err := r.b.SendBack(t.Context(), dlq.Name, Selection{}); got != (Change{Left: 1}) || err != nil {
 		t.Errorf("the dead letter of the topic: %+v, %v", got, err)
 	}
-	r.wantBodies(dlq.Name, "t")
+	_, err = r.b.SendBack(WithReview(t.Context(), &Review{Force: true}), dlq.Name, Selection{})
+	r.must(err)
+	c.expect("t")
 }

@@ -333,7 +333,8 @@ func withFailedAt(m *message.Message, from string) *message.Message {
 // checkFailedHere refuses to retry a dead letter that withFailedAt has marked with another broker.
 func (r *master) checkFailedHere(op string, m *message.Message) error {
 	if at := textProperty(m, propFailedAt); at != "" && at != r.cfg.Name {
-		return errorf(KindInvalidDestination, op, "the dead letter of %s belongs to a subscriber at the broker %q: retry it there, or move it to that topic for all subscribers", m.Original, clip(at))
+		return errorf(KindInvalidDestination, op, "the dead letter of %s belongs to a subscriber at the broker %q: "+
+			"copy it to that topic for all subscribers, or add --force if that subscriber is here now", m.Original, clip(at))
 	}
 	return nil
 }

@@ -314,7 +314,7 @@ func TestJobIDOfAForwardedMessage(t *testing.T) {
 	c := r.connect("")
 	c.send(scheduledAs("own"), nil)
 	c.subscribe(Spec{Destination: queueNamed("in")})
-	m := persistent(queueNamed("in"), "tick").With(propJob, jobName(1)).With(message.BrokerPath, "[north, east]")
+	m := persistent(queueNamed("in"), "tick").With(propJob, jobName(1)).With(message.BrokerPath, "[east, activemq]")
 	r.must(c.c.SendFrom(Producer{Forwarded: true}, m, nil, nil))
 	id := textProperty(c.expect("tick")[0].Message, propJob)
 	if id != "ID:job-1@east" {
@@ -326,6 +326,15 @@ func TestJobIDOfAForwardedMessage(t *testing.T) {
 	r.wantJobs("own")
 	r.must(c.cancel("ID:job-1@west"))
 	r.wantJobs()
+}
+
+// A neighbour of this version names the owner of every job but its own.
+func TestJobIDFromAnUpgradedNeighbour(t *testing.T) {
+	c := &localConn{connection: &connection{connBase: connBase{info: ConnInfo{Cluster: "id"}}}}
+	m := c.withOwners(persistent(queueNamed("in"), "tick").With(propJob, jobName(1)).With(message.BrokerPath, "[east, hub]"))
+	if id := textProperty(m, propJob); id != "ID:job-1@hub" {
+		t.Errorf("the job id is %q", id)
+	}
 }
 
 func TestRemoveByTheIDThatAnAMQPSenderChose(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/quorate/quorate/internal/brokerpath"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/limits"
@@ -223,8 +222,7 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 		return true, c.answerStatistics(m, done)
 	}
 	if p.Forwarded {
-		from := brokerpath.Last(textProperty(m, message.BrokerPath))
-		m = withFailedAt(withJobOwner(m, from), from)
+		m = c.withOwners(m)
 	} else if c.migrates() && !IsMigrationQueue(m.Destination) {
 		m = withJobOwner(m, "") // the job is gone, or has a new id
 	}

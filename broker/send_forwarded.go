@@ -33,6 +33,23 @@ func (c *localConn) sendForwarded(p Producer, m *message.Message, tx *Tx, done f
 	return err
 }
 
+// withOwners adds the broker to which a forwarded message's job id and failed subscriber belong. A neighbour of this
+// version has done so for the earlier brokers. Behind ActiveMQ or 0.3, the first broker is the likely one.
+func (c *localConn) withOwners(m *message.Message) *message.Message {
+	if _, hasJob := m.Property(propJob); !hasJob && m.Original.Kind != message.Topic {
+		return m
+	}
+	path := pathOf(m)
+	if len(path) == 0 {
+		return m
+	}
+	owner := path[0]
+	if c.info.Cluster != "" {
+		owner = path[len(path)-1]
+	}
+	return withFailedAt(withJobOwner(m, owner), owner)
+}
+
 // refusals holds the destinations whose last forwarded message found no space. It belongs to the
 // connection, because a relay releases idle request queues.
 type refusals struct {

@@ -186,8 +186,6 @@ func successor(c, old *message.Message, from *mailbox, to ...*mailbox) (*message
 		}
 		if old.Expiration != 0 && c.Expiration != old.Expiration || isOrphan(c) {
 			targets = nil // the forwarded copy can expire or had no subscriber, so it does not replace c
-		} else if local(c, nil) && !local(old, nil) {
-			targets = nil // c can return to a broker that would take its origin for a resend
 		}
 		next := c.Succeeding(old, from.holderOf(old), targets...)
 		if h := next.AppendHeader(nil); len(h) <= store.MaxHeader {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -229,7 +230,11 @@ func (q *diagnosis) checkSelectors() {
 		}
 		all = append(all, fmt.Sprintf("%s has the selector %s", q.m.Client(c.Conn), c.Spec.Selector))
 	}
-	q.addReason("selector", "start a consumer whose selector matches the messages, or move them", all, "no consumer's selector matches any of the first %d messages", len(q.undelivered))
+	remedy := "start a consumer whose selector matches the messages, or move them"
+	if slices.ContainsFunc(all, func(s string) bool { return strings.Contains(s, message.BrokerPath) }) {
+		remedy = "a bridge forwards no message back or beyond its messageTTL: raise that, set replayWhenNoConsumers, or consume the messages here"
+	}
+	q.addReason("selector", remedy, all, "no consumer's selector matches any of the first %d messages", len(q.undelivered))
 }
 
 // checkPreparedTransactions reports prepared XA transactions that lock messages of the queue.
