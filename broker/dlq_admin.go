@@ -355,9 +355,7 @@ func withoutDeadLetterFields(m *message.Message) *message.Message {
 	c := *m
 	c.Properties = nil
 	for _, p := range m.Properties {
-		switch p.Name {
-		case propCause, propExpiration, propMode, propSubscription, propUnrouted, propUnverified, propTopic, propFailedAt:
-		default:
+		if p.Name != propCause && p.Name != propExpiration && p.Name != propMode && !describesOrigin(p) {
 			c.Properties = append(c.Properties, p)
 		}
 	}

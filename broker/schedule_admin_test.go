@@ -322,7 +322,8 @@ func TestJobIDOfAForwardedMessage(t *testing.T) {
 	}
 	wantKind(t, c.cancel(id), KindInvalidArgument)
 	wantKind(t, r.b.RemoveJob(t.Context(), id), KindInvalidArgument)
-	wantKind(t, c.cancel("ID:job-1@"), KindInvalidArgument)
+	r.connectAs(ConnInfo{ID: migrationConnPrefix + "1"}).send(persistent(queueNamed("in"), "migrated").With(propJob, jobName(1)), nil)
+	wantKind(t, c.cancel(textProperty(c.expect("migrated")[0].Message, propJob)), KindInvalidArgument)
 	r.wantJobs("own")
 	r.must(c.cancel("ID:job-1@west"))
 	r.wantJobs()
