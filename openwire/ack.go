@@ -46,7 +46,7 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 		}
 	}
 	if repeats && tx != nil {
-		tx.Fail(invalid("consumer %.200v acknowledged messages of an earlier XA branch, and may have missed its end (overlapping XA branches of one consumer need jms.transactedIndividualAck=true)", a.ConsumerID))
+		tx.Fail(invalid("consumer %.200v acknowledged messages of an earlier XA branch, and may have missed its end (overlapping XA branches of one consumer need jms.transactedIndividualAck=true, which is safer from client 5.18)", a.ConsumerID))
 	}
 	if k == nil || a.LastMessageID == nil || repeats && tx == nil || k.mayBelongToBranch(a) || !k.settle(r, a, c.outcome(k, a, result, tx), tx) {
 		// The messages were delivered on an earlier connection and will be redelivered. A

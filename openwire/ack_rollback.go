@@ -13,7 +13,7 @@ import (
 //
 // Such a range begins like the previous one, and is longer. A larger batch after a rollback looks the same, so the broker
 // needs evidence of that rollback. Without evidence, the branch fails, and the client redelivers its whole list.
-// From 5.18, the evidence is the client's report. Earlier clients report no first rollback; see noteOutcome.
+// From 5.18, the evidence is the client's report. Earlier clients report no first rollback; see noteBranchAnswer.
 //
 // consumer.calls guards the fields.
 type lastRange struct {
@@ -28,15 +28,15 @@ type lastRange struct {
 type ackedBranch struct {
 	id             wire.XATransactionID
 	ended, resumed atomic.Bool // an End has followed the latest acknowledgement, and then a Begin
-	passed         atomic.Bool // the connection's only session has begun another branch
-	rolledBack     atomic.Bool // see noteOutcome
+	superseded     atomic.Bool // the connection's only session has begun another branch
+	rolledBack     atomic.Bool // see noteBranchAnswer
 }
 
 // branchEnds is the connection's part of the evidence for lastRange.
 type branchEnds struct {
-	reported bool                        // the client reports every rollback
-	sessions atomic.Int64                // all that the client has created
-	last     atomic.Pointer[ackedBranch] // the latest one with an End
+	clientReports bool                        // the client reports every rollback
+	sessions      atomic.Int64                // all that the client has created
+	last          atomic.Pointer[ackedBranch] // the latest one with an End
 }
 
 func reportsEveryRollback(client wire.Options) bool {
@@ -96,15 +96,15 @@ func (l *sessionQueue) ackedIn(id *wire.XATransactionID) *ackedBranch {
 	return b
 }
 
-// noteRequest records a step of a branch before its execution.
-func (c *connection) noteRequest(l *sessionQueue, id wire.XATransactionID, step wire.TransactionStep) {
+// noteBranchStep records a step of a branch before its execution.
+func (c *connection) noteBranchStep(l *sessionQueue, id wire.XATransactionID, step wire.TransactionStep) {
 	e, b := &c.branchEnds, l.acked.Load()
 	switch acked := b != nil && b.id == id; {
 	case step == wire.Begin && acked:
 		b.resumed.Store(b.ended.Load()) // otherwise another session joins
 	case step == wire.Begin && e.sessions.Load() <= 1: // a Begin names no session, and that of another session is harmless
 		if last := e.last.Load(); last != nil {
-			last.passed.Store(true)
+			last.superseded.Store(true)
 		}
 	case step == wire.End && acked:
 		if e.last.Store(b); b.ended.Swap(true) && b.resumed.Load() { // the client also misses a commit
@@ -115,10 +115,10 @@ func (c *connection) noteRequest(l *sessionQueue, id wire.XATransactionID, step 
 	}
 }
 
-// noteOutcome records the answer to a step. The client rolls back after a failed prepare or one-phase commit, but not after a failed rollback.
-func (c *connection) noteOutcome(l *sessionQueue, id wire.XATransactionID, step wire.TransactionStep, err error) {
+// noteBranchAnswer records the answer to a step. The client rolls back after a failed prepare or one-phase commit, but not after a failed rollback.
+func (c *connection) noteBranchAnswer(l *sessionQueue, id wire.XATransactionID, step wire.TransactionStep, err error) {
 	rollsBack := step == wire.Rollback && err == nil || (step == wire.Prepare || step == wire.CommitOnePhase) && err != nil
-	if b := l.acked.Load(); rollsBack && !c.branchEnds.reported && b != nil && b.id == id && !b.resumed.Load() && !b.passed.Load() {
+	if b := l.acked.Load(); rollsBack && !c.branchEnds.clientReports && b != nil && b.id == id && !b.resumed.Load() && !b.superseded.Load() {
 		b.rolledBack.Store(true)
 	}
 }

@@ -64,7 +64,7 @@ type connection struct {
 	rolledBack atomic.Bool // the client has rolled back a transaction, see strayAcks
 
 	warnedUnacked sync.Once // see checkAcknowledged
-	warnedResumed sync.Once // see noteRequest
+	warnedResumed sync.Once // see noteBranchStep
 	warnedRanges  sync.Once // see warnOfRanges
 	warnedPart    sync.Once // see warnOfPart
 

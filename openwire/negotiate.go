@@ -44,7 +44,7 @@ func (c *connection) negotiate(info *wire.WireFormatInfo) error {
 	c.out.outgoing.quorateClient = remote.ProviderName == c.offered().ProviderName
 	c.wireCache.quorateClient = c.out.outgoing.quorateClient
 	c.out.outgoing.java = remote.ProviderName == "ActiveMQ"
-	c.branchEnds.reported = reportsEveryRollback(remote)
+	c.branchEnds.clientReports = reportsEveryRollback(remote)
 	c.out.outgoing.noTextView = c.agreed.Version < textViewVersion
 	c.reader.Use(c.agreed)
 	if n, ok := c.conn.(interface{ Negotiated() }); ok {

@@ -238,10 +238,10 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 	x, mayBeResent := xid(id), c.xaReplay.noteStep(id, info.Step)
 	branch, step := *id, info.Step
 	done := func(err error) {
-		c.noteOutcome(l, branch, step, err)
+		c.noteBranchAnswer(l, branch, step, err)
 		c.answer(r, xaError(err))
 	}
-	c.noteRequest(l, branch, step)
+	c.noteBranchStep(l, branch, step)
 	if err := l.checkDropped(id, info.Step); err != nil {
 		done(err)
 		return
