@@ -19,7 +19,7 @@ func transactionCommand() *cobra.Command {
 limit and across failovers. The messages that it consumes stay locked until then.
 
 Commit or roll back a transaction yourself only if its transaction manager will never do so.
-Before a rollback, close the Java consumer that received its messages, which misses the rollback.
+Before a rollback, close the Java consumer that received its messages. That consumer would not learn of the rollback.
 The transaction manager may have made the opposite decision for the transaction's other resources.`,
 	}
 	c.AddCommand(
