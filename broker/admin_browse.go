@@ -221,7 +221,7 @@ func placeOf(p queue.Place) Place { return Place(fmt.Sprintf("%d-%d-%d", p.Lane,
 // place is placeOf with a suffix that identifies the numbering. Stored messages are numbered from 1 in each
 // new queue of a name, and non-persistent messages in each new machine.
 func (b *mailbox) place(at queue.Place) Place {
-	p := fmt.Sprintf("%s.%d", placeOf(at), b.id)
+	p := fmt.Sprintf("%s.%d", placeOf(at), b.shard.r.queueNumber(b.id))
 	if at.Sub > 0 {
 		p += fmt.Sprintf("-%d-%d", b.shard.r.cfg.Store.ReignIndex(), b.released.Load())
 	}

@@ -415,6 +415,11 @@ func TestStalePositionsSelectNoNewerMessage(t *testing.T) {
 	for name, renumber := range map[string]func(*rig){
 		"failover": (*rig).failover,
 		"deleted":  func(r *rig) { r.must(r.b.Delete(context.Background(), "q")) },
+		"restored": func(r *rig) {
+			r.must(r.b.Purge(context.Background(), "q"))
+			r.cfg.RecoveryID = "a1"
+			r.failover()
+		},
 		"idle": func(r *rig) {
 			r.must(r.b.Purge(context.Background(), "q"))
 			synctest.Wait()
@@ -427,7 +432,7 @@ func TestStalePositionsSelectNoNewerMessage(t *testing.T) {
 				r := newRig(t, nil)
 				send := func(body string) {
 					m := volatileMessage(queueNamed("q"), body)
-					m.Persistent = name == "deleted"
+					m.Persistent = name == "deleted" || name == "restored"
 					r.connect("").send(m, nil)
 				}
 				send("old")

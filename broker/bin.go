@@ -111,7 +111,7 @@ func (r *master) binEntries() (all []Discard) {
 			newer += size
 		}
 		if q.Depth > 0 {
-			all = append(all, discardOf(&q, keep))
+			all = append(all, r.discardOf(&q, keep))
 		}
 	}
 	slices.Reverse(all)
@@ -132,10 +132,10 @@ func (b *Broker) Discarded(id uint64) (Discard, bool) {
 	return Discard{}, false
 }
 
-func discardOf(q *store.QueueInfo, keep time.Duration) Discard {
+func (r *master) discardOf(q *store.QueueInfo, keep time.Duration) Discard {
 	at := time.UnixMilli(q.Binned.Wall)
 	d := Discard{
-		ID: uint64(q.ID), Destination: message.Destination{Kind: message.Queue, Name: q.Name}, How: q.Binned.How, User: q.Binned.User,
+		ID: r.queueNumber(q.ID), Destination: message.Destination{Kind: message.Queue, Name: q.Name}, How: q.Binned.How, User: q.Binned.User,
 		At: at, Until: at.Add(keep), Messages: q.Depth, Bytes: q.Bytes,
 	}
 	if d.Durable = q.Subscription; d.Durable != nil {
@@ -173,7 +173,7 @@ func (b *Broker) lookupBinEntry(op string, id uint64) (*master, *store.QueueInfo
 	if r == nil {
 		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
-	if q, ok := r.cfg.Store.Discarded(store.QueueID(id)); ok && q.Depth > 0 {
+	if q, ok := r.cfg.Store.Discarded(store.QueueID(id - r.queueNumber(0))); ok && q.Depth > 0 {
 		return r, &q, nil
 	}
 	return nil, nil, errorf(KindNotFound, op, "the bin has no entry %s", strconv.FormatUint(id, 10))

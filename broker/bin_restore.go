@@ -70,7 +70,7 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 // checkRestored returns an error if an entry was deleted before all its messages were restored.
 func (r *master) checkRestored(op string, q *store.QueueInfo, c Change) error {
 	if _, exists := r.cfg.Store.Discarded(q.ID); !exists && c.Done < int(q.Depth) {
-		return errorf(KindNotFound, op, "entry %d left the bin during the restore: it was deleted, or another restore has completed it", q.ID)
+		return errorf(KindNotFound, op, "entry %d left the bin during the restore: it was deleted, or another restore has completed it", r.queueNumber(q.ID))
 	}
 	return nil
 }

@@ -598,3 +598,21 @@ func TestEntryOfARunningRestoreIsNotDeleted(t *testing.T) {
 		wantKind(t, <-deleted, KindInUse)
 	})
 }
+
+// A restored cluster can give the number of a lost entry to another one.
+func TestBinIDsAfterARestore(t *testing.T) {
+	r := newRig(t, withBin)
+	r.connect("").sends(queueNamed("q"), 1, 1)
+	r.must(r.b.Purge(t.Context(), "q"))
+	for _, recovery := range []string{"a1", "b2"} {
+		old := r.b.InBin()[0].ID
+		r.cfg.RecoveryID = recovery
+		r.failover()
+		wantKind(t, r.b.Forget(t.Context(), old), KindNotFound)
+		_, err := r.b.RestoreFromBin(t.Context(), old)
+		wantKind(t, err, KindNotFound)
+	}
+	_, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID)
+	r.must(err)
+	r.wantBodies("q", "1")
+}

@@ -36,6 +36,7 @@ type master struct {
 	advisor     advisor
 	scheduler   scheduler
 	jobEndings  atomic.Pointer[[]jobEnding]
+	endingJobs  sync.Mutex              // held while prepareForMigratedJobs logs its record
 	lastJob     store.JobID             // when this term began
 	ruleSet     atomic.Pointer[ruleSet] // see rules
 	reloading   sync.Mutex              // held during Broker.Reload
@@ -103,9 +104,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	r.advisor.init(r)
 	r.usage.init(r)
 	r.scheduler.init(r)
-	if st, ok := cfg.Store.(interface{ LastJob() store.JobID }); ok {
-		r.lastJob = st.LastJob()
-	}
+	r.lastJob = r.storedLastJob()
 	for range cfg.Shards {
 		s := newShard(r)
 		r.shards = append(r.shards, s)

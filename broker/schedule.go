@@ -73,6 +73,9 @@ func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localCo
 	}
 	if s.msg = from.withOwner(s.msg); from.isPermittedMigration() {
 		r.markImported(s.msg, *plan)
+		if err := r.prepareForMigratedJobs(); err != nil {
+			return err
+		}
 	}
 	if s.retain {
 		s.msg = s.msg.With(propRetain, true)

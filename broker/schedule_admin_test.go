@@ -285,6 +285,26 @@ func TestJobIDsAfterARestore(t *testing.T) {
 	})
 }
 
+// The application's id from the former cluster must match neither the migrated job nor a later one.
+func TestJobIDsAfterAMigration(t *testing.T) {
+	r := newRig(t, nil)
+	r.connect("").send(scheduledAs("own"), nil)
+	r.connectAs(ConnInfo{ID: migrationConnPrefix + "1"}).send(scheduledAs("migrated"), nil)
+	r.failover()
+	c := r.connect("")
+	c.send(scheduledAs("later"), nil)
+	wantKind(t, c.cancel(jobName(2)), KindInvalidArgument)
+	wantKind(t, r.b.RemoveJob(t.Context(), jobName(3)), KindInvalidArgument)
+	r.must(c.cancel(jobName(1)))
+	r.wantJobs("later", "migrated")
+	jobs, err := r.b.Jobs(store.JobPos{}, 10)
+	r.must(err)
+	for _, j := range jobs {
+		r.must(c.cancel(j.ID))
+	}
+	r.wantJobs()
+}
+
 // The former cluster may have delivered a job that was due before the restore, and may have committed a prepared branch.
 func TestDeferredMessagesAreFlaggedAfterARestore(t *testing.T) {
 	for _, recovery := range []string{"", "a1"} {

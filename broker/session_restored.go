@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"strings"
@@ -64,8 +65,16 @@ func (r *master) precedesRestore(at int64) bool {
 		return false
 	}
 	<-r.retained.loaded // also closed when the broker stops
-	all := r.jobEndings.Load()
-	return all != nil && slices.ContainsFunc(*all, func(e jobEnding) bool { return at < e.since })
+	return r.hasJobEnding(func(e jobEnding) bool { return at < e.since })
+}
+
+// queueNumber returns the number of a stored queue in bin ids and message positions. A restored cluster reuses the
+// store's numbers for other data, so each restore shifts them.
+func (r *master) queueNumber(id store.QueueID) uint64 {
+	if r.cfg.RecoveryID == "" {
+		return uint64(id)
+	}
+	return uint64(id) + (1+uint64(crc32.ChecksumIEEE([]byte(r.cfg.RecoveryID)))%999_999)*1e9 // exact in JavaScript
 }
 
 // logNow proposes the batch of an internal connection, and waits until it is applied.

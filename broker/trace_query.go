@@ -111,7 +111,7 @@ func (b *Broker) Trace(ctx context.Context, id string) (Trace, error) {
 	defer cancel()
 	chunks, term := r.trace.term.snapshot()
 	t := term.Trace
-	search := copySearch{store: r.cfg.Store, jobID: r.jobID, query: query, texts: texts}
+	search := copySearch{r: r, query: query, texts: texts}
 	var err error
 	if t.SearchComplete, err = search.run(ctx); err != nil {
 		return t, &Error{Kind: KindInternal, Op: op, Err: err}
@@ -263,8 +263,7 @@ func (f *traceFilter) close(place *traceLabel, left func(pendingCopy) bool) (ids
 
 // A copySearch reads the headers of the stored messages to find the copies of one message.
 type copySearch struct {
-	jobID func(store.JobID) string
-	store Store
+	r     *master
 	query traceQuery
 	texts [][]byte // the encoded header of each copy contains one of these, so that other headers need no decoding
 	found []StoredCopy
@@ -274,7 +273,7 @@ type copySearch struct {
 // queues, so that one large backlog does not use up the time limit before the other queues are
 // searched.
 func (s *copySearch) run(ctx context.Context) (complete bool, err error) {
-	queues := append(s.store.Queues(), s.store.InBin()...)
+	queues := append(s.r.cfg.Store.Queues(), s.r.cfg.Store.InBin()...)
 	slices.SortStableFunc(queues, func(a, b store.QueueInfo) int { return int(int64(a.Depth) - int64(b.Depth)) })
 	for i := range queues {
 		if q := &queues[i]; q.Depth > 0 && (q.Subscription == nil || *q.Subscription != retainedSubscription) {
@@ -296,10 +295,10 @@ func (s *copySearch) queue(ctx context.Context, q *store.QueueInfo) (complete bo
 		where.Destination = message.Topics(q.Subscription.Topic)
 	}
 	if q.Binned != nil {
-		where.Bin = uint64(q.ID)
+		where.Bin = s.r.queueNumber(q.ID)
 	}
 	for after := (store.Pos{}); s.more(ctx); {
-		page, err := s.store.Load(q.ID, after, scanBatch, scanBytes)
+		page, err := s.r.cfg.Store.Load(q.ID, after, scanBatch, scanBytes)
 		if err != nil || len(page) == 0 {
 			return err == nil, err
 		}
@@ -316,12 +315,12 @@ func (s *copySearch) queue(ctx context.Context, q *store.QueueInfo) (complete bo
 
 func (s *copySearch) jobs(ctx context.Context) (complete bool, err error) {
 	for after := (store.JobPos{}); s.more(ctx); {
-		page, err := s.store.Jobs(after, jobPage, jobBytes)
+		page, err := s.r.cfg.Store.Jobs(after, jobPage, jobBytes)
 		if err != nil || len(page) == 0 {
 			return err == nil, err
 		}
 		for i := range page {
-			if err := s.consider(page[i].Header, StoredCopy{Job: s.jobID(page[i].ID), Due: time.UnixMilli(page[i].Due)}); err != nil {
+			if err := s.consider(page[i].Header, StoredCopy{Job: s.r.jobID(page[i].ID), Due: time.UnixMilli(page[i].Due)}); err != nil {
 				return false, err
 			}
 		}

@@ -80,7 +80,7 @@ func (j *job) contentKey() content.Key {
 	return content.NewKey(append(j.sortedProperties(), "job content", restoreEnding.ReplaceAllString(j.id, "$1"), head, j.cron, m.CorrelationID, m.GroupID, string(m.Content))...)
 }
 
-// restoreEnding matches the id of a job of a restored Quorate cluster. A salvage knows only its first part.
+// restoreEnding matches the job id of a Quorate cluster after a restore or a migration. A salvage knows only its first part.
 var restoreEnding = regexp.MustCompile(`^(ID:job-[0-9]+)-r[0-9a-f]+$`)
 
 // storedContentKey returns the contentKey of a job of the current store.

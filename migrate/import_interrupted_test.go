@@ -576,7 +576,7 @@ func TestStagedJobsWaitForAChangedSubscription(t *testing.T) {
 	}
 }
 
-// The committed job has the same id at both brokers, which also have the same name.
+// The committed job has the same number at both brokers, which also have the same name.
 func TestSalvageKeepsTheMissedRunOfACommittedJob(t *testing.T) {
 	now := time.Now()
 	from, to := start(t, broker.Config{Name: "b"}), start(t, broker.Config{Name: "b", Now: func() time.Time { return now }})
@@ -584,8 +584,8 @@ func TestSalvageKeepsTheMissedRunOfACommittedJob(t *testing.T) {
 		wire.Property{Name: propDue, Value: now.UnixMilli() - hourMillis}, wire.Property{Name: propFrom, Value: from.client("").String()})
 	staged.OriginalDestination = queue("q")
 	to.send(staged)
-	if !runUntilKilled(t, Options{From: from.Broker, To: to.Broker}, "scheduled", 1) || to.jobs()[0].id != "ID:job-1" {
-		t.Fatal("the ids differ, or the run was not interrupted")
+	if !runUntilKilled(t, Options{From: from.Broker, To: to.Broker}, "scheduled", 1) || !strings.HasPrefix(to.jobs()[0].id, "ID:job-1-") {
+		t.Fatal("the numbers differ, or the run was not interrupted")
 	}
 	_, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{{Format: "Quorate"}}, Merge: true})
 	if err != nil || len(to.jobs()) != 2 || to.flaggedJobs() != 1 {
