@@ -95,7 +95,6 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 }
 
 // readdressed returns m as an operator moves or copies it. A dead letter keeps its origin in another dead letter queue.
-// The broker path stays, or a static duplex bridge would return the message to a broker without a consumer.
 func (r *master) readdressed(m *message.Message, from, to message.Destination) *message.Message {
 	c := *m
 	switch c.Destination = to; {
@@ -122,10 +121,15 @@ func (r *master) park(op string, s *outgoing) error {
 	return nil
 }
 
+// forwardTo returns the forwarder of a move. A topic's subscribers at earlier brokers need a new broker path. Between
+// queues the path stays, or a static duplex bridge would return the message to a broker without a consumer.
 func forwardTo(r *master, op string, from, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		c := r.readdressed(r.asCopy(m), from, to)
-		on := &outgoing{msg: c, forceStore: true}
+		if rt, err := r.plannedRoute(to); err == nil && slices.ContainsFunc(rt.toTopics, func(l leg) bool { return !l.mirrored }) {
+			c = c.Without(message.BrokerPath)
+		}
+		on := &outgoing{msg: c, forceStore: true, moved: true}
 		if err := r.route(ctx, op, on, r.scheduler.c); err != nil {
 			return on, err
 		}
@@ -159,7 +163,10 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		if sub == nil && !unrouted && !r.canRetry(m) {
 			return nil, nil
 		}
-		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m))}
+		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m)), moved: true}
+		if !m.Original.Kind.IsTopic() && r.failedElsewhere(m) { // a bridge must be able to return it to its consumer
+			back.msg = back.msg.Without(message.BrokerPath)
+		}
 		if sub != nil {
 			if back.boxes = []*mailbox{sub}; sub.subscribesToAny(m.Original) {
 				back.msg = withReached(back.msg)
@@ -182,6 +189,9 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			if err := checkTarget(op, m.Original); err != nil {
 				return nil, err
 			}
+		}
+		if !unrouted && !m.Original.Kind.IsTopic() { // the queue only forwards now, perhaps to recipients that have had a copy
+			back.flagResent()
 		}
 		if back.retain = unrouted && r.retains(back.msg); back.retain {
 			back.msg = back.msg.Without(propRetain)

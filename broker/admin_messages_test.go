@@ -627,8 +627,8 @@ func TestRetryOfAForwardedDeadLetter(t *testing.T) {
 		r.must(await(t, done))
 	}
 	_, err := r.b.SendBack(t.Context(), dlq.Name, Selection{Most: 1})
-	if r.must(err); local(c.expect("q")[0].Message, nil) {
-		t.Error("a static bridge could return the retried message to its first broker")
+	if r.must(err); !local(c.expect("q")[0].Message, nil) {
+		t.Error("no bridge would return the retried message to its consumer")
 	}
 	if got, err := r.b.SendBack(t.Context(), dlq.Name, Selection{}); got != (Change{Left: 1}) || err != nil {
 		t.Errorf("the dead letter of the topic: %+v, %v", got, err)
@@ -636,4 +636,66 @@ func TestRetryOfAForwardedDeadLetter(t *testing.T) {
 	_, err = r.b.SendBack(WithReview(t.Context(), &Review{Force: true}), dlq.Name, Selection{})
 	r.must(err)
 	c.expect("t")
+}
+
+func TestBrokerPathOfAMessageThatHasFailedHere(t *testing.T) {
+	r := newRig(t, nil)
+	c := r.connect("client")
+	c.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
+	c.subscribe(Spec{Destination: queueNamed("q")})
+	r.must(c.c.SendFrom(Producer{Forwarded: true}, persistent(queueNamed("q"), "1").With(message.BrokerPath, "[east]"), nil, nil))
+	r.settleAs(c.expect("1")[0], Outcome{Result: Poisoned})
+	_, err := r.b.SendBack(t.Context(), sharedDLQ.Name, Selection{})
+	r.must(err)
+	retried := c.expect("1")[0]
+	if local(retried.Message, nil) {
+		t.Error("a static bridge could return the retried message to its first broker")
+	}
+	r.settleAs(retried, Outcome{Result: Poisoned})
+	_, err = r.b.Move(t.Context(), sharedDLQ.Name, Selection{}, topicNamed("t"))
+	if r.must(err); !local(c.expect("1")[0].Message, nil) {
+		t.Error("the subscribers at the first broker would miss the moved message")
+	}
+}
+
+// A mirror's subscriber must not hide that no filter selects a message.
+func TestMirrorIsNoRecipient(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		c.Virtual.Mirror = &Mirror{Prefix: "mirror.", Stage: 1}
+		for _, d := range []message.Destination{sharedDLQ, queueNamed("in")} {
+			c.Virtual.Composites = append(c.Virtual.Composites, Composite{
+				Destination: d, ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("red"), Selector: "color = 'red'"}},
+			})
+		}
+	})
+	c, audit := r.connect(""), r.connect("audit")
+	c.sends(queueNamed("q"), 1, 1)
+	audit.subscribe(Spec{Destination: topicNamed("mirror.>"), DurableName: "s"})
+	c.subscribe(Spec{Destination: queueNamed("q")})
+	r.settleAs(c.expect("1")[0], Outcome{Result: Poisoned})
+	audit.expect("1")
+	if got, err := r.b.Move(t.Context(), sharedDLQ.Name, Selection{}, queueNamed("in")); got.Done != 0 {
+		t.Errorf("move: %+v, %v", got, err)
+	}
+	if n, err := r.b.Copy(t.Context(), sharedDLQ.Name, Selection{}, queueNamed("in")); n != 0 || err == nil {
+		t.Errorf("copied %d, %v", n, err)
+	}
+	r.wantBodies(sharedDLQ.Name, "1")
+}
+
+func TestRetryThroughAQueueThatNowOnlyForwards(t *testing.T) {
+	rules := func(only bool) Virtual {
+		return Virtual{Composites: []Composite{{Destination: queueNamed("q"), ForwardOnly: only, Forward: []Forward{{Destination: queueNamed("billing")}}}}}
+	}
+	r := newRig(t, func(c *Config) { c.Virtual = rules(false) })
+	c, billing := r.connect(""), r.connect("")
+	c.subscribe(Spec{Destination: queueNamed("q")})
+	billing.subscribe(Spec{Destination: queueNamed("billing")})
+	c.sends(queueNamed("q"), 1, 1)
+	r.settleAs(c.expect("1")[0], Outcome{Result: Poisoned})
+	r.reload(Rules{Virtual: rules(true)})
+	_, err := r.b.SendBack(t.Context(), sharedDLQ.Name, Selection{})
+	if r.must(err); !billing.expect("1", "1")[1].Redelivered {
+		t.Error("the second copy lacks the redelivered flag")
+	}
 }

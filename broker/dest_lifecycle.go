@@ -314,6 +314,7 @@ func (r *master) sweep() {
 		return r.cfg.GCSweep <= 0 || n <= r.cfg.GCSweep
 	}
 	if r.cfg.GCPeriod > 0 {
+		r.useProducersDestinations()
 		for _, b := range r.registry.boxes() {
 			if r.inactive(b) && more() {
 				r.collectQueue(b)
@@ -329,6 +330,22 @@ func (r *master) sweep() {
 		for _, b := range r.registry.boxes() {
 			if b.timedOut() && b.lastUse.idle(r.now()-r.offlineTime(b.durable)) {
 				r.collectDurable(b)
+			}
+		}
+	}
+}
+
+// useProducersDestinations keeps the destinations of announced producers, which may lack the permission to create them again.
+func (r *master) useProducersDestinations() {
+	for _, c := range r.connections() {
+		if !c.producerSet.named.Load() {
+			continue
+		}
+		for _, p := range c.producers() {
+			if q, t := r.find(p.to); q != nil {
+				q.lastUse.use(r.now())
+			} else if t != nil {
+				t.lastUse.use(r.now())
 			}
 		}
 	}
@@ -356,7 +373,7 @@ func (r *master) inactive(b *mailbox) bool {
 		return false
 	}
 	info, ok := r.cfg.Store.Queue(b.id)
-	return ok && info.Depth == 0 && b.intake.prepared.Load().orZero().messages == 0
+	return ok && info.Depth == 0 && !info.Paused && b.intake.prepared.Load().orZero().messages == 0
 }
 
 // unused reports whether a queue has neither consumers nor messages in memory.

@@ -207,6 +207,30 @@ func TestInactiveDestinationsAreDeleted(t *testing.T) {
 	a.sends(topicNamed("quiet"), 1, 1)
 }
 
+func TestRecentlyEmptiedPausedAndProducersQueuesStay(t *testing.T) {
+	var c clock
+	r := newRig(t, withGC(&c, nil))
+	a := r.connect("")
+	for _, name := range []string{"moved", "paused", "produced", "purged"} {
+		a.sends(queueNamed(name), 1, 1)
+	}
+	r.take(queueNamed("paused"))
+	r.take(queueNamed("produced"))
+	r.must(r.b.Pause(t.Context(), "paused"))
+	r.connect("").c.AddProducer("p", queueNamed("produced"))
+	r.quiet()
+	c.advance(time.Minute)
+	_, err := r.b.Move(t.Context(), "moved", Selection{}, queueNamed("purged"))
+	r.must(err)
+	r.must(r.b.Purge(t.Context(), "purged"))
+	for _, want := range []string{"[queue://moved queue://paused queue://produced queue://purged]", "[queue://paused queue://produced]"} {
+		if r.sweep(); r.names() != want {
+			t.Errorf("left %s, want %s", r.names(), want)
+		}
+		c.advance(time.Minute)
+	}
+}
+
 func TestASweepIsBounded(t *testing.T) {
 	var c clock
 	r := newRig(t, withGC(&c, func(cfg *Config) { cfg.GCSweep = 2 }))

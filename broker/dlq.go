@@ -31,7 +31,7 @@ const propUnrouted = "originalUnrouted"
 // propUnverified marks a dead letter that a client has sent, and may have forged; see checkVerified.
 const propUnverified = "quorate-unverified-origin"
 
-// propFailedAt names the broker from which a bridge has brought a topic's dead letter; see withFailedAt.
+// propFailedAt names the broker from which a bridge has brought a dead letter; see withFailedAt.
 const propFailedAt = "quorate-dead-lettered-at"
 
 // propTopic names the topic of a dead letter from a consumer queue with wildcards, because the name of
@@ -595,10 +595,16 @@ func (b *dlqMove) forward() {
 		return // the route leads back to the source mailbox, so the other targets already received their copies
 	}
 	var boxes []*mailbox
+	onlyMirrors := true // see route.recipients
 	for _, l := range rt.targets {
 		if l.box.id != 0 && l.box != b.box && (l.condition == nil || l.condition(b.letter, nil)) {
-			boxes = append(boxes, l.box)
+			boxes, onlyMirrors = append(boxes, l.box), onlyMirrors && l.mirrored
 		}
+	}
+	if onlyMirrors && (g.topic != nil || slices.Contains(g.boxes, b.box)) {
+		boxes = nil
+	} else if onlyMirrors {
+		boxes = append(boxes, g.boxes...)
 	}
 	if len(boxes) > 0 && !mayCirculate(b.msg, boxes) {
 		g.boxes, g.topic = boxes, nil

@@ -30,6 +30,7 @@ type route struct {
 type target struct {
 	box       *mailbox
 	condition condition // nil: all messages
+	mirrored  bool      // only mirrors lead there
 }
 
 // A topicTarget is a topic whose non-durable subscribers receive the messages that satisfy
@@ -37,6 +38,7 @@ type target struct {
 type topicTarget struct {
 	topic     *topic
 	condition condition
+	mirrored  bool
 }
 
 // A condition reports whether a message goes to a target.
@@ -103,6 +105,9 @@ func (r *master) route(ctx context.Context, op string, s *outgoing, from *localC
 			}
 		}
 	}
+	if s.moved || s.copied {
+		s.dropLoneMirrors(rt, from)
+	}
 	s.stored = 0
 	if s.msg.Persistent || s.forceStore {
 		s.order()
@@ -118,6 +123,27 @@ func (r *master) route(ctx context.Context, op string, s *outgoing, from *localC
 		}
 	}
 	return s.recordTopics(op)
+}
+
+// recipients returns the mailboxes that receive m, without the mirrors. A mirror's subscriber only observes a queue, so
+// its copy must not hide that a dead letter or an operator's message has no recipient.
+func (rt *route) recipients(m *message.Message, from *localConn) (boxes []*mailbox) {
+	for _, l := range rt.targets {
+		if !l.mirrored && (l.condition == nil || l.condition(m, from)) {
+			boxes = append(boxes, l.box)
+		}
+	}
+	return boxes
+}
+
+// dropLoneMirrors removes the mirrors from the targets of a move or a copy that its other targets would not justify.
+func (s *outgoing) dropLoneMirrors(rt *route, from *localConn) {
+	switch own := rt.recipients(s.msg, from); {
+	case s.moved && (len(own) == 0 || noneKeeps(own, s.msg)):
+		s.boxes = own
+	case len(own) == 0 && !slices.ContainsFunc(s.topics, func(t topicTarget) bool { return !t.mirrored }):
+		s.boxes, s.topics = nil, nil
+	}
 }
 
 // routeToOnly routes a message that goes to the mailbox s.only and nowhere else.

@@ -130,7 +130,7 @@ func (b *router) add(ctx context.Context, op string, l leg, from *localConn) err
 			return err
 		}
 	}
-	b.addTarget(l.box, l.condition)
+	b.addTarget(target{l.box, l.condition, l.mirrored})
 	return nil
 }
 
@@ -141,16 +141,16 @@ func (b *router) addTopic(op string, l leg, by creator) error {
 		if err != nil {
 			return err
 		}
-		b.addTopicTarget(t, l.condition)
+		b.addTopicTarget(topicTarget{t, l.condition, l.mirrored})
 	}
 	if l.to.Kind == message.TempTopic {
 		return nil
 	}
 	for _, box := range b.r.registry.durablesOf(l.to.Name) {
 		if box.selector == nil && !box.noLocal() {
-			b.addTarget(box, l.condition)
+			b.addTarget(target{box, l.condition, l.mirrored})
 		} else {
-			b.addTarget(box, both(l.condition, l.selecting(box.selector, box.accepts)))
+			b.addTarget(target{box, both(l.condition, l.selecting(box.selector, box.accepts)), l.mirrored})
 		}
 	}
 	return nil
@@ -179,30 +179,30 @@ func (rs *ruleSet) declaring() bool {
 	return false
 }
 
-func (b *router) addTarget(box *mailbox, c condition) {
-	if i, exists := b.targetIndex[box]; exists {
+func (b *router) addTarget(t target) {
+	if i, exists := b.targetIndex[t.box]; exists {
 		l := &b.rt.targets[i]
-		l.condition = either(l.condition, c)
+		l.condition, l.mirrored = either(l.condition, t.condition), l.mirrored && t.mirrored
 		return
 	}
 	if b.targetIndex == nil {
 		b.targetIndex = map[*mailbox]int{}
 	}
-	b.targetIndex[box] = len(b.rt.targets)
-	b.rt.targets = append(b.rt.targets, target{box, c})
+	b.targetIndex[t.box] = len(b.rt.targets)
+	b.rt.targets = append(b.rt.targets, t)
 }
 
-func (b *router) addTopicTarget(t *topic, c condition) {
-	if i, exists := b.topicIndex[t]; exists {
+func (b *router) addTopicTarget(t topicTarget) {
+	if i, exists := b.topicIndex[t.topic]; exists {
 		s := &b.rt.topics[i]
-		s.condition = either(s.condition, c)
+		s.condition, s.mirrored = either(s.condition, t.condition), s.mirrored && t.mirrored
 		return
 	}
 	if b.topicIndex == nil {
 		b.topicIndex = map[*topic]int{}
 	}
-	b.topicIndex[t] = len(b.rt.topics)
-	b.rt.topics = append(b.rt.topics, topicTarget{t, c})
+	b.topicIndex[t.topic] = len(b.rt.topics)
+	b.rt.topics = append(b.rt.topics, t)
 }
 
 const (

@@ -38,6 +38,7 @@ type outgoing struct {
 	noReply    bool           // see Producer.NoReply
 	noDrop     bool           // refuse the message if it would displace an older one
 	copied     bool           // an operator copies the message; see park
+	moved      bool           // an operator moves or retries the message
 	only       *mailbox       // if not nil, the only target; the message is not routed
 	failed     uint32         // failed deliveries at another broker
 	retain     bool           // the message becomes the retained message of its topic

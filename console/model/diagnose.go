@@ -231,7 +231,8 @@ func (q *diagnosis) checkSelectors() {
 		all = append(all, fmt.Sprintf("%s has the selector %s", q.m.Client(c.Conn), c.Spec.Selector))
 	}
 	remedy := "start a consumer whose selector matches the messages, or move them"
-	if slices.ContainsFunc(all, func(s string) bool { return strings.Contains(s, message.BrokerPath) }) {
+	forwarded := slices.ContainsFunc(q.undelivered, func(s broker.Seen) bool { return s.Identifier(message.BrokerPath) != nil })
+	if forwarded && slices.ContainsFunc(all, func(s string) bool { return strings.Contains(s, message.BrokerPath) }) {
 		remedy = "a bridge forwards no message back or beyond its messageTTL: raise that, set replayWhenNoConsumers, or consume the messages here"
 	}
 	q.addReason("selector", remedy, all, "no consumer's selector matches any of the first %d messages", len(q.undelivered))

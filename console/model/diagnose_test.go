@@ -2,6 +2,7 @@ package model_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -66,6 +67,25 @@ func TestWhy(t *testing.T) {
 			drain(q)
 			awaitReason(t, st.Model, "empty")
 		})
+	}
+}
+
+// A bridge's selector also has the conditions of its remote consumer.
+func TestWhyBlamesABridgeOnlyForForwardedMessages(t *testing.T) {
+	for _, path := range []any{nil, "[east]"} {
+		st := station.New(t, broker.Config{})
+		q := &stuck.Queue{TB: t, Station: st, Name: "q"}
+		c, m := q.Connect("bridge"), &message.Message{ID: "ID:1", Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true}
+		if path != nil {
+			m = m.With(message.BrokerPath, path)
+		}
+		if err := c.Conn.SendFrom(broker.Producer{Forwarded: path != nil}, m, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		q.Subscribe(c, broker.Spec{Prefetch: 1, Selector: "colour = 'red' AND " + message.BrokerPath + " IS NULL"})
+		if r := awaitReason(t, st.Model, "selector"); strings.Contains(r.Remedy, "messageTTL") != (path != nil) {
+			t.Errorf("path %v: the remedy is %q", path, r.Remedy)
+		}
 	}
 }
 
