@@ -16,6 +16,7 @@ func TestLinkConsumesOnlyWhatItsSourceRequests(t *testing.T) {
 	for name, c := range map[string]struct {
 		target   wire.Target
 		source   wire.Source
+		prefix   string
 		options  string
 		receives int
 		refused  bool
@@ -25,6 +26,8 @@ func TestLinkConsumesOnlyWhatItsSourceRequests(t *testing.T) {
 		"misspelled option":            {options: "?consumer.browse=true", refused: true},
 		"misspelled value":             {options: "?consumer.browser=yes", refused: true},
 		"option without effect":        {options: "?consumer.browser=True&consumer.prefetchSize=5&x=y", receives: 1},
+		"browser of a mixed list":      {prefix: "topic://t,queue://", source: wire.Source{DistributionMode: wire.DistributionCopy}, refused: true},
+		"durable mixed list":           {options: ",topic://t", source: wire.Source{Durable: wire.DurableUnsettled}, refused: true},
 		"two selectors":                {source: wire.Source{Filter: selectors}, refused: true},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
@@ -35,7 +38,7 @@ func TestLinkConsumesOnlyWhatItsSourceRequests(t *testing.T) {
 			queue := want[*wire.Attach](p).Target.Address
 			fill(t, address, queue.Value, text("kept"))
 
-			c.source.Address = wire.Some(queue.Value + c.options)
+			c.source.Address = wire.Some(c.prefix + queue.Value + c.options)
 			a := receiver(1, c.source)
 			a.SndSettleMode = wire.Some(wire.SendSettled)
 			p.write(a)

@@ -71,14 +71,17 @@ func (k *consumer) subscriptionSpec(a *wire.Attach) (broker.Spec, *wire.Source, 
 	if err := readOptions(options, &spec); err != nil {
 		return spec, nil, err
 	}
-	k.browser = (spec.Browser || source.DistributionMode == wire.DistributionCopy) && !spec.Destination.Kind.IsTopic()
+	all, _ := spec.Destination.Split() // the broker refuses an invalid list, and a mixed one that is browsed, durable or shared
+	hasQueue := slices.ContainsFunc(all, func(d message.Destination) bool { return !d.Kind.IsTopic() })
+	hasTopic := slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind == message.Topic })
+	k.browser = (spec.Browser || source.DistributionMode == wire.DistributionCopy) && hasQueue
 	spec.Browser = k.browser
-	if k.durable = source.Durable != wire.DurableNone && spec.Destination.Kind == message.Topic; k.durable {
+	if k.durable = source.Durable != wire.DurableNone && hasTopic; k.durable {
 		spec.DurableName, spec.Durable = k.name, true
-	} else if spec.Destination.Kind == message.Topic && options.Has("consumer.subscriptionName") {
+	} else if hasTopic && options.Has("consumer.subscriptionName") {
 		return spec, nil, newError(wire.InvalidField, "consumer.subscriptionName is not supported: make the source durable, and name the link after the subscription")
 	}
-	if shared && spec.Destination.Kind == message.Topic {
+	if shared && hasTopic {
 		if strings.HasPrefix(k.name, mqttsession.SharedNamePrefix) {
 			return spec, nil, newError(wire.NotAllowed, "the names of shared subscriptions must not begin with %s, which is reserved for MQTT", mqttsession.SharedNamePrefix)
 		}

@@ -81,16 +81,17 @@ func (s *sweeper) sweep(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if s.b.HasClient(owner) {
+		shared := strings.HasPrefix(owner, sharePrefix) // a client of another protocol can have that id
+		if !shared && s.b.HasClient(owner) {
 			continue
 		}
 		offlineSince, ok := s.offlineSince[owner]
-		if !ok || reconnected[owner] {
+		if !ok || reconnected[owner] && !shared {
 			offlineSince = now
 		}
 		stored := session.Parse(notes)
 		switch {
-		case strings.HasPrefix(owner, sharePrefix):
+		case shared:
 			if hasStoredMembers(notes) {
 				continue
 			}

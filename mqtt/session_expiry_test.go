@@ -94,6 +94,13 @@ func TestUnfinishedExchanges(t *testing.T) {
 	})
 }
 
+// squatted is a broker at which other protocols use the names of all shared subscriptions as client ids.
+type squatted struct{ *broker.Broker }
+
+func (b squatted) HasClient(id string) bool {
+	return strings.HasPrefix(id, sharePrefix) || b.Broker.HasClient(id)
+}
+
 // TestAbandonedSharedSubscription checks that a shared subscription is deleted if its members do
 // not reconnect after a failover.
 func TestAbandonedSharedSubscription(t *testing.T) {
@@ -107,7 +114,7 @@ func TestAbandonedSharedSubscription(t *testing.T) {
 		p, _ := login(t, address, "back", mqtt5(0))
 		p.subscribe(1, "$share/back/t")
 		pass(session.SharedGrace)
-		sweepAfter(t, n.Broker, Options{}, session.SharedGrace)
+		sweepAfter(t, squatted{n.Broker}, Options{}, session.SharedGrace)
 		if offlineCount, onlineCount := durables(n, "$share/gone"), durables(n, "$share/back"); offlineCount != 0 || onlineCount != 1 {
 			t.Errorf("the offline group has %d subscriptions and the connected group %d, want 0 and 1", offlineCount, onlineCount)
 		}

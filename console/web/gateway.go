@@ -411,6 +411,9 @@ func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery, m 
 			h[p.Name] = headerValue(fmt.Sprint(p.Value))
 		}
 	}
+	if d.Redelivered {
+		h["JMSRedelivered"] = []string{"true"}
+	}
 	if !binary {
 		body = body[len(xmlDeclaration.Find(body)):]
 	}

@@ -340,3 +340,13 @@ func TestUndecodableTextNeedsNoAllowance(t *testing.T) {
 		}
 	}
 }
+
+func TestResponseHasTheRedeliveredFlag(t *testing.T) {
+	for _, flag := range []bool{false, true} {
+		w, m := httptest.NewRecorder(), new(message.Message)
+		writeMessage(w, httptest.NewRequest("GET", messagesPath, nil), &broker.Delivery{Message: m, Redelivered: flag}, m)
+		if _, ok := map[string][]string(w.Header())["JMSRedelivered"]; ok != flag {
+			t.Errorf("redelivered %t: the headers are %v", flag, w.Header())
+		}
+	}
+}
