@@ -263,7 +263,14 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 		err = errorf(KindInvalidDestination, op, "%s would execute the messages as requests instead of storing them", to)
 	}
 	if err == nil {
-		err = r.checkBulkOp(ctx, op, &s, &bulkOp{box: box, copies: true, to: forwardTo(r, op, box.dest, to)})
+		forward := forwardTo(r, op, box.dest, to)
+		err = r.checkBulkOp(ctx, op, &s, &bulkOp{box: box, copies: true, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+			on, err := forward(ctx, m)
+			if err == nil && len(on.boxes) == 0 && !r.reachesTopic(on.msg) {
+				return nil, nil
+			}
+			return on, err
+		}})
 	}
 	if err != nil {
 		return 0, err

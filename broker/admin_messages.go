@@ -126,8 +126,8 @@ func (r *master) park(op string, s *outgoing) error {
 func forwardTo(r *master, op string, from, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		c := r.readdressed(r.asCopy(m), from, to)
-		if rt, err := r.plannedRoute(to); err == nil && slices.ContainsFunc(rt.toTopics, func(l leg) bool { return !l.mirrored }) {
-			c = c.Without(message.BrokerPath)
+		if anew := c.Without(message.BrokerPath); r.reachesTopic(anew) {
+			c = anew
 		}
 		on := &outgoing{msg: c, forceStore: true, moved: true}
 		if err := r.route(ctx, op, on, r.scheduler.c); err != nil {

@@ -605,6 +605,12 @@ func TestCopyReportsUnroutedMessages(t *testing.T) {
 		c.Virtual.Composites = []Composite{{Destination: queueNamed("in"), ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("b"), Selector: "JMSMessageID = 'ID:2'"}}}}
 	})
 	r.connect("").sends(queueNamed("a"), 1, 3)
+	for to, left := range map[message.Destination]int{queueNamed("in"): 2, topicNamed("t"): 0} {
+		preview := &Review{DryRun: true}
+		if _, err := r.b.Copy(WithReview(t.Context(), preview), "a", Selection{}, to); preview.Expected.Left != left {
+			t.Errorf("the dry run for %s expects %+v, %v", to, preview.Expected, err)
+		}
+	}
 	if n, err := r.b.Copy(t.Context(), "a", Selection{}, queueNamed("in")); n != 1 || KindOf(err) != KindInvalidArgument {
 		t.Errorf("to a filter: copied %d, %v", n, err)
 	}

@@ -40,6 +40,9 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 		return Change{}, err
 	}
 	back := binRestore{r: r, from: q, to: box, review: ReviewOf(ctx), space: storeClaim{keepFree: binMinFreeSpace}}
+	if info, ok := r.cfg.Store.Queue(box.id); ok && box.durable != nil && box.id != q.Binned.Queue {
+		back.mayRepeat = info.Last > 0
+	}
 	if !back.review.DryRun {
 		box.baseLane()
 		if err := box.awaitCounts(ctx); err != nil {
@@ -151,6 +154,8 @@ type binRestore struct {
 	after  store.Pos
 	change Change
 
+	mayRepeat bool // to is a new subscription, which may have begun with other copies of the messages
+
 	review  *Review
 	space   storeClaim
 	passed  int    // messages up to after
@@ -191,7 +196,7 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 			return false, errors.Join(err, b.log(ctx, op, &batch, on))
 		}
 		failed := st.Count
-		if st.Index < b.r.cfg.Store.ReignIndex() || st.Pos.Seq > b.from.Last {
+		if b.mayRepeat || st.Index < b.r.cfg.Store.ReignIndex() || st.Pos.Seq > b.from.Last {
 			failed = max(failed, 1) // an earlier master may have delivered the message, or its count is still on its way
 		}
 		m, header := b.r.storedAsCopy(m, st.Header, b.to)

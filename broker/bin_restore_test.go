@@ -316,6 +316,23 @@ func TestRestoredSubscriptionGetsNoEarlierMessages(t *testing.T) {
 	})
 }
 
+// The new subscription has begun with the backlog of another one.
+func TestRestoreIntoARecreatedSubscriptionFlagsItsMessages(t *testing.T) {
+	r, topic := newRig(t, withBin), topicNamed("t")
+	c := r.connect("c")
+	for _, name := range []string{"s", "other"} {
+		r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: name, Topic: "t"}))
+	}
+	c.sends(topic, 1, 1)
+	r.must(r.b.DeleteDurable(t.Context(), "c", "s"))
+	c.subscribe(Spec{Destination: topic, DurableName: "s", Backfill: true})
+	c.expect("1")
+	_, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID)
+	if r.must(err); !c.expect("1")[0].Redelivered {
+		t.Error("the second copy lacks the redelivered flag")
+	}
+}
+
 func TestRestoreRefusesTheNameOfASharedSubscription(t *testing.T) {
 	r, topic := newRig(t, withBin), topicNamed("t")
 	a := r.connect("app")

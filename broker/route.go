@@ -136,6 +136,12 @@ func (rt *route) recipients(m *message.Message, from *localConn) (boxes []*mailb
 	return boxes
 }
 
+// reachesTopic reports whether the rules lead m to a topic that is no mirror.
+func (r *master) reachesTopic(m *message.Message) bool {
+	rt, err := r.plannedRoute(m.Destination)
+	return err == nil && slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to.Kind.IsTopic() && !l.mirrored && l.takes(m) })
+}
+
 // dropLoneMirrors removes the mirrors from the targets of a move or a copy that its other targets would not justify.
 func (s *outgoing) dropLoneMirrors(rt *route, from *localConn) {
 	switch own := rt.recipients(s.msg, from); {

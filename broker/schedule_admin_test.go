@@ -365,4 +365,9 @@ func TestRemoveByTheIDThatAnAMQPSenderChose(t *testing.T) {
 	c.send(m, nil)
 	r.must(c.cancel("order-1"))
 	r.wantJobs()
+	m = scheduledAs("number")
+	m.Native = &message.Native{ID: "ID:AMQP_ULONG:7", Form: message.Lost}
+	c.send(m, nil)
+	r.must(c.cancel("ID:AMQP_NO_PREFIX:7")) // the string "7"
+	r.wantJobs("number")
 }

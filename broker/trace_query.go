@@ -152,7 +152,7 @@ func idSpellings(id string) (ids []string, texts [][]byte) {
 		return []string{id}, [][]byte{[]byte(id)}
 	}
 	ids, texts = []string{id, bare, "ID:" + bare, "ID:AMQP_NO_PREFIX:" + bare}, [][]byte{[]byte(bare)}
-	if bare == id || unprefixed {
+	if bare == id {
 		uuid, binary := strings.ToLower(bare), strings.ToUpper(bare)
 		ids = append(ids, "ID:AMQP_STRING:"+bare, "ID:AMQP_ULONG:"+bare, "ID:AMQP_UUID:"+uuid, "ID:AMQP_BINARY:"+binary)
 		texts = append(texts, []byte(uuid), []byte(binary))
