@@ -90,7 +90,10 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	forward := forwardTo(r, op, box.dest, to)
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		on, err := forward(ctx, m)
-		return on, cmp.Or(err, checkKept(op, on))
+		if err = cmp.Or(err, checkKept(op, on)); err == nil {
+			r.keepSubscriptions(ctx, on.boxes)
+		}
+		return on, err
 	}})
 }
 
@@ -102,6 +105,9 @@ func (r *master) readdressed(m *message.Message, from, to message.Destination) *
 		c.Original = m.Destination
 	case !r.keepsOriginIn(to, from, m):
 		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
+		if r.isDLQ(from) { // the time was that of the dead letter queue
+			c.Expiration = 0
+		}
 	}
 	return &c
 }
@@ -164,7 +170,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			return nil, nil
 		}
 		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m)), moved: true}
-		if !m.Original.Kind.IsTopic() && r.failedElsewhere(m) { // a bridge must be able to return it to its consumer
+		if !m.Original.Kind.IsTopic() && r.failedElsewhere(m) && !r.hasStaticRoute(m.Original) { // a bridge must be able to return it to its consumer
 			back.msg = back.msg.Without(message.BrokerPath)
 		}
 		if sub != nil {
@@ -207,7 +213,11 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		if len(back.boxes) == 0 {
 			return nil, nil
 		}
-		return back, checkKept(op, back)
+		if err := checkKept(op, back); err != nil {
+			return nil, err
+		}
+		r.keepSubscriptions(ctx, back.boxes)
+		return back, nil
 	}})
 }
 

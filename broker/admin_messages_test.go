@@ -666,17 +666,24 @@ func TestBrokerPathOfAMessageThatHasFailedHere(t *testing.T) {
 
 // A mirror's subscriber must not hide that no filter selects a message.
 func TestMirrorIsNoRecipient(t *testing.T) {
+	for _, watched := range []string{"mirror.>", ">"} { // the second also covers the filter's topic
+		t.Run(watched, func(t *testing.T) { testMirrorIsNoRecipient(t, topicNamed(watched)) })
+	}
+}
+
+func testMirrorIsNoRecipient(t *testing.T, watched message.Destination) {
 	r := newRig(t, func(c *Config) {
 		c.Virtual.Mirror = &Mirror{Prefix: "mirror.", Stage: 1}
 		for _, d := range []message.Destination{sharedDLQ, queueNamed("in")} {
 			c.Virtual.Composites = append(c.Virtual.Composites, Composite{
-				Destination: d, ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("red"), Selector: "color = 'red'"}},
+				Destination: d, ForwardOnly: true, Forward: []Forward{{Destination: topicNamed("red"), Selector: "color = 'red'"}},
 			})
 		}
 	})
 	c, audit := r.connect(""), r.connect("audit")
 	c.sends(queueNamed("q"), 1, 1)
-	audit.subscribe(Spec{Destination: topicNamed("mirror.>"), DurableName: "s"})
+	c.sends(topicNamed("red"), 1, 1)
+	audit.subscribe(Spec{Destination: watched, DurableName: "s"})
 	c.subscribe(Spec{Destination: queueNamed("q")})
 	r.settleAs(c.expect("1")[0], Outcome{Result: Poisoned})
 	audit.expect("1")
@@ -704,4 +711,36 @@ func TestRetryThroughAQueueThatNowOnlyForwards(t *testing.T) {
 	if r.must(err); !billing.expect("1", "1")[1].Redelivered {
 		t.Error("the second copy lacks the redelivered flag")
 	}
+}
+
+func TestRetryDoesNotFeedAStaticBridge(t *testing.T) {
+	r := newRig(t, nil)
+	c, m := r.connect(""), persistent(sharedDLQ, "1").With(propCause, "expired").With(message.BrokerPath, "[east]")
+	m.Original = queueNamed("q")
+	r.connect("").subscribe(Spec{Destination: m.Original, Via: "[east]", Selector: message.BrokerPath + " IS NULL"})
+	r.must(wait(t, func(done func(error)) { r.must(c.c.SendFrom(Producer{Forwarded: true}, m, nil, done)) }))
+	_, err := r.b.SendBack(t.Context(), sharedDLQ.Name, Selection{})
+	r.must(err)
+	c.subscribe(Spec{Destination: m.Original})
+	c.expect("1")
+}
+
+func TestMovedDeadLetterOutlivesBothTimeouts(t *testing.T) {
+	var now clock
+	r := newRig(t, func(c *Config) {
+		c.Now, c.IdleDurables = now.now, time.Hour
+		withPolicy(func(p *Policy) { p.DeadLetter.Expiration = time.Hour })(c)
+	})
+	c := r.connect("c")
+	r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "t"}))
+	c.subscribe(Spec{Destination: queueNamed("q")})
+	c.sends(queueNamed("q"), 1, 1)
+	r.settleAs(c.expect("1")[0], Outcome{Result: Poisoned})
+	now.advance(59 * time.Minute)
+	_, err := r.b.Move(t.Context(), sharedDLQ.Name, Selection{}, topicNamed("t"))
+	r.must(err)
+	now.advance(2 * time.Minute)
+	r.sweep()
+	c.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
+	c.expect("1")
 }

@@ -19,7 +19,7 @@ import (
 //
 // A message that a consumer received before the purge and still holds stays in the bin until the
 // consumer acknowledges or returns it. Change.Busy counts such messages. Change.Left counts those
-// that stay because the queue or the store is full.
+// that stay because the queue or the store is full, or because their expiry would destroy them.
 func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) {
 	const op = "restore from the bin"
 	r, q, err := b.lookupBinEntry(op, id)
@@ -195,6 +195,12 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 		if err != nil {
 			return false, errors.Join(err, b.log(ctx, op, &batch, on))
 		}
+		if !b.review.Force && b.to.discardsAsExpired(m) {
+			b.after, b.passed = st.Pos, b.passed+1
+			b.change.Left++
+			b.review.Cause = "the message has expired, and the policy would discard it" + b.review.forceHint("restores it all the same")
+			continue
+		}
 		failed := st.Count
 		if b.mayRepeat || st.Index < b.r.cfg.Store.ReignIndex() || st.Pos.Seq > b.from.Last {
 			failed = max(failed, 1) // an earlier master may have delivered the message, or its count is still on its way
@@ -204,12 +210,12 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 		if full != nil && len(on) > 0 {
 			break // the next step decides, when this batch is applied
 		} else if full != nil {
-			b.change.Left, b.review.Cause = max(int(b.from.Depth)-b.passed, 1), full.explain()
+			b.leaveRest(full.explain())
 			return false, nil
 		}
 		if err := b.space.take(ctx, b.r, len(header)+st.BodySize, 1); err != nil {
 			room.release()
-			b.change.Left, b.review.Cause = max(int(b.from.Depth)-b.passed, 1), err.Error()
+			b.leaveRest(err.Error())
 			return false, b.log(ctx, op, &batch, on)
 		}
 		if b.after, b.passed = st.Pos, b.passed+1; b.review.DryRun {
@@ -222,6 +228,20 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 		}
 	}
 	return true, b.log(ctx, op, &batch, on)
+}
+
+func (b *binRestore) leaveRest(cause string) {
+	b.change.Left += max(int(b.from.Depth)-b.passed, 1)
+	b.review.Cause = cause
+}
+
+// discardsAsExpired reports whether a stored message would expire in the mailbox at once, and leave no dead letter.
+func (b *mailbox) discardsAsExpired(m *message.Message) bool {
+	if !m.Expired(b.shard.r.now()) {
+		return false
+	}
+	fate := b.fateOf(new(queue.Entry), m, queue.Expired)
+	return fate.discarded || fate.to.IsZero()
 }
 
 // reserve takes space for one message. It may wait only for the first message of a batch.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/store"
 )
@@ -313,6 +314,26 @@ func TestRestoredSubscriptionGetsNoEarlierMessages(t *testing.T) {
 		r.restoreAll(Change{Done: 2})
 		c.subscribe(spec)
 		c.wantSettled("1 2")
+	})
+}
+
+func TestRestoreLeavesMessagesThatTheirExpiryWouldDestroy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withBin(c)
+			withPolicy(func(p *Policy) { p.DeadLetter.ProcessExpired = false })(c)
+		})
+		c, m := r.connect(""), persistent(queueNamed("q"), "old")
+		m.Expiration = time.Now().Add(time.Second).UnixMilli()
+		c.send(m, nil)
+		c.sends(queueNamed("q"), 1, 1)
+		r.must(r.b.Purge(t.Context(), "q"))
+		advance(time.Minute)
+		r.restoreAll(Change{Done: 1, Left: 1})
+		r.wantBodies("q", "1")
+		if got, err := r.b.RestoreFromBin(WithReview(t.Context(), &Review{Force: true}), r.b.InBin()[0].ID); got.Done != 1 {
+			t.Errorf("forced: %+v, %v", got, err)
+		}
 	})
 }
 

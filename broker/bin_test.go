@@ -28,6 +28,7 @@ func (r *rig) restoreAll(want Change) {
 		}
 		sum.Done += c.Done
 		sum.Busy += c.Busy
+		sum.Left += c.Left
 	}
 	if sum != want {
 		r.t.Errorf("restored %+v, want %+v", sum, want)

@@ -309,20 +309,18 @@ func (r *master) gcLoop() {
 // sweep deletes the destinations and durable subscriptions that have been unused for too long.
 func (r *master) sweep() {
 	n := 0
-	more := func() bool {
-		n++
-		return r.cfg.GCSweep <= 0 || n <= r.cfg.GCSweep
-	}
+	more := func() bool { return r.cfg.GCSweep <= 0 || n < r.cfg.GCSweep }
 	if r.cfg.GCPeriod > 0 {
 		r.useProducersDestinations()
 		for _, b := range r.registry.boxes() {
 			if r.inactive(b) && more() {
 				r.collectQueue(b)
+				n++
 			}
 		}
 		for _, t := range r.registry.allTopics() {
-			if t.owner == nil && t.collectable() && t.retroactive.Load().empty() && t.lastUse.idle(r.now()-inactiveTime(t.policy())) && more() {
-				r.collectTopic(t)
+			if t.owner == nil && t.collectable() && t.retroactive.Load().empty() && t.lastUse.idle(r.now()-inactiveTime(t.policy())) && more() && r.collectTopic(t) {
+				n++
 			}
 		}
 	}
@@ -566,18 +564,19 @@ func (r *master) currentTopic(t *topic) *topic {
 func (t *topic) collectable() bool { return t.policy().GCInactive || isAdvisory(t.dest) }
 
 // collectTopic deletes an inactive topic that has no subscriptions.
-func (r *master) collectTopic(t *topic) {
+func (r *master) collectTopic(t *topic) (deleted bool) {
 	reg := &r.registry
 	name := t.dest.Name
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	if reg.topics[name] != t || t.subscribers.Load() != nil || !reg.durables[name].empty() || !t.lastUse.end(r.now()-inactiveTime(t.policy())) {
-		return
+		return false
 	}
 	if !isAdvisory(t.dest) {
 		r.cfg.Logger.Info(fmt.Sprintf("%s Inactive for longer than %d ms - removing ...", name, inactiveTime(t.policy())))
 	}
 	r.removeTopicLocked(t)
+	return true
 }
 
 // removeTopicLocked removes an unused topic from the registry. The registry's lock is held.

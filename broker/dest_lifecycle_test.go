@@ -239,8 +239,11 @@ func TestASweepIsBounded(t *testing.T) {
 		d := topicNamed(fmt.Sprint(i))
 		a.send(persistent(d, "1"), nil)
 	}
+	for i := range 20 { // these do not count toward the limit
+		a.subscribe(Spec{Destination: topicNamed(fmt.Sprint("used", i))})
+	}
 	c.advance(time.Minute)
-	for _, left := range []int{3, 1, 0} {
+	for _, left := range []int{23, 21, 20} {
 		r.sweep()
 		if n := len(r.b.Destinations()); n != left {
 			t.Fatalf("%d left, want %d", n, left)

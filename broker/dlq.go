@@ -594,26 +594,37 @@ func (b *dlqMove) forward() {
 	if isDeadLetter(b.msg) && slices.ContainsFunc(rt.targets, func(l target) bool { return l.box == b.box }) {
 		return // the route leads back to the source mailbox, so the other targets already received their copies
 	}
-	var boxes []*mailbox
-	onlyMirrors := true // see route.recipients
+	var boxes, mirrors []*mailbox
 	for _, l := range rt.targets {
 		if l.box.id != 0 && l.box != b.box && (l.condition == nil || l.condition(b.letter, nil)) {
-			boxes, onlyMirrors = append(boxes, l.box), onlyMirrors && l.mirrored
+			if boxes = append(boxes, l.box); l.own != nil && !l.own(b.letter, nil) {
+				mirrors = append(mirrors, l.box)
+			}
 		}
 	}
-	if onlyMirrors && (g.topic != nil || slices.Contains(g.boxes, b.box)) {
+	if onlyMirrors := len(mirrors) == len(boxes); onlyMirrors && (g.topic != nil || slices.Contains(g.boxes, b.box)) {
 		boxes = nil
 	} else if onlyMirrors {
 		boxes = append(boxes, g.boxes...)
 	}
 	if len(boxes) > 0 && !mayCirculate(b.msg, boxes) {
-		g.boxes, g.topic = boxes, nil
+		g.boxes, g.mirrors, g.topic = boxes, mirrors, nil
 	}
 	for _, s := range rt.topics {
 		if s.topic != g.topic && (s.condition == nil || s.condition(b.letter, nil)) {
-			g.forwarded = append(g.forwarded, s.topic)
+			if g.forwarded = append(g.forwarded, s.topic); s.mirrored {
+				g.mirrorTopics = append(g.mirrorTopics, s.topic)
+			}
 		}
 	}
+}
+
+// recipients returns the mailboxes without the mirrors; see route.recipients.
+func (g *dlqTarget) recipients() []*mailbox {
+	if len(g.mirrors) == 0 {
+		return g.boxes
+	}
+	return slices.DeleteFunc(slices.Clone(g.boxes), func(b *mailbox) bool { return slices.Contains(g.mirrors, b) })
 }
 
 // topics returns the topics whose non-durable subscribers receive the dead letter.
@@ -629,8 +640,9 @@ func (b *dlqMove) hasSubscriber() bool {
 	connected := func(box *mailbox) bool {
 		return box.durable != nil && box.stats.consumers.Load() > 0 && !box.ofBridge() && !box.hides(b.letter)
 	}
-	return slices.ContainsFunc(b.to.boxes, connected) || slices.ContainsFunc(b.to.topics(), func(t *topic) bool {
-		return slices.ContainsFunc(t.listeners(), func(l *source) bool { return l.sub.spec.Via == "" && selects(l.sub.selector, b.letter) })
+	return slices.ContainsFunc(b.to.recipients(), connected) || slices.ContainsFunc(b.to.topics(), func(t *topic) bool {
+		return !slices.Contains(b.to.mirrorTopics, t) &&
+			slices.ContainsFunc(t.listeners(), func(l *source) bool { return l.sub.spec.Via == "" && selects(l.sub.selector, b.letter) })
 	})
 }
 

@@ -345,15 +345,6 @@ func (r *master) checkFailedHere(op string, m *message.Message) error {
 	return nil
 }
 
-// onlyTemporary reports whether d is a temporary destination, or a list of them. A list has the kind of its first part.
-func onlyTemporary(d message.Destination) bool {
-	if !d.Kind.IsTemp() {
-		return false
-	}
-	all, _ := d.Split() // a malformed list has no parts
-	return !slices.ContainsFunc(all, func(one message.Destination) bool { return !one.Kind.IsTemp() })
-}
-
 // withoutDeadLetterFields returns a dead letter as it was before it was dead-lettered, but
 // persistent and without an expiration.
 func withoutDeadLetterFields(m *message.Message) *message.Message {

@@ -32,6 +32,9 @@ type dlqTarget struct {
 
 	route     *route   // route of a composite destination, until dlqMove.forward applies it
 	forwarded []*topic // further topics on that route
+
+	mirrors      []*mailbox // those of boxes to which only mirrors lead
+	mirrorTopics []*topic   // likewise for forwarded
 }
 
 // A dlqMove is a pending move of one message out of its mailbox: to a dead letter queue, to the
@@ -143,8 +146,8 @@ func (g *dlqMoves) addRouted(s *shard, b dlqMove) {
 			}
 		}
 	}
-	if b.bulk == nil && b.letter != nil && noneKeeps(b.to.boxes, b.letter) {
-		if onlyBridges(b.to.boxes) { // a dead letter has a new identity, so its way can begin here
+	if own := b.to.recipients(); b.bulk == nil && b.letter != nil && noneKeeps(own, b.letter) {
+		if onlyBridges(own) { // a dead letter has a new identity, so its way can begin here
 			b.letter = b.letter.Without(message.BrokerPath)
 		}
 		if b.bin == 0 && s.r.cfg.Bin.Keep > 0 && !b.entry.Volatile && !b.hasSubscriber() {

@@ -40,7 +40,7 @@ func (c *edgeLine) send(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 	// continue without a message to a temporary destination. The protocol holds the memory of a large
 	// message only during this call. Only the caller can fail the transaction of a refused request.
 	request := q.Sub == 0 && c.r.isRequest(m)
-	waits := q.bytes > lineWindow || tx != nil && (tx.xid != nil || m.Destination.Kind.IsTemp() || request)
+	waits := q.bytes > lineWindow || tx != nil && (tx.xid != nil || hasKind(m.Destination, message.TempQueue, message.TempTopic) || request)
 	if request {
 		tx = nil // the master executes it at once, so the replay of the transaction must not repeat it
 	}

@@ -99,6 +99,7 @@ func TestWorkersResultWaitsLongerAtTheNextMaster(t *testing.T) {
 		"worker":             {work, 1, 10 * time.Second, 5 * time.Minute},
 		"configured timeout": {work, 1, 20 * time.Second, 20 * time.Second},
 		"large result":       {work, 1 << 20, 10 * time.Second, 10 * time.Second},
+		"list":               {topic("control,queue://in"), 1, 10 * time.Second, 5 * time.Minute},
 		"subscriber":         {topic("in"), 1, 10 * time.Second, 10 * time.Second},
 	} {
 		simulate(t, name, func(t *testing.T) {

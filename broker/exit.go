@@ -113,7 +113,7 @@ func (x *exit) count(n uint64, stored bool) {
 		return
 	}
 	box, r := x.box, x.box.shard.r
-	if x.reason != ReasonAcknowledged && box.durable == nil { // a consumer records its use when it closes
+	if box.durable == nil && box.stats.consumers.Load() == 0 { // a consumer records its use when it closes
 		box.lastUse.use(r.now())
 	}
 	box.ledger.add(x.reason, n)

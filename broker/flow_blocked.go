@@ -137,7 +137,7 @@ func (c *localConn) isWorker() bool {
 
 // takesWork reports whether the acknowledgements of a consumer remove messages that could otherwise be redelivered.
 func (s *Subscription) takesWork() bool {
-	return !s.spec.Browser && (s.spec.Destination.Kind == message.Queue || s.spec.durable() || s.spec.Group != "")
+	return !s.spec.Browser && (hasKind(s.spec.Destination, message.Queue) || s.spec.durable() || s.spec.Group != "")
 }
 
 // stopMessage returns ActiveMQ's text for a blocked producer, which is used in the log and in the

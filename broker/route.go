@@ -30,8 +30,18 @@ type route struct {
 type target struct {
 	box       *mailbox
 	condition condition // nil: all messages
-	mirrored  bool      // only mirrors lead there
+	own       condition // condition without the legs that pass a mirror
 }
+
+// newTarget returns the target of a leg for the messages that satisfy c.
+func newTarget(box *mailbox, l *leg, c condition) target {
+	if l.mirrored {
+		return target{box, c, never}
+	}
+	return target{box, c, c}
+}
+
+func never(*message.Message, *localConn) bool { return false }
 
 // A topicTarget is a topic whose non-durable subscribers receive the messages that satisfy
 // condition.
@@ -129,7 +139,7 @@ func (r *master) route(ctx context.Context, op string, s *outgoing, from *localC
 // its copy must not hide that a dead letter or an operator's message has no recipient.
 func (rt *route) recipients(m *message.Message, from *localConn) (boxes []*mailbox) {
 	for _, l := range rt.targets {
-		if !l.mirrored && (l.condition == nil || l.condition(m, from)) {
+		if l.own == nil || l.own(m, from) {
 			boxes = append(boxes, l.box)
 		}
 	}

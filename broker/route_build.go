@@ -130,7 +130,7 @@ func (b *router) add(ctx context.Context, op string, l leg, from *localConn) err
 			return err
 		}
 	}
-	b.addTarget(target{l.box, l.condition, l.mirrored})
+	b.addTarget(newTarget(l.box, &l, l.condition))
 	return nil
 }
 
@@ -148,9 +148,9 @@ func (b *router) addTopic(op string, l leg, by creator) error {
 	}
 	for _, box := range b.r.registry.durablesOf(l.to.Name) {
 		if box.selector == nil && !box.noLocal() {
-			b.addTarget(target{box, l.condition, l.mirrored})
+			b.addTarget(newTarget(box, &l, l.condition))
 		} else {
-			b.addTarget(target{box, both(l.condition, l.selecting(box.selector, box.accepts)), l.mirrored})
+			b.addTarget(newTarget(box, &l, both(l.condition, l.selecting(box.selector, box.accepts))))
 		}
 	}
 	return nil
@@ -182,7 +182,7 @@ func (rs *ruleSet) declaring() bool {
 func (b *router) addTarget(t target) {
 	if i, exists := b.targetIndex[t.box]; exists {
 		l := &b.rt.targets[i]
-		l.condition, l.mirrored = either(l.condition, t.condition), l.mirrored && t.mirrored
+		l.condition, l.own = either(l.condition, t.condition), either(l.own, t.own)
 		return
 	}
 	if b.targetIndex == nil {
@@ -330,7 +330,7 @@ func (p *planner) visit(l leg) error {
 				return nil
 			}
 			// The queue keeps nothing, but it must exist to receive the messages of its virtual topic.
-			l.condition, l.keepsNothing = func(*message.Message, *localConn) bool { return false }, true
+			l.condition, l.keepsNothing = never, true
 			break
 		}
 	}

@@ -44,6 +44,12 @@ func (a *strandAudit) check() {
 // leadsAway reports whether the consumer fetches messages for another broker.
 func (l *source) leadsAway() bool { return l.sub.spec.Via != "" && !l.sub.spec.isPlaceholder() }
 
+// hasStaticRoute reports whether a bridge fetches the messages of a queue although the other broker has no consumer.
+func (r *master) hasStaticRoute(d message.Destination) bool {
+	box, _ := r.find(d)
+	return box != nil && slices.ContainsFunc(box.consumers(), func(l *source) bool { return l.leadsAway() && l.sub.spec.Replay == "" })
+}
+
 // find returns one of the oldest messages of a queue with its strandedRoute, which is nil if none is stranded.
 // An unreadable queue has its own warnings.
 func (a *strandAudit) find(box *mailbox) (*message.Message, *source) {

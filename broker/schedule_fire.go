@@ -328,7 +328,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 // routesLetter reports whether the rules apply to the job's dead letter. They must lead to a stored copy. No rule
 // may also cover the job's own destination, which its user may have been refused.
 func (o *occurrence) routesLetter(letter *message.Message) bool {
-	r, trial := o.s.r, outgoing{msg: letter}
+	r, trial := o.s.r, outgoing{msg: letter, moved: true}
 	parts, _ := o.unroutable.Destination.Split() // the send has checked the list
 	if slices.ContainsFunc(r.rules().Virtual.Composites, func(c Composite) bool { return c.covers(letter.Destination) && slices.ContainsFunc(parts, c.covers) }) {
 		return false

@@ -38,7 +38,7 @@ type outgoing struct {
 	noReply    bool           // see Producer.NoReply
 	noDrop     bool           // refuse the message if it would displace an older one
 	copied     bool           // an operator copies the message; see park
-	moved      bool           // an operator moves or retries the message
+	moved      bool           // the message leaves its source, so it needs a recipient; see dropLoneMirrors
 	only       *mailbox       // if not nil, the only target; the message is not routed
 	failed     uint32         // failed deliveries at another broker
 	retain     bool           // the message becomes the retained message of its topic
@@ -82,7 +82,7 @@ func (c *connBase) logRefusal(m *message.Message, err error) {
 	if e, ok := errors.AsType[*Error](err); ok && e.noSpace {
 		key += clip(m.Destination.String())
 	}
-	if !m.Destination.Kind.IsTemp() && c.r.usage.shouldLog(key) {
+	if !onlyTemporary(m.Destination) && c.r.usage.shouldLog(key) {
 		c.r.cfg.Logger.Warn("Message refused", "client", clip(c.info.ClientID), "remote", c.info.Remote, "destination", clip(m.Destination.String()), "error", err)
 	}
 }
@@ -211,6 +211,9 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 		return false, err
 	}
 	if err := c.checkMovedOrigin(m); err != nil {
+		return false, err
+	}
+	if err := checkRetainable(m); err != nil && s.only == nil {
 		return false, err
 	}
 	if m = c.stripForgedAdvisory(c.stripForgedOrigin(c.r.stripForeignAdvisory(m))); c.r.cfg.UserIDs {

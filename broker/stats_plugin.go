@@ -62,6 +62,8 @@ func (c *localConn) answerStatistics(request *message.Message, done func(error))
 	switch name := request.Destination.Name; {
 	case strings.HasPrefix(name, destinationStatistics):
 		err = c.replyForDestinations(request)
+	case request.Destination.Composite():
+		err = errorf(KindInvalidDestination, "send", "%s: a request for these statistics cannot be part of a list", request.Destination)
 	case strings.HasPrefix(name, subscriptionStatistics):
 		err = c.replyForSubscriptions(request)
 	default:

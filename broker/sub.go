@@ -150,6 +150,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 		return nil, err
 	}
 	requested, rules, opened := spec, c.r.rules(), c.opened.Load()
+	spec.Destination = withOwnKind(spec.Destination)
 	spec.Destination = withSingleTail(c.r.dotted(c.withStoredPrefixes(&spec)))
 	spec.Selector = c.storedSelector(&spec)
 	spec.Destination = c.storedSpelling(&spec)

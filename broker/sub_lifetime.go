@@ -76,16 +76,32 @@ func (r *master) checkNotEnding(ctx context.Context, op string, s *store.Subscri
 		return errorf(KindInUse, op, "client %q is connected without the subscription %q, and would not find it: disconnect the client, "+
 			"or let it subscribe with QoS 1 or 2 in a persistent session", s.Client, s.Name)
 	}
-	if ReviewOf(ctx).DryRun {
-		return nil
+	if !ReviewOf(ctx).DryRun {
+		r.keepSubscription(s, box)
 	}
+	return nil
+}
+
+// keepSubscription restarts the offline time of a subscription that gets an operator's message. box may be nil.
+func (r *master) keepSubscription(s *store.Subscription, box *mailbox) {
 	if box != nil {
 		box.lastUse.use(r.now())
 	}
 	for _, client := range r.sessionsOf(migrationTarget{durable: s}) {
 		r.restartOfflineTime(client)
 	}
-	return nil
+}
+
+// keepSubscriptions is keepSubscription for those targets of a move that the timeout would otherwise delete.
+func (r *master) keepSubscriptions(ctx context.Context, boxes []*mailbox) {
+	if r.cfg.IdleDurables <= 0 || ReviewOf(ctx).DryRun {
+		return
+	}
+	for _, b := range boxes {
+		if b.durable != nil && !b.active.Load() && !b.timedOut() && b.lastUse.idle(r.now()-useResolution) {
+			r.keepSubscription(b.durable, b)
+		}
+	}
 }
 
 // checkSessionName refuses a new durable subscription that an MQTT session would take for its own, unless the session could

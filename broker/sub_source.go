@@ -245,16 +245,6 @@ func withSingleTail(d message.Destination) message.Destination {
 	return rejoin(all)
 }
 
-// rejoin is message.Join for the result of Split, whose names are literal even if they begin like "topic://". It modifies all.
-func rejoin(all []message.Destination) message.Destination {
-	for i, d := range all {
-		if len(all) > 1 && d.Kind == all[0].Kind {
-			all[i].Name = d.InList()
-		}
-	}
-	return message.Join(all)
-}
-
 func (s localSub) setNoLocal(on bool) {
 	box := s.storedMailbox()
 	if box == nil {

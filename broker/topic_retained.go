@@ -438,8 +438,7 @@ func (ret *retainedStore) remove(obsolete []store.Pos) {
 // retains reports whether a message asks to become the retained message of its topics. JMS sets the
 // property as a boolean, and STOMP as a string. For a queue that leads to no topic, the property is data.
 func (r *master) retains(m *message.Message) bool {
-	v, _ := m.Property(propRetain)
-	if text, _ := v.(string); v != true && !strings.EqualFold(text, "true") {
+	if !asksToRetain(m) {
 		return false
 	}
 	if m.Destination.Kind != message.Queue {
@@ -450,6 +449,20 @@ func (r *master) retains(m *message.Message) bool {
 	}
 	rt, err := r.plannedRoute(m.Destination)
 	return err == nil && slices.ContainsFunc(rt.toTopics, func(l leg) bool { return l.takes(m) })
+}
+
+func asksToRetain(m *message.Message) bool {
+	v, _ := m.Property(propRetain)
+	text, _ := v.(string)
+	return v == true || strings.EqualFold(text, "true")
+}
+
+// checkRetainable refuses a list whose retained copy would look like a note; see arrived.
+func checkRetainable(m *message.Message) error {
+	if m.Destination.Kind.IsTemp() && hasKind(m.Destination, message.Topic) && asksToRetain(m) {
+		return errorf(KindInvalidDestination, "send", "%s: the list of a retained message must not begin with a temporary destination", m.Destination)
+	}
+	return nil
 }
 
 // addRetainedTarget adds the retained message store to the targets of a routed message. As in ActiveMQ,

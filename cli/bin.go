@@ -55,7 +55,7 @@ that are in the queue now. A deleted queue is created again. An interrupted rest
 repeated and creates no duplicates. A restored scheduled message gets a new job id.`,
 	}
 	s := reviewOf(c, false)
-	c.Flags().BoolVar(&s.force, "force", false, "restore a queue even if its MQTT session has changed or ended")
+	c.Flags().BoolVar(&s.force, "force", false, "also restore expired messages that the policy discards, or a queue whose MQTT session has changed or ended")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var done api.Change
 		return s.run(c, http.MethodPost, []string{"bin", args[0], "restore"}, nil, nil, &done, func() error {
