@@ -222,7 +222,7 @@ var policyKeys = []Key{
 		"Whether the consumers of network bridges are exempt from the check for slow consumers.", pathSlowDispatch, pathSlowAck),
 
 	policyFlag("gcInactiveDestinations", "false", func(p *Policy) *bool { return &p.GCInactive },
-		"Whether a destination is deleted after it has had no messages, producers or consumers for `inactiveTimeoutBeforeGC`. It needs `messaging.schedulePeriodForDestinationPurge`."),
+		"Whether a destination is deleted after it has had no messages, producers or consumers for `inactiveTimeoutBeforeGC`. A paused queue stays. The setting needs `messaging.schedulePeriodForDestinationPurge`."),
 	onPolicy(Key{Name: "inactiveTimeoutBeforeGC", XML: []string{pathPolicy + "@inactiveTimeoutBeforeGC", pathPolicy + "@inactiveTimoutBeforeGC"},
 		Type: "duration", Default: "1m", set: duration(func(t *target) *time.Duration { return &t.policy.InactiveTimeout }, 0, maxPolicyDuration),
 		Doc: "How long a destination must be inactive before it is deleted. ActiveMQ's older spelling `inactiveTimoutBeforeGC` is also accepted."}),
