@@ -91,7 +91,7 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		on, err := forward(ctx, m)
 		if err = cmp.Or(err, checkKept(op, on)); err == nil {
-			r.keepSubscriptions(ctx, on.boxes)
+			r.keepSubscriptions(ctx, on.recipients)
 		}
 		return on, err
 	}})
@@ -105,7 +105,7 @@ func (r *master) readdressed(m *message.Message, from, to message.Destination) *
 		c.Original = m.Destination
 	case !r.keepsOriginIn(to, from, m):
 		c.Original, c.Properties = from, slices.DeleteFunc(slices.Clone(m.Properties), describesOrigin)
-		if r.isDLQ(from) { // the time was that of the dead letter queue
+		if r.isDLQ(from) || r.isDLQ(m.Destination) { // the time was that of the dead letter queue
 			c.Expiration = 0
 		}
 	}
@@ -154,7 +154,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		return Change{}, err
 	}
 	wants := func(m *message.Message) bool { // a message that an operator moved here from a dead letter queue must not return to that queue
-		return hasFailed(m) && (box.isDLQ() || r.isDLQ(m.Destination) || !r.rules().Policies.isDLQ(m.Original.Name))
+		return hasFailed(m) && (box.isDLQ() || r.isDLQ(m.Destination) || !r.rules().isDLQ(m.Original.Name))
 	}
 	forced := ReviewOf(ctx).Force
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
@@ -170,9 +170,6 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			return nil, nil
 		}
 		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m)), moved: true}
-		if !m.Original.Kind.IsTopic() && r.failedElsewhere(m) && !r.hasStaticRoute(m.Original) { // a bridge must be able to return it to its consumer
-			back.msg = back.msg.Without(message.BrokerPath)
-		}
 		if sub != nil {
 			if back.boxes = []*mailbox{sub}; sub.subscribesToAny(m.Original) {
 				back.msg = withReached(back.msg)
@@ -188,7 +185,9 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 				return nil, err
 			}
 			q, err := r.originalQueue(ctx, op, m.Original)
-			back.boxes = []*mailbox{q}
+			if back.boxes = []*mailbox{q}; err == nil && q.hasOnlyRemoteConsumers() { // they may be at an earlier broker
+				back.msg = back.msg.Without(message.BrokerPath)
+			}
 			return back, err
 		}
 		if m.Original.Composite() {
@@ -216,7 +215,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		if err := checkKept(op, back); err != nil {
 			return nil, err
 		}
-		r.keepSubscriptions(ctx, back.boxes)
+		r.keepSubscriptions(ctx, back.recipients)
 		return back, nil
 	}})
 }

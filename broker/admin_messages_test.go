@@ -633,8 +633,8 @@ func TestRetryOfAForwardedDeadLetter(t *testing.T) {
 		r.must(await(t, done))
 	}
 	_, err := r.b.SendBack(t.Context(), dlq.Name, Selection{Most: 1})
-	if r.must(err); !local(c.expect("q")[0].Message, nil) {
-		t.Error("no bridge would return the retried message to its consumer")
+	if r.must(err); local(c.expect("q")[0].Message, nil) {
+		t.Error("a static bridge could return the retried message to its first broker")
 	}
 	if got, err := r.b.SendBack(t.Context(), dlq.Name, Selection{}); got != (Change{Left: 1}) || err != nil {
 		t.Errorf("the dead letter of the topic: %+v, %v", got, err)
@@ -713,34 +713,43 @@ func TestRetryThroughAQueueThatNowOnlyForwards(t *testing.T) {
 	}
 }
 
-func TestRetryDoesNotFeedAStaticBridge(t *testing.T) {
-	r := newRig(t, nil)
-	c, m := r.connect(""), persistent(sharedDLQ, "1").With(propCause, "expired").With(message.BrokerPath, "[east]")
-	m.Original = queueNamed("q")
-	r.connect("").subscribe(Spec{Destination: m.Original, Via: "[east]", Selector: message.BrokerPath + " IS NULL"})
-	r.must(wait(t, func(done func(error)) { r.must(c.c.SendFrom(Producer{Forwarded: true}, m, nil, done)) }))
-	_, err := r.b.SendBack(t.Context(), sharedDLQ.Name, Selection{})
-	r.must(err)
-	c.subscribe(Spec{Destination: m.Original})
-	c.expect("1")
+func TestRetryReturnsOnlyToABrokerWithAConsumer(t *testing.T) {
+	for _, replay := range []string{"", "TRUE"} { // a static inclusion, and a remote consumer
+		r := newRig(t, nil)
+		c, receiver := r.connect(""), r.connect("")
+		m := persistent(sharedDLQ, "1").With(propCause, "failed").With(message.BrokerPath, "[east]")
+		m.Original = queueNamed("q")
+		receiver.subscribe(Spec{Destination: m.Original, Via: "[east]", Selector: message.BrokerPath + " IS NULL", Replay: replay})
+		r.must(wait(t, func(done func(error)) { r.must(c.c.SendFrom(Producer{Forwarded: true}, m, nil, done)) }))
+		_, err := r.b.SendBack(t.Context(), sharedDLQ.Name, Selection{})
+		if r.must(err); replay == "" {
+			receiver = c
+			c.subscribe(Spec{Destination: m.Original})
+		}
+		receiver.expect("1")
+	}
 }
 
 func TestMovedDeadLetterOutlivesBothTimeouts(t *testing.T) {
 	var now clock
 	r := newRig(t, func(c *Config) {
-		c.Now, c.IdleDurables = now.now, time.Hour
+		c.Now, c.IdleDurables, c.Virtual.Mirror = now.now, time.Hour, &Mirror{Prefix: "mirror."}
+		c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: queueNamed("errors")}}}}
 		withPolicy(func(p *Policy) { p.DeadLetter.Expiration = time.Hour })(c)
 	})
 	c := r.connect("c")
 	r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "t"}))
+	r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "abandoned", Topic: "mirror.other"}))
 	c.subscribe(Spec{Destination: queueNamed("q")})
 	c.sends(queueNamed("q"), 1, 1)
 	r.settleAs(c.expect("1")[0], Outcome{Result: Poisoned})
 	now.advance(59 * time.Minute)
-	_, err := r.b.Move(t.Context(), sharedDLQ.Name, Selection{}, topicNamed("t"))
+	_, err := r.b.Move(t.Context(), "errors", Selection{}, topicNamed("t,queue://other"))
 	r.must(err)
 	now.advance(2 * time.Minute)
-	r.sweep()
+	if r.sweep(); len(c.c.Durables()) != 1 {
+		t.Errorf("the subscriptions are %v", c.c.Durables())
+	}
 	c.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
 	c.expect("1")
 }

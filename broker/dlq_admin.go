@@ -321,26 +321,20 @@ func checkVerified(op string, m *message.Message, several bool) error {
 		"so the other recipients of %s may or may not have it: a move sends it to all of them", m.Original)
 }
 
-// withFailedAt marks a dead letter that arrives from the broker from, where its consumer probably still is.
+// withFailedAt marks a topic's dead letter that arrives from the broker from. A retry here would miss the subscriber
+// that has failed, and could reach another one with the same name.
 func withFailedAt(m *message.Message, from string) *message.Message {
-	if m.Original.IsZero() || !hasFailed(m) || textProperty(m, propFailedAt) != "" {
+	if m.Original.Kind != message.Topic || !hasFailed(m) || textProperty(m, propFailedAt) != "" {
 		return m
 	}
 	return m.With(propFailedAt, from)
 }
 
-// failedElsewhere reports whether withFailedAt has marked a dead letter with another broker.
-func (r *master) failedElsewhere(m *message.Message) bool {
-	at := textProperty(m, propFailedAt)
-	return at != "" && at != r.cfg.Name
-}
-
-// checkFailedHere refuses to retry a topic's dead letter from another broker. The retry would miss the subscriber that
-// has failed, and could reach another one with the same name.
+// checkFailedHere refuses to retry a dead letter that withFailedAt has marked with another broker.
 func (r *master) checkFailedHere(op string, m *message.Message) error {
-	if m.Original.Kind == message.Topic && r.failedElsewhere(m) {
+	if at := textProperty(m, propFailedAt); at != "" && at != r.cfg.Name {
 		return errorf(KindInvalidDestination, op, "the dead letter of %s belongs to a subscriber at the broker %q: "+
-			"copy it to that topic for all subscribers, or add --force if that subscriber is here now", m.Original, clip(textProperty(m, propFailedAt)))
+			"copy it to that topic for all subscribers, or add --force if that subscriber is here now", m.Original, clip(at))
 	}
 	return nil
 }

@@ -192,12 +192,12 @@ func (rs *resources) takeInPlaceOf(op string, c charge, old *charge) (charge, er
 	return c, nil
 }
 
-// halfOfDestinations reports whether at least half of the permitted destinations exist.
-func (rs *resources) halfOfDestinations() bool {
+// destinationsReach reports whether at least a percentage of the permitted destinations exist.
+func (rs *resources) destinationsReach(percent int) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	limit := rs.limit[resDestination].max
-	return limit > 0 && rs.used[resDestination] >= limit/2
+	return limit > 0 && rs.used[resDestination]*100/percent >= limit
 }
 
 // check returns the error that take would return.

@@ -154,7 +154,8 @@ func (r *master) reachesTopic(m *message.Message) bool {
 
 // dropLoneMirrors removes the mirrors from the targets of a move or a copy that its other targets would not justify.
 func (s *outgoing) dropLoneMirrors(rt *route, from *localConn) {
-	switch own := rt.recipients(s.msg, from); {
+	s.recipients = rt.recipients(s.msg, from)
+	switch own := s.recipients; {
 	case s.moved && (len(own) == 0 || noneKeeps(own, s.msg)):
 		s.boxes = own
 	case len(own) == 0 && !slices.ContainsFunc(s.topics, func(t topicTarget) bool { return !t.mirrored }):

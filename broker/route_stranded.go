@@ -44,10 +44,11 @@ func (a *strandAudit) check() {
 // leadsAway reports whether the consumer fetches messages for another broker.
 func (l *source) leadsAway() bool { return l.sub.spec.Via != "" && !l.sub.spec.isPlaceholder() }
 
-// hasStaticRoute reports whether a bridge fetches the messages of a queue although the other broker has no consumer.
-func (r *master) hasStaticRoute(d message.Destination) bool {
-	box, _ := r.find(d)
-	return box != nil && slices.ContainsFunc(box.consumers(), func(l *source) bool { return l.leadsAway() && l.sub.spec.Replay == "" })
+// hasOnlyRemoteConsumers reports whether the queue has consumers, and each is a bridge to a broker with a consumer.
+// A static inclusion fetches messages without one.
+func (b *mailbox) hasOnlyRemoteConsumers() bool {
+	all := b.consumers()
+	return len(all) > 0 && !slices.ContainsFunc(all, func(l *source) bool { return l.sub.spec.Via == "" || l.sub.spec.Replay == "" })
 }
 
 // find returns one of the oldest messages of a queue with its strandedRoute, which is nil if none is stranded.

@@ -23,6 +23,7 @@ type outgoing struct {
 	producer   Producer
 	shared     *sharedKeys    // set for a forwarded message, which may take several routes
 	boxes      []*mailbox     // the target mailboxes
+	recipients []*mailbox     // with moved or copied: boxes without the mirrors
 	topics     []topicTarget  // topics whose non-durable subscribers receive the message
 	epoch      *routeEpoch    // the epoch in which the message was routed
 	stored     int            // boxes[:stored] receive the message through the log, and the other boxes only in memory

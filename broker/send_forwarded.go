@@ -33,10 +33,10 @@ func (c *localConn) sendForwarded(p Producer, m *message.Message, tx *Tx, done f
 	return err
 }
 
-// withOwners adds the broker to which a forwarded message's job id and failed consumer belong. A neighbour of this
+// withOwners adds the broker to which a forwarded message's job id and failed subscriber belong. A neighbour of this
 // version has done so for the earlier brokers. Behind ActiveMQ or 0.3, the first broker is the likely one.
 func (c *localConn) withOwners(m *message.Message) *message.Message {
-	if _, hasJob := m.Property(propJob); !hasJob && m.Original.IsZero() {
+	if _, hasJob := m.Property(propJob); !hasJob && m.Original.Kind != message.Topic {
 		return m
 	}
 	path := pathOf(m)

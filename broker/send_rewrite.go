@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/payload"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -61,6 +62,9 @@ func (r *master) stamp(m *message.Message, from *localConn) *message.Message {
 	apply(r.cfg.Stamp)
 	for _, s := range r.rules().stampsFor(m.Destination) {
 		apply(s)
+	}
+	if _, ofMQTT := m.Property(session.ExpiryOf); ofMQTT && c.Expiration-c.Timestamp < m.Expiration-m.Timestamp { // only the sender's own expiry discards it
+		return c.Without(session.ExpiryOf).Without(message.DiscardOnExpiry)
 	}
 	return &c
 }

@@ -3,8 +3,10 @@ package broker
 import (
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 )
 
@@ -47,6 +49,20 @@ func TestStampSavesMessagesFromASlowClock(t *testing.T) {
 			c.expect("x")
 		})
 	}
+}
+
+// Only the expiry that an MQTT sender has chosen destroys its message.
+func TestShortenedExpiryLeavesADeadLetter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Stamp = Stamp{On: true, MaxTTL: 2 * time.Second} })
+		for name, life := range map[string]time.Duration{"short": time.Second, "long": time.Hour} {
+			m := persistent(queueNamed("q"), name)
+			m.Timestamp, m.Expiration = time.Now().UnixMilli(), time.Now().Add(life).UnixMilli()
+			r.connect("").send(m.With(message.DiscardOnExpiry, true).With(session.ExpiryOf, m.ID), nil)
+		}
+		advance(2 * time.Minute)
+		r.wantBodies(sharedDLQ.Name, "long")
+	})
 }
 
 func TestStampsApplyInOrder(t *testing.T) {

@@ -558,3 +558,13 @@ func FuzzCorrelation(f *testing.F) {
 		}
 	})
 }
+
+// A reply to the name of a list would be confirmed, and reach none of its topics.
+func TestListIsNoResponseTopic(t *testing.T) {
+	for name, want := range map[string]string{"a.b": "a/b", "a,b": ""} {
+		m := &message.Message{ReplyTo: message.Destination{Kind: message.Topic, Name: name}}
+		if got := new(connection).exportProperties(&outbound{sub: new(subscription)}, m).ResponseTopic; got != want {
+			t.Errorf("%s becomes %q, want %q", name, got, want)
+		}
+	}
+}

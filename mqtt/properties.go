@@ -130,7 +130,7 @@ func (c *connection) exportProperties(p *outbound, m *message.Message) *wire.Pro
 		out.MessageExpiry = uint32(min((left+second-1)/second, 1<<32-1))
 		out.Set(wire.MessageExpiry)
 	}
-	if m.ReplyTo.Kind == message.Topic {
+	if m.ReplyTo.Kind == message.Topic && !m.ReplyTo.Composite() { // a reply would take a list for one name
 		if name := c.strategy.name(m.ReplyTo); name != "" && len(name) <= maxString {
 			out.ResponseTopic = name
 			out.Set(wire.ResponseTopic)

@@ -291,10 +291,9 @@ func (c *connection) continueSession(old *storedSession, next session.Session) e
 // A subscription that cannot be deleted stays, with the owner of the session.
 func (c *connection) replaceSession(old *storedSession, next session.Session) error {
 	var targets []session.Target
-	for _, s := range old.subs {
-		if s.exists || s.group != "" {
-			targets = append(targets, c.targetOf(s, session.Delete))
-		}
+	subs := slices.DeleteFunc(slices.Clone(old.subs), func(s *subscription) bool { return !s.exists && s.group == "" })
+	for _, s := range subs {
+		targets = append(targets, c.targetOf(s, session.Delete))
 	}
 	for {
 		change := session.Change{Targets: targets}
@@ -309,6 +308,12 @@ func (c *connection) replaceSession(old *storedSession, next session.Session) er
 			}
 			targets[i].Action, next.Owner = session.Leave, cmp.Or(next.Owner, old.Owner)
 			if broker.KindOf(err) == broker.KindSecurity {
+				if stored := old.Subscriptions[subs[i].filter]; stored.Member { // only this note leads to a shared subscription
+					if next.Subscriptions == nil {
+						next.Subscriptions = map[string]session.Subscription{}
+					}
+					next.Subscriptions[subs[i].filter] = stored
+				}
 				c.opt.Logger.Warn("Keeping a subscription of an ended MQTT session: the user lacks the permission to delete it", "client", c.clientID, "from", targets[i].From.String(), "error", err)
 			} else if !next.Expires {
 				next.Owner, next.Left = cmp.Or(c.bc.OwnerNote(), next.Owner), new(session.Departure) // expired, so the sweeper tries again as this user

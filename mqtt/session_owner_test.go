@@ -359,6 +359,21 @@ func TestSubscriptionResumesWhenItsPermissionReturns(t *testing.T) {
 	})
 }
 
+func TestRefusedDeletionKeepsTheMemberOfASharedSubscription(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		g := serveGuarded(t, Options{})
+		g.visit("ann", 3600, 1, "$share/g/sales/a")
+		g.setGroupsOfAnn("none")
+		device, _ := login(t, g.address, "till", mqtt5(3600), asUser("ann"), func(c *wire.Connect) { c.Clean = true })
+		device.disconnect()
+		g.setGroupsOfAnn("sales")
+		sender, _ := login(t, g.address, "sender", asUser("bob"))
+		sender.publish("sales/a", "1")
+		device, _ = login(t, g.address, "till", mqtt5(3600), asUser("ann"))
+		device.receive("sales/a", "1")
+	})
+}
+
 // Without a matching virtual topic, the broker takes the name of the session's queue for a pattern.
 func TestSessionCreatesNoQueueWithoutAdmin(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
