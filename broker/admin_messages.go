@@ -154,7 +154,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		return Change{}, err
 	}
 	wants := func(m *message.Message) bool { // a message that an operator moved here from a dead letter queue must not return to that queue
-		return hasFailed(m) && (box.isDLQ() || r.isDLQ(m.Destination) || !r.rules().isDLQ(m.Original.Name))
+		return hasFailed(m) && (box.isDLQ() || r.isDLQ(m.Destination) || !r.rules().Policies.isDLQ(m.Original.Name))
 	}
 	forced := ReviewOf(ctx).Force
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {

@@ -187,7 +187,7 @@ func (r *master) keepsOriginIn(d, from message.Destination, m *message.Message) 
 	if !hasFailed(m) || m.Original.IsZero() || r.isDLQ(m.Original) || from != m.Destination && !r.onlyCopy(from, m) {
 		return false
 	}
-	return r.isDLQ(d) || d == r.dotted(r.policy(d).DeadLetter.shared()) || r.isDLQ(m.Destination) && r.onlyCopy(d, m)
+	return r.isDLQ(d) || d == r.policy(d).DeadLetter.shared() || r.isDLQ(m.Destination) && r.onlyCopy(d, m)
 }
 
 // onlyCopy reports whether the rules store m nowhere but in the queue d.
@@ -326,17 +326,13 @@ func (b *mailbox) deadLettersTo(p *DeadLetter, e *queue.Entry, m *message.Messag
 	if (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.isDLQ() && isDeadLetter(m) {
 		return message.Destination{}
 	}
-	r, percent := b.shard.r, 90 // the rest stays for the users
-	if p.PerDurable && b.durable != nil {
-		percent = 50 // one user can choose any number of these names
-	}
-	to := r.letterAddress(p.destinationFor(b, from.Name))
-	if p.Kind == DeadLetterIndividual && r.registry.resources.destinationsReach(percent) && !r.registry.has(to) {
-		to = r.letterAddress(p.shared()) // clients choose the names, and no limit refuses a dead letter queue
+	to := b.shard.r.confined(p.destinationFor(b, from.Name))
+	if p.PerDurable && b.durable != nil && b.shard.r.registry.resources.halfOfDestinations() && !b.shard.r.registry.has(to) {
+		to = p.shared() // clients choose these names, and no limit refuses a dead letter queue
 	}
 	if to.Kind.IsTopic() && isDeadLetter(m) && (cause == queue.Expired || cause == queue.Overflow || b.mayReceiveFrom(to) ||
 		mayCirculate(m, b.recipientsOf(e, m, letterFate{from: from, to: to, life: p.Expiration}, cause))) {
-		to = r.letterAddress(p.shared()) // with wildcard subscribers, each round through a topic would multiply the copies
+		to = p.shared() // with wildcard subscribers, each round through a topic would multiply the copies
 	}
 	if to == b.dest && b.durable == nil {
 		return message.Destination{}
@@ -369,7 +365,7 @@ func (r *master) unroutableLetter(m *message.Message, cause error) *message.Mess
 		return nil
 	}
 	from := &mailbox{dest: m.Destination}
-	fate := letterFate{from: m.Destination, to: r.letterAddress(p.destinationFor(from, m.Destination.Name)), life: p.Expiration}
+	fate := letterFate{from: m.Destination, to: r.confined(p.destinationFor(from, m.Destination.Name)), life: p.Expiration}
 	letter := deadLetter(m, from, fate, cause.Error(), r.now()).With(propUnrouted, true)
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
 		return minimalDeadLetter(letter)
@@ -421,11 +417,6 @@ func (p *DeadLetter) destinationFor(b *mailbox, source string) message.Destinati
 	return message.Destination{Kind: message.Queue, Name: name}
 }
 
-// letterAddress returns the destination that a client reaches by a name from the dead letter policy.
-func (r *master) letterAddress(d message.Destination) message.Destination {
-	return r.confined(r.dotted(d))
-}
-
 // isDLQ reports whether the mailbox is the dead letter queue of any policy.
 func (b *mailbox) isDLQ() bool {
 	if b.dest.Kind != message.Queue {
@@ -434,7 +425,7 @@ func (b *mailbox) isDLQ() bool {
 	rules := b.shard.r.rules()
 	known := b.dlqCache.Load()
 	if known>>1 != rules.serial {
-		if known = rules.serial << 1; rules.isDLQ(b.dest.Name) {
+		if known = rules.serial << 1; rules.Policies.isDLQ(b.dest.Name) {
 			known |= 1
 		}
 		b.dlqCache.Store(known)
@@ -443,35 +434,21 @@ func (b *mailbox) isDLQ() bool {
 }
 
 func (r *master) isDLQ(d message.Destination) bool {
-	return d.Kind == message.Queue && r.rules().isDLQ(d.Name)
-}
-
-// isDLQ is Policies.isDLQ, but also for the names in which letterAddress has converted the path separators.
-func (rs *ruleSet) isDLQ(name string) bool {
-	separators := rs.master.cfg.Virtual.PathSeparators
-	return rs.Policies.isDLQ(name) || separators != "" && rs.Policies.anyDeadLetter(func(p DeadLetter) bool {
-		p.Queue = joinWithDots(p.Queue, separators)
-		for _, prefix := range []*string{&p.QueuePrefix, &p.TopicPrefix} {
-			*prefix = strings.TrimSuffix(joinWithDots(*prefix+"x", separators), "x")
-		}
-		for _, suffix := range []*string{&p.QueueSuffix, &p.TopicSuffix} {
-			*suffix = strings.TrimPrefix(joinWithDots("x"+*suffix, separators), "x")
-		}
-		return p.usesQueue(name)
-	})
+	return d.Kind == message.Queue && r.rules().Policies.isDLQ(d.Name)
 }
 
 // isDLQ reports whether any policy sends dead letters to the named queue.
 func (ps *Policies) isDLQ(name string) bool {
-	return ps.anyDeadLetter(func(p DeadLetter) bool { return p.usesQueue(name) })
-}
-
-func (ps *Policies) anyDeadLetter(match func(DeadLetter) bool) bool {
-	if ps.Default == nil && match(DefaultPolicy().DeadLetter) || ps.Default != nil && match(ps.Default.Policy.DeadLetter) {
+	if ps.Default == nil {
+		p := DefaultPolicy()
+		if p.DeadLetter.usesQueue(name) {
+			return true
+		}
+	} else if ps.Default.Policy.DeadLetter.usesQueue(name) {
 		return true
 	}
 	for i := range ps.Entries {
-		if match(ps.Entries[i].Policy.DeadLetter) {
+		if ps.Entries[i].Policy.DeadLetter.usesQueue(name) {
 			return true
 		}
 	}

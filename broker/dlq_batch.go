@@ -238,7 +238,7 @@ func (b *dlqMove) overflowReturns() bool {
 		if p.Overflow != OverflowDropOldest || p.DeadLetter.Kind == DeadLetterIndividual || p.destroysOverflow(d) || slices.Contains(passed, d) {
 			return false
 		}
-		passed, d = append(passed, d), r.letterAddress(p.DeadLetter.shared())
+		passed, d = append(passed, d), r.confined(p.DeadLetter.shared())
 	}
 	return true
 }

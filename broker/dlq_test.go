@@ -594,40 +594,20 @@ func TestSubscriptionNamesLeaveHalfOfTheDestinations(t *testing.T) {
 	})
 }
 
-func TestDeadLetterQueuesOfDeletedQueuesLeaveSomeDestinations(t *testing.T) {
+// A policy or a permission may name the queue as the strategy does.
+func TestDeadLetterQueueKeepsItsPathSeparator(t *testing.T) {
+	var log logBuffer
 	r := newRig(t, func(c *Config) {
-		c.Limits.Quotas = &limits.Quotas{Destinations: 30}
-		withPolicy(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })(c)
+		c.Virtual.PathSeparators, c.Logger = "/", log.logger()
+		withPolicy(func(p *Policy) { p.DeadLetter.Queue = "dead/letters" })(c)
 	})
 	c := r.connect("")
-	for i := range 40 {
-		q := queueNamed(fmt.Sprint("q", i))
-		sub := c.subscribe(Spec{Destination: q})
-		c.sends(q, 1, 1)
-		r.settleAs(c.expect("1")[0], Outcome{Result: Poisoned})
-		r.must(wait(t, sub.Close))
-		r.must(r.b.Delete(t.Context(), q.Name))
-	}
-	r.must(c.c.Create(queueNamed("orders")))
-}
-
-func TestDeadLetterQueueNamesPassThePathSeparator(t *testing.T) {
-	for name, p := range map[string]func(*DeadLetter){
-		"dead/letters": func(p *DeadLetter) { p.Queue = "dead/letters" },
-		"dead/q/end":   func(p *DeadLetter) { p.Kind, p.QueuePrefix, p.QueueSuffix = DeadLetterIndividual, "dead/", "/end" },
-	} {
-		r := newRig(t, func(c *Config) {
-			c.Virtual.PathSeparators = "/"
-			withPolicy(func(policy *Policy) { p(&policy.DeadLetter) })(c)
-		})
-		c := r.connect("")
-		c.subscribe(Spec{Destination: queueNamed(name)})
-		c.subscribe(Spec{Destination: queueNamed("q")})
-		c.sends(queueNamed("q"), 1, 1)
-		r.settleAs(c.expect("1")[0], Outcome{Result: Poisoned})
-		if to := c.expect("1")[0].Destination; !r.b.current().isDLQ(to) {
-			t.Errorf("%s does not count as a dead letter queue", to)
-		}
+	c.subscribe(Spec{Destination: queueNamed("q")})
+	c.sends(queueNamed("q"), 1, 1)
+	r.settleAs(c.expect("1")[0], Outcome{Result: Poisoned})
+	c.subscribe(Spec{Destination: queueNamed("dead/letters")})
+	if c.expect("1"); log.count("keeps a path separator") != 1 {
+		t.Error("the broker has not warned once")
 	}
 }
 

@@ -442,7 +442,7 @@ func (c *localConn) checkKeepable(op string, s *outgoing) error {
 		return nil
 	}
 	if !p.DeadLetter.discards(e.Volatile, queue.Overflow) {
-		to := r.dotted(p.DeadLetter.destinationFor(box, box.dest.Name))
+		to := p.DeadLetter.destinationFor(box, box.dest.Name)
 		next := r.policy(to)
 		passesOn := next.Overflow == OverflowDropOldest && r.rules().Policies.overflowFate(&mailbox{dest: to}) != overflowDestroyed
 		if to.Kind != message.Queue || pendingVolume(&e, s.msg).fits(next) || r.rules().applyTo(to) || passesOn {

@@ -192,12 +192,12 @@ func (rs *resources) takeInPlaceOf(op string, c charge, old *charge) (charge, er
 	return c, nil
 }
 
-// destinationsReach reports whether at least a percentage of the permitted destinations exist.
-func (rs *resources) destinationsReach(percent int) bool {
+// halfOfDestinations reports whether at least half of the permitted destinations exist.
+func (rs *resources) halfOfDestinations() bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	limit := rs.limit[resDestination].max
-	return limit > 0 && rs.used[resDestination]*100/percent >= limit
+	return limit > 0 && rs.used[resDestination] >= limit/2
 }
 
 // check returns the error that take would return.

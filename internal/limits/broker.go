@@ -51,7 +51,7 @@ var connections = []Limit{
 
 var broker = []Limit{
 	{Resource: "Destinations¹", Scope: "broker", Value: Destinations, Key: "usage.maxDestinations",
-		Beyond: "Topics that have been unused for a minute are removed. If there are none, the request that needs a new destination is refused. From 90% of the limit (50% for a durable subscription's own queue), the shared dead letter queue replaces a missing individual one."},
+		Beyond: "Topics that have been unused for a minute are removed. If there are none, the request that needs a new destination is refused."},
 	{Resource: "Topics without a subscriber by name¹", Scope: "broker", Value: UnusedTopics, Key: "usage.maxUnusedTopics",
 		Beyond: "The least recently used topics are removed. Wildcard subscribers and retained messages are not affected. Creating a topic again needs the `admin` permission. Without it, an MQTT 3 message with QoS 1 or 2 closes its connection. The topic of a will stays if the will's user cannot create it. The same limit applies separately to such topics."},
 	{Resource: "Durable subscriptions, including those of MQTT sessions¹", Scope: "broker", Value: Durables, Key: "usage.maxDurableSubscriptions",
