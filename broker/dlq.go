@@ -328,7 +328,7 @@ func (b *mailbox) deadLettersTo(p *DeadLetter, e *queue.Entry, m *message.Messag
 	}
 	to := b.shard.r.confined(p.destinationFor(b, from.Name))
 	if p.PerDurable && b.durable != nil && b.shard.r.registry.resources.halfOfDestinations() && !b.shard.r.registry.has(to) {
-		to = p.shared() // clients choose these names, and no limit refuses a dead letter queue
+		to = p.overflow(b) // clients choose these names, and no limit refuses a dead letter queue
 	}
 	if to.Kind.IsTopic() && isDeadLetter(m) && (cause == queue.Expired || cause == queue.Overflow || b.mayReceiveFrom(to) ||
 		mayCirculate(m, b.recipientsOf(e, m, letterFate{from: from, to: to, life: p.Expiration}, cause))) {
@@ -387,6 +387,14 @@ func (p *DeadLetter) shared() message.Destination {
 		return message.Destination{Kind: message.Queue, Name: DefaultPolicy().DeadLetter.Queue}
 	}
 	return message.Destination{Kind: message.Queue, Name: p.Queue}
+}
+
+// overflow returns the destination that durable subscriptions share if too many destinations exist. It has the
+// strategy's affixes, because the shared dead letter queue can have other readers and limits.
+func (p *DeadLetter) overflow(b *mailbox) message.Destination {
+	common := *p
+	common.PerDurable = false
+	return common.destinationFor(b, "Quorate.Overflow")
 }
 
 // destinationFor returns the dead letter destination for a message of a mailbox. As in ActiveMQ, an

@@ -591,6 +591,9 @@ func TestSubscriptionNamesLeaveHalfOfTheDestinations(t *testing.T) {
 			r.must(wait(t, sub.Close))
 		}
 		r.must(o.c.Create(queueNamed("orders")))
+		if common, shared := r.depth(queueNamed("ActiveMQ.DLQ.Topic.Quorate.Overflow")), r.depth(sharedDLQ); common == 0 || shared != 0 {
+			t.Errorf("the overflow queue has %d dead letters, and the shared queue %d", common, shared)
+		}
 	})
 }
 
