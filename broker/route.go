@@ -152,10 +152,12 @@ func (r *master) reachesTopic(m *message.Message) bool {
 	return err == nil && slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to.Kind.IsTopic() && !l.mirrored && l.takes(m) })
 }
 
-// dropLoneMirrors removes the mirrors from the targets of a move or a copy that its other targets would not justify.
+// dropLoneMirrors removes the mirrors from the targets of a move or a copy that has no other suitable target. The caller
+// then refuses the message.
 func (s *outgoing) dropLoneMirrors(rt *route, from *localConn) {
 	s.recipients = rt.recipients(s.msg, from)
 	switch own := s.recipients; {
+	case s.retain: // the retained copy is a recipient
 	case s.moved && (len(own) == 0 || noneKeeps(own, s.msg)):
 		s.boxes = own
 	case len(own) == 0 && !slices.ContainsFunc(s.topics, func(t topicTarget) bool { return !t.mirrored }):
