@@ -132,8 +132,10 @@ func (r *master) park(op string, s *outgoing) error {
 func forwardTo(r *master, op string, from, to message.Destination) forwarder {
 	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		c := r.readdressed(r.asCopy(m), from, to)
-		if anew := c.Without(message.BrokerPath); r.reachesTopic(anew) {
-			c = anew
+		if !local(c, nil) {
+			if withoutPath := c.Without(message.BrokerPath); r.reachesTopic(withoutPath) {
+				c = withoutPath
+			}
 		}
 		on := &outgoing{msg: c, forceStore: true, moved: true}
 		if err := r.route(ctx, op, on, r.scheduler.c); err != nil {

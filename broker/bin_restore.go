@@ -154,7 +154,7 @@ type binRestore struct {
 	after  store.Pos
 	change Change
 
-	mayRepeat bool // to is a new subscription, which may have begun with other copies of the messages
+	mayRepeat bool // the target is a recreated subscription, which may have begun with other copies of the messages
 
 	review  *Review
 	space   storeClaim
@@ -203,7 +203,7 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 		}
 		failed := st.Count
 		if b.mayRepeat || st.Index < b.r.cfg.Store.ReignIndex() || st.Pos.Seq > b.from.Last {
-			failed = max(failed, 1) // an earlier master may have delivered the message, or its count is still on its way
+			failed = max(failed, 1) // a consumer may have seen the message or a copy, or its count is still on its way
 		}
 		m, header := b.r.storedAsCopy(m, st.Header, b.to)
 		room, full := b.reserve(ctx, len(header)+st.BodySize, len(on) == 0)

@@ -288,8 +288,8 @@ func (c *localConn) PrepareDisconnect(ctx context.Context) {
 // outlivesDisconnect reports whether the pending messages of the subscription wait for the client's
 // next connection. Any other subscription delivers until its connection closes.
 func (s *Subscription) outlivesDisconnect() bool {
-	fleeting := hasKind(s.spec.Destination, message.Topic, message.TempQueue, message.TempTopic)
-	return !s.spec.Browser && !s.readsAdvisories() && (s.Conn().info.Resumes || s.spec.durable() || !fleeting)
+	hasOwnBacklog := hasKind(s.spec.Destination, message.Topic, message.TempQueue, message.TempTopic)
+	return !s.spec.Browser && !s.readsAdvisories() && (s.Conn().info.Resumes || s.spec.durable() || !hasOwnBacklog)
 }
 
 // stopDeliveries is the master's part of PrepareDisconnect. It also applies to later subscriptions.

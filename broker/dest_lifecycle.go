@@ -311,7 +311,7 @@ func (r *master) sweep() {
 	n := 0
 	more := func() bool { return r.cfg.GCSweep <= 0 || n < r.cfg.GCSweep }
 	if r.cfg.GCPeriod > 0 {
-		r.useProducersDestinations()
+		r.keepProducersTargets()
 		for _, b := range r.registry.boxes() {
 			if r.inactive(b) && more() {
 				r.collectQueue(b)
@@ -319,8 +319,10 @@ func (r *master) sweep() {
 			}
 		}
 		for _, t := range r.registry.allTopics() {
-			if t.owner == nil && t.collectable() && t.retroactive.Load().empty() && t.lastUse.idle(r.now()-inactiveTime(t.policy())) && more() && r.collectTopic(t) {
-				n++
+			if t.owner == nil && t.collectable() && t.retroactive.Load().empty() && t.lastUse.idle(r.now()-inactiveTime(t.policy())) && more() {
+				if r.collectTopic(t) {
+					n++
+				}
 			}
 		}
 	}
@@ -333,8 +335,8 @@ func (r *master) sweep() {
 	}
 }
 
-// useProducersDestinations keeps the destinations of announced producers, which may lack the permission to create them again.
-func (r *master) useProducersDestinations() {
+// keepProducersTargets keeps the destinations of announced producers, which may lack the permission to create them again.
+func (r *master) keepProducersTargets() {
 	for _, c := range r.connections() {
 		if !c.producerSet.named.Load() {
 			continue

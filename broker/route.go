@@ -48,7 +48,7 @@ func never(*message.Message, *localConn) bool { return false }
 type topicTarget struct {
 	topic     *topic
 	condition condition
-	mirrored  bool
+	mirrored  bool // only mirrors lead to the topic
 }
 
 // A condition reports whether a message goes to a target.

@@ -69,12 +69,12 @@ func (r *master) precedesRestore(at int64) bool {
 }
 
 // queueNumber returns the number of a stored queue in bin ids and message positions. A restored cluster reuses the
-// store's numbers for other data, so each restore shifts them.
+// store's numbers for other data, so each restore shifts them. The result stays below 2^53, the limit of JavaScript's integers.
 func (r *master) queueNumber(id store.QueueID) uint64 {
 	if r.cfg.RecoveryID == "" {
 		return uint64(id)
 	}
-	return uint64(id) + (1+uint64(crc32.ChecksumIEEE([]byte(r.cfg.RecoveryID)))%999_999)*1e9 // exact in JavaScript
+	return uint64(id) + (1+uint64(crc32.ChecksumIEEE([]byte(r.cfg.RecoveryID)))%999_999)*1e9
 }
 
 // logNow proposes the batch of an internal connection, and waits until it is applied.

@@ -457,7 +457,8 @@ func asksToRetain(m *message.Message) bool {
 	return v == true || strings.EqualFold(text, "true")
 }
 
-// checkRetainable refuses a list whose retained copy would look like a note; see arrived.
+// checkRetainable refuses a list that begins with a temporary destination. The retained store would take its message
+// for the state of an MQTT session, which has such a destination.
 func checkRetainable(m *message.Message) error {
 	if m.Destination.Kind.IsTemp() && hasKind(m.Destination, message.Topic) && asksToRetain(m) {
 		return errorf(KindInvalidDestination, "send", "%s: the list of a retained message must not begin with a temporary destination", m.Destination)

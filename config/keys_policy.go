@@ -137,7 +137,7 @@ var policyKeys = []Key{
 		Type: "true or false", Default: "true", set: inverted(func(p *Policy) *bool { return &p.DeadLetter.TopicForTopics }),
 		Doc: "Like `useQueueForQueueMessages`, for the durable subscriptions of a topic."}),
 	policyFlag("destinationPerDurableSubscriber", "false", func(p *Policy) *bool { return &p.DeadLetter.PerDurable },
-		"Whether each durable subscription has its own dead letter queue. The client id and the subscription name are appended to the topic's name. From half of `usage.maxDestinations`, a missing one is replaced by that for the topic `Quorate.Overflow`.", pathIndividual),
+		"Whether each durable subscription has its own dead letter queue. The client id and the subscription name are appended to the topic's name. Once half of `usage.maxDestinations` exist, further subscriptions share one such queue, by default `ActiveMQ.DLQ.Topic.Quorate.Overflow`.", pathIndividual),
 	policyFlag("processFailed", "true", func(p *Policy) *bool { return &p.DeadLetter.ProcessFailed },
 		"Whether messages that were rejected or exceeded the redelivery limit are dead-lettered. Otherwise they are dropped. Quorate only; ActiveMQ sets this in the `redeliveryPlugin`.", pathShared, pathIndividual),
 	policyFlag("processExpired", "true", func(p *Policy) *bool { return &p.DeadLetter.ProcessExpired },
