@@ -570,7 +570,7 @@ func (r *master) createDeadLetterTarget(letter *message.Message) (g dlqTarget, e
 		g.topic, err = r.topic(createDLQOp, d)
 	} else {
 		g.boxes = make([]*mailbox, 1)
-		g.boxes[0], err = r.queue(r.ctx, createDLQOp, d)
+		g.boxes[0], err = r.queueFor(r.ctx, createDLQOp, d, r.deadLetterCreator(letter))
 	}
 	if err != nil {
 		return g, err

@@ -352,6 +352,24 @@ func TestRetryRetainsAnUnroutedMessage(t *testing.T) {
 	}
 }
 
+func TestMirrorSeesARetryThatIsOnlyRetained(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.OperatorMaySend = func(string) bool { return false }
+			c.Virtual.Mirror = &Mirror{Prefix: "mirror.", Stage: 1}
+			withRetainingQueue(c)
+		})
+		audit := r.connect("audit")
+		audit.subscribe(Spec{Destination: topicNamed("mirror.in.topic"), DurableName: "s"})
+		m := persistent(queueNamed("in.topic"), "1").With(propDelay, int64(1000)).With(propRetain, true)
+		_, err := r.b.Post(WithOperator(t.Context(), "user"), m)
+		r.must(err)
+		advance(time.Minute)
+		r.retry(sharedDLQ.Name, 1)
+		audit.expect("1")
+	})
+}
+
 // A wildcard subscription cannot name the topic of a forwarded message after a reload has removed the
 // rule. Its dead letter must not return to the other consumers.
 func TestRetryOfAWildcardSubscriptionAfterAReload(t *testing.T) {

@@ -597,6 +597,32 @@ func TestSubscriptionNamesLeaveHalfOfTheDestinations(t *testing.T) {
 	})
 }
 
+func TestOneUsersDeadLetterQueuesLeaveDestinationsForOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Limits.Quotas = &limits.Quotas{Destinations: 10, UserDestinations: limits.PerUser{Default: 2}}
+			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })}
+		})
+		o, rounds := r.connectAs(ConnInfo{User: "ann"}), 0
+		for ; rounds < 20 && o.c.Create(queueNamed(fmt.Sprint(rounds))) == nil; rounds++ {
+			q := queueNamed(fmt.Sprint(rounds))
+			sub := o.subscribe(Spec{Destination: q})
+			o.send(persistent(q, "x"), nil)
+			sub.Reject(await(t, o.got), nil)
+			synctest.Wait()
+			r.must(wait(t, sub.Close))
+			r.must(r.b.Delete(t.Context(), q.Name))
+			if n := r.depth(queueNamed("ActiveMQ.DLQ.Queue." + q.Name)); n != 1 {
+				t.Fatalf("the dead letter queue of %s has %d messages", q, n)
+			}
+		}
+		if rounds != 6 { // four below the half, and the user's two
+			t.Errorf("the user has caused %d dead letter queues", rounds)
+		}
+		r.must(r.connectAs(ConnInfo{User: "bob"}).c.Create(queueNamed("orders")))
+	})
+}
+
 // A policy or a permission may name the queue as the strategy does.
 func TestDeadLetterQueueKeepsItsPathSeparator(t *testing.T) {
 	var log logBuffer

@@ -259,6 +259,26 @@ func (s *Subscription) creator() creator {
 	return by
 }
 
+// deadLetterCreator returns the creator of a dead letter queue. Once half of the destinations exist, an individual
+// one counts toward the user who has created its source. That user could otherwise replace sources until no destination is left.
+func (r *master) deadLetterCreator(letter *message.Message) creator {
+	rs := &r.registry.resources
+	if !rs.halfOfDestinations() || letter.Destination == r.policy(letter.Original).DeadLetter.shared() {
+		return creator{}
+	}
+	r.countCreators()
+	box, t := r.find(letter.Original)
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	switch {
+	case box != nil:
+		return creator{user: box.charge.user}
+	case t != nil:
+		return creator{user: t.charge.user}
+	}
+	return creator{}
+}
+
 // createScheduled creates the destinations of a message when the message is scheduled, and refuses
 // the message if that exceeds a limit. The limits must be enforced now, because they do not apply
 // later, when the message is due.
@@ -290,7 +310,7 @@ func (r *master) chargeDestination(op string, d message.Destination, by creator)
 	rs := &r.registry.resources
 	want := destinationCharge(by.user, d)
 	if op == createDLQOp {
-		want.user, by.limited = "", false
+		by.limited = false
 	} else if d.Kind == message.Topic && isAdvisory(d) { // any reader may create it, so only its memory and matches count
 		fixed := slices.Contains(advisorySubjects[:], strings.TrimPrefix(d.Name, advisoryPrefix)) // Java clients cannot connect without these
 		want.user, want.weight, by.limited = "", 0, by.limited && !fixed
