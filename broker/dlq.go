@@ -326,10 +326,7 @@ func (b *mailbox) deadLettersTo(p *DeadLetter, e *queue.Entry, m *message.Messag
 	if (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.isDLQ() && isDeadLetter(m) {
 		return message.Destination{}
 	}
-	to := b.shard.r.confined(p.destinationFor(b, from.Name))
-	if p.PerDurable && b.durable != nil && b.shard.r.registry.resources.halfOfDestinations() && !b.shard.r.registry.has(to) {
-		to = p.overflow(b) // clients choose these names, and no limit refuses a dead letter queue
-	}
+	to := b.shard.r.deadLetterDestination(p, b, from)
 	if to.Kind.IsTopic() && isDeadLetter(m) && (cause == queue.Expired || cause == queue.Overflow || b.mayReceiveFrom(to) ||
 		mayCirculate(m, b.recipientsOf(e, m, letterFate{from: from, to: to, life: p.Expiration}, cause))) {
 		to = p.shared() // with wildcard subscribers, each round through a topic would multiply the copies
@@ -365,7 +362,7 @@ func (r *master) unroutableLetter(m *message.Message, cause error) *message.Mess
 		return nil
 	}
 	from := &mailbox{dest: m.Destination}
-	fate := letterFate{from: m.Destination, to: r.confined(p.destinationFor(from, m.Destination.Name)), life: p.Expiration}
+	fate := letterFate{from: m.Destination, to: r.deadLetterDestination(p, from, m.Destination), life: p.Expiration}
 	letter := deadLetter(m, from, fate, cause.Error(), r.now()).With(propUnrouted, true)
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
 		return minimalDeadLetter(letter)
@@ -389,12 +386,21 @@ func (p *DeadLetter) shared() message.Destination {
 	return message.Destination{Kind: message.Queue, Name: p.Queue}
 }
 
-// overflow returns the destination that durable subscriptions share if too many destinations exist. It has the
-// strategy's affixes, because the shared dead letter queue can have other readers and limits.
-func (p *DeadLetter) overflow(b *mailbox) message.Destination {
-	common := *p
-	common.PerDurable = false
-	return common.destinationFor(b, "Quorate.Overflow")
+// deadLetterDestination applies p to a message of b whose origin is from. No limit refuses a dead letter queue. Once half of
+// the destinations exist, a new one therefore needs a source that bounds their number; see deadLetterCreator. Other letters
+// share one queue. It has the strategy's affixes, because the shared dead letter queue can have other readers and limits.
+func (r *master) deadLetterDestination(p *DeadLetter, b *mailbox, from message.Destination) message.Destination {
+	to, reg := r.confined(p.destinationFor(b, from.Name)), &r.registry
+	if to.Kind != message.Queue || to == p.shared() || !reg.resources.halfOfDestinations() || reg.has(to) {
+		return to
+	}
+	limitsUsers := reg.resources.limit[resDestination].user != nil
+	if p.PerDurable && b.durable != nil || limitsUsers && (r.isDLQ(from) || !reg.has(from)) {
+		common := *p
+		common.PerDurable = false
+		return common.destinationFor(b, "Quorate.Overflow")
+	}
+	return to
 }
 
 // destinationFor returns the dead letter destination for a message of a mailbox. As in ActiveMQ, an

@@ -623,6 +623,63 @@ func TestOneUsersDeadLetterQueuesLeaveDestinationsForOthers(t *testing.T) {
 	})
 }
 
+func TestDeadLetterQueuesWithoutACountedSourceAreBounded(t *testing.T) {
+	for name, fail := range map[string]func(r *rig, o *client){
+		"dead letter queue": func(r *rig, o *client) {
+			for i := range 20 {
+				q := queueNamed(strings.Repeat("ActiveMQ.DLQ.Queue.", i) + "a")
+				if _, exists := r.b.Destination(q); i > 0 && !exists {
+					return
+				}
+				sub := o.subscribe(Spec{Destination: q, Selector: "dlqDeliveryFailureCause IS NULL"})
+				o.send(persistent(q, "x"), nil)
+				sub.Reject(await(r.t, o.got), nil)
+				synctest.Wait()
+			}
+		},
+		"evicted topic": func(r *rig, o *client) {
+			sub := o.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: "s"})
+			for i := range 20 {
+				o.send(persistent(topicNamed(fmt.Sprint("t.", i)), "x"), nil)
+				advance(2 * idleTopicAge)
+			}
+			for range 20 {
+				sub.Reject(await(r.t, o.got), nil)
+				synctest.Wait()
+			}
+		},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Limits.Quotas = &limits.Quotas{Destinations: 12, UserDestinations: limits.PerUser{Default: 2}}
+				c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })}
+			})
+			fail(r, r.connectAs(ConnInfo{User: "ann", ClientID: "ann"}))
+			r.must(r.connectAs(ConnInfo{User: "bob"}).c.Create(queueNamed("orders")))
+			if r.depth(queueNamed("ActiveMQ.DLQ.Queue.Quorate.Overflow"))+r.depth(queueNamed("ActiveMQ.DLQ.Topic.Quorate.Overflow")) == 0 {
+				t.Error("no dead letter is in an overflow queue")
+			}
+		})
+	}
+}
+
+func TestDeadLetterTopicKeepsItsNameAmongManyDestinations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Limits.Quotas = &limits.Quotas{Destinations: 2}
+			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) {
+				p.DeadLetter.Kind, p.DeadLetter.PerDurable, p.DeadLetter.TopicForTopics = DeadLetterIndividual, true, true
+			})}
+		})
+		o, reader := r.connect("c"), r.connect("reader")
+		reader.subscribe(Spec{Destination: topicNamed("ActiveMQ.DLQ.Topic.t.>"), DurableName: "s"})
+		sub := o.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
+		o.send(persistent(topicNamed("t"), "x"), nil)
+		sub.Reject(await(t, o.got), nil)
+		reader.expect("x")
+	})
+}
+
 // A policy or a permission may name the queue as the strategy does.
 func TestDeadLetterQueueKeepsItsPathSeparator(t *testing.T) {
 	var log logBuffer
