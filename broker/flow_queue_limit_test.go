@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -701,7 +702,7 @@ func TestBlockedSendsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			limitedTo3(func(p *Policy) { p.ProducerFlowControl = true })(c)
-			c.Limits.SendTimeout = time.Minute
+			c.Limits.SendTimeout, c.Limits.Budget = time.Minute, budget.New(limits.BaseMemory/10)
 		})
 		c, m := r.connect(""), &message.Message{Destination: queueNamed("small"), Persistent: true, Body: make([]byte, 1<<20)}
 		c.sends(m.Destination, 1, 3)
@@ -719,7 +720,7 @@ func TestBlockedSendsAreLimited(t *testing.T) {
 			}
 		}
 		for range 2 { // the timeouts return the bytes
-			all := int(limits.BlockedSendMemory.Base) / m.Size()
+			all := int(r.b.Budget().Of(limits.BlockedSendMemory)) / m.Size()
 			fill(c, Producer{}, all)
 			fill(r.connect(""), Producer{}, ownBlockedBytes/m.Size())
 			fill(r.connect(""), Producer{NoReply: true}, all)
