@@ -379,6 +379,27 @@ func TestJolokiaDeniesByRegularExpression(t *testing.T) {
 	}
 }
 
+func TestJolokiaDeniesInARenamedDomain(t *testing.T) {
+	const bean = `<beans><bean id="jmx" class="org.apache.activemq.broker.jmx.ManagementContext">%s</bean><broker managementContext="#jmx"/></beans>`
+	for xml, denied := range map[string]bool{
+		`<broker/>`: false,
+		`<broker><managementContext><managementContext jmxDomainName="com.acme"/></managementContext></broker>`: true,
+		fmt.Sprintf(bean, `<property name="jmxDomainName" value="com.acme"/>`):                                  true,
+		fmt.Sprintf(bean, `<property name="jmxDomainName"><value>com.acme</value></property>`):                  true,
+	} {
+		cfg, _, err := loadConsole(t, "", map[string]string{
+			"conf/activemq.xml":       xml,
+			"conf/jolokia-access.xml": `<restrict><deny><mbean><name>com.*:*</name><operation>purge</operation></mbean></deny></restrict>`,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if cfg.Console.Policy.Jolokia.AllowsOnBroker("exec", "", "purge") == denied {
+			t.Errorf("%s: want a denial: %t", xml, denied)
+		}
+	}
+}
+
 // The expectations are those of Jolokia 1.6.
 func TestJolokiaPatternsAsInJava(t *testing.T) {
 	load := func(rules string) (*Config, *Report, error) {

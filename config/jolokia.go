@@ -91,7 +91,7 @@ func (l *loader) jolokiaSections(root *element) *webaccess.Jolokia {
 			allowed[section.name] = append(allowed[section.name], l.jolokiaRules(section)...)
 			p.Allow = slices.Concat(allowed["allow"], allowed["mbeans"]) // the order in which Jolokia reads them
 		case "deny":
-			p.Deny = append(p.Deny, l.jolokiaRules(section)...)
+			p.Deny = append(p.Deny, inOwnDomain(l.jolokiaRules(section), l.jmxDomains())...)
 			reason = "takes precedence over <allow> and <commands>"
 		default:
 			verdict, reason = Refused, "not supported, and it may restrict access: expected remote, http, commands, cors, allow or deny"
@@ -99,6 +99,39 @@ func (l *loader) jolokiaSections(root *element) *webaccess.Jolokia {
 		l.finding(section, verdict, reason)
 	}
 	return p
+}
+
+// jmxDomains returns the values of jmxDomainName in any of Spring's forms. A value that cannot be resolved is refused.
+func (l *loader) jmxDomains() (domains []string) {
+	if l.root == nil {
+		return nil
+	}
+	walk(l.root, func(e *element) {
+		text := e.attr("jmxDomainName")
+		if strings.EqualFold(e.attr("name"), "jmxDomainName") {
+			if text = e.attr("value"); len(e.children) > 0 {
+				text = trimmedText(e.children[0])
+			}
+		}
+		if domain, err := l.props.expand(text); err != nil {
+			l.finding(e, Refused, "the <deny> rules of "+jolokiaFile+" depend on jmxDomainName: "+err.Error())
+		} else if domain != "" {
+			domains = append(domains, domain)
+		}
+	})
+	return domains
+}
+
+// inOwnDomain repeats the rules for ActiveMQ's renamed MBeans, because Quorate's always have the default domain.
+func inOwnDomain(rules []webaccess.MBeanRule, renamed []string) []webaccess.MBeanRule {
+	for _, rule := range rules {
+		covers := func(domain string) bool { return webaccess.Glob(rule.Name.Domain, domain) }
+		if slices.ContainsFunc(renamed, covers) && !covers(webaccess.BrokerDomain) {
+			rule.Name.Domain = webaccess.BrokerDomain
+			rules = append(rules, rule)
+		}
+	}
+	return rules
 }
 
 // childrenNamed returns the children with one of the names, and refuses the others.

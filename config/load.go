@@ -140,6 +140,7 @@ type loader struct {
 	brokers    int
 	adapters   int // number of elements in <persistenceAdapter>
 
+	root       *element
 	topLevel   []*element          // the children of <beans>, with those of imported files
 	beansByID  map[string]*element // top-level beans, which the broker may refer to
 	beansUsed  map[*element]bool
@@ -190,7 +191,7 @@ func (l *loader) file() error {
 	}
 	l.normalizeCase(&element{children: []*element{root}}, "")
 	l.preparePlaceholders()
-	switch root.name {
+	switch l.root = root; root.name {
 	case "beans":
 		l.imports(root, filepath.Dir(l.src.File))
 		l.beans(root)

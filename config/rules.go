@@ -26,7 +26,7 @@ func refused(reason string) rule { return rule{verdict: Refused, reason: reason,
 const (
 	notYet              = "not supported by this version"
 	noStandby           = "the store directory is always locked, and a second process does not wait for the lock: for a standby, use replicatedLevelDB with a separate directory for each node"
-	noJMX               = "there is no JMX; see quorate status"
+	noJMX               = "there is no JMX port, and Jolokia serves all MBeans to the console's users: restrict them in jolokia-access.xml"
 	unsupportedSecurity = "this security setting is not supported, and ignoring it would leave the broker unprotected"
 	indexTuning         = "it tunes the index of LevelDB or KahaDB, which Quorate does not use"
 )

@@ -212,8 +212,8 @@ func deleteOp(kind message.Kind) func(*view, any, []any) (any, error) {
 	return func(v *view, _ any, args []any) (any, error) {
 		d := message.Destination{Kind: kind, Name: stringArg(args[0])}
 		if v.b != nil {
-			if _, exists := v.b.Destination(d); !exists { // ActiveMQ trims spaces from destination names
-				d.Name = strings.TrimSpace(d.Name)
+			if _, exists := v.b.Destination(d); !exists { // as createOp reads the name
+				d = v.s.Typed(d)
 			}
 		}
 		err := v.s.Delete(v.ctx, d)

@@ -58,11 +58,9 @@ func (v *view) connectorName(n string) name {
 // connectorOf guesses the connector of a connection: the first connector that supports the
 // connection's protocol.
 func (v *view) connectorOf(c *broker.ConnStats) string {
-	protocol := c.Protocol
-	for _, known := range []struct{ begins, name string }{{"openwire", "tcp"}, {"stomp", "stomp"}, {"ws", "ws"}} {
-		if strings.HasPrefix(protocol, known.begins) {
-			protocol = known.name
-		}
+	protocol, _, _ := strings.Cut(c.Protocol, "+")
+	if protocol == "openwire" {
+		protocol = "tcp"
 	}
 	all := v.s.Facts().Connectors
 	for _, o := range all {

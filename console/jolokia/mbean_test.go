@@ -210,6 +210,12 @@ func TestRemoveDestinationInUse(t *testing.T) {
 			t.Errorf("%s: status %d, want %d", operation, status, want)
 		}
 	}
+	for _, operation := range []string{"addQueue", "removeQueue"} {
+		ask("/exec/" + bean + "/" + operation + "/queue:!/!/z")
+		if _, exists := s.Broker.Destination(message.Destination{Kind: message.Queue, Name: "z"}); exists != (operation == "addQueue") {
+			t.Errorf("after %s with a prefix, the queue exists: %t", operation, exists)
+		}
+	}
 	_, value := ask("/read/" + bean + ",destinationType=Queue,destinationName=orders/QueueSize,EnqueueCount,ConsumerCount")
 	if fmt.Sprint(value) != "map[ConsumerCount:1 EnqueueCount:0 QueueSize:0]" {
 		t.Errorf("the queue has %v", value)

@@ -47,6 +47,9 @@ func (a *responder) nameInPolicy(b *bean) webaccess.MBean {
 		if d, renamed := a.lists.byUniqueName[p.value]; renamed { // the policy uses ActiveMQ's name, without the checksum
 			m.Keys[i].Value = encode(d.Name)
 		}
+		if p.key == "connectorName" && b.class == &connectionClass && len(a.st.Connectors) > 1 { // connectorOf only guesses
+			m.Keys[i].Value = webaccess.AnyValue
+		}
 	}
 	return m
 }

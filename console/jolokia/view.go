@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-const domain = "org.apache.activemq"
+const domain = webaccess.BrokerDomain
 
 // A view is the broker state that the requests of one bulk request share. Each list is loaded from
 // the broker on first use and then cached.

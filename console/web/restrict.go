@@ -93,9 +93,8 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request, commands []str
 	case path == "/metrics":
 		equivalents, usesJolokia = []target{{http.MethodGet, jolokiaPath + "/"}}, true
 		alsoRestricted = commandTargets(p, own, "read")
-		if !rules.AllowsOnBroker("read", "", "TotalMessageCount") ||
-			r.URL.Query().Get("per_object") == "true" && !rules.AllowsOnBroker("read", "destinationType=,destinationName=", "QueueSize") {
-			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids reading these metrics", model.ErrForbidden)
+		if attribute := forbiddenMetric(rules, r.URL.Query().Get("per_object") == "true"); attribute != "" {
+			re.policyError = fmt.Errorf("%w: jolokia-access.xml forbids reading these metrics, which include %s", model.ErrForbidden, attribute)
 		}
 	case isGatewayRequest(r):
 		re.do, re.on = messageAction(r), path
@@ -114,7 +113,7 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request, commands []str
 			re.policyError = fmt.Errorf("%w: %s and the master have different rules in jolokia-access.xml: give all nodes the same file, or use the master's port", model.ErrForbidden, c.Via)
 		}
 		if r.Method == http.MethodPost || r.URL.Query().Has("p") || strings.Contains(path, "/exec/") || strings.Contains(path, "/write/") {
-			re.do, re.on = "jolokia request", path
+			re.do, re.on = "jolokia request", withoutArguments(path)
 		}
 		asRead := target{own.method, jolokiaPathOf(r)}
 		alsoRestricted = append(commandTargets(p, asRead, commands...), asRead)
@@ -153,6 +152,34 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request, commands []str
 		}
 	}
 	return re
+}
+
+// metricAttributes lists the attributes whose values the metrics have, by the keys of their MBean.
+var metricAttributes = []struct{ keys, names string }{
+	{"", "CurrentConnectionsCount TotalConnectionsCount TotalEnqueueCount TotalDequeueCount TotalConsumerCount TotalProducerCount " +
+		"TotalMessageCount TotalQueuesCount TotalTopicsCount MemoryPercentUsage MemoryLimit StorePercentUsage StoreLimit " +
+		"TempPercentUsage TempLimit JobSchedulerStorePercentUsage JobSchedulerStoreLimit"},
+	{"destinationType=,destinationName=", "Name QueueSize EnqueueCount DequeueCount DispatchCount InFlightCount ExpiredCount ConsumerCount ProducerCount " +
+		"MemoryPercentUsage MemoryLimit MemoryUsageByteCount StoreMessageSize AverageEnqueueTime MinEnqueueTime MaxEnqueueTime"},
+	{"destinationType=Topic,destinationName=,endpoint=Consumer,clientId=,consumerId=", "ClientId SubscriptionName DestinationName Active PendingQueueSize"},
+}
+
+// forbiddenMetric returns an attribute that the metrics have and the rules forbid, or "".
+func forbiddenMetric(rules *webaccess.Jolokia, perObject bool) string {
+	for _, bean := range metricAttributes {
+		for name := range strings.FieldsSeq(bean.names) {
+			if (perObject || bean.keys == "") && !rules.AllowsOnBroker("read", bean.keys, name) {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+// withoutArguments cuts a path of Jolokia after its operation or attribute, because the rest may contain a password.
+func withoutArguments(path string) string {
+	parts := strings.FieldsFunc(strings.TrimPrefix(path, jolokiaPath), func(r rune) bool { return r == '/' })
+	return strings.Join(append([]string{jolokiaPath}, parts[:min(len(parts), 3)]...), "/")
 }
 
 // jolokiaPathOf returns the path of a request as the agent reads it.

@@ -266,6 +266,11 @@ func TestJolokiaPolicy(t *testing.T) {
 		}
 	}
 
+	for mbean, attribute := range map[string]string{"endpoint=Consumer": "*", "destinationName=orders": "EnqueueCount"} {
+		restrictedBy(t, "", `<deny><mbean><name>org.apache.activemq:`+mbean+`,*</name><attribute>`+attribute+`</attribute></mbean></deny>`).expect(
+			by("root", "GET /metrics?per_object=true", 403), by("root", "GET /metrics", 200))
+	}
+
 	const version, origin = `{"type":"version"}`, "Origin: http://a.example.org"
 	restrictedBy(t, "", `<remote><host>127.0.0.1</host></remote><http><method>post</method></http><cors><allow-origin>*://*.example.org</allow-origin><strict-checking/></cors>`).expect(
 		exchange{user: "root", request: version, header: origin, want: 200}, by("root", version, 403),
@@ -275,6 +280,25 @@ func TestJolokiaPolicy(t *testing.T) {
 		exchange{user: "root", request: version, header: origin, from: "192.0.2.1", want: 403},
 		exchange{user: "root", request: "GET /metrics", from: "192.0.2.1", want: 403}, by("root", "GET /metrics", 200))
 }
+
+// A connection does not record its connector, so a rule for one connector covers all connections.
+func TestDenyForAConnectorCoversItsConnections(t *testing.T) {
+	const connectors = "org.apache.activemq:type=Broker,brokerName=localhost,connector=clientConnectors,connectorName=openwire"
+	s := restrictedBy(t, "", `<deny><mbean><name>org.apache.activemq:connectorName=payments,*</name><attribute>*</attribute></mbean></deny>`)
+	s.MoreConnectors = []console.Connector{{Name: "payments"}}
+	c, err := s.Broker.Connect(broker.ConnInfo{Protocol: "openwire+12", ClientID: "app"}, silentOutlet{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	s.expect(by("root", "GET /api/jolokia/read/"+connectors+",connectionViewType=clientId,connectionName=app/RemoteAddress", 403),
+		by("root", "GET /api/jolokia/read/"+connectors, 200))
+}
+
+type silentOutlet struct{}
+
+func (silentOutlet) Deliver(*broker.Delivery) {}
+func (silentOutlet) Close(error)              {}
 
 // ActiveMQ's web console has no page for these routes.
 func TestRoutesOfMBeansFollowJolokiasRules(t *testing.T) {
@@ -323,6 +347,14 @@ func TestDefaultLoginIsLocal(t *testing.T) {
 	}
 	if web.DefaultLoginWarning(nil, nil) == "" {
 		t.Error("got no warning although no users are configured")
+	}
+}
+
+func TestAuditOmitsTheArgumentsOfARefusedOperation(t *testing.T) {
+	s, operation := restrictedBy(t, mapping("/", "admin", "true", ""), ""), "/api/jolokia/exec/"+queueMBean+"/sendTextMessage"
+	s.expect(by("op", "GET "+operation+"/body/ann/secret", 403))
+	if all := s.Changes(); all[len(all)-1].On != operation {
+		t.Errorf("the audit log has %+v", all)
 	}
 }
 

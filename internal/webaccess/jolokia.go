@@ -42,10 +42,13 @@ type MBean struct {
 // A Key is one property of an object name.
 type Key struct{ Name, Value string }
 
-// anyValue represents a key whose value is unknown in the MBean name passed to [Jolokia.For]. The
+// BrokerDomain is the domain of the broker's MBeans.
+const BrokerDomain = "org.apache.activemq"
+
+// AnyValue represents a key whose value is unknown in the MBean name passed to [Jolokia.For]. The
 // resulting MBeanPolicy allows a request only if the policy allows it for every possible value of
 // that key.
-const anyValue = "\x00"
+const AnyValue = "\x00"
 
 // Digest identifies the rules other than <remote>. It is empty for a nil policy.
 func (j *Jolokia) Digest() string {
@@ -147,14 +150,14 @@ func (m *MBean) isPattern() bool {
 }
 
 // matches reports whether the pattern m matches a name. If the name has a key whose value is
-// anyValue, the parameter unknown decides whether that key matches.
+// AnyValue, the parameter unknown decides whether that key matches.
 func (m *MBean) matches(name *MBean, unknown bool) bool {
 	if len(m.Keys) > len(name.Keys) || len(m.Keys) < len(name.Keys) && !m.Open || !Glob(m.Domain, name.Domain) {
 		return false
 	}
 	return !slices.ContainsFunc(m.Keys, func(want Key) bool {
 		i := slices.IndexFunc(name.Keys, func(k Key) bool { return k.Name == want.Name })
-		if i >= 0 && name.Keys[i].Value == anyValue {
+		if i >= 0 && name.Keys[i].Value == AnyValue {
 			return want.Value != "*" && !unknown
 		}
 		return i < 0 || !Glob(want.Value, name.Keys[i].Value)
@@ -245,10 +248,10 @@ func Glob(pattern, text string) bool {
 // "destinationType=Queue,destinationName=". A key with an empty value stands for every possible
 // value.
 func (j *Jolokia) AllowsOnBroker(command, keys string, member ...string) bool {
-	name := MBean{Domain: "org.apache.activemq", Keys: []Key{{"type", "Broker"}, {"brokerName", anyValue}}}
+	name := MBean{Domain: BrokerDomain, Keys: []Key{{"type", "Broker"}, {"brokerName", AnyValue}}}
 	for pair := range strings.FieldsFuncSeq(keys, func(r rune) bool { return r == ',' }) {
 		key, value, _ := strings.Cut(pair, "=")
-		name.Keys = append(name.Keys, Key{key, cmp.Or(value, anyValue)})
+		name.Keys = append(name.Keys, Key{key, cmp.Or(value, AnyValue)})
 	}
 	p := j.For(name)
 	return p.Allows(command, member...)

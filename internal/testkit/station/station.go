@@ -25,6 +25,8 @@ type Station struct {
 	*solo.Node
 	Model *model.Model
 
+	MoreConnectors []console.Connector // listed in the status after the default one
+
 	mu struct {
 		sync.Mutex
 		slave   bool
@@ -92,6 +94,7 @@ func (s *Station) Status() console.Status {
 		Members:    []console.Member{{Seat: "node1:61619", Role: console.Master, Up: true, Position: 17}, {Seat: "node2:61619", Address: "node2:61619", Role: console.Slave, Up: true, Position: 16, Lag: 1, Edge: console.EdgeAccepting, Connections: 4}, {Seat: "node3:61619", SilentFor: 1500}},
 		Connectors: []console.Connector{{Name: "openwire", Address: "node1:61616", Open: true, Connections: 1}},
 		Bridges:    []console.Bridge{{Connector: "east", URL: "tcp://east:61616", Broker: "east", Connected: true, Forwarded: 7}, {Connector: "east", URL: "tcp://far:61616"}}}
+	st.Connectors = append(st.Connectors, s.MoreConnectors...)
 	if s.isSlave() {
 		st.Node, st.Role, st.Bridges = "node2:61619", console.Slave, nil
 	}
