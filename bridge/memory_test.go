@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
@@ -81,6 +82,9 @@ func TestLargeMessageUsesBudget(t *testing.T) {
 
 // A restore of the target can orphan the backlogs of any number of subscriptions, whose topics can have long names.
 func TestMemoryForOrphansIsBounded(t *testing.T) {
+	if !seed.Long() {
+		t.Skip("make test-store runs this")
+	}
 	const subscriptions, backlog, limit = 40, 20_000, 48 << 20
 	heap := func() int64 {
 		var m runtime.MemStats

@@ -98,8 +98,8 @@ func TestKeptObjectsShareOneLimit(t *testing.T) {
 			}
 			solo.Run(t, c.name, func(t *testing.T) {
 				n := solo.Start(t, broker.Config{Limits: broker.Limits{Budget: budget.New(3 << 20)}})
-				// accepted returns how many of 2,000 requests a new connection sends before its refusal.
-				accepted := func(requests ...func(int) []byte) (i int) {
+				// accepted returns how many requests a new connection sends before its refusal.
+				accepted := func(most int, requests ...func(int) []byte) (i int) {
 					server, client := connect()
 					ended := make(chan error, 1)
 					go func() { ended <- p.serve(t.Context(), server, n.Broker) }()
@@ -110,7 +110,7 @@ func TestKeptObjectsShareOneLimit(t *testing.T) {
 						}
 					}), client)
 					defer func() { client.Close(); <-ended }()
-					for input := c.login; i < 2000; i++ {
+					for input := c.login; i < most; i++ {
 						for _, request := range requests {
 							input = append(slices.Clip(input), request(i)...)
 						}
@@ -123,14 +123,14 @@ func TestKeptObjectsShareOneLimit(t *testing.T) {
 					}
 					return i
 				}
-				first := accepted(c.create)
+				first := accepted(2000, c.create)
 				if first < 10 || first == 2000 {
 					t.Fatalf("%d objects were accepted", first)
 				}
-				if again := accepted(c.create); again != first {
+				if again := accepted(2000, c.create); again != first {
 					t.Errorf("the next connection could create %d objects instead of %d", again, first)
 				}
-				if c.end != nil && accepted(c.create, c.end) < 2000 {
+				if c.end != nil && accepted(2*first, c.create, c.end) < 2*first {
 					t.Error("objects that have ended still count")
 				}
 			})

@@ -78,9 +78,10 @@ func TestWaitingRequestEndsWithItsClient(t *testing.T) {
 }
 
 func TestPipelinedRequestsAreAnswered(t *testing.T) {
-	for _, count := range []int{1, maxReadAhead/len(pipedReceive) + 100} {
+	padded := strings.TrimSuffix(pipedReceive, "\r\n") + "X-Padding: " + strings.Repeat("x", 1000) + "\r\n\r\n"
+	for _, count := range []int{1, maxReadAhead/len(padded) + 20} {
 		synctest.Test(t, func(t *testing.T) {
-			client, _ := pipeTo(t, pipedReceive, strings.Repeat(pipedReceive, count))
+			client, _ := pipeTo(t, pipedReceive, strings.Repeat(padded, count))
 			if response, err := io.ReadAll(client); strings.Count(string(response), "HTTP/1.1 204") != 1+count {
 				t.Errorf("%d further requests: got %d responses and %v", count, strings.Count(string(response), "HTTP/1.1"), err)
 			}
