@@ -123,7 +123,7 @@ func TestRefusedUnsubscribe(t *testing.T) {
 		p := open(t, address, "a")
 		p.join(0, "audit", wire.DurableUnsettled)
 		p.credit(0, 0, 1, false)
-		bc := must[*broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, sendOnlyClient{}))
+		bc := must[*broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, solo.Idle{}))
 		if err := bc.Send(&message.Message{Destination: message.Destination{Kind: message.Topic, Name: "prices"}, Format: message.Text, Body: []byte("1"), Persistent: true}, nil, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -141,16 +141,10 @@ func TestRefusedUnsubscribe(t *testing.T) {
 	})
 }
 
-// A sendOnlyClient is a broker.Outlet for a direct broker connection that only sends.
-type sendOnlyClient struct{}
-
-func (sendOnlyClient) Deliver(*broker.Delivery) {}
-func (sendOnlyClient) Close(error)              {}
-
 // trickle sends the numbers 0 to all-1 to queue q and keeps the queue nearly empty. It stays at
 // most ahead messages ahead of the reader of the returned channel.
 func trickle(t *testing.T, n *solo.Node, all, ahead int) <-chan int {
-	bc := must[*broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, sendOnlyClient{}))
+	bc := must[*broker.Conn](t)(n.Broker.Connect(broker.ConnInfo{}, solo.Idle{}))
 	sent := make(chan int, ahead)
 	var sending sync.WaitGroup
 	sending.Go(func() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -269,11 +270,6 @@ func TestSubscriberChangesTopic(t *testing.T) {
 	})
 }
 
-type discard struct{}
-
-func (discard) Deliver(*broker.Delivery) {}
-func (discard) Close(error)              {}
-
 // The far end of a duplex bridge in ActiveMQ 5.18.3 forgets an offline subscriber at a reconnect. It
 // stops forwarding when another one unsubscribes, and the second message is lost.
 func TestOfflineSubscriberOutlastsAnother(t *testing.T) {
@@ -299,7 +295,7 @@ func TestSharedSubscription(t *testing.T) {
 		l.up()
 		l.target.subscribe("marker", "a", wire.ConsumerInfo{})
 		l.source.awaitBridgeTopics("a")
-		conn, err := l.target.Broker.Connect(broker.ConnInfo{ClientID: "member"}, discard{})
+		conn, err := l.target.Broker.Connect(broker.ConnInfo{ClientID: "member"}, solo.Idle{})
 		if err != nil {
 			t.Fatal(err)
 		}

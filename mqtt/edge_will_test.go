@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
@@ -293,7 +294,7 @@ func TestBlockedWill(t *testing.T) {
 		if c.login(c.b, "device"); (time.Since(start) - 5*time.Second).Abs() > time.Second {
 			c.t.Errorf("the login took %s, want 5s", time.Since(start))
 		}
-		admin, err := c.Broker.Connect(broker.ConnInfo{}, noOutlet{})
+		admin, err := c.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 		if err != nil {
 			c.t.Fatal(err)
 		}

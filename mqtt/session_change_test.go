@@ -88,7 +88,7 @@ func TestRefusedUnsubscribeIsNotConfirmed(t *testing.T) {
 		for _, at := range []*solo.Edge{nil, c.a} {
 			p := c.login(at, "device", keepSession)
 			p.subscribe(1, "t")
-			other, err := c.Broker.Connect(broker.ConnInfo{}, noOutlet{})
+			other, err := c.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 			if err == nil {
 				_, err = other.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Queue, Name: other.QueuesWith(session.QueuePrefix("device"))[0]}})
 			}
@@ -307,7 +307,7 @@ func TestReplacementKeepsConcurrentMessages(t *testing.T) {
 			other.disconnect()
 			device := c.record(mqtt5(60))
 			device.request(subscribeWithID(7, wire.Filter{Topic: "t"}))
-			sender, err := c.Broker.Connect(broker.ConnInfo{}, noOutlet{})
+			sender, err := c.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 			check(err)
 			m := &message.Message{ID: "ID:a:1:1:1", Destination: topic, Persistent: true, Format: message.Bytes, Body: []byte("1")}
 			route := func() { check(sender.Send(m, nil, nil)) }
@@ -373,7 +373,7 @@ func TestCommitAfterReplacementSurvivesFailover(t *testing.T) {
 		}
 		device := c.login(nil, "device", keepSession)
 		device.subscribe(0, "t")
-		sender, err := c.Broker.Connect(broker.ConnInfo{}, noOutlet{})
+		sender, err := c.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 		check(err)
 		tx, err := sender.Begin()
 		check(err)

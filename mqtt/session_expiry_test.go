@@ -305,7 +305,7 @@ func TestMoveNeedsALastingSubscription(t *testing.T) {
 					device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 					device.wantEnd()
 				}
-				sender, err := n.Broker.Connect(broker.ConnInfo{}, noOutlet{})
+				sender, err := n.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 				if err == nil {
 					err = sender.Send(&message.Message{ID: "ID:a:1:1:1", Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true, Format: message.Bytes}, nil, nil)
 				}

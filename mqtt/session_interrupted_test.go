@@ -104,7 +104,7 @@ func TestDeletionOfSessionIsRetried(t *testing.T) {
 		p, _ := login(t, address, "device", mqtt5(60))
 		p.subscribe(1, "t")
 		p.disconnect()
-		other, err := n.Broker.Connect(broker.ConnInfo{}, noOutlet{})
+		other, err := n.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -207,18 +207,13 @@ func TestWillHasCurrentPermissions(t *testing.T) {
 	})
 }
 
-type noOutlet struct{}
-
-func (noOutlet) Deliver(*broker.Delivery) {}
-func (noOutlet) Close(error)              {}
-
 // TestSessionOwnerOnOtherProtocols checks that a user cannot bypass the ownership of an MQTT
 // session by connecting with another protocol.
 func TestSessionOwnerOnOtherProtocols(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		g := serveGuarded(t, Options{})
 		connect := func(user string) (*broker.Conn, error) {
-			return g.Broker.Connect(broker.ConnInfo{Protocol: "stomp", ClientID: "till", User: user, Password: "pw"}, noOutlet{})
+			return g.Broker.Connect(broker.ConnInfo{Protocol: "stomp", ClientID: "till", User: user, Password: "pw"}, solo.Idle{})
 		}
 		g.visit("ann", 60, 1, "sales/#")
 		if _, err := connect("eve"); broker.KindOf(err) != broker.KindSecurity {
@@ -300,7 +295,7 @@ func TestSessionLocksNobodyOut(t *testing.T) {
 		solo.Run(t, "group "+group, func(t *testing.T) {
 			g := serveGuarded(t, Options{})
 			subscribe := func(user, name, topic string) error {
-				c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: user, Password: "pw"}, noOutlet{})
+				c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: user, Password: "pw"}, solo.Idle{})
 				if err != nil {
 					return err
 				}
@@ -402,7 +397,7 @@ func TestDefaultStrategyIgnoresQueues(t *testing.T) {
 		ann.subscribe(1, "sales/x")
 		ann.Close()
 		synctest.Wait()
-		eve, err := c.Broker.Connect(broker.ConnInfo{User: "eve", Password: "pw"}, noOutlet{})
+		eve, err := c.Broker.Connect(broker.ConnInfo{User: "eve", Password: "pw"}, solo.Idle{})
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -426,7 +421,7 @@ func TestUnsubscribeCoversAllSubscriptionsOfAFilter(t *testing.T) {
 		var guard atomic.Pointer[access.Guard]
 		guard.Store(guardWith("sales"))
 		inCluster(t, name, broker.Config{Access: guard.Load}, func(c *cluster) {
-			ann, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till", User: "ann", Password: "pw", Protocol: "mqtt"}, noOutlet{})
+			ann, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till", User: "ann", Password: "pw", Protocol: "mqtt"}, solo.Idle{})
 			for qos := 1; qos <= 2 && err == nil; qos++ {
 				_, err = ann.Subscribe(broker.Spec{Destination: topicNamed("sales.x"), DurableName: qosNames[qos] + ":sales/x"})
 			}
@@ -469,7 +464,7 @@ func TestImportedBacklogSurvivesAnotherUser(t *testing.T) {
 				if early {
 					visit(mqtt5(60))
 				}
-				root, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till", User: "root", Password: "pw"}, noOutlet{})
+				root, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till", User: "root", Password: "pw"}, solo.Idle{})
 				if to := (strategy{virtual}).target("till", "sales/x", 1, true); err == nil {
 					_, err = root.Subscribe(broker.Spec{Destination: to.from, DurableName: to.durable})
 				}
@@ -495,7 +490,7 @@ func TestImportedBacklogSurvivesAnotherUser(t *testing.T) {
 // A migration omits the subscriptions with QoS 0, so the client must not take its session for complete.
 func TestImportedSessionIsNotReportedAsPresent(t *testing.T) {
 	inCluster(t, "durable", broker.Config{}, func(c *cluster) {
-		mover, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till"}, noOutlet{})
+		mover, err := c.Broker.Connect(broker.ConnInfo{ClientID: "till"}, solo.Idle{})
 		if to := (strategy{}).target("till", "sales/x", 1, true); err == nil {
 			_, err = mover.Subscribe(broker.Spec{Destination: to.from, DurableName: to.durable})
 		}
@@ -527,7 +522,7 @@ func TestImportedSessionGainsNoSubscriptionOfAnotherUser(t *testing.T) {
 				guard.Permissions.Entries = append(guard.Permissions.Entries, access.Entry{Kind: access.Queue, Pattern: "Consumer.*.VirtualTopic.eve.>", Read: none, Admin: none},
 					access.Entry{Kind: access.Topic, Pattern: "VirtualTopic.eve.>", Read: none})
 				for i, s := range [][2]string{{"root", "sales/x"}, {"bob", "sales/y"}, {"eve", "eve"}, {"eve", "eve"}, {"eve", "eve/#"}} {
-					c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: s[0], Password: "pw"}, noOutlet{})
+					c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: s[0], Password: "pw"}, solo.Idle{})
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -553,7 +548,7 @@ func TestClientIDOfEveryKindOfSessionIsProtected(t *testing.T) {
 				g.visit("ann", 60, 1, filter)
 				for _, user := range []string{"eve", "bob"} {
 					synctest.Wait()
-					c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: user, Password: "pw"}, noOutlet{})
+					c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: user, Password: "pw"}, solo.Idle{})
 					if (err != nil) != (user == "eve") {
 						t.Errorf("the login of %s has the error %v", user, err)
 					}

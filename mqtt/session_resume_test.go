@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -17,7 +18,7 @@ func withPriorities(t *testing.T, test func(c *cluster, send func(i int, priorit
 	var cfg broker.Config
 	cfg.Policies.Entries = []broker.Entry{{Kind: message.Topic, Pattern: "t", Policy: policy}}
 	inCluster(t, "master", cfg, func(c *cluster) {
-		sender, err := c.Broker.Connect(broker.ConnInfo{}, noOutlet{})
+		sender, err := c.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -118,7 +119,7 @@ func TestLatePubrecDuplicatesNothing(t *testing.T) {
 		low := p.receive("t", "0").ID
 		synctest.Wait()
 		c.a.LoseAnswers()
-		next, err := c.Broker.Connect(broker.ConnInfo{ClientID: "device", Steal: true}, noOutlet{})
+		next, err := c.Broker.Connect(broker.ConnInfo{ClientID: "device", Steal: true}, solo.Idle{})
 		if err != nil {
 			c.t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/session"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
@@ -157,7 +158,7 @@ func TestBacklogKeepsItsPacketIDsAcrossStrategies(t *testing.T) {
 // An imported session has no notes, so its first login chooses the range of packet identifiers.
 func TestImportedBacklogKeepsItsPacketIDsWithVirtualTopics(t *testing.T) {
 	inCluster(t, "", broker.Config{}, func(c *cluster) {
-		importer, err := c.Broker.Connect(broker.ConnInfo{ClientID: "device"}, noOutlet{})
+		importer, err := c.Broker.Connect(broker.ConnInfo{ClientID: "device"}, solo.Idle{})
 		if to := (strategy{}).target("device", "t", 2, true); err == nil {
 			_, err = importer.Subscribe(broker.Spec{Destination: to.from, DurableName: to.durable})
 		}

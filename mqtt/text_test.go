@@ -96,7 +96,7 @@ func TestCommaInNames(t *testing.T) {
 func TestStoredSubscriptionWithComma(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		s := newFixture(t, wire.V311, Options{})
-		c, err := s.Broker.Connect(broker.ConnInfo{ClientID: "sub", Protocol: "mqtt"}, noOutlet{})
+		c, err := s.Broker.Connect(broker.ConnInfo{ClientID: "sub", Protocol: "mqtt"}, solo.Idle{})
 		if err == nil {
 			_, err = c.Subscribe(broker.Spec{Destination: topicNamed("a,b"), DurableName: "AT_LEAST_ONCE:a,b"})
 		}

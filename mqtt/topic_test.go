@@ -22,7 +22,7 @@ func TestReservedTopicInAListHidesNoOther(t *testing.T) {
 			n, address := serve(t, broker.Config{}, Options{VirtualTopics: true})
 			device, _ := login(t, address, "device", mqtt5(60))
 			device.subscribe(1, filter)
-			sender, err := n.Broker.Connect(broker.ConnInfo{}, noOutlet{})
+			sender, err := n.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 			if err == nil {
 				err = sender.Send(&message.Message{ID: "ID:a:1:1:1", Destination: message.Topics("VirtualTopic.$a,VirtualTopic.b"), Persistent: true, Format: message.Bytes, Body: []byte("m")}, nil, nil)
 			}

@@ -74,17 +74,12 @@ func TestNetworkWithLogins(t *testing.T) {
 	})
 }
 
-type idleConsumer struct{}
-
-func (idleConsumer) Deliver(*broker.Delivery) {}
-func (idleConsumer) Close(error)              {}
-
 // The broker has no connector. Another broker has removed its duplex connector.
 func TestUnreadBacklogOfABridgeIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, topic := solo.Start(t, broker.Config{}).Broker, message.Destination{Kind: message.Topic, Name: "t"}
 		for id, name := range map[string]string{"removed": "NC-DS_a_t", "connected": "NC-DS_b_t", "application": "s"} {
-			conn, err := b.Connect(broker.ConnInfo{ClientID: id}, idleConsumer{})
+			conn, err := b.Connect(broker.ConnInfo{ClientID: id}, solo.Idle{})
 			if err != nil {
 				t.Fatal(err)
 			}

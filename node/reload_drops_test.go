@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -50,7 +51,7 @@ func TestDropsCountPreparedSends(t *testing.T) {
 	}
 	b, err := all[0].masterBroker()
 	must(err)
-	c, err := b.Connect(broker.ConnInfo{Trusted: true}, idleOutlet{})
+	c, err := b.Connect(broker.ConnInfo{Trusted: true}, solo.Idle{})
 	must(err)
 	defer c.Close()
 	xid, done := store.Xid{Format: 1, Global: "g"}, make(chan error, 1)

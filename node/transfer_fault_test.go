@@ -119,15 +119,10 @@ func (unreadableStore) Load(store.QueueID, store.Pos, int, int) ([]store.Stored,
 	return nil, store.ErrCorrupt
 }
 
-type idleOutlet struct{}
-
-func (idleOutlet) Deliver(*broker.Delivery) {}
-func (idleOutlet) Close(error)              {}
-
 func TestUnreadableNotesDoNotHoldUpATransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		connect := func(b *broker.Broker) *broker.Conn {
-			c, err := b.Connect(broker.ConnInfo{ClientID: "c"}, idleOutlet{})
+			c, err := b.Connect(broker.ConnInfo{ClientID: "c"}, solo.Idle{})
 			if err != nil {
 				t.Fatal(err)
 			}

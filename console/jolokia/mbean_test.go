@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/jolokia"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/internal/testkit/station"
 	"github.com/quorate/quorate/internal/webaccess"
 	"github.com/quorate/quorate/message"
@@ -191,7 +192,7 @@ func TestPatternChangesNothing(t *testing.T) {
 func TestRemoveDestinationInUse(t *testing.T) {
 	s, ask := open(t)
 	s.Send(t, "orders", "hello")
-	c, err := s.Broker.Connect(broker.ConnInfo{}, idleClient{})
+	c, err := s.Broker.Connect(broker.ConnInfo{}, solo.Idle{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -221,12 +222,6 @@ func TestRemoveDestinationInUse(t *testing.T) {
 		t.Errorf("the queue has %v", value)
 	}
 }
-
-// idleClient is a client that ignores deliveries.
-type idleClient struct{}
-
-func (idleClient) Deliver(*broker.Delivery) {}
-func (idleClient) Close(error)              {}
 
 // TestSubscribeAgain checks that creating a durable subscription is idempotent for every spelling
 // of the topic.
@@ -265,7 +260,7 @@ func TestMoveToSameQueue(t *testing.T) {
 func TestTemporaryQueueIsNotItsNamesake(t *testing.T) {
 	s, ask := open(t)
 	s.Send(t, "orders", "hello")
-	c, err := s.Broker.Connect(broker.ConnInfo{Protocol: "openwire"}, idleClient{})
+	c, err := s.Broker.Connect(broker.ConnInfo{Protocol: "openwire"}, solo.Idle{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/jolokia"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/internal/testkit/station"
 )
 
@@ -83,7 +84,7 @@ func TestOperationRefusesNameOfTwoSubscriptions(t *testing.T) {
 func TestStopRefusesNameOfTwoConnections(t *testing.T) {
 	s, get := open(t)
 	for i, id := range []string{"a:b", "a_b", "c:d"} {
-		c, err := s.Broker.Connect(broker.ConnInfo{Protocol: "test", ClientID: id, Remote: fmt.Sprint("host", i)}, idleClient{})
+		c, err := s.Broker.Connect(broker.ConnInfo{Protocol: "test", ClientID: id, Remote: fmt.Sprint("host", i)}, solo.Idle{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,21 +7,16 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/internal/testkit/station"
 )
-
-// idleClient is a client that ignores deliveries.
-type idleClient struct{}
-
-func (idleClient) Deliver(*broker.Delivery) {}
-func (idleClient) Close(error)              {}
 
 // TestDeployedNames checks that the alert rules and the dashboard use only metrics that a node
 // exports.
 func TestDeployedNames(t *testing.T) {
 	s := station.New(t, broker.Config{})
 	s.Send(t, "orders", "1")
-	if _, err := s.Broker.Connect(broker.ConnInfo{Protocol: "stomp+1.2"}, idleClient{}); err != nil {
+	if _, err := s.Broker.Connect(broker.ConnInfo{Protocol: "stomp+1.2"}, solo.Idle{}); err != nil {
 		t.Fatal(err)
 	}
 	subscribe(t, s)

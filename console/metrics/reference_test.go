@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/internal/testkit/station"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -111,7 +112,7 @@ func activeMaster(t *testing.T) *station.Station {
 		}
 	}
 	s := station.New(t, broker.Config{})
-	_, err := s.Broker.Connect(broker.ConnInfo{Protocol: "stomp+1.2"}, discardOutlet{})
+	_, err := s.Broker.Connect(broker.ConnInfo{Protocol: "stomp+1.2"}, solo.Idle{})
 	must(err)
 	s.Send(t, "orders", "1")
 	must(s.Broker.Purge(t.Context(), "orders"))
@@ -133,12 +134,6 @@ func reasonSeries(s *station.Station) string {
 	}
 	return p.String()
 }
-
-// discardOutlet is a client that ignores deliveries.
-type discardOutlet struct{}
-
-func (discardOutlet) Deliver(*broker.Delivery) {}
-func (discardOutlet) Close(error)              {}
 
 // A standbyNode reports that it replicates from another cluster.
 type standbyNode struct{ model.Node }

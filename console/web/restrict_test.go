@@ -22,6 +22,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/web"
 	"github.com/quorate/quorate/internal/testkit/ca"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/internal/testkit/station"
 	"github.com/quorate/quorate/internal/webaccess"
 )
@@ -286,7 +287,7 @@ func TestDenyForAConnectorCoversItsConnections(t *testing.T) {
 	const connectors = "org.apache.activemq:type=Broker,brokerName=localhost,connector=clientConnectors,connectorName=openwire"
 	s := restrictedBy(t, "", `<deny><mbean><name>org.apache.activemq:connectorName=payments,*</name><attribute>*</attribute></mbean></deny>`)
 	s.MoreConnectors = []console.Connector{{Name: "payments"}}
-	c, err := s.Broker.Connect(broker.ConnInfo{Protocol: "openwire+12", ClientID: "app"}, silentOutlet{})
+	c, err := s.Broker.Connect(broker.ConnInfo{Protocol: "openwire+12", ClientID: "app"}, solo.Idle{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -294,11 +295,6 @@ func TestDenyForAConnectorCoversItsConnections(t *testing.T) {
 	s.expect(by("root", "GET /api/jolokia/read/"+connectors+",connectionViewType=clientId,connectionName=app/RemoteAddress", 403),
 		by("root", "GET /api/jolokia/read/"+connectors, 200))
 }
-
-type silentOutlet struct{}
-
-func (silentOutlet) Deliver(*broker.Delivery) {}
-func (silentOutlet) Close(error)              {}
 
 // ActiveMQ's web console has no page for these routes.
 func TestRoutesOfMBeansFollowJolokiasRules(t *testing.T) {

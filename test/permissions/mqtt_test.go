@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt"
 	"github.com/quorate/quorate/mqtt/wire"
@@ -147,7 +148,7 @@ func TestCleanStartIsRetriedAsItsOwnUser(t *testing.T) {
 	d.ask(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "shop/news", QoS: 1}}})
 	leave(d)
 	f.must(f.Broker.Create(f.context(), queue(prefix+"public.busy"))) // ann may not add a queue to root's session
-	c, err := f.Broker.Connect(broker.ConnInfo{User: "ann", Password: password}, discardOutlet{})
+	c, err := f.Broker.Connect(broker.ConnInfo{User: "ann", Password: password}, solo.Idle{})
 	f.must(err)
 	_, err = c.Subscribe(broker.Spec{Destination: queue(prefix + "public.busy")})
 	f.must(err)
@@ -175,11 +176,6 @@ func TestExchangeOfAnotherUser(t *testing.T) {
 	}
 }
 
-type discardOutlet struct{}
-
-func (discardOutlet) Deliver(*broker.Delivery) {}
-func (discardOutlet) Close(error)              {}
-
 // Any user can claim to be a bridge, and store a subscription under the client id of a session. ann may use only "public".
 func TestBridgeLeavesASessionAlone(t *testing.T) {
 	begin := func(t *testing.T, filter, bridgeUser string, spec broker.Spec) *fixture {
@@ -188,7 +184,7 @@ func TestBridgeLeavesASessionAlone(t *testing.T) {
 		d.ask(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: filter, QoS: 1}}})
 		d.ask(&wire.Disconnect{Kind: wire.TypeDisconnect})
 		f.await("the end of the connection", func() bool { return !f.Broker.HasClient("till") })
-		c, err := f.Broker.Connect(broker.ConnInfo{ClientID: "till", User: bridgeUser, Password: password, Via: "[x]"}, discardOutlet{})
+		c, err := f.Broker.Connect(broker.ConnInfo{ClientID: "till", User: bridgeUser, Password: password, Via: "[x]"}, solo.Idle{})
 		f.must(err)
 		defer c.Close()
 		_, err = c.Subscribe(spec)
@@ -197,7 +193,7 @@ func TestBridgeLeavesASessionAlone(t *testing.T) {
 	}
 	t.Run("the client id stays protected", func(t *testing.T) {
 		f := begin(t, "shop/news", "ann", broker.Spec{Destination: topic("public.news"), DurableName: "NC-DS_x"})
-		if c, err := f.Broker.Connect(broker.ConnInfo{ClientID: "till", User: "ann", Password: password}, discardOutlet{}); err == nil {
+		if c, err := f.Broker.Connect(broker.ConnInfo{ClientID: "till", User: "ann", Password: password}, solo.Idle{}); err == nil {
 			c.Close()
 			t.Error("ann can use the client id of a session that she may not read")
 		}

@@ -342,3 +342,12 @@ type faultConn struct {
 }
 
 func (c faultConn) Fault(err error) { c.faults <- err }
+
+// Idle is the broker.Outlet of a client that ignores its deliveries and its disconnection.
+type Idle struct{}
+
+// Deliver implements broker.Outlet.
+func (Idle) Deliver(*broker.Delivery) {}
+
+// Close implements broker.Outlet.
+func (Idle) Close(error) {}
