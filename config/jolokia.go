@@ -107,7 +107,7 @@ func (l *loader) jmxDomains() (domains []string) {
 		return nil
 	}
 	walk(l.root, func(e *element) {
-		text := e.attr("jmxDomainName")
+		text := cmp.Or(e.attr("jmxDomainName"), e.attr("JmxDomainName")) // Spring accepts both
 		if strings.EqualFold(e.attr("name"), "jmxDomainName") {
 			if text = e.attr("value"); len(e.children) > 0 {
 				text = trimmedText(e.children[0])

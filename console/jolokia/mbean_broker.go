@@ -201,26 +201,48 @@ func stringArg(v any) string {
 
 func createOp(kind message.Kind) func(*view, any, []any) (any, error) {
 	return func(v *view, _ any, args []any) (any, error) {
-		return nil, v.s.Create(v.ctx, message.Destination{Kind: kind, Name: stringArg(args[0])})
+		d, err := v.typed(message.Destination{Kind: kind, Name: stringArg(args[0])})
+		if err != nil {
+			return nil, err
+		}
+		return nil, v.s.Create(v.ctx, d)
 	}
+}
+
+// typed is model.Session.Typed without a change of kind, because the policy has allowed the operation for one kind.
+func (v *view) typed(d message.Destination) (message.Destination, error) {
+	named := v.s.Typed(d)
+	if named.Kind != d.Kind {
+		return d, illegalName("%q is not a %s: use the operation for a %s", d.Name, d.Kind, named.Kind)
+	}
+	return named, nil
+}
+
+func illegalName(format string, args ...any) error {
+	return &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf(format, args...), http.StatusBadRequest}
 }
 
 // deleteOp returns the operation that deletes a destination. Deleting a missing destination
 // succeeds, because cleanup scripts for ActiveMQ rely on that. A pattern or list is refused,
 // because success would hide that its destinations remain.
 func deleteOp(kind message.Kind) func(*view, any, []any) (any, error) {
-	return func(v *view, _ any, args []any) (any, error) {
-		d := message.Destination{Kind: kind, Name: stringArg(args[0])}
+	return func(v *view, _ any, args []any) (_ any, err error) {
+		d, separators := message.Destination{Kind: kind, Name: stringArg(args[0])}, ""
 		if v.b != nil {
-			if _, exists := v.b.Destination(d); !exists { // as createOp reads the name
-				d = v.s.Typed(d)
+			if _, exists := v.b.Destination(d); !exists {
+				if d, err = v.typed(d); err != nil {
+					return nil, err
+				}
 			}
+			separators = strings.ReplaceAll(v.b.PathSeparators(), ".", "")
 		}
-		err := v.s.Delete(v.ctx, d)
-		switch {
-		case broker.KindOf(err) == broker.KindInvalidDestination && (wildcard.IsPattern(d.Name) || d.Composite()):
-			err = &javaError{"java.lang.IllegalArgumentException", fmt.Sprintf("%q is a pattern or a list: remove each destination by its name", d.Name), http.StatusBadRequest}
-		case broker.KindOf(err) == broker.KindInvalidDestination && d.Name != "":
+		err = v.s.Delete(v.ctx, d)
+		switch missing := broker.KindOf(err) == broker.KindInvalidDestination; {
+		case missing && (wildcard.IsPattern(d.Name) || d.Composite()):
+			err = illegalName("%q is a pattern or a list: remove each destination by its name", d.Name)
+		case missing && strings.ContainsAny(d.Name, separators):
+			err = illegalName("%q has a path separator: write the name with dots, as the broker lists it", d.Name)
+		case missing && d.Name != "":
 			err = nil
 		case broker.KindOf(err) == broker.KindInUse:
 			err = v.resetInUse(d, err)

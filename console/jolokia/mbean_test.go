@@ -24,8 +24,12 @@ const bean = "org.apache.activemq:type=Broker,brokerName=localhost"
 
 // open returns a node and a function that sends a request to its Jolokia handler.
 func open(t *testing.T) (*station.Station, func(line string) (status int, value any)) {
+	return openWith(t, broker.Config{Name: "localhost"})
+}
+
+func openWith(t *testing.T, cfg broker.Config) (*station.Station, func(line string) (status int, value any)) {
 	t.Helper()
-	s := station.New(t, broker.Config{Name: "localhost"})
+	s := station.New(t, cfg)
 	server := httptest.NewServer(s.As(model.User{Name: "admin", Role: model.Admin}, jolokia.Handler()))
 	t.Cleanup(server.Close)
 	return s, func(line string) (int, any) {
@@ -206,7 +210,7 @@ func TestRemoveDestinationInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	for operation, want := range map[string]int{"removeQueue/orders": 200, "removeQueue/%20orders%20": 200, "removeTopic/prices": 200, "removeTopic/news": 409,
-		"removeQueue/missing": 200, "removeQueue/d.*": 400, "removeQueue/d.1,d.2": 400, "removeTopic/d.%3E": 400} {
+		"removeQueue/missing": 200, "removeTopic/queue:!/!/orders": 400, "addQueue/topic:!/!/t": 400, "removeQueue/d.*": 400, "removeQueue/d.1,d.2": 400, "removeTopic/d.%3E": 400} {
 		if status, _ := ask("/exec/" + bean + "/" + operation); status != want {
 			t.Errorf("%s: status %d, want %d", operation, status, want)
 		}
@@ -220,6 +224,14 @@ func TestRemoveDestinationInUse(t *testing.T) {
 	_, value := ask("/read/" + bean + ",destinationType=Queue,destinationName=orders/QueueSize,EnqueueCount,ConsumerCount")
 	if fmt.Sprint(value) != "map[ConsumerCount:1 EnqueueCount:0 QueueSize:0]" {
 		t.Errorf("the queue has %v", value)
+	}
+}
+
+func TestRemoveByAnUnconvertedNameFails(t *testing.T) {
+	_, ask := openWith(t, broker.Config{Name: "localhost", Virtual: broker.Virtual{PathSeparators: "/"}})
+	ask("/exec/" + bean + "/addQueue/a!/b")
+	if status, _ := ask("/exec/" + bean + "/removeQueue/a!/b"); status != 400 {
+		t.Errorf("status %d, although the queue a.b remains", status)
 	}
 }
 

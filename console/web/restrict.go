@@ -145,10 +145,10 @@ func (s *Server) restrictBy(p *webaccess.Policy, r *http.Request, commands []str
 		case !allowsAddress(p, r, t.path):
 			re.refusal = fmt.Errorf("the address list in jetty.xml does not allow %s", webaccess.ParseClient(r.RemoteAddr))
 		case (need.RequireTLS || p.RequireTLS) && s.cfg.Scheme != "https":
-			re.refusal = fmt.Errorf("jetty.xml requires HTTPS for %s", t.path)
+			re.refusal = fmt.Errorf("jetty.xml requires HTTPS for %s", withoutArguments(t.path))
 		}
 		if need.Forbidden {
-			re.policyError = fmt.Errorf("%w: jetty.xml forbids %s %s for all users", model.ErrForbidden, t.method, t.path)
+			re.policyError = fmt.Errorf("%w: jetty.xml forbids %s %s for all users", model.ErrForbidden, t.method, withoutArguments(t.path))
 		}
 	}
 	return re
@@ -178,8 +178,12 @@ func forbiddenMetric(rules *webaccess.Jolokia, perObject bool) string {
 
 // withoutArguments cuts a path of Jolokia after its operation or attribute, because the rest may contain a password.
 func withoutArguments(path string) string {
-	parts := strings.FieldsFunc(strings.TrimPrefix(path, jolokiaPath), func(r rune) bool { return r == '/' })
-	return strings.Join(append([]string{jolokiaPath}, parts[:min(len(parts), 3)]...), "/")
+	const kept = 5 // api, jolokia, the command, the MBean and its member
+	parts := strings.FieldsFunc(path, func(r rune) bool { return r == '/' })
+	if len(parts) <= kept || !strings.HasPrefix(path, jolokiaPath) {
+		return path
+	}
+	return "/" + strings.Join(parts[:kept], "/")
 }
 
 // jolokiaPathOf returns the path of a request as the agent reads it.

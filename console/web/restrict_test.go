@@ -347,10 +347,14 @@ func TestDefaultLoginIsLocal(t *testing.T) {
 }
 
 func TestAuditOmitsTheArgumentsOfARefusedOperation(t *testing.T) {
-	s, operation := restrictedBy(t, mapping("/", "admin", "true", ""), ""), "/api/jolokia/exec/"+queueMBean+"/sendTextMessage"
-	s.expect(by("op", "GET "+operation+"/body/ann/secret", 403))
-	if all := s.Changes(); all[len(all)-1].On != operation {
-		t.Errorf("the audit log has %+v", all)
+	for _, roles := range []string{"admin", ""} {
+		s := restrictedBy(t, mapping("/api/jolokia/exec/*", roles, "true", ""), "")
+		for _, path := range []string{"/api/jolokia/exec/", "/api/jolokia/?p=exec/"} {
+			s.expect(by("op", "GET "+path+queueMBean+"/sendTextMessage/body/ann/secret", 403))
+		}
+		if all := fmt.Sprintf("%+v", s.Changes()); strings.Contains(all, "secret") || !strings.Contains(all, "sendTextMessage") {
+			t.Errorf("the audit log has %s", all)
+		}
 	}
 }
 
