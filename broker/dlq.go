@@ -395,7 +395,7 @@ func (r *master) deadLetterDestination(p *DeadLetter, b *mailbox, from message.D
 		return to
 	}
 	limitsUsers := reg.resources.limit[resDestination].user != nil
-	if p.PerDurable && b.durable != nil || limitsUsers && (r.isDLQ(from) || !reg.has(from)) {
+	if p.PerDurable && b.durable != nil || limitsUsers && (r.rules().Policies.deadLetterTo(from) || !reg.has(from)) {
 		common := *p
 		common.PerDurable = false
 		return common.destinationFor(b, "Quorate.Overflow")
@@ -453,31 +453,36 @@ func (r *master) isDLQ(d message.Destination) bool {
 
 // isDLQ reports whether any policy sends dead letters to the named queue.
 func (ps *Policies) isDLQ(name string) bool {
+	return ps.deadLetterTo(message.Destination{Kind: message.Queue, Name: name})
+}
+
+// deadLetterTo reports whether any policy sends dead letters to a queue or topic.
+func (ps *Policies) deadLetterTo(d message.Destination) bool {
 	if ps.Default == nil {
 		p := DefaultPolicy()
-		if p.DeadLetter.usesQueue(name) {
+		if p.DeadLetter.uses(d) {
 			return true
 		}
-	} else if ps.Default.Policy.DeadLetter.usesQueue(name) {
+	} else if ps.Default.Policy.DeadLetter.uses(d) {
 		return true
 	}
 	for i := range ps.Entries {
-		if ps.Entries[i].Policy.DeadLetter.usesQueue(name) {
+		if ps.Entries[i].Policy.DeadLetter.uses(d) {
 			return true
 		}
 	}
 	return false
 }
 
-func (p *DeadLetter) usesQueue(queue string) bool {
-	switch p.Kind {
+func (p *DeadLetter) uses(d message.Destination) bool {
+	switch topic := d.Kind.IsTopic(); p.Kind {
 	case DeadLetterDiscard:
 		return false
 	case DeadLetterIndividual:
-		return !p.TopicForQueues && hasAffixes(queue, p.QueuePrefix, p.QueueSuffix) ||
-			!p.TopicForTopics && hasAffixes(queue, p.TopicPrefix, p.TopicSuffix)
+		return p.TopicForQueues == topic && hasAffixes(d.Name, p.QueuePrefix, p.QueueSuffix) ||
+			p.TopicForTopics == topic && hasAffixes(d.Name, p.TopicPrefix, p.TopicSuffix)
 	}
-	return queue == p.Queue
+	return d == message.Destination{Kind: message.Queue, Name: p.Queue}
 }
 
 // hasAffixes reports whether name has the prefix and the suffix. At least one of the two must be

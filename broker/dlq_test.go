@@ -637,6 +637,19 @@ func TestDeadLetterQueuesWithoutACountedSourceAreBounded(t *testing.T) {
 				synctest.Wait()
 			}
 		},
+		"dead letter topic": func(r *rig, o *client) {
+			sub := o.subscribe(Spec{Destination: topicNamed("DLT.>"), DurableName: "s"})
+			for i := range 5 {
+				d := topicNamed(fmt.Sprint("DLT.", i))
+				_, err := r.b.current().topic(createDLQOp, d)
+				r.must(err)
+				o.send(persistent(d, "x"), nil)
+			}
+			for range 5 {
+				sub.Reject(await(r.t, o.got), nil)
+				synctest.Wait()
+			}
+		},
 		"evicted topic": func(r *rig, o *client) {
 			sub := o.subscribe(Spec{Destination: topicNamed("t.>"), DurableName: "s"})
 			for i := range 20 {
@@ -653,6 +666,9 @@ func TestDeadLetterQueuesWithoutACountedSourceAreBounded(t *testing.T) {
 			r := newRig(t, func(c *Config) {
 				c.Limits.Quotas = &limits.Quotas{Destinations: 12, UserDestinations: limits.PerUser{Default: 2}}
 				c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.DeadLetter.Kind = DeadLetterIndividual })}
+				c.Policies.Entries = []Entry{{Pattern: "other", Policy: policyWith(func(p *Policy) {
+					p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.DeadLetter.QueuePrefix = DeadLetterIndividual, true, "DLT."
+				})}}
 			})
 			fail(r, r.connectAs(ConnInfo{User: "ann", ClientID: "ann"}))
 			r.must(r.connectAs(ConnInfo{User: "bob"}).c.Create(queueNamed("orders")))

@@ -573,7 +573,7 @@ func (ps *Policies) overflowFate(box *mailbox) string {
 // destroysOverflow reports whether the messages that OverflowDropOldest drops from d have no dead letter queue.
 func (p *Policy) destroysOverflow(d message.Destination) bool {
 	dl := &p.DeadLetter
-	return dl.Kind == DeadLetterDiscard || !dl.ProcessFailed || dl.usesQueue(d.Name)
+	return dl.Kind == DeadLetterDiscard || !dl.ProcessFailed || dl.uses(message.Destination{Kind: message.Queue, Name: d.Name})
 }
 
 // droppable returns the part of an excess that OverflowDropOldest may drop now. The excess of the

@@ -73,7 +73,7 @@ var broker = []Limit{
 	{Resource: "Connections", Scope: "user", Key: "usage.maxConnectionsPerUser",
 		Beyond: "The connection is refused."},
 	{Resource: "Destinations", Scope: "user", Key: "usage.maxDestinationsPerUser",
-		Beyond: "The request that needs a new destination is refused. A dead letter queue is never refused. Once half of the broker's destinations exist, a new individual one counts for the creator of its source. If that source is gone or is a dead letter queue, `Quorate.Overflow` replaces its name."},
+		Beyond: "The request that needs a new destination is refused. A dead letter queue is never refused. Once half of the broker's destinations exist, a new individual one counts for the creator of its source. If that source is gone or receives dead letters itself, `Quorate.Overflow` replaces its name."},
 	{Resource: "Consumers and durable subscriptions", Scope: "user", Key: "usage.maxSubscriptionsPerUser",
 		Beyond: "The subscription is refused."},
 	{Resource: "Temporary destinations", Scope: "connection", Source: "broker.maxTemps",
