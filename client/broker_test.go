@@ -237,6 +237,52 @@ func TestBrowser(t *testing.T) {
 	})
 }
 
+func TestBrowserDoesNotStartAgain(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		u.send("/queue/q", "a", "b", "c")
+		spec := client.Spec{Destination: "/queue/q", Browse: true, Prefetch: 1}
+		begun, unread := u.subscribe(spec), u.subscribe(spec)
+		u.receive(begun, "a")
+		h.Cut()
+		u.send("/queue/other", "the client is connected again")
+		if d, err := begun.Receive(u.ctx); !errors.Is(err, client.ErrLost) {
+			t.Errorf("received %v, %v", d, err)
+		}
+		u.receive(unread, "a", "b", "c")
+	})
+}
+
+func TestRefusedCommitReturnsItsInput(t *testing.T) {
+	for _, scheme := range []string{"stomp", "tcp"} {
+		cfg, p := broker.Config{Limits: broker.Limits{SendTimeout: -1}}, broker.DefaultPolicy()
+		p.QueueMessages = 1
+		cfg.Policies.Entries = []broker.Entry{{Pattern: "out", Policy: p}}
+		u := openWith(t, cfg).dial(t, scheme, client.Options{})
+		u.send("/queue/out", "full")
+		u.send("/queue/in", "a", "b")
+		s := u.subscribe(client.Spec{Destination: "/queue/in", Cumulative: true})
+		tx, err := u.Begin(u.ctx)
+		u.must(err)
+		u.must(tx.Ack(u.receive(s, "a")[0]))
+		u.must(tx.Send(&client.Message{Destination: "/queue/out", Persistent: true}))
+		if tx.Commit(u.ctx) == nil {
+			t.Fatalf("%s: the commit has succeeded", scheme)
+		}
+		u.send("/queue/other", "the client is connected again")
+		u.receive(s, "a+")
+	}
+}
+
+func TestTemporaryQueueIsCreatedAgainAtTheLogin(t *testing.T) {
+	h := open(t)
+	u, server := h.dial(t, "tcp", client.Options{}), h.dial(t, "tcp", client.Options{})
+	u.must(u.Send(u.ctx, &client.Message{Destination: "/queue/requests", Persistent: true, Headers: []frame.Header{{Name: "reply-to", Value: "/temp-queue/answers"}}}))
+	h.Cut()
+	u.send("/queue/other", "the client is connected again")
+	server.send(server.receive(server.subscribe(client.Spec{Destination: "/queue/requests"}), "?")[0].Header("reply-to"), "!")
+	u.receive(u.subscribe(client.Spec{Destination: "/temp-queue/answers"}), "!")
+}
+
 // TestDurableSubscription checks that a durable subscription stores messages while it has no
 // consumer.
 func TestDurableSubscription(t *testing.T) {

@@ -40,6 +40,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -265,6 +266,7 @@ func (c *Client) deactivate(l *connection) {
 	c.mu.Lock()
 	c.mu.conn, c.mu.connected = nil, make(chan struct{})
 	c.mu.stats.Address = ""
+	c.mu.subs = slices.DeleteFunc(c.mu.subs, (*Subscription).endIfBrowsing)
 	waiting := l.takePending()
 	refused := c.identifyRefused(l)
 	close(l.lost)

@@ -3,6 +3,7 @@ package client
 import (
 	"crypto/rand"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -28,6 +29,7 @@ type openwire struct {
 	producer, txProducer *wire.ProducerID // for messages outside and inside transactions
 	txSequence           atomic.Int64     // last sequence number of txProducer
 	lastDestination      atomic.Pointer[cachedDestination]
+	temps                sync.Map // the temporary destinations of all connections so far; the keys are wire.Destination
 }
 
 // A cachedDestination is the most recently parsed destination, which the next message usually

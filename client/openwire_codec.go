@@ -35,6 +35,11 @@ func (p *openwire) login(l *connection) (codec, error) {
 		return nil, err
 	}
 	p.reconnect.Store(true)
+	for d := range p.temps.Range { // after a planned transfer, the broker keeps only those that the client creates again
+		if err := l.write(d); err != nil {
+			return nil, err
+		}
+	}
 	return c, c.writeNow(&wire.SessionInfo{SessionID: p.session}, &wire.ProducerInfo{ProducerID: p.producer}, &wire.ProducerInfo{ProducerID: p.txProducer})
 }
 
@@ -111,6 +116,8 @@ func (c *openwireCodec) append(b []byte, p packet) (_ []byte, err error) {
 		if err == nil {
 			b, err = c.encoder.Append(b, p)
 		}
+	case wire.Destination:
+		b, err = c.createTemps(b, &p)
 	case []wire.Command:
 		for _, one := range p {
 			if b, err = c.encoder.Append(b, one); err != nil {
@@ -124,7 +131,6 @@ func (c *openwireCodec) append(b []byte, p packet) (_ []byte, err error) {
 }
 
 // createTemps creates the client's temporary destinations before their first use on a connection.
-// The broker deletes them whenever a connection ends.
 func (c *openwireCodec) createTemps(b []byte, all ...*wire.Destination) ([]byte, error) {
 	for _, d := range all {
 		if d == nil || !strings.Contains(d.Name, c.protocol.connection.Value) {
@@ -135,6 +141,7 @@ func (c *openwireCodec) createTemps(b []byte, all ...*wire.Destination) ([]byte,
 				continue
 			}
 			c.temps[one] = struct{}{}
+			c.protocol.temps.Store(one, nil)
 			// The response is ignored. Without one, a refusal would end each connection that repeats the request.
 			create := &wire.DestinationInfo{Head: wire.Head{ResponseRequired: true}, ConnectionID: c.protocol.connection, Destination: &one}
 			var err error

@@ -32,12 +32,7 @@ func (c *Client) Send(ctx context.Context, m *Message) error {
 	if err := c.SendAsync(ctx, m, func(err error) { result <- err }); err != nil {
 		return err
 	}
-	select {
-	case err := <-result:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return await(ctx, result)
 }
 
 // SendAsync sends a message without waiting for the confirmation. It blocks only while

@@ -28,6 +28,7 @@ type Spec struct {
 }
 
 // A Subscription receives messages from a destination. The client restores it after each reconnect.
+// A browser that has returned a message would start again, so it ends with [ErrLost] instead.
 type Subscription struct {
 	c      *Client
 	number int
@@ -136,6 +137,17 @@ func (c *Client) handleResubscribe(s *Subscription, err error) {
 		c.dropSubscription(s)
 		s.end(fmt.Errorf("restore the subscription: %w", err))
 	}
+}
+
+// endIfBrowsing ends a browser that has returned a message, and reports whether it did. Its connection is broken.
+func (s *Subscription) endIfBrowsing() bool {
+	s.mu.Lock()
+	begun := s.spec.Browse && s.mu.last != nil
+	s.mu.Unlock()
+	if begun {
+		s.end(fmt.Errorf("browse %s: %w", s.spec.Destination, ErrLost))
+	}
+	return begun
 }
 
 // dropSubscription unregisters a subscription. It returns the connection on which the subscription
@@ -290,6 +302,10 @@ func (l *connection) call(ctx context.Context, p func(receipt) packet) error {
 	if err := l.callAsync(p, func(err error) { result <- err }); err != nil {
 		return err
 	}
+	return await(ctx, result)
+}
+
+func await(ctx context.Context, result <-chan error) error {
 	select {
 	case err := <-result:
 		return err

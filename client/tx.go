@@ -17,6 +17,8 @@ type Tx struct {
 	conn   *connection
 	number receipt
 	ended  atomic.Bool // release 0.3 would confirm a further commit, even after a rollback
+
+	redeliver atomic.Bool // a refused commit must end the connection; see Commit
 }
 
 // Begin starts a transaction. It waits while the client is disconnected.
@@ -61,6 +63,9 @@ func (tx *Tx) Ack(d *Delivery) error {
 	if d.browsed || d.End {
 		return nil
 	}
+	if d.sub.spec.Cumulative || tx.c.target.MaxAttempts != 0 {
+		tx.redeliver.Store(true)
+	}
 	err := tx.write(settlement{d.sub, tx.c.protocol.settle(d, false, tx, 0)})
 	if err != nil && !errors.Is(err, ErrLost) && !tx.ended.Swap(true) { // a commit would keep the sends, although d is back in its queue
 		_ = tx.conn.write(tx.c.protocol.transact(tx, abort, 0)) // a lost connection aborts it too
@@ -71,11 +76,16 @@ func (tx *Tx) Ack(d *Delivery) error {
 // Commit commits the transaction atomically and waits for the broker's confirmation. After
 // [ErrLost] or a [*ServerError] the transaction was not committed. After [ErrUnknown] it may or may
 // not have been committed.
+//
+// If the broker refuses a transaction with acknowledgements, the client reconnects, and the broker redelivers
+// those messages. Without a failover: URL, an OpenWire client keeps its connection and holds them as after Abort,
+// unless their subscription is cumulative.
 func (tx *Tx) Commit(ctx context.Context) error {
 	return tx.end(ctx, commit)
 }
 
-// Abort rolls the transaction back.
+// Abort rolls the transaction back. The broker does not redeliver its acknowledged messages. The client holds them
+// until it acknowledges or rejects them, unsubscribes or disconnects. A cumulative acknowledgement includes them.
 func (tx *Tx) Abort(ctx context.Context) error {
 	return tx.end(ctx, abort)
 }
@@ -84,5 +94,15 @@ func (tx *Tx) end(ctx context.Context, s step) error {
 	if tx.ended.Swap(true) {
 		return errTxEnded
 	}
-	return tx.conn.call(ctx, func(r receipt) packet { return tx.c.protocol.transact(tx, s, r) })
+	result := make(chan error, 1)
+	err := tx.conn.callAsync(func(r receipt) packet { return tx.c.protocol.transact(tx, s, r) }, func(err error) {
+		if _, refused := errors.AsType[*ServerError](err); refused && tx.redeliver.Load() { // even if ctx is done
+			tx.conn.fail(err)
+		}
+		result <- err
+	})
+	if err != nil {
+		return err
+	}
+	return await(ctx, result)
 }
