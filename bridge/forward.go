@@ -78,7 +78,7 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	if p == nil {
 		return // the message returns to the source
 	}
-	f.awaitMirror(in.Message.ReplyTo)
+	f.awaitMirrors(in.Message.ReplyTo)
 	p.wildcard = sentToWildcard(in, p.subscribed)
 	var via *peer.Peer
 	var err error

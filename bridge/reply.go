@@ -80,9 +80,20 @@ func (f *flow) mirrorComes(d wire.Destination) bool {
 	return f.near.FetchesReplies != nil && f.near.FetchesReplies(f.toID.Value, destination(&d))
 }
 
+// awaitMirrors calls awaitMirror for each part of a reply address, which may be nil.
+func (f *flow) awaitMirrors(replyTo *wire.Destination) {
+	if replyTo == nil {
+		return
+	}
+	parts, _ := destination(replyTo).Split() // no reply can reach a malformed list
+	for _, one := range parts {
+		f.awaitMirror(new(protocolDestination(one)))
+	}
+}
+
 // awaitMirror delays a request until its temporary reply address is mirrored at the target.
 func (f *flow) awaitMirror(d *wire.Destination) {
-	if d == nil || !destination(d).Kind.IsTemp() || f.canAnswer(*d) || f.lacksAdvisories() {
+	if !destination(d).Kind.IsTemp() || f.canAnswer(*d) || f.lacksAdvisories() {
 		return
 	}
 	next := &f.nextWait

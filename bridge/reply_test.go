@@ -338,8 +338,8 @@ func TestRequestFromActiveMQWaitsForItsAdvisory(t *testing.T) {
 			defer f.mu.Unlock()
 			f.noteReplyAddress(&wire.DestinationInfo{Destination: mirror})
 		})
-		if f.awaitMirror(mirror); !f.canAnswer(*mirror) {
-			t.Error("the request has overtaken its reply address")
+		if f.awaitMirrors(&wire.Destination{Kind: wire.TypeQueue, Name: "log,temp-queue://" + mirror.Name}); !f.canAnswer(*mirror) {
+			t.Error("the request has overtaken a part of its reply address")
 		}
 	})
 }
