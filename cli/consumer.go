@@ -235,12 +235,15 @@ func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subsc
 // message as soon as the client reconnects, and settle acknowledges it again. After one second
 // without a delivery, the remaining acknowledgements count as confirmed.
 func (r *consumer) settle(ctx context.Context, c *client.Client, sub *client.Subscription, acks *ackTracker) error {
-	for acks.wait() > 0 {
+	for began := time.Now(); acks.wait() > 0; {
 		d, err := r.next(ctx, sub, time.Second)
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, context.DeadlineExceeded) && c.Stats().Address == "":
+			if r.timeout > 0 && time.Since(began) >= r.timeout {
+				return nil
+			}
 			continue // the client is disconnected, so the absence of a redelivery proves nothing
 		case errors.Is(err, context.DeadlineExceeded):
 			acks.assumeConfirmed()

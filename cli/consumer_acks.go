@@ -62,7 +62,9 @@ func (b *ackTracker) flush() {
 // earlier connection, none is acknowledged.
 func (b *ackTracker) ackInTransaction(all []*client.Delivery) {
 	ctx := context.Background() // no timeout is needed, because the calls return when the connection closes
-	tx, err := b.client.Begin(ctx)
+	atOnce, cancel := context.WithCancel(ctx)
+	cancel() // Begin must not wait for the next connection, which could not acknowledge these messages
+	tx, err := b.client.Begin(atOnce)
 	for _, d := range all {
 		if err == nil {
 			err = tx.Ack(d)

@@ -190,6 +190,9 @@ func messageSendCommand() *cobra.Command {
 			if !ok {
 				return usageError{fmt.Errorf("--property %s: expected name=value", p)}
 			}
+			if !utf8.ValidString(p) { // JSON would replace the invalid bytes
+				return usagef("--property %q: must be UTF-8", p)
+			}
 			m.Properties[n] = v
 		}
 		if len(args) > 1 {

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -122,7 +123,7 @@ func (p *producer) message() (*client.Message, error) {
 		text = strings.Repeat(lorem, p.textSize/len(lorem)+1)[:p.textSize]
 	}
 	if text != "" || p.empty || p.payloadURL != "" {
-		m.Body, m.Text = []byte(text), true
+		m.Body, m.Text = []byte(text), utf8.ValidString(text) // OpenWire would replace the invalid bytes of a text
 	}
 	if p.group != "" {
 		m.Headers = append(m.Headers, frame.Header{Name: "JMSXGroupID", Value: p.group})
@@ -146,6 +147,12 @@ func (p *producer) send(ctx context.Context, n int, m *client.Message) error {
 	}
 	o := p.options(n + 1)
 	o.Window = p.window
+	s := &sender{producer: p, number: n + 1, pacer: drill.NewPacer(p.rate / float64(p.threads)), message: m}
+	report := o.Changed
+	o.Changed = func(e client.Event) {
+		s.noteRefusal(e.Err)
+		report(e)
+	}
 	c, err := client.Dial(ctx, p.url, o)
 	if err != nil {
 		return unlessStopped(ctx, fmt.Errorf("connection %d: %w", n+1, err))
@@ -154,8 +161,7 @@ func (p *producer) send(ctx context.Context, n int, m *client.Message) error {
 	p.mu.Lock()
 	p.clients = append(p.clients, c)
 	p.mu.Unlock()
-	s := &sender{producer: p, client: c, number: n + 1, pacer: drill.NewPacer(p.rate / float64(p.threads)), message: m}
-	if p.batch > 0 {
+	if s.client = c; p.batch > 0 {
 		return unlessStopped(ctx, s.transactions(ctx, share))
 	}
 	return s.stream(ctx, share)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/client"
@@ -21,6 +22,20 @@ type sender struct {
 	pacer   *drill.Pacer
 	message *client.Message
 	paced   time.Duration // how long the current transaction has waited for its messages to become due
+
+	refusals atomic.Int32                       // connections that the broker has ended with an error during the current batch
+	refusal  atomic.Pointer[client.ServerError] // the last such error
+}
+
+// maxRefusals ends the attempts for one batch. STOMP reports a refused send of a transaction and a stopping broker alike.
+const maxRefusals = 3
+
+// noteRefusal counts the cause of a lost connection, if it is the broker's error.
+func (s *sender) noteRefusal(cause error) {
+	if refusal, ok := errors.AsType[*client.ServerError](cause); ok {
+		s.refusal.Store(refusal)
+		s.refusals.Add(1)
+	}
 }
 
 // numbered returns the i-th message.
@@ -74,8 +89,11 @@ func (s *sender) transactions(ctx context.Context, share int) error {
 			n = min(n, share-from+1)
 		}
 		began, err := time.Now(), client.ErrLost
+		s.refusals.Store(0)
 		for s.paced = 0; errors.Is(err, client.ErrLost); { // the transaction had no effect, so it can be retried
-			err = s.transaction(ctx, from, n)
+			if err = s.transaction(ctx, from, n); errors.Is(err, client.ErrLost) && s.refusals.Load() >= maxRefusals {
+				err = s.refusal.Load()
+			}
 		}
 		s.mu.Lock()
 		s.longestCommit = max(s.longestCommit, time.Since(began)-s.paced)

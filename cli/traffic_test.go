@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -190,6 +191,51 @@ func TestEmptyPayloadFile(t *testing.T) {
 	m, err := (&producer{traffic: &traffic{}, size: 3, payloadURL: os.DevNull}).message()
 	if err != nil || len(m.Body) != 0 || !m.Text {
 		t.Errorf("got %+v, %v; want an empty text", m, err)
+	}
+}
+
+func TestPayloadInAnotherEncodingIsSentAsBytes(t *testing.T) {
+	m, err := (&producer{traffic: &traffic{}, text: "caf\xe9"}).message()
+	if err != nil || string(m.Body) != "caf\xe9" || m.Text {
+		t.Errorf("got %+v, %v; want unchanged bytes", m, err)
+	}
+}
+
+func TestProducerGivesUpARefusedBatch(t *testing.T) {
+	n := solo.Start(t, broker.Config{})
+	url := "failover:(stomp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = stomp.Serve(ctx, c, n.Broker, stomp.Options{}) }) + ")"
+	output, code := runHere(t, "producer", "--brokerUrl", url, "--destination", "/remote-temp-queue/gone,/queue/a",
+		"--count", "2", "--transactionBatchSize", "2", "--sleep", "100")
+	if code != 1 {
+		t.Errorf("exit code %d: %s", code, output)
+	}
+}
+
+func TestTransactedAcknowledgementDoesNotAwaitAReconnect(t *testing.T) {
+	n := solo.Start(t, broker.Config{})
+	var logins atomic.Int32
+	address := n.Serve(func(ctx context.Context, c net.Conn) {
+		if logins.Add(1) > 1 {
+			c.Close()
+			return
+		}
+		_ = openwire.Serve(ctx, c, n.Broker, openwire.Options{})
+	})
+	lost := make(chan struct{})
+	c, err := client.Dial(t.Context(), "failover:(tcp://"+address+")", client.Options{DialTimeout: time.Minute, Changed: func(e client.Event) {
+		if e.Err != nil {
+			close(lost)
+		}
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	n.Cut()
+	<-lost
+	acks := &ackTracker{confirmed: new(atomic.Uint64), unconfirmed: new(atomic.Uint64), batch: 1, client: c}
+	if acks.ack(&client.Delivery{}); acks.wait() != 1 {
+		t.Error("the acknowledgement counts as confirmed")
 	}
 }
 

@@ -54,9 +54,12 @@ type largeMessage struct {
 }
 
 func (m largeMessage) writeTo(w io.Writer) error {
-	marker, text, raw := rand.Text(), m.body.Text, m.body.Raw
-	if m.Body = (Body{Kind: m.body.Kind, Base64: marker}); text != "" {
-		m.Body, raw = Body{Kind: m.body.Kind, Text: marker}, nil
+	marker, text, raw := rand.Text(), m.body.Text, []byte(nil)
+	if m.Body = (Body{Kind: m.body.Kind}); text != "" {
+		m.Body.Text = marker
+	}
+	if needsBase64(m.body) {
+		m.Body.Base64, raw = marker, m.body.Raw
 	}
 	frame, err := json.Marshal(m.Message)
 	write := func(b []byte) {
@@ -72,6 +75,10 @@ func (m largeMessage) writeTo(w io.Writer) error {
 		}
 		quoted, _ := json.Marshal(part) // a string always encodes
 		write(quoted[1 : len(quoted)-1])
+	}
+	if between, rest, both := bytes.Cut(tail, []byte(marker)); both {
+		write(between)
+		tail = rest
 	}
 	for n := 0; len(raw) > 0 && err == nil; raw = raw[n:] {
 		n = min(len(raw), bodyPart)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
@@ -120,8 +121,8 @@ type Message struct {
 	Body          Body           `json:"body"`
 }
 
-// A Body is a message body. Text is in the field Text, and binary data is in Base64. In a list of
-// messages, long bodies are truncated.
+// A Body is a message body. Text is in the field Text, and binary data is in Base64. A text that is not UTF-8
+// has both. In a list of messages, long bodies are truncated.
 type Body struct {
 	Kind   string         `json:"kind"` // text, bytes, map, stream, object or none
 	Text   string         `json:"text,omitempty"`
@@ -195,6 +196,9 @@ func jsonValue(v any) any {
 	return fmt.Sprint(v)
 }
 
+// needsBase64 reports whether the text of a body is missing, or has replaced some bytes.
+func needsBase64(r model.Body) bool { return len(r.Raw) > 0 && (r.Text == "" || !utf8.Valid(r.Raw)) }
+
 func bodyOf(r model.Body, maxBytes int) Body {
 	b := Body{Kind: r.Kind, Text: r.Text}
 	switch {
@@ -202,10 +206,11 @@ func bodyOf(r model.Body, maxBytes int) Body {
 		b.Map = properties(r.Map)
 	case r.List != nil:
 		b.List = jsonValue(r.List).([]any)
-	case r.Text == "" && len(r.Raw) > 0:
+	case needsBase64(r):
 		raw := r.Raw[:min(len(r.Raw), maxBytes)]
 		b.Base64, b.Cut = base64.StdEncoding.EncodeToString(raw), len(raw) < len(r.Raw)
-	case len(r.Text) > maxBytes:
+	}
+	if len(r.Text) > maxBytes {
 		b.Text, b.Cut = strings.Clone(truncate(r.Text, maxBytes)), true // the clone lets the full text be garbage collected
 	}
 	return b
