@@ -241,12 +241,15 @@ func TestBrowserDoesNotStartAgain(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		u.send("/queue/q", "a", "b", "c")
 		spec := client.Spec{Destination: "/queue/q", Browse: true, Prefetch: 1}
-		begun, unread := u.subscribe(spec), u.subscribe(spec)
+		begun, ended, unread := u.subscribe(spec), u.subscribe(spec), u.subscribe(spec)
 		u.receive(begun, "a")
+		u.receive(ended, "a", "b", "c", "")
 		h.Cut()
 		u.send("/queue/other", "the client is connected again")
-		if d, err := begun.Receive(u.ctx); !errors.Is(err, client.ErrLost) {
-			t.Errorf("received %v, %v", d, err)
+		for _, s := range []*client.Subscription{begun, ended} {
+			if d, err := s.Receive(u.ctx); !errors.Is(err, client.ErrLost) {
+				t.Errorf("received %v, %v", d, err)
+			}
 		}
 		u.receive(unread, "a", "b", "c")
 	})
@@ -271,6 +274,22 @@ func TestRefusedCommitReturnsItsInput(t *testing.T) {
 		u.send("/queue/other", "the client is connected again")
 		u.receive(s, "a+")
 	}
+}
+
+func TestRefusedCommitKeepsAnOpenWireConnection(t *testing.T) {
+	u := open(t).dial(t, "tcp", client.Options{})
+	s := u.subscribe(client.Spec{Destination: "/temp-queue/in"})
+	u.send("/temp-queue/in", "a", "b")
+	d := u.receive(s, "a")[0]
+	tx, err := u.Begin(u.ctx)
+	u.must(err)
+	u.must(tx.Ack(d))
+	u.must(tx.Send(&client.Message{Destination: "/queue/out", Headers: []frame.Header{{Name: "AMQ_SCHEDULED_CRON", Value: "never"}}}))
+	if tx.Commit(u.ctx) == nil {
+		t.Fatal("the commit has succeeded")
+	}
+	u.must(d.Ack(u.ctx))
+	u.receive(s, "b")
 }
 
 func TestTemporaryQueueIsCreatedAgainAtTheLogin(t *testing.T) {

@@ -29,7 +29,29 @@ type openwire struct {
 	producer, txProducer *wire.ProducerID // for messages outside and inside transactions
 	txSequence           atomic.Int64     // last sequence number of txProducer
 	lastDestination      atomic.Pointer[cachedDestination]
-	temps                sync.Map // the temporary destinations of all connections so far; the keys are wire.Destination
+
+	temps struct {
+		sync.Mutex
+		recent []wire.Destination // created on the last connection; at most maxResumedTemps
+	}
+}
+
+// maxResumedTemps limits the temporary destinations that a login creates again. The client never deletes one, so
+// older ones could use up the broker's limit. A subscription creates its destination in any case.
+const maxResumedTemps = 1000
+
+func (p *openwire) noteTemp(d wire.Destination) {
+	p.temps.Lock()
+	defer p.temps.Unlock()
+	p.temps.recent = append(p.temps.recent[max(len(p.temps.recent)+1-maxResumedTemps, 0):], d)
+}
+
+// takeTemps returns and forgets the recent temporary destinations.
+func (p *openwire) takeTemps() (all []wire.Destination) {
+	p.temps.Lock()
+	defer p.temps.Unlock()
+	all, p.temps.recent = p.temps.recent, nil
+	return all
 }
 
 // A cachedDestination is the most recently parsed destination, which the next message usually

@@ -35,7 +35,7 @@ func (p *openwire) login(l *connection) (codec, error) {
 		return nil, err
 	}
 	p.reconnect.Store(true)
-	for d := range p.temps.Range { // after a planned transfer, the broker keeps only those that the client creates again
+	for _, d := range p.takeTemps() { // after a planned transfer, the broker keeps only those that the client creates again
 		if err := l.write(d); err != nil {
 			return nil, err
 		}
@@ -141,7 +141,7 @@ func (c *openwireCodec) createTemps(b []byte, all ...*wire.Destination) ([]byte,
 				continue
 			}
 			c.temps[one] = struct{}{}
-			c.protocol.temps.Store(one, nil)
+			c.protocol.noteTemp(one)
 			// The response is ignored. Without one, a refusal would end each connection that repeats the request.
 			create := &wire.DestinationInfo{Head: wire.Head{ResponseRequired: true}, ConnectionID: c.protocol.connection, Destination: &one}
 			var err error
@@ -169,7 +169,7 @@ func (c *openwireCodec) read() (incoming, error) {
 		return incoming{receipt: receipt(d.CorrelationID), refused: refused, last: strings.HasPrefix(refused.Message, "Unmatched acknowledge")}, nil
 	case *wire.ConnectionError:
 		// The error names no request, so the outcome of every pending request is unknown.
-		return incoming{}, fmt.Errorf("the broker reports: %v", refusal(d.Exception))
+		return incoming{}, connectionError{refusal(d.Exception)}
 	case *wire.ConsumerControl:
 		if d.Close {
 			return incoming{}, errors.New("the broker closed a slow consumer")
@@ -183,6 +183,14 @@ func (c *openwireCodec) read() (incoming, error) {
 	}
 	return incoming{}, nil
 }
+
+// A connectionError ends a connection. It does not wrap its cause, which would pass for the refusal of a request.
+type connectionError struct{ cause *ServerError }
+
+func (e connectionError) Error() string { return "the broker reports: " + e.cause.Error() }
+
+// Reported returns the broker's error.
+func (e connectionError) Reported() *ServerError { return e.cause }
 
 // dispatched converts a MessageDispatch command to a delivery. A command without a message marks
 // the end of a queue browse.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"strconv"
 	"testing"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -38,5 +39,15 @@ func TestEndedSubscriptionsLeaveNoStreams(t *testing.T) {
 	}
 	if n, delivered := len(codec.streams), codec.streams[0].delivered; n > 5 || delivered != 100 {
 		t.Errorf("%d streams remain, and the lasting one has %d of 100 deliveries", n, delivered)
+	}
+}
+
+func TestLoginResumesOnlyRecentTemporaryDestinations(t *testing.T) {
+	var p openwire
+	for i := range maxResumedTemps + 1 {
+		p.noteTemp(wire.Destination{Kind: wire.TypeTempQueue, Name: strconv.Itoa(i)})
+	}
+	if all := p.takeTemps(); len(all) != maxResumedTemps || all[0].Name != "1" {
+		t.Errorf("%d destinations, from %s", len(all), all[0].Name)
 	}
 }

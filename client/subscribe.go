@@ -40,7 +40,7 @@ type Subscription struct {
 	mu struct {
 		sync.Mutex
 		inbox []*Delivery // bounded by the prefetch
-		last  any         // the handle of the delivery that Receive returned last
+		last  any         // the handle of the message that Receive returned last
 		err   error
 	}
 	wake chan struct{} // holds a token when something changed
@@ -225,7 +225,9 @@ func (s *Subscription) Receive(ctx context.Context) (*Delivery, error) {
 			if d.conn.isBroken() {
 				continue
 			}
-			s.mu.last = d.handle
+			if !d.End {
+				s.mu.last = d.handle
+			}
 			s.mu.Unlock()
 			if s.spec.Browse && !d.End {
 				d.ackBrowsed()

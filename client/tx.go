@@ -18,7 +18,7 @@ type Tx struct {
 	number receipt
 	ended  atomic.Bool // release 0.3 would confirm a further commit, even after a rollback
 
-	redeliver atomic.Bool // a refused commit must end the connection; see Commit
+	cumulative atomic.Bool // it has a cumulative acknowledgement; see Commit
 }
 
 // Begin starts a transaction. It waits while the client is disconnected.
@@ -63,8 +63,8 @@ func (tx *Tx) Ack(d *Delivery) error {
 	if d.browsed || d.End {
 		return nil
 	}
-	if d.sub.spec.Cumulative || tx.c.target.MaxAttempts != 0 {
-		tx.redeliver.Store(true)
+	if d.sub.spec.Cumulative {
+		tx.cumulative.Store(true)
 	}
 	err := tx.write(settlement{d.sub, tx.c.protocol.settle(d, false, tx, 0)})
 	if err != nil && !errors.Is(err, ErrLost) && !tx.ended.Swap(true) { // a commit would keep the sends, although d is back in its queue
@@ -77,9 +77,9 @@ func (tx *Tx) Ack(d *Delivery) error {
 // [ErrLost] or a [*ServerError] the transaction was not committed. After [ErrUnknown] it may or may
 // not have been committed.
 //
-// If the broker refuses a transaction with acknowledgements, the client reconnects, and the broker redelivers
-// those messages. Without a failover: URL, an OpenWire client keeps its connection and holds them as after Abort,
-// unless their subscription is cumulative.
+// After a refusal, an OpenWire client holds the acknowledged messages, as after Abort. A STOMP client loses its
+// connection instead, and with it the backlogs of its temporary queues and non-durable subscriptions. So does an OpenWire
+// client if the subscription is cumulative, because its next acknowledgement would consume those messages.
 func (tx *Tx) Commit(ctx context.Context) error {
 	return tx.end(ctx, commit)
 }
@@ -96,7 +96,7 @@ func (tx *Tx) end(ctx context.Context, s step) error {
 	}
 	result := make(chan error, 1)
 	err := tx.conn.callAsync(func(r receipt) packet { return tx.c.protocol.transact(tx, s, r) }, func(err error) {
-		if _, refused := errors.AsType[*ServerError](err); refused && tx.redeliver.Load() { // even if ctx is done
+		if _, refused := errors.AsType[*ServerError](err); refused && tx.cumulative.Load() { // even if ctx is done
 			tx.conn.fail(err)
 		}
 		result <- err
