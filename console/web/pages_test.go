@@ -207,3 +207,39 @@ func TestPagesKeepToTheSelectionAfterACopy(t *testing.T) {
 	}
 	page.See(".meant", "no longer available")
 }
+
+func TestPagesMoveNoMoreThanWasConfirmed(t *testing.T) {
+	page, s := openBrowser(t), open(t, false)
+	s.Send(t, "orders", "1")
+	s.Send(t, "orders", "2")
+	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders?selector=JMSRedelivered%3DFALSE")
+	page.See("tbody", "2")
+	// The count finds one message, as if a failover made the other one match only afterwards.
+	page.Until(`(window.fetch = (real => (url, init) => url.includes("/count?") ?
+		real(url, init).then(r => r.json()).then(found => Response.json({...found, messages: 1})) : real(url, init))(window.fetch), true)`)
+	page.Until(`(e => (e.click(), e.click(), true))([...document.querySelectorAll("main button")].find(e => e.textContent === "Move …"))`)
+	page.See("dialog h2", "Move 1 message of orders")
+	page.Enter("name", "other")
+	page.See("dialog h2", "1 processed")
+	page.Confirm()
+	page.Absent("dialog") // the second click has opened none
+	page.See("tbody tr:only-child", "2")
+}
+
+func TestPagesCancelAQuestionWithItsView(t *testing.T) {
+	page, s := openBrowser(t), open(t, false)
+	s.Send(t, "orders", "1")
+	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
+	page.Press("Purge …")
+	page.See("dialog p", "removes 1 message")
+	page.Until(`(location.hash = "#/topics", true)`)
+	page.Absent("dialog")
+}
+
+func TestPagesShowTheNumbersOfAJSONBodyUnchanged(t *testing.T) {
+	page, s := openBrowser(t), open(t, false)
+	s.Send(t, "orders", `{"id":1234567890123456789,"tags":[],"note":"a, {b}"}`)
+	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
+	page.Click("tbody td a")
+	page.Until(`document.querySelector("pre")?.textContent === %s`, "{\n  \"id\": 1234567890123456789,\n  \"tags\": [],\n  \"note\": \"a, {b}\"\n}")
+}

@@ -1,4 +1,4 @@
-import { ask as call } from "./api.js";
+import { ask as call, operate } from "./api.js";
 import { count } from "./format.js";
 import { ask } from "./dialog.js";
 
@@ -42,6 +42,30 @@ export async function confirmRemoval(title, { method, path, query = {}, body, ac
   if (!now.permanent || permanent && now.expected.done <= expected.done) return query;
   const again = `This now destroys ${count(now.expected.done)} message(s), and any that arrive before you confirm. They cannot be restored.`;
   return (await ask(title, { text: again, action: `${action} permanently`, danger: true })) && query;
+}
+
+/**
+ * Runs an operation on at most the n messages that the operator has confirmed, and returns the text of the result.
+ * @param {string[]} path
+ * @param {Object<string, any>} selection
+ * @param {{n: number, portion: number, force: boolean}} extent portion limits one request, so that progress can be shown
+ * @param {(text: string) => void} say
+ * @returns {Promise<string>}
+ */
+export async function inPortions(path, selection, { n, portion, force }, say) {
+  for (let done = 0; ; ) {
+    say(`${count(done)} of ${count(n)} …`);
+    const most = Math.min(portion, n - done), last = most === n - done;
+    const part = await operate(path, { ...selection, most }, { force }).catch((e) => {
+      throw done ? new Error(`Failed after ${count(done)} of ${count(n)} messages: ${e.message}`) : e;
+    });
+    done += part.done;
+    if (last || part.done + part.left < most) {
+      if (part.skipped) throw new Error(`${count(done)} processed${part.skipped}`);
+      return `${count(done)} processed`;
+    }
+    if (part.left) portion = n; // skipped messages would fill the next portion again
+  }
 }
 
 /** Sends a request that removes messages after confirmRemoval, and calls then if it has succeeded. */

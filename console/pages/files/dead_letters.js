@@ -1,10 +1,10 @@
 // The messages of a dead letter queue, grouped by original destination and cause.
 
 import { button, el, to } from "./dom.js";
-import { get, operate } from "./api.js";
+import { get } from "./api.js";
 import { count, moment } from "./format.js";
 import { ask } from "./dialog.js";
-import { act, confirmRemoval } from "./act.js";
+import { act, confirmRemoval, inPortions } from "./act.js";
 import { table } from "./table.js";
 import { choice, twoLines } from "./parts.js";
 
@@ -137,30 +137,8 @@ export function deadLetterSection(path, changed) {
       const what = `${count(n)} ${n === 1 ? "message" : "messages"}`, body = { deadLetterGroup: group.id, upTo: found.upTo };
       const said = operation === "retry" ? await ask(`Retry ${what} (move back to the original destination)`, { text, action: "Retry" })
         : await confirmRemoval(`Remove ${what}`, { method: "POST", path: [...path, operation], body, action: "Remove", text });
-      return said && inPortions(operation, body, n, say, Boolean(said.force)).finally(recount);
+      return said && inPortions([...path, operation], body, { n, portion, force: Boolean(said.force) }, say).finally(recount);
     });
-  }
-
-  /**
-   * @param {string} operation
-   * @param {{deadLetterGroup: string, upTo: string}} selection
-   * @param {number} n
-   * @param {(text: string) => void} say
-   * @param {boolean} force
-   */
-  async function inPortions(operation, selection, n, say, force) {
-    for (let done = 0, most = portion; ; ) {
-      say(`${count(done)} of ${count(n)} …`);
-      const part = await operate([...path, operation], { ...selection, most }, { force }).catch((e) => {
-        throw done ? new Error(`Failed after ${count(done)} of ${count(n)} messages: ${e.message}`) : e;
-      });
-      done += part.done;
-      if (!most || part.done + part.left < most) {
-        if (part.skipped) throw new Error(`${count(done)} processed${part.skipped}`);
-        return `${count(done)} processed`;
-      }
-      if (part.left) most = 0; // skipped messages would fill the next portion again
-    }
   }
 
   /**

@@ -23,7 +23,10 @@ export function ask(title, { text, fields = [], action = "OK", danger } = {}) {
   const dialog = el("dialog", {}, form);
   document.body.append(dialog);
   return new Promise((done) => {
+    const cancel = () => dialog.close("");
+    if (action !== "OK") addEventListener("hashchange", cancel); // the question belongs to the previous view
     dialog.addEventListener("close", () => {
+      removeEventListener("hashchange", cancel);
       dialog.remove();
       done(dialog.returnValue === "yes" ? Object.fromEntries(inputs.map((i) => [i.name, i.value])) : null);
     });

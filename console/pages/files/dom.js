@@ -40,7 +40,19 @@ export function visible(value, most = 20000) {
 /** A button; without the role that it takes it is there and cannot be pressed. */
 export function button(label, press, { role, danger, title } = {}) {
   const may = !role || allowed(role);
-  return el("button", { type: "button", class: danger && "danger", disabled: !may, title: may ? title : `Requires the role ${role}.`, onclick: press }, label);
+  let running = false;
+  return el("button", { type: "button", class: danger && "danger", disabled: !may, title: may ? title : `Requires the role ${role}.`, onclick: once }, label);
+
+  /** Ignores a second click while the first one's action runs. */
+  async function once(event) {
+    if (running) return;
+    running = true;
+    try {
+      await press(event);
+    } finally {
+      running = false;
+    }
+  }
 }
 
 const roles = ["nobody", "monitor", "operator", "admin"];

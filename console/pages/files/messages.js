@@ -1,8 +1,8 @@
 import { button, el, to } from "./dom.js";
-import { get, operate } from "./api.js";
+import { get } from "./api.js";
 import { age, bytes, count, moment } from "./format.js";
 import { ask } from "./dialog.js";
-import { act, confirmRemoval } from "./act.js";
+import { act, confirmRemoval, inPortions } from "./act.js";
 import { table } from "./table.js";
 
 const page = 50;
@@ -55,11 +55,11 @@ export function messages(path, query) {
         tell();
         throw new Error("The selected messages are no longer available. Select other messages, or press the button again to apply it to all matching messages.");
       }
-      const chosen = t.ticked.size ? { places: [...t.ticked] } : await matching(say);
+      const chosen = t.ticked.size ? { places: [...t.ticked] } : await matching(selector, say);
       const n = chosen.places?.length ?? chosen.count;
       if (!n) throw new Error("No messages match.");
       const { count: _, ...selection } = chosen;
-      const there = what === "move" || what === "copy", title = `${label} ${count(n)} ${n === 1 ? "message" : "messages"} ${how}`;
+      const there = what === "move" || what === "copy", title = `${label} ${count(n)} ${n === 1 ? "message" : "messages"} of ${path[1]} ${how}`;
       const said = what === "remove" ? await confirmRemoval(title, { method: "POST", path: [...path, what], body: selection, action: label }) : await ask(title, {
         fields: there ? [{ name: "kind", label: "Destination type", options: ["queue", "topic"] }, { name: "name", label: "Destination name", required: true }] : [],
         action: label,
@@ -67,18 +67,16 @@ export function messages(path, query) {
       if (!said) return null;
       if (there) selection.to = `${said.kind}://${said.name}`;
       taken = !!selection.places && what !== "copy";
-      const done = await inPortions(what, selection, n, say, said.force).catch((e) => {
+      const whole = what === "copy" || selection.places; // a second portion would copy the same messages again
+      return inPortions([...path, what], selection, { n, portion: whole ? n : portion, force: said.force }, say).catch((e) => {
         taken = false;
         throw e;
       });
-      taken &&= !done.skipped;
-      const result = `${count(done.done)} processed`;
-      if (done.skipped) throw new Error(result + done.skipped);
-      return result;
     });
   }
 
-  async function matching(say) {
+  /** Takes the selector as an argument, because its field can change during the count. */
+  async function matching(selector, say) {
     if (text) throw new Error("Select the messages first. The body filter applies only to the list, not to operations.");
     let found = { next: "" }, n = 0, upTo;
     do {
@@ -88,22 +86,6 @@ export function messages(path, query) {
       say(`Counting: ${count(n)} messages so far …`);
     } while (found.next);
     return { ...(selector ? { selector } : { all: true }), upTo, count: n };
-  }
-
-  /** A copy stays where it is, so that a second portion would have the same again: it is one request. */
-  async function inPortions(what, selection, n, say, force) {
-    const sum = { done: 0, skipped: "" };
-    let most = what === "copy" || selection.places ? undefined : portion;
-    for (;;) {
-      const part = await operate([...path, what], { ...selection, most }, { force }).catch((e) => {
-        throw sum.done ? new Error(`Failed after ${count(sum.done)} of ${count(n)} messages: ${e.message}`) : e;
-      });
-      sum.done += part.done;
-      sum.skipped = part.skipped;
-      say(`${count(sum.done)} of ${count(n)} …`);
-      if (!most || !(part.done || part.left)) return sum;
-      if (!part.done) most = undefined; // a whole portion stays, and others may stand behind it
-    }
   }
 
   async function refresh(queue) {

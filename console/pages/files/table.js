@@ -56,6 +56,7 @@ export function table(columns, { key, empty, ticks, onsort, sorted }) {
       });
       if (body.children[at] !== r.tr) body.insertBefore(r.tr, body.children[at] ?? null);
     });
+    if (all) all.checked = items.length > 0 && ticked.size === items.length;
     nothing.textContent = empty;
     nothing.hidden = items.length > 0;
     columns.forEach((c, i) => {

@@ -27,7 +27,7 @@ export default function message([kind, name, place], { client = "" }) {
 function body(b) {
   const raw = b.base64 ? Uint8Array.from(atob(b.base64), (c) => c.charCodeAt(0)) : new TextEncoder().encode(b.text ?? "");
   const text = b.text ?? (b.map || b.list ? JSON.stringify(b.map ?? b.list, null, 2) : new TextDecoder().decode(raw));
-  const ways = { Text: () => text, JSON: () => JSON.stringify(JSON.parse(text), null, 2), XML: () => indent(text), Hex: () => hex(raw) };
+  const ways = { Text: () => text, JSON: () => indentJSON(text), XML: () => indent(text), Hex: () => hex(raw) };
   const shown = el("pre", { tabindex: 0 });
   const buttons = Object.entries(ways).map(([name, make]) => el("button", { type: "button", onclick: () => show(name, make) }, name));
   function show(name, make) {
@@ -41,6 +41,18 @@ function body(b) {
   const first = b.base64 ? "Hex" : /^\s*[[{]/.test(text) ? "JSON" : "Text";
   show(first, ways[first]);
   return el("div", {}, el("h2", {}, `Body (${b.kind})`), el("div", { class: "bar" }, buttons), shown);
+}
+
+/** JSON with a line for each value. The values keep their spelling, because JavaScript would round long numbers. */
+function indentJSON(text) {
+  JSON.parse(text);
+  let depth = 0;
+  const line = () => "\n" + "  ".repeat(depth);
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|[[{]\s*[\]}]|[[\]{},:]|\s+/g, (token) => {
+    if (token === "[" || token === "{") return depth++, token + line();
+    if (token === "]" || token === "}") return depth--, line() + token;
+    return token === "," ? token + line() : token === ":" ? ": " : token.trim();
+  });
 }
 
 /** XML with a line for each element. */

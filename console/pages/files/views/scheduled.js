@@ -28,7 +28,7 @@ export default function scheduled() {
     const jobs = await get(["scheduled"], { ...places.at(-1), limit: page });
     last = jobs.at(-1);
     before.disabled = places.length < 2;
-    after.disabled = jobs.length < page;
+    after.disabled = !last || !(await get(["scheduled"], { due: last.due, id: last.id, limit: 1 })).length; // large jobs shorten a page
     t.fill(jobs);
   }
   return { root, refresh };
