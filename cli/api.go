@@ -6,12 +6,15 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/console/api"
 	"github.com/quorate/quorate/internal/sleep"
 )
 
@@ -32,6 +35,47 @@ func (s *sockets) api(ctx context.Context, method string, path []string, query u
 	}
 	return s.onMaster(ctx, func(m *console.Client) error { return m.Ask(ctx, method, to, in, out) })
 }
+
+// listAll fetches all items of an API list. The first element of search, if any, filters the list. key identifies an item.
+func listAll[T any](ctx context.Context, s *sockets, resource string, search []string, key func(T) string) ([]T, error) {
+	query := url.Values{"limit": {"1000"}}
+	if len(search) > 0 {
+		_, name := splitName(search[0])
+		query.Set("search", name)
+	}
+	return joinPages(key, func(offset int) (page api.List[T], err error) {
+		query.Set("offset", strconv.Itoa(offset))
+		err = s.api(ctx, http.MethodGet, []string{resource}, query, nil, &page)
+		return page, err
+	})
+}
+
+// joinPages fetches a list whose items can come and go meanwhile. Each page must begin with a known item, or removals
+// may have shifted others before its offset.
+func joinPages[T any](key func(T) string, fetch func(offset int) (api.List[T], error)) ([]T, error) {
+	const stepBack = 100
+	all, known := []T{}, map[string]bool{}
+	for offset := 0; ; {
+		page, err := fetch(offset)
+		if err != nil {
+			return nil, err
+		}
+		if offset > 0 && (len(page.Items) == 0 || !known[key(page.Items[0])]) {
+			offset = max(offset-stepBack, 0)
+			continue
+		}
+		added := slices.DeleteFunc(slices.Clone(page.Items), func(item T) bool { return known[key(item)] })
+		for _, item := range added {
+			known[key(item)] = true
+		}
+		if all = append(all, added...); len(page.Items) <= 1 || offset+len(page.Items) >= page.Total {
+			return all, nil
+		}
+		offset += len(page.Items) - 1
+	}
+}
+
+func destinationName(d api.Destination) string { return d.Name }
 
 // A listing is a command that prints a table or JSON, either once or repeatedly with --watch.
 type listing struct {

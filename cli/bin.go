@@ -30,7 +30,7 @@ func binListCommand() *cobra.Command {
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := listAll[api.Discard](c.Context(), l.sockets, "bin", args)
+			all, err := listAll(c.Context(), l.sockets, "bin", args, func(d api.Discard) string { return d.ID })
 			return all, func(out io.Writer) error {
 				var rows [][]string
 				for _, d := range all {

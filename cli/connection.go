@@ -24,7 +24,7 @@ func connectionListCommand() *cobra.Command {
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := listAll[api.Connection](c.Context(), l.sockets, "connections", args)
+			all, err := listAll(c.Context(), l.sockets, "connections", args, func(o api.Connection) string { return o.ID })
 			return all, func(out io.Writer) error {
 				head := []string{"CONNECTION", "CLIENT", "USER", "ADDRESS", "PROTOCOL", "AGE", "CONSUMERS", "SENT", "RECEIVED", "NODE"}
 				if !slices.ContainsFunc(all, func(o api.Connection) bool { return o.Node != "" }) {

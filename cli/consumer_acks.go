@@ -22,7 +22,7 @@ type ackTracker struct {
 
 	inFlight sync.WaitGroup
 	mu       sync.Mutex
-	unknown  map[deliveryKey]struct{} // the messages whose acknowledgement has an unknown outcome
+	unknown  map[deliveryKey]bool // the messages whose acknowledgement is not confirmed; true if it may have arrived
 }
 
 // A deliveryKey recognizes the redelivery of a message. The id is not enough, because copies share it and a sender can reuse it.
@@ -58,18 +58,23 @@ func (b *ackTracker) flush() {
 	}
 }
 
-// ackInTransaction acknowledges all messages in one transaction. If one of them was delivered on an
-// earlier connection, none is acknowledged.
+// ackInTransaction acknowledges the messages in one transaction, except those of an earlier connection.
 func (b *ackTracker) ackInTransaction(all []*client.Delivery) {
 	ctx := context.Background() // no timeout is needed, because the calls return when the connection closes
 	atOnce, cancel := context.WithCancel(ctx)
 	cancel() // Begin must not wait for the next connection, which could not acknowledge these messages
 	tx, err := b.client.Begin(atOnce)
-	for _, d := range all {
-		if err == nil {
-			err = tx.Ack(d)
+	all = slices.DeleteFunc(all, func(d *client.Delivery) bool {
+		if err != nil {
+			return false
 		}
-	}
+		if err = tx.Ack(d); !errors.Is(err, client.ErrLost) {
+			return false
+		}
+		b.outcomeHandler(d)(err)
+		err = nil // an abort would not return the other messages
+		return true
+	})
 	if err == nil {
 		err = tx.Commit(ctx)
 	} else if tx != nil {
@@ -94,9 +99,9 @@ func (b *ackTracker) outcomeHandler(d *client.Delivery) func(error) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if b.unknown == nil {
-			b.unknown = map[deliveryKey]struct{}{}
+			b.unknown = map[deliveryKey]bool{}
 		}
-		b.unknown[keyOf(d)] = struct{}{}
+		b.unknown[keyOf(d)] = errors.Is(err, client.ErrUnknown)
 	}
 }
 
@@ -137,13 +142,16 @@ func (b *ackTracker) wait() int {
 	return len(b.unknown)
 }
 
-// assumeConfirmed counts all unknown outcomes as confirmed. The caller has observed that the broker
+// assumeConfirmed counts the acknowledgements that may have arrived as confirmed. The caller has observed that the broker
 // did not redeliver those messages.
 func (b *ackTracker) assumeConfirmed() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	n := uint64(len(b.unknown))
-	b.confirmed.Add(n)
-	b.unconfirmed.Add(^(n - 1))
+	for _, sent := range b.unknown {
+		if sent {
+			b.confirmed.Add(1)
+			b.unconfirmed.Add(^uint64(0))
+		}
+	}
 	b.unknown = nil
 }

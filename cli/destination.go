@@ -51,7 +51,7 @@ func (s *sockets) nameToChange(ctx context.Context, kind, text string) (string, 
 	}
 	ambiguous := strings.ContainsAny(name, "*?")
 	if !ambiguous && (kind == "queue" || kind == "topic") {
-		similar, err := listAll[api.Destination](ctx, s, kind+"s", []string{kind + "://" + text})
+		similar, err := listAll(ctx, s, kind+"s", []string{kind + "://" + text}, destinationName)
 		if err != nil {
 			return "", err
 		}

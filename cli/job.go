@@ -42,14 +42,18 @@ func jobListCommand() *cobra.Command {
 
 // jobs fetches up to limit scheduled messages, page by page. A limit of 0 fetches all.
 func (s *sockets) jobs(c *cobra.Command, limit int) ([]console.Job, error) {
-	all, after := []console.Job{}, console.JobPlace{}
+	all, after, listed := []console.Job{}, console.JobPlace{}, map[uint64]bool{}
 	for {
 		query := url.Values{"limit": {"1000"}, "due": {strconv.FormatInt(after.Due, 10)}, "id": {strconv.FormatUint(after.ID, 10)}}
 		var page []console.Job
 		if err := s.api(c.Context(), http.MethodGet, []string{"scheduled"}, query, nil, &page); err != nil {
 			return nil, err
 		}
-		all = append(all, page...)
+		for _, j := range page {
+			if !listed[j.ID] { // a repeating job moves to a later page when it fires
+				all, listed[j.ID] = append(all, j), true
+			}
+		}
 		if limit > 0 && len(all) > limit {
 			noteTruncated(c, limit)
 			return all[:limit], nil

@@ -27,11 +27,14 @@ type sender struct {
 	refusal  atomic.Pointer[client.ServerError] // the last such error
 }
 
-// maxRefusals ends the attempts for one batch. STOMP reports a refused send of a transaction and a stopping broker alike.
+// maxRefusals ends the attempts for one batch. The error can mean a refused send, or a broker that stops.
 const maxRefusals = 3
 
 // noteRefusal counts the cause of a lost connection, if it is the broker's error.
 func (s *sender) noteRefusal(cause error) {
+	if e, ok := cause.(interface{ Reported() *client.ServerError }); ok { // OpenWire's error for the whole connection
+		cause = e.Reported()
+	}
 	if refusal, ok := errors.AsType[*client.ServerError](cause); ok {
 		s.refusal.Store(refusal)
 		s.refusals.Add(1)

@@ -21,7 +21,7 @@ func subscriptionListCommand() *cobra.Command {
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := listAll[api.Subscription](c.Context(), l.sockets, "subscriptions", args)
+			all, err := listAll(c.Context(), l.sockets, "subscriptions", args, func(s api.Subscription) string { return s.Client + "\x00" + s.Name })
 			return all, func(out io.Writer) error {
 				var rows [][]string
 				for _, o := range all {

@@ -1,15 +1,12 @@
 package cli
 
 import (
-	"context"
 	"io"
 	"net/http"
-	"net/url"
 	"strconv"
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/console/api"
 )
 
 func topicCommand() *cobra.Command {
@@ -24,7 +21,7 @@ func topicListCommand() *cobra.Command {
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := listAll[api.Destination](c.Context(), l.sockets, "topics", args)
+			all, err := listAll(c.Context(), l.sockets, "topics", args, destinationName)
 			return all, func(out io.Writer) error {
 				var rows [][]string
 				for _, d := range all {
@@ -35,27 +32,6 @@ func topicListCommand() *cobra.Command {
 		})
 	}
 	return c
-}
-
-// listAll fetches all items of an API list, page by page. The first element of search, if any,
-// filters the list.
-func listAll[T any](ctx context.Context, s *sockets, resource string, search []string) ([]T, error) {
-	all := []T{}
-	query := url.Values{"limit": {"1000"}}
-	if len(search) > 0 {
-		_, name := splitName(search[0])
-		query.Set("search", name)
-	}
-	for {
-		query.Set("offset", strconv.Itoa(len(all)))
-		var page api.List[T]
-		if err := s.api(ctx, http.MethodGet, []string{resource}, query, nil, &page); err != nil {
-			return nil, err
-		}
-		if all = append(all, page.Items...); len(page.Items) == 0 || len(all) >= page.Total {
-			return all, nil
-		}
-	}
 }
 
 func topicDeleteCommand() *cobra.Command {

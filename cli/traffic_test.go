@@ -239,6 +239,36 @@ func TestTransactedAcknowledgementDoesNotAwaitAReconnect(t *testing.T) {
 	}
 }
 
+func TestBatchFromTwoConnectionsCommitsItsCurrentPart(t *testing.T) {
+	n := solo.Start(t, broker.Config{})
+	url := "failover:(tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) }) + ")"
+	c, err := client.Dial(t.Context(), url, client.Options{DialTimeout: time.Minute, HeartBeat: [2]time.Duration{-1, -1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	acks := &ackTracker{confirmed: new(atomic.Uint64), unconfirmed: new(atomic.Uint64), batch: 2, client: c}
+	for i, queue := range []string{"/queue/a", "/queue/b"} {
+		if i > 0 {
+			n.Cut()
+		}
+		sent := c.Send(t.Context(), &client.Message{Destination: queue, Persistent: true})
+		sub, err := c.Subscribe(t.Context(), client.Spec{Destination: queue})
+		if err := errors.Join(sent, err); err != nil {
+			t.Fatal(err)
+		}
+		d, err := sub.Receive(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		acks.ack(d)
+	}
+	acks.wait()
+	if acks.assumeConfirmed(); acks.confirmed.Load() != 1 || acks.unconfirmed.Load() != 1 {
+		t.Errorf("%d confirmed and %d unconfirmed, want one each", acks.confirmed.Load(), acks.unconfirmed.Load())
+	}
+}
+
 func TestConsumerBatchExceedsDefaultPrefetch(t *testing.T) {
 	n := solo.Start(t, broker.Config{})
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })

@@ -146,3 +146,19 @@ func TestOrderOfKeysIsIrrelevant(t *testing.T) {
 		}
 	}
 }
+
+func TestResetFindsAQueueWithAnEncodedName(t *testing.T) {
+	var reset []any
+	env := Env{Out: io.Discard, Escape: func(s string) string { return s }, Jolokia: func(_ context.Context, request, response any) error {
+		answer := `{"status": 200, "value": {}}`
+		if r := request.(map[string]any); r["type"] == "exec" {
+			reset = append(reset, r["mbean"])
+		} else if r["mbean"] == objectName("Queue", "x*") {
+			answer = `{"status": 200, "value": {"q:destinationName=x&amp;y": {"Name": "x=y"}, "q:destinationName=xz": {"Name": "xz"}}}`
+		}
+		return json.Unmarshal([]byte(answer), response)
+	}}
+	if err := (&run{Env: env, Options: Options{reset: true}}).resetStatistics(t.Context(), "x=y"); err != nil || !slices.Equal(reset, []any{"q:destinationName=x&amp;y"}) {
+		t.Errorf("reset %v: %v", reset, err)
+	}
+}

@@ -164,10 +164,15 @@ func (t *run) resetStatistics(ctx context.Context, queue string) error {
 	if !t.reset {
 		return nil
 	}
-	beans, err := t.read(ctx, objectName("Queue", queue), "Name")
+	pattern := queue
+	if at := strings.IndexAny(queue, ":,'\"\n?=*"); at >= 0 { // the name of an MBean encodes these characters
+		pattern = queue[:at] + "*"
+	}
+	beans, err := t.read(ctx, objectName("Queue", pattern), "Name")
 	for _, b := range beans {
-		t.invoke = "resetStatistics"
-		err = errors.Join(err, t.invokeOperation(ctx, b.name))
+		if t.invoke = "resetStatistics"; b.attributes["Name"] == queue {
+			err = errors.Join(err, t.invokeOperation(ctx, b.name))
+		}
 	}
 	return err
 }
@@ -187,6 +192,7 @@ func browseQueues(ctx context.Context, t *run) error {
 			for i := range part.Items {
 				m := &part.Items[i]
 				if m.Body.Cut { // the list contains only the start of a long body
+					m.Body = api.Body{}
 					if err := t.API(ctx, http.MethodGet, []string{"queues", q, "messages", m.Place}, nil, nil, m); err != nil {
 						return err
 					}
