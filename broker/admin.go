@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/sleep"
@@ -124,6 +125,9 @@ func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) err
 	}
 	if want.Client == "" || want.Name == "" {
 		return errorf(KindInvalidArgument, op, "a durable subscription needs a client id and a name")
+	}
+	if strings.Contains(want.Topic, "?consumer.") {
+		return errorf(KindInvalidArgument, op, "the topic %q has options, which belong to a consumer: remove them", clip(want.Topic))
 	}
 	r.creating.Lock()
 	defer r.creating.Unlock()

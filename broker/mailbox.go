@@ -163,6 +163,15 @@ func (b *mailbox) maxWaiting(p *Policy) (limit int) {
 	return limit
 }
 
+// polled returns the pending messages that stand for the prefetch of a topic's polling subscriber, or 0. ActiveMQ's
+// REST interface holds them in a consumer, where no policy for slow subscribers counts them.
+func (b *mailbox) polled() int {
+	if sources := b.sources.Load(); b.isTopicSubscriber() && sources != nil && len(*sources) > 0 && (*sources)[0].sub.conn.info.Polls {
+		return b.policy().TopicPrefetch
+	}
+	return 0
+}
+
 // maxSpared bounds the backlog of a subscriber that has ample credit and stops reading. The bound is ActiveMQ's default prefetch.
 // It is 0 once the backlog is half as large as the spill's free space, so that a pending message limit still protects the producers.
 func (b *mailbox) maxSpared() int {
@@ -194,7 +203,7 @@ func (b *mailbox) expectCredit() {
 // subscription.
 func (b *mailbox) topicLimits(l *queue.Limits) {
 	p := b.policy()
-	l.MaxWaiting, l.MaxSpared = b.maxWaiting(p), b.maxSpared
+	l.MaxWaiting, l.MaxSpared, l.Polled = b.maxWaiting(p), b.maxSpared, b.polled()
 	switch p.Eviction {
 	case EvictOldestLowest:
 		l.Evict = queue.EvictLowest

@@ -28,6 +28,7 @@ type Limits struct {
 	// with one consumer.
 	MaxWaiting int                 // maximum messages waiting for credit; negative means no limit
 	MaxSpared  func() int          // bounds the further messages for which the consumer has credit; nil means none
+	Polled     int                 // counts as further credit, for a consumer that polls instead of prefetching
 	Evict      Eviction            // selects the messages to discard above MaxWaiting
 	Rank       func(value any) int // for EvictLowest: the lowest rank is discarded first
 	Key        func(value any) any // for EvictUnique: returns a comparable key, or nil for none

@@ -135,7 +135,7 @@ func (m *Machine) aboveMaxWaiting() int {
 	if m.returning > 0 {
 		credit = excess
 	}
-	return excess - max(min(excess, credit, m.limits.MaxSpared()), 0)
+	return excess - max(min(excess, credit+m.limits.Polled, m.limits.MaxSpared()), 0)
 }
 
 // shed discards the pending messages of a topic subscription that exceed MaxWaiting, as far as they are in the window.

@@ -112,6 +112,9 @@ func (g *gateway) destination(r *http.Request, b *broker.Broker) (message.Destin
 	if len(patterns) > 0 && (name != nameInPath(r.URL.Path) || respelled || strings.ContainsAny(name, severalNames+separators)) {
 		return message.Destination{}, fmt.Errorf("%w: jetty.xml restricts single destinations, so use %s/NAME, without a list, a wildcard, the broker's pathSeparator or the parameter destination", model.ErrForbidden, messagesPath)
 	}
+	if strings.Contains(name, "?consumer.") {
+		return message.Destination{}, fmt.Errorf("%w: destination %q has options, which HTTP does not support: remove them", model.ErrBad, name)
+	}
 	prefix, rest, typed := strings.Cut(name, "://")
 	d := message.Destination{Kind: message.Topic, Name: name}
 	switch {
@@ -341,12 +344,13 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) err
 		return err
 	}
 	c.expireAt(expires)
-	served, subKey := false, subscriptionKey{from, r.Header.Get("selector")}
+	served, subKey, ended := false, subscriptionKey{from, r.Header.Get("selector")}, make(chan struct{})
 	defer func() {
 		if !served || strings.EqualFold(r.FormValue("oneShot"), "true") {
 			c.closeSubscription(subKey)
 		}
 		release(len(c.subs) > 0)
+		close(ended)
 	}()
 	d, err := c.receive(r.Context(), subKey, s.Now(), wait)
 	if d != nil || errors.Is(context.Cause(r.Context()), model.ErrForbidden) {
@@ -361,12 +365,13 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) err
 		memory := w.Respond(c.conn.Budget(), budget.Convert)
 		var m *message.Message
 		if m, err = new(payload.Form).Convert(memory, d.Message); err == nil {
+			c.answered.Store(&ended)
 			writeMessage(w, r, d, m)
 			written, err = true, http.NewResponseController(w).Flush()
 		}
 		memory.Release()
 	}
-	switch disconnected := r.Context().Err() != nil || d != nil && err != nil; {
+	switch disconnected := !written && r.Context().Err() != nil || d != nil && err != nil; { // a client may close once it has the message
 	case disconnected:
 		c.abandon(subKey, d)
 		if served = true; !written { // the client may have closed only its sending side, and would take 200 for an empty message
@@ -417,6 +422,7 @@ func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery, m 
 	if !binary {
 		body = body[len(xmlDeclaration.Find(body)):]
 	}
+	h.Set("Content-Length", strconv.Itoa(len(body))) // the response must be complete before the acknowledgement
 	_, _ = w.Write(body)
 }
 

@@ -50,6 +50,8 @@ type reader struct {
 	expiry *time.Timer // closes the reader when the token of its last request expires; nil without a client id
 
 	collecting atomic.Bool // the reader has a topic subscription, and no request that would report its end
+
+	answered atomic.Pointer[chan struct{}] // closed at the end of the last request that has written a message
 }
 
 type subscriptionKey struct {
@@ -290,6 +292,7 @@ func (rs *readers) acquire(s *model.Session, client, grant string) (r *reader, r
 		return r, func(bool) { r.conn.Close() }, r.connect(s)
 	}
 	key := keyOf(s, client)
+	rs.awaitAcknowledgement(key)
 	r, fresh, err := rs.find(key, grant)
 	if err != nil {
 		return nil, nil, err
@@ -312,6 +315,25 @@ func (rs *readers) acquire(s *model.Session, client, grant string) (r *reader, r
 		}
 		<-r.busy
 	}, nil
+}
+
+// acknowledgementWait limits awaitAcknowledgement, because the previous client may have stopped reading its response.
+const acknowledgementWait = 10 * time.Second
+
+// awaitAcknowledgement waits for the end of a request that has written its message. Its client may already be sending the next one.
+func (rs *readers) awaitAcknowledgement(key readerKey) {
+	rs.mu.Lock()
+	r := rs.all[key]
+	rs.mu.Unlock()
+	if r == nil {
+		return
+	}
+	if ended := r.answered.Load(); ended != nil {
+		select {
+		case <-*ended:
+		case <-time.After(acknowledgementWait):
+		}
+	}
 }
 
 // find reserves the reader of a client id for one request. If fresh is true, the caller must
@@ -414,6 +436,7 @@ func (r *reader) end() {
 
 // unsubscribe closes the reader of a client id.
 func (rs *readers) unsubscribe(key readerKey) {
+	rs.awaitAcknowledgement(key)
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.interrupted.Delete(key)

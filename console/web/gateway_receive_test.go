@@ -3,6 +3,7 @@ package web
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -22,6 +23,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/station"
 	"github.com/quorate/quorate/internal/webaccess"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 // TestSlowLogin checks that a login that hangs on an LDAP server does not block other clients.
@@ -349,4 +351,61 @@ func TestResponseHasTheRedeliveredFlag(t *testing.T) {
 			t.Errorf("redelivered %t: the headers are %v", flag, w.Header())
 		}
 	}
+}
+
+func TestResponseIsCompleteBeforeItsAcknowledgement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st, g := station.New(t, broker.Config{}), newGateway(func() []webaccess.PathSpec { return nil }, nil)
+		st.Send(t, "q", "1")
+		st.Send(t, "q", "2")
+		st.Hold(true, false)
+		first, second := httptest.NewRecorder(), httptest.NewRecorder()
+		for _, w := range []*httptest.ResponseRecorder{first, second} {
+			ctx := st.Model.With(model.User{Name: "ann", Client: true}).Into(t.Context())
+			go g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", messagesPath+"/q?type=queue&clientId=c", nil))
+			synctest.Wait()
+		}
+		if length := first.Header().Get("Content-Length"); length != "1" || first.Body.String() != "1" {
+			t.Errorf("the first response has the length %q and the body %q", length, first.Body)
+		}
+		st.Hold(false, false)
+		if synctest.Wait(); second.Body.String() != "2" {
+			t.Errorf("the next request got %d %q", second.Code, second.Body)
+		}
+	})
+}
+
+func TestTopicReaderHasThePrefetchOfItsPolicy(t *testing.T) {
+	for name, change := range map[string]func(*broker.Policy){
+		"constant": func(p *broker.Policy) { p.PendingLimit = 2 },
+		"rate":     func(p *broker.Policy) { p.PendingRate = 2 },
+		"abort": func(p *broker.Policy) {
+			p.Slow.Abort, p.Slow.CheckPeriod, p.Slow.MaxDuration = true, time.Second, time.Second
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := broker.DefaultPolicy()
+			change(&p)
+			t.Log(name)
+			want := topicClient(t, station.New(t, broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}))
+			want("", "GET", "", 204, "")
+			for i := range 10 {
+				want("", "POST", fmt.Sprint("body=", i), 200, "")
+			}
+			time.Sleep(time.Minute)
+			for i := range 10 {
+				want("", "GET", "", 200, fmt.Sprint(i))
+			}
+		})
+	}
+}
+
+func TestDestinationOptionsAreRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := station.New(t, broker.Config{})
+		topicClient(t, st)("", "POST", "body=1&destination=queue://q%3Fconsumer.exclusive%3Dtrue", 400, "")
+		if err := st.Broker.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "n", Topic: "t?consumer.retroactive=true"}); err == nil {
+			t.Error("the options have become a part of the subscription's topic")
+		}
+	})
 }
