@@ -150,10 +150,10 @@ func (c *cluster) injectFault() {
 	}
 }
 
-// isVoter reports whether a node that lost its disk is a voter again under its new identity. Only
-// then may another node lose its disk.
+// isVoter reports whether a node that lost its disk is a full voter again. Only then may another node lose
+// its disk. A node that has lost only its log keeps its identity, but is damaged until it has caught up.
 func (c *cluster) isVoter(lost *host) bool {
-	if lost.node == nil {
+	if lost.node == nil || lost.node.Status().Damage != "" {
 		return false
 	}
 	id := uint64(lost.node.Status().ID)
