@@ -195,6 +195,19 @@ func TestTransactionEndsWithItsConnection(t *testing.T) {
 }
 
 // TestAcknowledging checks individual acknowledgement, cumulative acknowledgement, and Nack.
+func TestTransactionOfRedeliveredMessagesCommits(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		u.send("/queue/in", "a", "b")
+		s := u.subscribe(client.Spec{Destination: "/queue/in"})
+		u.receive(s, "a", "b")
+		h.Cut()
+		again := u.receive(s, "a+", "b+")
+		tx, err := u.Begin(u.ctx)
+		u.must(err)
+		u.must(errors.Join(tx.Ack(again[0]), tx.Ack(again[1]), tx.Commit(u.ctx)))
+	})
+}
+
 func TestAcknowledging(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		u.send("/queue/q", "a", "b", "c", "d", "e", "f")

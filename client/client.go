@@ -9,7 +9,8 @@
 // # Destinations and messages
 //
 // Destinations have names such as /queue/orders and /topic/prices. A comma-separated list of names
-// addresses several destinations at once.
+// addresses several destinations at once. After a reconnect, an OpenWire client creates its temporary destinations
+// again if they have a subscription, or are among the 1,000 that it has used last.
 //
 // Headers are strings. The standard STOMP and ActiveMQ headers (priority, expires, correlation-id,
 // reply-to, type, JMSXGroupID, AMQ_SCHEDULED_DELAY and so on) have their usual meaning. All other

@@ -1,7 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"crypto/rand"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -32,7 +35,8 @@ type openwire struct {
 
 	temps struct {
 		sync.Mutex
-		recent []wire.Destination // created on the last connection; at most maxResumedTemps
+		lastUse map[wire.Destination]uint64 // the value of uses at that time
+		uses    uint64
 	}
 }
 
@@ -40,18 +44,31 @@ type openwire struct {
 // older ones could use up the broker's limit. A subscription creates its destination in any case.
 const maxResumedTemps = 1000
 
-func (p *openwire) noteTemp(d wire.Destination) {
-	p.temps.Lock()
-	defer p.temps.Unlock()
-	p.temps.recent = append(p.temps.recent[max(len(p.temps.recent)+1-maxResumedTemps, 0):], d)
+// useTemp records the use of a temporary destination.
+func (p *openwire) useTemp(d wire.Destination) {
+	t := &p.temps
+	t.Lock()
+	defer t.Unlock()
+	if t.uses++; t.lastUse == nil {
+		t.lastUse = map[wire.Destination]uint64{}
+	}
+	if t.lastUse[d] = t.uses; len(t.lastUse) > 2*maxResumedTemps {
+		oldest := t.lastUse[latest(t.lastUse)[0]]
+		maps.DeleteFunc(t.lastUse, func(_ wire.Destination, used uint64) bool { return used < oldest })
+	}
 }
 
-// takeTemps returns and forgets the recent temporary destinations.
-func (p *openwire) takeTemps() (all []wire.Destination) {
+// recentTemps returns the temporary destinations that a login creates again.
+func (p *openwire) recentTemps() []wire.Destination {
 	p.temps.Lock()
 	defer p.temps.Unlock()
-	all, p.temps.recent = p.temps.recent, nil
-	return all
+	return latest(p.temps.lastUse)
+}
+
+// latest returns the last maxResumedTemps destinations, in the order of their use.
+func latest(lastUse map[wire.Destination]uint64) []wire.Destination {
+	all := slices.SortedFunc(maps.Keys(lastUse), func(a, b wire.Destination) int { return cmp.Compare(lastUse[a], lastUse[b]) })
+	return all[max(len(all)-maxResumedTemps, 0):]
 }
 
 // A cachedDestination is the most recently parsed destination, which the next message usually

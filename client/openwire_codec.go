@@ -35,7 +35,7 @@ func (p *openwire) login(l *connection) (codec, error) {
 		return nil, err
 	}
 	p.reconnect.Store(true)
-	for _, d := range p.takeTemps() { // after a planned transfer, the broker keeps only those that the client creates again
+	for _, d := range p.recentTemps() { // after a planned transfer, the broker keeps only those that the client creates again
 		if err := l.write(d); err != nil {
 			return nil, err
 		}
@@ -137,11 +137,14 @@ func (c *openwireCodec) createTemps(b []byte, all ...*wire.Destination) ([]byte,
 			continue
 		}
 		for _, one := range split(d) {
-			if _, known := c.temps[one]; known || !messageKinds[one.Kind].IsTemp() || !strings.HasPrefix(one.Name, c.protocol.connection.Value+":") {
+			if !messageKinds[one.Kind].IsTemp() || !strings.HasPrefix(one.Name, c.protocol.connection.Value+":") {
+				continue
+			}
+			c.protocol.useTemp(one)
+			if _, known := c.temps[one]; known {
 				continue
 			}
 			c.temps[one] = struct{}{}
-			c.protocol.noteTemp(one)
 			// The response is ignored. Without one, a refusal would end each connection that repeats the request.
 			create := &wire.DestinationInfo{Head: wire.Head{ResponseRequired: true}, ConnectionID: c.protocol.connection, Destination: &one}
 			var err error

@@ -44,10 +44,12 @@ func TestEndedSubscriptionsLeaveNoStreams(t *testing.T) {
 
 func TestLoginResumesOnlyRecentTemporaryDestinations(t *testing.T) {
 	var p openwire
-	for i := range maxResumedTemps + 1 {
-		p.noteTemp(wire.Destination{Kind: wire.TypeTempQueue, Name: strconv.Itoa(i)})
+	for i := range 3 * maxResumedTemps {
+		p.useTemp(wire.Destination{Kind: wire.TypeTempQueue, Name: strconv.Itoa(i)})
+		p.useTemp(wire.Destination{Kind: wire.TypeTempQueue, Name: "busy"})
 	}
-	if all := p.takeTemps(); len(all) != maxResumedTemps || all[0].Name != "1" {
-		t.Errorf("%d destinations, from %s", len(all), all[0].Name)
+	all := p.recentTemps()
+	if len(all) != maxResumedTemps || all[0].Name != "2001" || all[len(all)-1].Name != "busy" || len(p.temps.lastUse) > 2*maxResumedTemps {
+		t.Errorf("%d of %d destinations, from %s to %s", len(all), len(p.temps.lastUse), all[0].Name, all[len(all)-1].Name)
 	}
 }

@@ -68,7 +68,7 @@ func (s *strayAcks) index(delivery uint64) int {
 func (k *consumer) checkStray(id *wire.MessageID, delivery uint64, tx *broker.Tx) {
 	s := &k.acks.stray
 	switch {
-	case delivery == 0 || id.ProducerID == nil:
+	case delivery == 0 || id.ProducerID == nil || k.c.out.outgoing.quorateClient: // that client confirms nothing by itself
 	case s.possible && k.isOldCopy(id): // not stray, because the confirmation of a resent message names the new copy
 	case s.possible:
 		s.aliasesAll.Store(k.c.out.outgoing.java && k.c.agreed.Version >= textViewVersion)
