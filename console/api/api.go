@@ -234,12 +234,16 @@ type List[T any] struct {
 }
 
 // listOf filters all by the search text and returns the requested page. show converts an item, and
-// text returns the item's searchable text.
-func listOf[T, U any](all []T, s model.Search, show func(*T) U, text func(*T) string) List[U] {
+// fields returns the item's searchable texts. The search matches one of them, or all joined with spaces.
+func listOf[T, U any](all []T, s model.Search, show func(*T) U, fields func(*T) []string) List[U] {
 	found := make([]*T, 0, len(all))
 	wanted := strings.ToLower(s.Text)
+	matches := func(text string) bool { return model.Matches(wanted, strings.ToLower(text)) }
+	selects := func(texts []string) bool {
+		return slices.ContainsFunc(texts, matches) || matches(strings.Join(texts, " "))
+	}
 	for i := range all {
-		if wanted == "" || model.Matches(wanted, strings.ToLower(text(&all[i]))) {
+		if wanted == "" || selects(fields(&all[i])) {
 			found = append(found, &all[i])
 		}
 	}

@@ -380,8 +380,8 @@ func subscriptions(c *call) (any, error) {
 			all = append(all, d)
 		}
 	}
-	return listOf(all, s, subscriptionOf, func(d *broker.DestinationStats) string {
-		return d.Durable.Client + " " + d.Durable.Name + " " + d.Durable.Topic
+	return listOf(all, s, subscriptionOf, func(d *broker.DestinationStats) []string {
+		return []string{d.Durable.Client, d.Durable.Name, d.Durable.Topic}
 	}), nil
 }
 
@@ -396,7 +396,10 @@ func bin(c *call) (any, error) {
 	}
 	all := b.InBin()
 	slices.Reverse(all)
-	return listOf(all, s, discardOf, func(d *broker.Discard) string { return d.Destination.Name + " " + d.User }), nil
+	return listOf(all, s, discardOf, func(d *broker.Discard) []string {
+		shown := discardOf(d)
+		return slices.DeleteFunc([]string{d.Destination.Name, shown.Client, shown.Subscription, d.User}, func(text string) bool { return text == "" })
+	}), nil
 }
 
 func subscribe(c *call) (any, error) {
@@ -416,7 +419,7 @@ func consumers(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return listOf(b.Consumers(), s, consumerOf, func(o *broker.ConsumerStats) string { return o.Conn + " " + o.Spec.Destination.String() }), nil
+	return listOf(b.Consumers(), s, consumerOf, func(o *broker.ConsumerStats) []string { return []string{o.Conn, o.Spec.Destination.String()} }), nil
 }
 
 func connections(c *call) (any, error) {
@@ -428,7 +431,7 @@ func connections(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return listOf(b.Connections(), s, connectionOf, func(o *broker.ConnStats) string {
-		return o.ID + " " + o.ClientID + " " + o.User + " " + o.Remote + " " + o.Node
+	return listOf(b.Connections(), s, connectionOf, func(o *broker.ConnStats) []string {
+		return []string{o.ID, o.ClientID, o.User, o.Remote, o.Node}
 	}), nil
 }

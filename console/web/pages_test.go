@@ -92,6 +92,9 @@ func TestPagesWarnOfAPurgeThatTheBinCannotKeep(t *testing.T) {
 	s.Send(t, "orders", "2")
 	page.Confirm()
 	page.See("dialog p", "now destroys 2 message")
+	// The second half of a double click must not confirm that question.
+	page.Until(`(document.querySelector("dialog button[value=yes]").dispatchEvent(new MouseEvent("click", {detail: 2, bubbles: true, cancelable: true})), true)`)
+	page.See("dialog[open] p", "now destroys 2 message")
 	page.Confirm()
 	page.See(".reason.empty", "")
 }
@@ -242,4 +245,15 @@ func TestPagesShowTheNumbersOfAJSONBodyUnchanged(t *testing.T) {
 	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
 	page.Click("tbody td a")
 	page.Until(`document.querySelector("pre")?.textContent === %s`, "{\n  \"id\": 1234567890123456789,\n  \"tags\": [],\n  \"note\": \"a, {b}\"\n}")
+}
+
+func TestPagesRefuseASelectorAfterAChangeOfMaster(t *testing.T) {
+	page, s := openBrowser(t), open(t, false)
+	s.Send(t, "orders", "1")
+	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders?selector=JMSRedelivered%3DFALSE")
+	page.Press("Remove …")
+	page.See("dialog p", "removes 1 message")
+	page.Until(`(window.fetch = (real => (url, init) => url.includes("/cluster?") ? Promise.resolve(Response.json({term: 99})) : real(url, init))(window.fetch), true)`)
+	page.Confirm()
+	page.See("dialog p", "The master has changed")
 }

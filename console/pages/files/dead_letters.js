@@ -134,7 +134,7 @@ export function deadLetterSection(path, changed) {
         throw new Error("The messages of this group are no longer in the queue.");
       }
       const text = `Original destination: ${originOf(group)}${group.subscription ? `, subscription ${group.subscription}` : ""}. Cause: ${causeOf(group)}`;
-      const what = `${count(n)} ${n === 1 ? "message" : "messages"}`, body = { deadLetterGroup: group.id, upTo: found.upTo };
+      const what = `${count(n)} ${n === 1 ? "message" : "messages"} of ${path[1]}`, body = { deadLetterGroup: group.id, upTo: found.upTo };
       const said = operation === "retry" ? await ask(`Retry ${what} (move back to the original destination)`, { text, action: "Retry" })
         : await confirmRemoval(`Remove ${what}`, { method: "POST", path: [...path, operation], body, action: "Remove", text });
       return said && inPortions([...path, operation], body, { n, portion, force: Boolean(said.force) }, say).finally(recount);

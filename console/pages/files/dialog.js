@@ -30,6 +30,7 @@ export function ask(title, { text, fields = [], action = "OK", danger } = {}) {
       dialog.remove();
       done(dialog.returnValue === "yes" ? Object.fromEntries(inputs.map((i) => [i.name, i.value])) : null);
     });
+    form.addEventListener("click", (e) => e.detail > 1 && e.target.tagName === "BUTTON" && e.preventDefault()); // its first half belongs to the previous dialog
     // Enter means the action, not the first button of the form.
     form.addEventListener("keydown", (e) => {
       if (e.key !== "Enter" || e.target.tagName !== "INPUT") return;

@@ -43,9 +43,9 @@ export function button(label, press, { role, danger, title } = {}) {
   let running = false;
   return el("button", { type: "button", class: danger && "danger", disabled: !may, title: may ? title : `Requires the role ${role}.`, onclick: once }, label);
 
-  /** Ignores a second click while the first one's action runs. */
+  /** Ignores a click while the previous one's action runs, and the second half of a double click on an operator's action. */
   async function once(event) {
-    if (running) return;
+    if (running || role && event.detail > 1) return;
     running = true;
     try {
       await press(event);

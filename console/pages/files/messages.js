@@ -1,5 +1,5 @@
 import { button, el, to } from "./dom.js";
-import { get } from "./api.js";
+import { clusterStatus, get } from "./api.js";
 import { age, bytes, count, moment } from "./format.js";
 import { ask } from "./dialog.js";
 import { act, confirmRemoval, inPortions } from "./act.js";
@@ -28,7 +28,7 @@ export function messages(path, query) {
   } });
   const meant = el("span", { class: "meant" });
   const back = button("Retry …", () => bulk("retry", "Retry", "(move back to the original destination)"), { role: "operator" });
-  const turn = { before: button("Previous", () => { places.pop(); look(); }), after: button("Next", () => { places.push(next); look(); }) };
+  const turn = { before: button("Previous", () => { if (places.length > 1) places.pop(); look(); }), after: button("Next", () => { places.push(next); look(); }) };
   const root = el("div", {},
     el("h2", {}, "Messages"),
     el("div", { class: "bar" },
@@ -55,7 +55,8 @@ export function messages(path, query) {
         tell();
         throw new Error("The selected messages are no longer available. Select other messages, or press the button again to apply it to all matching messages.");
       }
-      const chosen = t.ticked.size ? { places: [...t.ticked] } : await matching(selector, say);
+      const filter = selector, ticked = [...t.ticked], { term } = await clusterStatus();
+      const chosen = ticked.length ? { places: ticked } : await matching(filter, say);
       const n = chosen.places?.length ?? chosen.count;
       if (!n) throw new Error("No messages match.");
       const { count: _, ...selection } = chosen;
@@ -65,6 +66,9 @@ export function messages(path, query) {
         action: label,
       });
       if (!said) return null;
+      if (selection.selector && term !== (await clusterStatus()).term) { // a new master flags all messages as redelivered
+        throw new Error("The master has changed, so the selector may now match other messages. Nothing was done: check the list and try again.");
+      }
       if (there) selection.to = `${said.kind}://${said.name}`;
       taken = !!selection.places && what !== "copy";
       const whole = what === "copy" || selection.places; // a second portion would copy the same messages again

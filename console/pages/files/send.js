@@ -18,6 +18,6 @@ export async function sendTo(root, path) {
     const wrong = lines.find((l) => !l.includes("="));
     if (wrong) throw new Error(`Invalid property "${wrong}": use the form name=value`);
     const properties = Object.fromEntries(lines.map((l) => [l.slice(0, l.indexOf("=")).trim(), l.slice(l.indexOf("=") + 1)]));
-    await post([...path, "messages"], { text: said.text, correlationId: said.correlationId, priority: Number(said.priority), properties });
+    await post([...path, "messages"], { text: said.text, correlationId: said.correlationId, priority: said.priority === "" ? undefined : Number(said.priority), properties });
   });
 }

@@ -22,7 +22,7 @@ export default function scheduled() {
     { label: "", value: (j) => j.at, cell: (j) => el("span", { class: "actions" }, button("Reschedule …", () => move(j), { role: "operator" }), button("Remove …", () => drop(j), { role: "operator", danger: true })) },
   ], { key: (j) => j.name, empty: "No scheduled messages." });
   const turn = (what) => () => { what(); root.dispatchEvent(new Event("now")); };
-  const before = button("Previous", turn(() => places.pop())), after = button("Next", turn(() => places.push({ due: last.due, id: last.id })));
+  const before = button("Previous", turn(() => places.length > 1 && places.pop())), after = button("Next", turn(() => places.push({ due: last.due, id: last.id })));
   const root = el("section", {}, el("h1", {}, "Scheduled messages"), t.root, el("p", { class: "pages" }, before, " ", after));
   async function refresh() {
     const jobs = await get(["scheduled"], { ...places.at(-1), limit: page });
