@@ -177,7 +177,11 @@ func (b *mailbox) polled() int {
 func (b *mailbox) maxSpared() int {
 	r := b.shard.r
 	free := min(r.usage.temp.left.Load(), r.usage.temp.disk.Load())
-	if r.cfg.Spill != nil && b.stats.volatileBytes.Load() > max(free/2, int64(b.policy().pendingBytes())) || r.admission.unspilled.Load() > 0 {
+	most := free / 2
+	if b.polled() == 0 { // nothing reveals that a polling subscriber is gone, so its backlog gets no minimum
+		most = max(most, int64(b.policy().pendingBytes()))
+	}
+	if r.cfg.Spill != nil && b.stats.volatileBytes.Load() > most || r.admission.unspilled.Load() > 0 {
 		return 0
 	}
 	return 32766

@@ -550,6 +550,38 @@ func TestSpilledAdvisoriesLeaveNoBytes(t *testing.T) {
 	})
 }
 
+func TestAbandonedPollersBlockNoProducer(t *testing.T) {
+	for name, change := range map[string]func(*Policy){
+		"limit": func(p *Policy) { p.PendingLimit = 10 },
+		"abort": func(p *Policy) {
+			p.PendingLimit, p.Slow.Abort, p.Slow.CheckPeriod, p.Slow.MaxDuration = -1, true, time.Second, time.Second
+		},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r, _ := spillRig(t, 4<<20, func(c *Config) {
+				c.Limits.Temp, c.Limits.Memory = 256<<10, 256<<10
+				change(&c.Policies.Default.Policy)
+			})
+			a, d := r.connect("a"), topicNamed("t")
+			for range 10 {
+				poller := r.connectAs(ConnInfo{Polls: true})
+				poller.subscribe(Spec{Destination: d, Prefetch: 1})
+				go func() {
+					select {
+					case <-poller.closed:
+						poller.c.Close()
+					case <-t.Context().Done():
+					}
+				}()
+			}
+			for range 300 {
+				a.send(volatileMessage(d, strings.Repeat("x", 1000)), nil)
+				synctest.Wait()
+			}
+		})
+	}
+}
+
 func TestPendingLimitWhileDeliveriesFillTheMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := spillRig(t, 4000, func(c *Config) { c.Policies.Default.Policy.PendingLimit = 10 })

@@ -176,7 +176,7 @@ func (w *slowMonitor) waiting(s *Subscription) bool {
 				return
 			}
 			st := box.machine.Status()
-			some <- (st.Ready > 0 || !st.Complete) && box.machine.Flowing(l.consumer) == 0 && box.pending() >= uint64(box.polled())
+			some <- (st.Ready > 0 || !st.Complete) && box.machine.Flowing(l.consumer) == 0 && box.pending() >= uint64(min(box.polled(), box.maxSpared()))
 		}})
 		select {
 		case yes := <-some:
