@@ -339,18 +339,19 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) err
 	if err != nil {
 		return err
 	}
-	c, release, err := g.readers.acquire(s, strings.Clone(r.FormValue("clientId")), grant)
+	key := keyOf(s, strings.Clone(r.FormValue("clientId")))
+	c, release, err := g.readers.acquire(s, key.client, grant)
 	if err != nil {
 		return err
 	}
 	c.expireAt(expires)
-	served, subKey, ended := false, subscriptionKey{from, r.Header.Get("selector")}, make(chan struct{})
+	served, subKey, answered := false, subscriptionKey{from, r.Header.Get("selector")}, func() {}
 	defer func() {
 		if !served || strings.EqualFold(r.FormValue("oneShot"), "true") {
 			c.closeSubscription(subKey)
 		}
 		release(len(c.subs) > 0)
-		close(ended)
+		answered()
 	}()
 	d, err := c.receive(r.Context(), subKey, s.Now(), wait)
 	if d != nil || errors.Is(context.Cause(r.Context()), model.ErrForbidden) {
@@ -365,13 +366,11 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) err
 		memory := w.Respond(c.conn.Budget(), budget.Convert)
 		var m *message.Message
 		if m, err = new(payload.Form).Convert(memory, d.Message); err == nil {
-			c.answered.Store(&ended)
-			writeMessage(w, r, d, m)
-			written, err = true, http.NewResponseController(w).Flush()
+			written, err = true, writeBody(w, r, responseOf(w, r, d, m), func() { answered = g.readers.beginAnswer(key) })
 		}
 		memory.Release()
 	}
-	switch disconnected := !written && r.Context().Err() != nil || d != nil && err != nil; { // a client may close once it has the message
+	switch disconnected := !written && r.Context().Err() != nil || d != nil && err != nil; {
 	case disconnected:
 		c.abandon(subKey, d)
 		if served = true; !written { // the client may have closed only its sending side, and would take 200 for an empty message
@@ -395,8 +394,21 @@ func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) err
 	return nil
 }
 
-// writeMessage writes a delivery, whose converted message is m, as the response.
-func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery, m *message.Message) {
+// writeBody writes a response's body, and calls completing just before the last byte. Until then, a disconnect is an error.
+// Afterwards the client may close because it has the message.
+func writeBody(w http.ResponseWriter, r *http.Request, body []byte, completing func()) error {
+	last := max(len(body)-1, 0)
+	_, err := w.Write(body[:last])
+	if err = cmp.Or(err, r.Context().Err()); err != nil {
+		return err
+	}
+	completing()
+	_, err = w.Write(body[last:])
+	return cmp.Or(err, http.NewResponseController(w).Flush())
+}
+
+// responseOf sets the headers for a delivery, whose converted message is m, and returns the body.
+func responseOf(w http.ResponseWriter, r *http.Request, d *broker.Delivery, m *message.Message) []byte {
 	body, h := m.Body, w.Header()
 	kind := "text/plain; charset=utf-8"
 	binary := len(body) > 0 && (m.Format != message.Text && m.Format != message.Bytes || !utf8.Valid(body))
@@ -423,7 +435,7 @@ func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery, m 
 		body = body[len(xmlDeclaration.Find(body)):]
 	}
 	h.Set("Content-Length", strconv.Itoa(len(body))) // the response must be complete before the acknowledgement
-	_, _ = w.Write(body)
+	return body
 }
 
 // headerValue replaces control characters with spaces. A client would reject the response, and so lose the

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/message"
 )
 
@@ -50,8 +51,6 @@ type reader struct {
 	expiry *time.Timer // closes the reader when the token of its last request expires; nil without a client id
 
 	collecting atomic.Bool // the reader has a topic subscription, and no request that would report its end
-
-	answered atomic.Pointer[chan struct{}] // closed at the end of the last request that has written a message
 }
 
 type subscriptionKey struct {
@@ -281,18 +280,19 @@ type readers struct {
 	mu  sync.Mutex
 	all map[readerKey]*reader
 
+	answers map[readerKey][]chan struct{} // see beginAnswer; the client id may be empty
+
 	interrupted sync.Map // readerKey to the time of the interruption, until a request gets errInterrupted
 }
 
 // acquire returns the reader for a request, and a function to call when the request ends. Pass
 // keep=true if the reader should stay open.
 func (rs *readers) acquire(s *model.Session, client, grant string) (r *reader, release func(keep bool), err error) {
-	if client == "" {
+	key := keyOf(s, client)
+	if rs.awaitAnswers(key); client == "" {
 		r = newReader()
 		return r, func(bool) { r.conn.Close() }, r.connect(s)
 	}
-	key := keyOf(s, client)
-	rs.awaitAcknowledgement(key)
 	r, fresh, err := rs.find(key, grant)
 	if err != nil {
 		return nil, nil, err
@@ -317,21 +317,40 @@ func (rs *readers) acquire(s *model.Session, client, grant string) (r *reader, r
 	}, nil
 }
 
-// acknowledgementWait limits awaitAcknowledgement, because the previous client may have stopped reading its response.
-const acknowledgementWait = 10 * time.Second
-
-// awaitAcknowledgement waits for the end of a request that has written its message. Its client may already be sending the next one.
-func (rs *readers) awaitAcknowledgement(key readerKey) {
+// beginAnswer records that a request is completing its response. The request must call end after its acknowledgement.
+func (rs *readers) beginAnswer(key readerKey) (end func()) {
+	ended := make(chan struct{})
 	rs.mu.Lock()
-	r := rs.all[key]
-	rs.mu.Unlock()
-	if r == nil {
-		return
+	defer rs.mu.Unlock()
+	if rs.answers == nil {
+		rs.answers = map[readerKey][]chan struct{}{}
 	}
-	if ended := r.answered.Load(); ended != nil {
+	rs.answers[key] = append(rs.answers[key], ended)
+	return func() {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		close(ended)
+		if rs.answers[key] = slices.DeleteFunc(rs.answers[key], func(c chan struct{}) bool { return c == ended }); len(rs.answers[key]) == 0 {
+			delete(rs.answers, key)
+		}
+	}
+}
+
+// answerWait limits awaitAnswers, because a client may stop reading at the end of its response.
+const answerWait = 2 * time.Second
+
+// awaitAnswers waits for the requests whose response may be complete. One of them may come from the same client, and
+// would still hold its reader or its message group.
+func (rs *readers) awaitAnswers(key readerKey) {
+	rs.mu.Lock()
+	all := slices.Clone(rs.answers[key])
+	rs.mu.Unlock()
+	limit := time.After(liveness.Timeout(answerWait))
+	for _, ended := range all {
 		select {
-		case <-*ended:
-		case <-time.After(acknowledgementWait):
+		case <-ended:
+		case <-limit:
+			return
 		}
 	}
 }
@@ -436,7 +455,7 @@ func (r *reader) end() {
 
 // unsubscribe closes the reader of a client id.
 func (rs *readers) unsubscribe(key readerKey) {
-	rs.awaitAcknowledgement(key)
+	rs.awaitAnswers(key)
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.interrupted.Delete(key)

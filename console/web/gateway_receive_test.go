@@ -316,7 +316,7 @@ func TestListHoldsNoQueueMessageBetweenRequests(t *testing.T) {
 // The application could forward the path with any protocol.
 func TestResponseOmitsTheBrokerPath(t *testing.T) {
 	w, m := httptest.NewRecorder(), new(message.Message).With(message.BrokerPath, "[east]")
-	writeMessage(w, httptest.NewRequest("GET", messagesPath, nil), &broker.Delivery{Message: m}, m)
+	responseOf(w, httptest.NewRequest("GET", messagesPath, nil), &broker.Delivery{Message: m}, m)
 	if path, ok := map[string][]string(w.Header())[message.BrokerPath]; ok {
 		t.Errorf("the response has the path %s", path)
 	}
@@ -346,7 +346,7 @@ func TestUndecodableTextNeedsNoAllowance(t *testing.T) {
 func TestResponseHasTheRedeliveredFlag(t *testing.T) {
 	for _, flag := range []bool{false, true} {
 		w, m := httptest.NewRecorder(), new(message.Message)
-		writeMessage(w, httptest.NewRequest("GET", messagesPath, nil), &broker.Delivery{Message: m, Redelivered: flag}, m)
+		responseOf(w, httptest.NewRequest("GET", messagesPath, nil), &broker.Delivery{Message: m, Redelivered: flag}, m)
 		if _, ok := map[string][]string(w.Header())["JMSRedelivered"]; ok != flag {
 			t.Errorf("redelivered %t: the headers are %v", flag, w.Header())
 		}
@@ -354,25 +354,30 @@ func TestResponseHasTheRedeliveredFlag(t *testing.T) {
 }
 
 func TestResponseIsCompleteBeforeItsAcknowledgement(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		st, g := station.New(t, broker.Config{}), newGateway(func() []webaccess.PathSpec { return nil }, nil)
-		st.Send(t, "q", "1")
-		st.Send(t, "q", "2")
-		st.Hold(true, false)
-		first, second := httptest.NewRecorder(), httptest.NewRecorder()
-		for _, w := range []*httptest.ResponseRecorder{first, second} {
-			ctx := st.Model.With(model.User{Name: "ann", Client: true}).Into(t.Context())
-			go g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", messagesPath+"/q?type=queue&clientId=c", nil))
-			synctest.Wait()
-		}
-		if length := first.Header().Get("Content-Length"); length != "1" || first.Body.String() != "1" {
-			t.Errorf("the first response has the length %q and the body %q", length, first.Body)
-		}
-		st.Hold(false, false)
-		if synctest.Wait(); second.Body.String() != "2" {
-			t.Errorf("the next request got %d %q", second.Code, second.Body)
-		}
-	})
+	for _, client := range []string{"", "c"} {
+		synctest.Test(t, func(t *testing.T) {
+			p := broker.DefaultPolicy()
+			p.AllExclusive = true
+			st := station.New(t, broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}})
+			g := newGateway(func() []webaccess.PathSpec { return nil }, nil)
+			st.Send(t, "q", "1")
+			st.Send(t, "q", "2")
+			st.Hold(true, false)
+			first, second := httptest.NewRecorder(), httptest.NewRecorder()
+			for _, w := range []*httptest.ResponseRecorder{first, second} {
+				ctx := st.Model.With(model.User{Name: "ann", Client: true}).Into(t.Context())
+				go g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", messagesPath+"/q?type=queue&readTimeout=0&clientId="+client, nil))
+				synctest.Wait()
+			}
+			if length := first.Header().Get("Content-Length"); length != "1" || first.Body.String() != "1" {
+				t.Errorf("the first response has the length %q and the body %q", length, first.Body)
+			}
+			st.Hold(false, false)
+			if synctest.Wait(); second.Body.String() != "2" {
+				t.Errorf("with the client id %q, the next request got %d %q", client, second.Code, second.Body)
+			}
+		})
+	}
 }
 
 func TestTopicReaderHasThePrefetchOfItsPolicy(t *testing.T) {
