@@ -166,6 +166,9 @@ func (r *consumer) receive(ctx context.Context, n int) error {
 	if prefetch == 0 && (r.ackMode == transacted || r.ackMode == clientAcknowledge) {
 		prefetch = max(r.batch, 200) // the default may be too small to complete a batch
 	}
+	if (r.ackMode == transacted || r.ackMode == clientAcknowledge) && (prefetch == 100 || prefetch == 1000) {
+		prefetch++ // over OpenWire, a policy replaces the Java client's defaults, and may be too small for a batch
+	}
 	sub, err := c.Subscribe(ctx, client.Spec{Destination: r.destination, Prefetch: prefetch,
 		Selector: r.selector, Durable: durable, Browse: r.browse, Headers: headers})
 	if err != nil {

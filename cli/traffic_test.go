@@ -269,6 +269,18 @@ func TestBatchFromTwoConnectionsCommitsItsCurrentPart(t *testing.T) {
 	}
 }
 
+func TestConsumerBatchExceedsThePrefetchOfAPolicy(t *testing.T) {
+	p := broker.DefaultPolicy()
+	p.QueuePrefetch = 10
+	n := solo.Start(t, broker.Config{Policies: broker.Policies{Default: &broker.Entry{Policy: p}}})
+	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })
+	must(t, "producer", "--brokerUrl", url, "--count", "20")
+	output := must(t, "consumer", "--brokerUrl", url, "--count", "20", "--ackMode", transacted, "--batchSize", "20", "--prefetch", "1000", "--timeout", "20s")
+	if !strings.Contains(output, "20 messages received") {
+		t.Error(output)
+	}
+}
+
 func TestConsumerBatchExceedsDefaultPrefetch(t *testing.T) {
 	n := solo.Start(t, broker.Config{})
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })
