@@ -2,7 +2,7 @@
 #
 #   docker build -f Containerfile -t quorate .
 #   podman build --format docker -t quorate .     (the default format has no health checks)
-FROM docker.io/library/golang:1.26 AS build
+FROM docker.io/library/golang:1.27 AS build
 # The build context has no .git, so the default version is the number without the commit.
 ARG VERSION
 WORKDIR /src

@@ -82,9 +82,9 @@ func TestRestartChecksOmittedSettings(t *testing.T) {
 	self := address()
 	vital := map[string]string{
 		"--peers=" + self + "," + address() + "," + address(): "store.election",
-		"--bin-time=100h":                         "usage.binTime",
-		"-Dpw=own":                                "logins",
-		"ACTIVEMQ_OPTS=-Dopen=false":              "logins",
+		"--bin-time=100h":            "usage.binTime",
+		"-Dpw=own":                   "logins",
+		"ACTIVEMQ_OPTS=-Dopen=false": "logins",
 		"QUORATE_SECURITY_TOKEN=0123456789abcdef": "store.securityToken",
 	}
 	restart := func(omitted string, more ...string) (string, int) {

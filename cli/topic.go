@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
-
 )
 
 func topicCommand() *cobra.Command {

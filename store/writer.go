@@ -57,8 +57,6 @@ func (w *writer) run(ctx context.Context) {
 	t := idleCompactor{s: w.s}
 	defer t.wait()
 	var release <-chan time.Time // fires when the next step is due; nil if none is scheduled
-	// A closed channel replaces an expired timer. With Go 1.26, the race detector can crash if two
-	// timers of a synctest bubble fire at once, and this one would fire right after each tick.
 	immediately := make(chan time.Time)
 	close(immediately)
 	scheduleRelease := func() {

@@ -69,11 +69,11 @@ func TestBrowser(t *testing.T) {
 	t.Log("messages that cannot be moved do not prevent moving the others")
 	page.Call("/queues/orders/messages", `{"properties":{"order":1234567890123456789}}`)
 	page.Visit(consoles[master], "#/queues/orders")
-	page.Do(chromedp.Evaluate(`{
+	page.Run(`{
 		const real = window.fetch, parts = [{done: 0, busy: 0, left: 1000}, {done: 7, busy: 0, left: 1000}];
 		const error = "the operation is incomplete: some processed, 1000 skipped";
 		window.fetch = (url, init) => (url.includes("/move?") ? Promise.resolve(Response.json({error, done: parts.shift()}, {status: 409})) : real(url, init));
-	}`, nil))
+	}`)
 	page.Press("Move …")
 	page.Enter("name", "elsewhere")
 	page.See("dialog p", "7 processed, 1000 skipped")
@@ -88,7 +88,7 @@ func TestBrowser(t *testing.T) {
 	page.See("tbody", master.Link)
 	page.See(".badge.master", "master")
 	for _, nodes := range []int{2, 4, 5} {
-		page.Do(chromedp.Evaluate(fmt.Sprintf(`{
+		page.Run(fmt.Sprintf(`{
 			const real = window.real ??= window.fetch;
 			window.fetch = async (url, init) => {
 				const answer = await real(url, init);
@@ -96,12 +96,12 @@ func TestBrowser(t *testing.T) {
 				const s = await answer.json();
 				return Response.json({...s, members: Array.from({length: %d}, (_, i) => s.members[i %% s.members.length])});
 			};
-		}`, nodes), nil))
+		}`, nodes))
 		page.Until(`document.querySelectorAll(".picture g").length == %s`, fmt.Sprint(nodes))
 		page.Until(`(frame => [...document.querySelectorAll(".picture g")].map(n => n.getBoundingClientRect())
 			.every(n => n.top >= frame.top && n.bottom <= frame.bottom))(document.querySelector(".picture svg").getBoundingClientRect())`)
 	}
-	page.Do(chromedp.Evaluate(`window.fetch = window.real`, nil))
+	page.Run(`window.fetch = window.real`)
 
 	t.Log("the page stays open while the master is killed")
 	if err := master.Kill(); err != nil {

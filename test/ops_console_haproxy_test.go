@@ -38,11 +38,11 @@ func TestAnyNodeKillsWithConsoleBehindHAProxy(t *testing.T) {
 		}
 		return conn.Close()
 	})
-	open := func(view string) { page.Do(chromedp.Evaluate(fmt.Sprintf("location.hash = %q", view), nil)) }
+	open := func(view string) { page.Run(fmt.Sprintf("location.hash = %q", view)) }
 	picture := func(name string) {
 		if dir := os.Getenv("QUORATE_PICTURES"); dir != "" {
-			var png []byte
-			page.Do(chromedp.EmulateViewport(1280, 700), chromedp.CaptureScreenshot(&png))
+			page.Do(chromedp.EmulateViewport(1280, 700))
+			png := page.Get(chromedp.CaptureScreenshot())
 			if err := os.WriteFile(filepath.Join(dir, "balanced-"+name+".png"), png, 0o644); err != nil {
 				t.Fatal(err)
 			}
@@ -59,7 +59,7 @@ func TestAnyNodeKillsWithConsoleBehindHAProxy(t *testing.T) {
 
 	page.Visit(address, "#/queues")
 	page.See("#user", "admin")
-	page.Do(chromedp.Evaluate(`window.loadedOnce = true`, nil))
+	page.Run(`window.loadedOnce = true`)
 	page.Call("/subscriptions", `{"client":"ann","name":"all","topic":"prices"}`)
 	page.Call("/topics/prices/messages", `{"text":"a price"}`)
 	for i := range 3 {
@@ -96,7 +96,7 @@ func TestAnyNodeKillsWithConsoleBehindHAProxy(t *testing.T) {
 	open("#/search")
 	wantOrders("3")
 	picture("search")
-	page.Do(chromedp.SetValue("[name=correlationId]", "c1", chromedp.ByQuery))
+	page.Do(chromedp.SetValue(chromedp.CSS("[name=correlationId]"), "c1"))
 	page.Press("Search")
 	wantOrders("1")
 	page.Click("td:nth-child(2) a")

@@ -57,8 +57,7 @@ func TestScreenshots(t *testing.T) {
 		page.Look(shot.theme, 1180, shot.height)
 		page.Visit(consoles[master], shot.view)
 		page.Until(`document.querySelector(%s) && document.querySelector(".chart canvas") && performance.now() > 4500`, shot.ready) // rates need two refreshes
-		var picture []byte
-		page.Do(chromedp.CaptureScreenshot(&picture))
+		picture := page.Get(chromedp.CaptureScreenshot())
 		if err := os.WriteFile(filepath.Join(dir, shot.file), picture, 0o644); err != nil {
 			t.Fatal(err)
 		}

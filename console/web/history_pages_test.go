@@ -134,13 +134,12 @@ const hasColor = `((canvas, color) => canvas && new Uint32Array(canvas.getContex
 
 // pointAt moves the mouse to a time in a chart of the last 10 minutes.
 func pointAt(page *window.Window, chart string, at time.Time) {
-	var place [2]float64
 	// Requests for the history are held from here on, so that the chart does not move under the pointer.
 	page.Until(`(window.realFetch ??= fetch, window.fetch = (url, init) => (url.includes("/history?range=10m") ? Promise.reject(new Error("held")) : realFetch(url, init)))`)
-	page.Do(chromedp.Evaluate(fmt.Sprintf(`(plot => {
+	place := page.Get(chromedp.Evaluate[[2]float64](fmt.Sprintf(`(plot => {
 		plot.scrollIntoView({block: "center"});
 		const box = plot.getBoundingClientRect(), start = Date.parse(plot.closest(".history").dataset.start) / 1000;
 		return [box.left + box.width * (%d - start) / 595, box.top + box.height / 2];
-	})(document.querySelector(%q))`, at.Unix(), chart+" .u-over"), &place))
-	page.Do(input.DispatchMouseEvent(input.MouseMoved, place[0], place[1]))
+	})(document.querySelector(%q))`, at.Unix(), chart+" .u-over")))
+	page.Do(chromedp.MouseEvent(input.DispatchMouseEventTypeMouseMoved, place[0], place[1]))
 }

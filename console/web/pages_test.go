@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
 	"github.com/quorate/quorate/access"
@@ -169,8 +168,9 @@ func everyPage(page *window.Window, address string) {
 	page.Call("/queues/elsewhere/purge", `{}`)
 	for _, theme := range []string{"light", "dark"} {
 		for _, width := range []int64{1180, 390} {
-			page.Do(emulation.SetDeviceMetricsOverride(width, 800, 1, width < 500),
-				emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: theme}}))
+			if page.Look(theme, width, 800); width < 500 {
+				page.Do(chromedp.EmulateViewport(width, 800, chromedp.EmulateMobile))
+			}
 			for view, ready := range map[string]string{"cluster": "unencrypted", "queues": "orders", "queues/elsewhere": "", "topics": "prices", "subscriptions": "ann", "connections": "", "scheduled": "later",
 				"transactions": "committed", "bin": "purged", "queues/" + strings.Repeat("long", 60): "word"} {
 				page.Visit(address, "#/"+view)

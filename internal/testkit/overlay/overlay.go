@@ -4,8 +4,8 @@
 //
 // A Patch is a small text replacement. It fails unless its text occurs exactly once, so an outdated
 // patch cannot go unnoticed. Simulation holds the patches that make the Go runtime deterministic.
-// Mutants holds the bugs that the simulation must find. Race prepares the
-// runtime and Pebble for the race detector. Orders varies the order of goroutines.
+// Mutants holds the bugs that the simulation must find. Race prepares
+// Pebble for the race detector. Orders varies the order of goroutines.
 package overlay
 
 import (

@@ -12,8 +12,8 @@ import (
 // Look sets the theme, which is light or dark, and the size of the window.
 func (w *Window) Look(theme string, width, height int64) {
 	w.t.Helper()
-	w.Do(emulation.SetDeviceMetricsOverride(width, height, 1, false),
-		emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: theme}}))
+	w.send(emulation.SetDeviceMetricsOverride, emulation.SetDeviceMetricsOverrideParams{Width: width, Height: height, DeviceScaleFactor: 1})
+	w.send(emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: theme}}})
 }
 
 // EveryLook shows the current page in both themes, at the width of a phone and of a desktop. It
@@ -26,8 +26,7 @@ func (w *Window) EveryLook(name string) {
 			w.Look(theme, width, 800)
 			w.Until(`getComputedStyle(document.body).backgroundColor.match(/\d+/)[0] < 128 === (%s === "dark")`, theme)
 			if dir := os.Getenv("QUORATE_PICTURES"); dir != "" {
-				var picture []byte
-				w.Do(chromedp.FullScreenshot(&picture, 100))
+				picture := w.Get(chromedp.FullScreenshot(100))
 				if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%s-%d.png", name, theme, width)), picture, 0o644); err != nil {
 					w.t.Fatal(err)
 				}

@@ -19,20 +19,26 @@ func (w *Window) Prompt(answer func() *fetch.AuthChallengeResponse) {
 		mu.Unlock()
 		replies.Wait()
 	})
-	reply := func(action chromedp.Action) { // a listener must not block
+	reply := func(send func()) { // a listener must not block
 		mu.Lock()
 		defer mu.Unlock()
 		if !ended {
-			replies.Go(func() { _ = chromedp.Run(w.ctx, action) }) // the page may have canceled the request
+			replies.Go(send)
 		}
 	}
-	chromedp.ListenTarget(w.ctx, func(event any) {
-		switch e := event.(type) {
+	err := chromedp.Listen(w.ctx, func(event any) {
+		switch e := event.(type) { // a reply fails if the page has canceled the request
 		case *fetch.EventRequestPaused:
-			reply(fetch.ContinueRequest(e.RequestID))
+			reply(func() {
+				_, _ = chromedp.Call(w.ctx, fetch.ContinueRequest, fetch.ContinueRequestParams{RequestID: e.RequestID})
+			})
 		case *fetch.EventAuthRequired:
-			reply(fetch.ContinueWithAuth(e.RequestID, answer()))
+			login := fetch.ContinueWithAuthParams{RequestID: e.RequestID, AuthChallengeResponse: answer()}
+			reply(func() { _, _ = chromedp.Call(w.ctx, fetch.ContinueWithAuth, login) })
 		}
 	})
-	w.Do(fetch.Enable().WithHandleAuthRequests(true))
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.send(fetch.Enable, fetch.EnableParams{HandleAuthRequests: new(true)})
 }

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/network"
-	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 )
 
@@ -36,30 +36,51 @@ func Open(ctx context.Context, t *testing.T) *Window {
 	if err != nil {
 		t.Skip("chromium is not installed: run make deps")
 	}
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.WSURLReadTimeout(timeout))
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.StartTimeout(timeout))
 	ctx, stop := chromedp.NewExecAllocator(ctx, options...)
 	t.Cleanup(stop)
 	ctx, closeTab := chromedp.NewContext(ctx, chromedp.WithErrorf(func(string, ...any) {}))
 	t.Cleanup(closeTab)
-	if err := chromedp.Run(ctx); err != nil {
-		t.Skipf("the browser does not start on this machine: %v", err)
-	}
 	w := &Window{t: t, ctx: ctx}
-	chromedp.ListenTarget(ctx, func(event any) {
+	err = chromedp.Listen(ctx, func(event any) {
 		if e, ok := event.(*network.EventLoadingFailed); ok && strings.Contains(e.ErrorText, networkChanged) {
 			w.aborted.Store(true)
 		}
 	})
+	if err != nil {
+		t.Skipf("the browser does not start on this machine: %v", err)
+	}
 	return w
 }
 
-// Do runs browser actions. If one fails, Do fails the test and logs the text of the page.
-func (w *Window) Do(actions ...chromedp.Action) {
+// Get runs a browser action and returns its result. If the action fails, Get fails the test and logs the text of the page.
+func (w *Window) Get[T any](action chromedp.Action[T]) T {
 	w.t.Helper()
-	if err := chromedp.Run(w.ctx, actions...); err != nil {
-		var pageText string
-		_ = chromedp.Run(w.ctx, chromedp.Evaluate(`document.body.innerText`, &pageText))
+	result, err := chromedp.Run(w.ctx, action)
+	if err != nil {
+		pageText, _ := chromedp.Run(w.ctx, chromedp.Evaluate[string](`document.body.innerText`))
 		w.t.Fatalf("%v; page text:\n%s", err, pageText)
+	}
+	return result
+}
+
+// Do is Get for actions without a result.
+func (w *Window) Do(actions ...chromedp.Action[chromedp.Void]) {
+	w.t.Helper()
+	w.Get(chromedp.Steps(actions...))
+}
+
+// Run runs JavaScript, and waits for the promise that it may return.
+func (w *Window) Run(script string) {
+	w.t.Helper()
+	w.Do(chromedp.Evaluate[chromedp.Void](script, chromedp.EvalAwaitPromise))
+}
+
+// send sends a command of the browser's protocol.
+func (w *Window) send[P, R any](command cdp.Command[P, R], params P) {
+	w.t.Helper()
+	if _, err := chromedp.Call(w.ctx, command, params); err != nil {
+		w.t.Fatal(err)
 	}
 }
 
@@ -67,11 +88,11 @@ func (w *Window) Do(actions ...chromedp.Action) {
 // of the machine's network has aborted the request for the page or for one of its files.
 func (w *Window) Visit(address, view string) {
 	w.t.Helper()
-	load := chromedp.Tasks{chromedp.Navigate("about:blank"), chromedp.Navigate("http://admin:admin@" + address + "/admin/" + view)}
-	w.Do(chromedp.ActionFunc(func(ctx context.Context) error {
+	load := chromedp.Steps(chromedp.Navigate("about:blank"), chromedp.Navigate("http://admin:admin@"+address+"/admin/"+view))
+	w.Do(chromedp.Func(func(ctx context.Context, target *chromedp.Target) error {
 		for end := time.Now().Add(timeout); ; {
 			w.aborted.Store(false)
-			err := load.Do(ctx)
+			_, err := load(ctx, target)
 			aborted := w.aborted.Load() || err != nil && strings.Contains(err.Error(), networkChanged)
 			if !aborted || time.Now().After(end) {
 				return err
@@ -88,7 +109,7 @@ func (w *Window) Until(condition string, args ...any) {
 	for i, a := range args {
 		quoted[i] = fmt.Sprintf("%q", a)
 	}
-	w.Do(chromedp.Poll(fmt.Sprintf(condition, quoted...), nil, chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(timeout)))
+	w.Do(chromedp.Poll[chromedp.Void](fmt.Sprintf(condition, quoted...), chromedp.WithPollingInterval(50*time.Millisecond), chromedp.WithPollingTimeout(timeout)))
 }
 
 // See waits until an element that matches selector contains text, ignoring case.
@@ -133,6 +154,5 @@ func (w *Window) Confirm() {
 // Call posts to the JSON API, as the page does.
 func (w *Window) Call(path, body string) {
 	w.t.Helper()
-	w.Do(chromedp.Evaluate(fmt.Sprintf(`fetch(location.origin + "/api/v1" + %q, {method: "POST", headers: {"Content-Type": "application/json"}, body: %q}).then((r) => r.ok || Promise.reject(r.status))`, path, body),
-		nil, func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
+	w.Run(fmt.Sprintf(`fetch(location.origin + "/api/v1" + %q, {method: "POST", headers: {"Content-Type": "application/json"}, body: %q}).then((r) => r.ok || Promise.reject(r.status))`, path, body))
 }
