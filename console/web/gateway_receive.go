@@ -280,7 +280,7 @@ type readers struct {
 	mu  sync.Mutex
 	all map[readerKey]*reader
 
-	answers map[readerKey][]chan struct{} // see beginAnswer; the client id may be empty
+	answers map[readerKey][]context.Context // see beginAnswer; the client id may be empty
 
 	interrupted sync.Map // readerKey to the time of the interruption, until a request gets errInterrupted
 }
@@ -317,27 +317,27 @@ func (rs *readers) acquire(s *model.Session, client, grant string) (r *reader, r
 	}, nil
 }
 
+// answerWait limits how long one answer delays other requests, because a client may stop reading at the end of its response.
+const answerWait = 2 * time.Second
+
 // beginAnswer records that a request is completing its response. The request must call end after its acknowledgement.
 func (rs *readers) beginAnswer(key readerKey) (end func()) {
-	ended := make(chan struct{})
+	answer, cancel := context.WithTimeout(context.Background(), liveness.Timeout(answerWait))
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if rs.answers == nil {
-		rs.answers = map[readerKey][]chan struct{}{}
+		rs.answers = map[readerKey][]context.Context{}
 	}
-	rs.answers[key] = append(rs.answers[key], ended)
+	rs.answers[key] = append(rs.answers[key], answer)
 	return func() {
 		rs.mu.Lock()
 		defer rs.mu.Unlock()
-		close(ended)
-		if rs.answers[key] = slices.DeleteFunc(rs.answers[key], func(c chan struct{}) bool { return c == ended }); len(rs.answers[key]) == 0 {
+		cancel()
+		if rs.answers[key] = slices.DeleteFunc(rs.answers[key], func(a context.Context) bool { return a == answer }); len(rs.answers[key]) == 0 {
 			delete(rs.answers, key)
 		}
 	}
 }
-
-// answerWait limits awaitAnswers, because a client may stop reading at the end of its response.
-const answerWait = 2 * time.Second
 
 // awaitAnswers waits for the requests whose response may be complete. One of them may come from the same client, and
 // would still hold its reader or its message group.
@@ -345,13 +345,8 @@ func (rs *readers) awaitAnswers(key readerKey) {
 	rs.mu.Lock()
 	all := slices.Clone(rs.answers[key])
 	rs.mu.Unlock()
-	limit := time.After(liveness.Timeout(answerWait))
-	for _, ended := range all {
-		select {
-		case <-ended:
-		case <-limit:
-			return
-		}
+	for _, answer := range all {
+		<-answer.Done()
 	}
 }
 

@@ -380,6 +380,21 @@ func TestResponseIsCompleteBeforeItsAcknowledgement(t *testing.T) {
 	}
 }
 
+func TestStalledAnswerDelaysOtherRequestsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var rs readers
+		end := rs.beginAnswer(readerKey{})
+		rs.awaitAnswers(readerKey{})
+		began := time.Now()
+		if rs.awaitAnswers(readerKey{}); time.Since(began) > 0 {
+			t.Errorf("the second request has waited for %v", time.Since(began))
+		}
+		if end(); len(rs.answers) > 0 {
+			t.Error("the ended answer is still recorded")
+		}
+	})
+}
+
 func TestTopicReaderHasThePrefetchOfItsPolicy(t *testing.T) {
 	for name, change := range map[string]func(*broker.Policy){
 		"constant": func(p *broker.Policy) { p.PendingLimit = 2 },

@@ -6,7 +6,7 @@ root=$(git rev-parse --show-toplevel)
 path=$("$root/scripts/activemq.sh")
 work=$(mktemp -d)
 agent=$work/jolokia.jar
-mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy -Dartifact="org.jolokia:jolokia-jvm:${JOLOKIA:-1.6.2}:jar:agent" -DoutputDirectory="$work" >&2
+mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy -Dartifact="org.jolokia:jolokia-jvm:${JOLOKIA:-1.6.2}:jar:agent" -DoutputDirectory="$work" >&2
 mv "$work"/jolokia-jvm-*.jar "$agent"
 free() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
 port=$(free)
