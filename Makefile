@@ -161,7 +161,7 @@ modest.test-combinations   = TIME=1m
 modest.test-any-node       = TIME=1m
 modest.test-failover       = KILLS=3 RESTARTS=1
 modest.test-limits         = SESSIONS=10000
-modest.test-compat         = CLIENTS=5.19.12 QUORATE_ROUNDS=2
+modest.test-compat         = CLIENTS=5.19.13 QUORATE_ROUNDS=2
 modest.test-routing        = CONFIGURATIONS=200
 modest.test-network        = NETWORK_TIME=1m RATE=1000
 modest.test-article        = KILLS=3
@@ -234,7 +234,7 @@ test-reconnect: deps build ## run client LIBRARIES (all) with their own reconnec
 test-limits: build ## check the refusal at each limit; measure how time and memory grow with the input; publish to SESSIONS (100000)
 	QUORATE_LIMITS=$(CURDIR)/bin/quorate $(gotest) -timeout 60m -v ./test/limits $(if $(SESSIONS),-sessions $(SESSIONS))
 
-# CLIENTS defaults to 5.15.3, 5.19.12 and 6.4.0; the results are printed as a table for each
+# CLIENTS defaults to 5.15.3, 5.19.13 and 6.4.1; the results are printed as a table for each
 # protocol version. The target also tests the resource adapter and ActiveMQ-CPP (if installed),
 # and compares behaviour with a real ActiveMQ.
 test-compat: build ## test ActiveMQ client versions (CLIENTS), AMQP and MQTT clients, and every console page

@@ -11,7 +11,7 @@ lock "$dir"
 path=
 for name in activemq-all activemq-openwire-legacy; do
 	jar=$dir/$name-$version.jar
-	[ -e "$jar" ] || mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy \
+	[ -e "$jar" ] || mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
 		-Dartifact="org.apache.activemq:$name:$version" -DoutputDirectory="$dir" >&2
 	path=$path${path:+:}$jar
 done

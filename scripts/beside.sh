@@ -10,7 +10,7 @@ lock "$dir"
 if [ ! -d "$dir/jars" ] || [ test/beside/pom.xml -nt "$dir/jars" ]; then
 	new=$(mktemp -d "$dir/new.XXXXXX")
 	mvn -q -B -f test/beside/pom.xml "-Dactivemq=$version" "-DoutputDirectory=$new" \
-		org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies >&2
+		org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies >&2
 	rm -rf "$dir/jars"
 	mv "$new" "$dir/jars"
 fi

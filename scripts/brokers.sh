@@ -24,7 +24,7 @@ fi
 if [ ! -d "$cache/artemis/apache-artemis-$artemis" ]; then
 	mkdir -p "$cache"
 	cd "$cache" # where Maven may leave an empty directory
-	mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.6.1:unpack \
+	mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.11.0:unpack \
 		-Dartifact="org.apache.activemq:apache-artemis:$artemis:tar.gz:bin" -DoutputDirectory="$cache/artemis" -DmarkersDirectory="$cache/artemis" ||
 		echo "Artemis is left out: Maven cannot fetch it"
 fi

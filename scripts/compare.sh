@@ -9,7 +9,7 @@ mkdir -p "$dir"
 if [ ! -d "$dir/jars" ]; then
 	new=$(mktemp -d "$dir/new.XXXXXX")
 	mvn -q -B -f test/clients/compare/pom.xml "-DoutputDirectory=$new" \
-		org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies >&2
+		org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies >&2
 	mv "$new" "$dir/jars"
 fi
 classes=$dir/classes

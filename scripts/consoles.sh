@@ -8,7 +8,7 @@ set -eu
 cd "$(dirname "$0")/.."
 root=$PWD/.cache/consoles
 repository=${ACTIVEMQ_GIT:-https://github.com/apache/activemq.git}
-plugin=org.apache.maven.plugins:maven-dependency-plugin:3.6.1
+plugin=org.apache.maven.plugins:maven-dependency-plugin:3.11.0
 mkdir -p "$root"
 
 unpack() {

@@ -40,6 +40,6 @@ done
 
 ./scripts/activemq.sh >/dev/null || unavailable "ActiveMQ's client"
 for project in jms examples; do
-	./scripts/jms.sh 6.4.0 $project >/dev/null || unavailable "the libraries of test/clients/$project"
+	./scripts/jms.sh 6.4.1 $project >/dev/null || unavailable "the libraries of test/clients/$project"
 done
-./scripts/jms.sh 5.19.12 >/dev/null || unavailable "the client of test/combinations"
+./scripts/jms.sh 5.19.13 >/dev/null || unavailable "the client of test/combinations"

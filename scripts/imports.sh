@@ -5,7 +5,7 @@ set -eu
 cd "$(dirname "$0")/.."
 version=$1
 dir=$PWD/.cache/imports/$version
-plugin=org.apache.maven.plugins:maven-dependency-plugin:3.6.1
+plugin=org.apache.maven.plugins:maven-dependency-plugin:3.11.0
 if [ ! -d "$dir" ]; then
 	mkdir -p .cache/imports
 	new=$(mktemp -d "$PWD/.cache/imports/new.XXXXXX")

@@ -3,8 +3,8 @@
 # below test/clients need besides, compiles these, and prints all of it as a class path. What is there is left
 # alone.
 #
-#   scripts/jms.sh 5.19.12          the project jms: the conformance suite of JMS
-#   scripts/jms.sh 5.19.12 apps     Spring, pools of connections, a transaction manager
+#   scripts/jms.sh 5.19.13          the project jms: the conformance suite of JMS
+#   scripts/jms.sh 5.19.13 apps     Spring, pools of connections, a transaction manager
 #   scripts/jms.sh 5.18.3 adapter   ActiveMQ's resource adapter
 set -eu
 cd "$(dirname "$0")/.."
@@ -30,7 +30,7 @@ if [ ! -d "$dir/jars" ]; then
 	new=$(mktemp -d "$dir/new.XXXXXX")
 	# shellcheck disable=SC2086
 	mvn -q -B -f "test/clients/$project/pom.xml" "-Dactivemq=$version" "-Dlegacy=$legacy" "-Dapi=$api" $suite "-DoutputDirectory=$new" \
-		org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies >&2
+		org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies >&2
 	mv "$new" "$dir/jars"
 fi
 classes=$dir/classes

@@ -44,13 +44,13 @@ each() {
 	[ ! -s "$list" ] || tr '\n' '\0' <"$list" | xargs -0 "$@"
 }
 
-# installed PACKAGE COMMAND... reports whether a command from a Debian package works. Not every user
-# can install packages, so a missing package fails the check only in continuous integration.
+# installed PROGRAM COMMAND... reports whether a command works. Not every user can install programs,
+# so a missing one fails the check only in continuous integration.
 installed() {
-	package=$1
+	program=$1
 	shift
 	"$@" >/dev/null 2>&1 && return
-	echo "$package is not installed, so some files were not checked. Run: make deps" >&2
+	echo "$program is not installed, so some files were not checked. CONTRIBUTING.md lists the programs." >&2
 	[ -z "${CI:-}" ] || failed=1
 	return 1
 }
@@ -61,13 +61,17 @@ check_shell() {
 }
 
 check_javascript() {
-	installed npm command -v npm || return 0
+	installed "Node.js 26" node -e 'process.exit(Number(parseInt(process.versions.node) < 26))' && installed npm command -v npm || return 0
 	modules=$(./scripts/linters.sh javascript)/node_modules
 	each javascript env "NODE_PATH=$modules" "$modules/.bin/eslint" --config tools/lint/eslint.config.cjs --max-warnings 0 || failed=1
 
-	each javascript-source "$modules/.bin/tsc" --noEmit --pretty false --allowJs --checkJs --strict --skipLibCheck \
-		--target es2022 --module preserve --moduleDetection force --lib es2023,dom,dom.iterable \
-		--baseUrl "$modules" --typeRoots "$modules/@types" --types node >"$tmp/tsc" && return
+	[ -s "$tmp/javascript-source" ] || return 0
+	# Only a configuration file can say where the modules are.
+	each javascript-source node -p 'const [modules, ...files] = process.argv.slice(1);
+		JSON.stringify({files: files.map((f) => path.resolve(f)), compilerOptions: {paths: {"*": [modules + "/*"]}}})' "$modules" >"$tmp/tsconfig.json"
+	"$modules/.bin/tsc" --project "$tmp" --noEmit --pretty false --allowJs --checkJs --strict --skipLibCheck \
+		--target es2025 --module preserve --moduleDetection force --lib es2025,dom,dom.iterable \
+		--typeRoots "$modules/@types" --types node >"$tmp/tsc" && return
 	[ -s "$tmp/tsc" ] || failed=1
 	# tsc also reports the errors of imported files, which may be exempt. An indented line continues an error.
 	awk 'NR == FNR { checked[$0] = 1; next }
@@ -77,7 +81,7 @@ check_javascript() {
 }
 
 check_python() {
-	installed python3-venv python3 -c 'import ensurepip' || return 0
+	installed "Python 3.15" python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 15))' || return 0
 	bin=$(./scripts/linters.sh python)/bin
 	each python "$bin/ruff" check --quiet --no-cache --output-format concise --config tools/lint/ruff.toml || failed=1
 	# One run per file, because scripts in different directories may have the same module name.
@@ -85,7 +89,7 @@ check_python() {
 }
 
 check_java() {
-	installed maven command -v mvn || return 0
+	installed "Java 25" javac --release 25 --version && installed Maven command -v mvn || return 0
 	jars=$(./scripts/linters.sh java)
 	each java java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$jars/*" com.puppycrawl.tools.checkstyle.Main \
 		-c tools/lint/checkstyle.xml >"$tmp/checkstyle" && return

@@ -30,7 +30,7 @@ if [ ! -e "$dir/installed" ]; then
 		"$dir/bin/python" -m pip install --quiet --disable-pip-version-check -r $pins
 		;;
 	java)
-		mvn -q -B -f $pins "-DoutputDirectory=$dir" org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies
+		mvn -q -B -f $pins "-DoutputDirectory=$dir" org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
 		;;
 	esac >&2
 	touch "$dir/installed"

@@ -3,7 +3,7 @@
 # promtool as a Go module, Jolokia's client for Java from Maven, Datadog's check library from PyPI.
 set -eu
 cd "$(dirname "$0")/.."
-promtool=v0.316.0 jolokia=2.6.0 datadog=38.5.0
+promtool=v0.317.0 jolokia=2.6.5 datadog=38.7.0
 
 bin=$PWD/.cache/monitors/bin
 if [ ! -x "$bin/prometheus" ]; then
@@ -11,7 +11,7 @@ if [ ! -x "$bin/prometheus" ]; then
 	micromamba create -y -q -p "$PWD/.cache/monitors" -c conda-forge prometheus >&2
 fi
 for jar in client-jmx-adapter client-java core json; do # with which Java asks Jolokia
-	[ -e "$PWD/.cache/monitors/jmx/jolokia-$jar-$jolokia.jar" ] || mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy \
+	[ -e "$PWD/.cache/monitors/jmx/jolokia-$jar-$jolokia.jar" ] || mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
 		-Dartifact="org.jolokia:jolokia-$jar:$jolokia" -DoutputDirectory="$PWD/.cache/monitors/jmx" >&2
 done
 venv=$PWD/.cache/monitors/datadog

@@ -27,7 +27,7 @@ fetch() {
 	wine) mmdebstrap --quiet --variant=apt --include=wine,wine64 trixie "$2" ;; # Go needs a later Wine than Debian 12 has
 	compose) micromamba create -y -q -p "$2" -c conda-forge docker-compose ;;
 	kubernetes) micromamba create -y -q -p "$2" -c conda-forge kubernetes-helm kubernetes-client kubernetes-server etcd ;;
-	testcontainers) mvn -q -B -f test/install/testdata/pom.xml "-DoutputDirectory=$2" org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies ;;
+	testcontainers) mvn -q -B -f test/install/testdata/pom.xml "-DoutputDirectory=$2" org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies ;;
 	*) return 1 ;;
 	esac
 }

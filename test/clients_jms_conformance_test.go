@@ -14,7 +14,7 @@ import (
 )
 
 // jmsClients are the tested versions of ActiveMQ's Java client, one per release line.
-var jmsClients = []string{"5.15.3", "5.19.12", "6.4.0"}
+var jmsClients = []string{"5.15.3", "5.19.13", "6.4.1"}
 
 // compatVersions returns the client versions that make test-compat selects. In other runs it skips
 // the test.

@@ -11,7 +11,7 @@ import (
 )
 
 // qpidClients are the versions of Qpid JMS that are tested: the last for javax.jms, and one for jakarta.jms.
-var qpidClients = []string{"1.12.1", "2.6.1"}
+var qpidClients = []string{"1.17.0", "2.11.0"}
 
 // qpidClient returns the class path of a version of Qpid JMS with the programs that drive it.
 func qpidClient(t *testing.T, version string) string {

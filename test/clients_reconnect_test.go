@@ -50,7 +50,7 @@ var streamPrograms = map[string]func(t *testing.T, dir string) []string{
 		return []string{"env", "NODE_PATH=clients/node/node_modules:../.cache/mqtt/node_modules", "node", "clients/streams/streams.js"}
 	},
 	"java": func(t *testing.T, _ string) []string {
-		return jmsProgram(t.Context(), jmsClient(t, "6.4.0", "streams"), "JmsStreams").Args
+		return jmsProgram(t.Context(), jmsClient(t, "6.4.1", "streams"), "JmsStreams").Args
 	},
 	"c++": func(t *testing.T, dir string) []string {
 		return []string{compileCPP(t, "clients/streams/streams.cpp", dir)}

@@ -18,9 +18,9 @@
       <activation><property><name>activemq</name><value>5.18.3</value></property></activation>
       <properties><xbean>4.24</xbean><spring>5.3.30</spring></properties>
       <dependencies>
-        <dependency><groupId>com.thoughtworks.xstream</groupId><artifactId>xstream</artifactId><version>1.4.20</version></dependency>
-        <dependency><groupId>org.codehaus.jettison</groupId><artifactId>jettison</artifactId><version>1.5.4</version></dependency>
-        <dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-api</artifactId><version>2.20.0</version></dependency>
+        <dependency><groupId>com.thoughtworks.xstream</groupId><artifactId>xstream</artifactId><version>1.4.21</version></dependency>
+        <dependency><groupId>org.codehaus.jettison</groupId><artifactId>jettison</artifactId><version>1.5.8</version></dependency>
+        <dependency><groupId>org.apache.logging.log4j</groupId><artifactId>log4j-api</artifactId><version>2.26.1</version></dependency>
       </dependencies>
     </profile>
   </profiles>

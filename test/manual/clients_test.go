@@ -24,7 +24,7 @@ var examples = map[string]string{
 }
 
 // javaClient is the version of ActiveMQ's client in test/clients/examples/pom.xml.
-const javaClient = "6.4.0"
+const javaClient = "6.4.1"
 
 // exampleCommands builds the examples and returns their command lines without the queue name. It
 // omits an example whose library is not installed.

@@ -5,7 +5,7 @@
 set -eu
 dir=$1 quorate=$2 there=$3 back=$4 mq=$1/activemq
 archive=../.cache/activemq/apache-activemq-5.15.3-bin.tar.gz
-[ -e "$archive" ] || mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy \
+[ -e "$archive" ] || mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
 	-Dartifact=org.apache.activemq:apache-activemq:5.15.3:tar.gz:bin -DoutputDirectory="$PWD/../.cache/activemq" >&2
 [ -n "${INSIDE:-}" ] || INSIDE=1 exec unshare --net sh "$0" "$@"
 ip link set lo up

@@ -25,7 +25,7 @@ func recordClients(t *testing.T, broker string) {
 	}
 	dir := filepath.Join(root, "amqp", "wire", "testdata")
 	programs := foreign.AMQP(t)
-	qpid, err := exec.Command(filepath.Join(root, "scripts", "qpid.sh"), "2.6.1").Output()
+	qpid, err := exec.Command(filepath.Join(root, "scripts", "qpid.sh"), "2.11.0").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

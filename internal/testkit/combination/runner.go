@@ -30,7 +30,7 @@ type Runner struct {
 }
 
 // javaClient is the version of ActiveMQ's client.
-const javaClient = "5.19.12"
+const javaClient = "5.19.13"
 
 // Start prepares the runner. The error is ErrNoJava if ActiveMQ's client is not available.
 func (r *Runner) Start(ctx context.Context) (err error) {

@@ -24,8 +24,8 @@
         </property>
       </activation>
       <properties>
-        <pool>6.3.3</pool>
-        <spring>6.2.12</spring>
+        <pool>6.4.1</pool>
+        <spring>7.1.1</spring>
         <pooled>3.2.6</pooled>
         <narayana>7.3.4.Final</narayana>
         <jta>2.0.1</jta>
@@ -86,7 +86,7 @@
     <dependency>
       <groupId>org.jboss.logging</groupId>
       <artifactId>jboss-logging</artifactId>
-      <version>3.6.1.Final</version>
+      <version>3.6.3.Final</version>
     </dependency>
     <dependency>
       <groupId>jakarta.transaction</groupId>
@@ -96,12 +96,12 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-nop</artifactId>
-      <version>2.0.17</version>
+      <version>2.0.20</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-api</artifactId>
-      <version>2.0.17</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>

@@ -8,13 +8,13 @@
   <dependencies>
     <dependency>
       <groupId>org.testcontainers</groupId>
-      <artifactId>activemq</artifactId>
-      <version>1.21.3</version>
+      <artifactId>testcontainers-activemq</artifactId>
+      <version>2.0.5</version>
     </dependency>
     <dependency>
       <groupId>org.apache.activemq</groupId>
       <artifactId>activemq-client</artifactId>
-      <version>5.18.3</version>
+      <version>5.19.13</version>
     </dependency>
   </dependencies>
 </project>
