@@ -71,8 +71,7 @@ func errorOf(body wire.Composite) *wire.Error {
 
 // conditionOf converts err to the AMQP error that is sent to the client.
 func conditionOf(err error) *wire.Error {
-	var own *wire.Error
-	if errors.As(err, &own) {
+	if own, ok := errors.AsType[*wire.Error](err); ok {
 		copied := *own
 		return &copied
 	}

@@ -93,7 +93,7 @@ func TestEncryptedBackup(t *testing.T) {
 // A crash can keep only the first entries of a run. The next run continues after them.
 func TestInterruptedEncryptedRun(t *testing.T) {
 	key, o := newKey(t)
-	c := &Copy{Manifest: Manifest{Recipients: o.Recipients}, Identities: key}
+	c := &Copy{Recipients: o.Recipients, Identities: key}
 	var want, got []wal.Entry
 	for i := range wal.Index(4) {
 		want = append(want, wal.Entry{Index: i + 1, Term: 1, Data: []byte{byte(i)}})

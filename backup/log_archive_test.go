@@ -249,8 +249,8 @@ func TestReadersAfterRestart(t *testing.T) {
 
 func TestFind(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(1e9+int64(s), 0) }
-	early := &Copy{Manifest: Manifest{Shot: Shot{Position: 10, Time: at(10)}}, times: []Mark{{12, at(12)}, {20, at(20)}, {20, at(25)}}}
-	late := &Copy{Manifest: Manifest{Shot: Shot{Position: 40, Time: at(40)}}}
+	early := &Copy{Position: 10, Time: at(10), times: []Mark{{12, at(12)}, {20, at(20)}, {20, at(25)}}}
+	late := &Copy{Position: 40, Time: at(40)}
 	for _, c := range []struct {
 		until Until
 		in    *Copy
@@ -331,7 +331,7 @@ func TestUntilAfterStaleNode(t *testing.T) {
 
 // The entries from a stale node count from the first run that confirms them, however many idle runs follow.
 func TestIdleRunsAfterStaleNode(t *testing.T) {
-	c := &Copy{Manifest: Manifest{Shot: Shot{Position: 1, Time: time.Unix(0, 0)}}}
+	c := &Copy{Position: 1, Time: time.Unix(0, 0)}
 	for _, second := range []int64{0, 0, 0, 10, 10, 20, 30, 40} { // a stale node repeats the previous time
 		c.addMark(Mark{9, time.Unix(second, 0)})
 	}

@@ -126,7 +126,7 @@ func fakeActiveMQ(t *testing.T, seen func(wire.Data)) *flow {
 			_, pull := d.(*wire.MessagePull)
 			switch c, ok := d.(wire.Command); {
 			case pull && c.Header().ResponseRequired:
-				reply = &wire.ExceptionResponse{Response: wire.Response{CorrelationID: c.Header().CommandID}}
+				reply = &wire.ExceptionResponse{CorrelationID: c.Header().CommandID}
 			case pull:
 				reply = &wire.ConnectionError{}
 			case ok && c.Header().ResponseRequired:

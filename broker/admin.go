@@ -157,7 +157,7 @@ const internalProtocol = "broker"
 // internalConn opens a connection for the broker's own use. The connection is not listed in
 // Connections. The caller must close it.
 func (r *master) internalConn(client string) *localConn {
-	c := newConn(&connection{connBase: connBase{r: r, info: ConnInfo{ID: r.name("ID:"), ClientID: client, Protocol: internalProtocol}, out: discardOutlet{}}, since: r.cfg.Now()})
+	c := newConn(&connection{r: r, info: ConnInfo{ID: r.name("ID:"), ClientID: client, Protocol: internalProtocol}, out: discardOutlet{}, since: r.cfg.Now()})
 	c.ctx, c.cancel = context.WithCancel(r.ctx)
 	c.producerSet.named.Store(true) // suppresses producer advisories
 	return c

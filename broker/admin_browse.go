@@ -108,7 +108,7 @@ func (r *master) browse(ctx context.Context, op string, box *mailbox, q Question
 	if q.Most <= 0 {
 		q.Most = browsePage
 	}
-	c := newConn(&connection{connBase: connBase{r: r, info: ConnInfo{Protocol: "broker"}, out: discardOutlet{}}})
+	c := newConn(&connection{r: r, info: ConnInfo{Protocol: "broker"}, out: discardOutlet{}})
 	c.ctx, c.cancel = r.ctx, func() {}
 	v := &browseQuery{Question: q, start: after, done: make(chan browseResult, 1), until: time.Now().Add(liveness.Timeout(maxPageTime))}
 	v.browser = newBrowser(newLocalSub(&Subscription{conn: c, spec: Spec{Destination: box.dest, Browser: true, Prefetch: q.Most}, selector: sel, box: box}), []*mailbox{box})

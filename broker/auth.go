@@ -213,8 +213,7 @@ func (c *localConn) checkAccess(check accessCheck, right access.Right, d message
 	if p.closing { // MQTT 3 would confirm and drop a forbidden message
 		return errConnectionClosed
 	}
-	var refusal *access.Refusal
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*access.Refusal](err); ok {
 		c.r.cfg.Logger.Debug("Refused", "user", p.user.User, "right", right.String(), "destination", d.String(), "by", refusal.By)
 	}
 	return &Error{Kind: KindSecurity, Detail: err.Error()}

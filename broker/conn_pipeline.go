@@ -62,7 +62,7 @@ func newAckOp(name string, done func(error)) *op {
 	both := &struct {
 		op
 		ackSet
-	}{op: op{name: name, done: done}}
+	}{name: name, done: done}
 	both.ack = &both.ackSet
 	return &both.op
 }

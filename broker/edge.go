@@ -356,7 +356,7 @@ type answer struct {
 
 // newRequest returns a request on the request queue c.
 func (c *edgeLine) newRequest(kind relaywire.RequestKind, flags relaywire.RequestFlags) *edgeRequest {
-	return &edgeRequest{Request: relaywire.Request{Kind: kind, Flags: flags, Conn: c.ec.number, Line: c.number}, ec: c.ec, from: c}
+	return &edgeRequest{Kind: kind, Flags: flags, Conn: c.ec.number, Line: c.number, ec: c.ec, from: c}
 }
 
 // submit registers a request and sends it, unless the edge is holding requests. The caller holds mu,

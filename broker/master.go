@@ -193,7 +193,7 @@ func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*localConn, e
 	if info.ID == "" {
 		info.ID = r.name("ID:")
 	}
-	c := newConn(&connection{connBase: connBase{r: r, info: info, out: out}, since: r.cfg.Now(), id: r.ids.Add(1)})
+	c := newConn(&connection{r: r, info: info, out: out, since: r.cfg.Now(), id: r.ids.Add(1)})
 	c.principal.Store(p)
 	if info.Via != "" {
 		c.bridgeUser = c.userRecord()

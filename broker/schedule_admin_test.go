@@ -351,7 +351,7 @@ func TestJobIDOfAForwardedMessage(t *testing.T) {
 
 // A neighbour of this version names the owner of every job but its own.
 func TestJobIDFromAnUpgradedNeighbour(t *testing.T) {
-	c := &localConn{connection: &connection{connBase: connBase{info: ConnInfo{Cluster: "id"}}}}
+	c := &localConn{connection: &connection{info: ConnInfo{Cluster: "id"}}}
 	m := c.withOwners(persistent(queueNamed("in"), "tick").With(propJob, jobName(1)).With(message.BrokerPath, "[east, hub]"))
 	if id := textProperty(m, propJob); id != "ID:job-1@hub" {
 		t.Errorf("the job id is %q", id)

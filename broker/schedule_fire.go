@@ -52,7 +52,7 @@ func (s *scheduler) init(r *master) {
 	s.r, s.wake = r, make(chan struct{}, 1)
 	s.inFlight, s.bad = map[store.JobPos]struct{}{}, map[store.JobID]struct{}{}
 	s.waiting = map[waitKey]*waitingJobs{}
-	s.c = newConn(&connection{connBase: connBase{r: r, info: ConnInfo{ID: r.name("ID:scheduler-"), Protocol: "scheduler"}, out: discardOutlet{}}, since: r.cfg.Now()})
+	s.c = newConn(&connection{r: r, info: ConnInfo{ID: r.name("ID:scheduler-"), Protocol: "scheduler"}, out: discardOutlet{}, since: r.cfg.Now()})
 	s.c.ctx, s.c.cancel = r.ctx, func() {}
 }
 

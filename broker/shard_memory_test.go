@@ -18,7 +18,7 @@ import (
 func TestExpiryScanSpeedsUp(t *testing.T) {
 	m := queue.New(queue.Limits{Messages: 8, Bytes: 1000, ExpirePage: 1}, 1000, true)
 	box := &mailbox{machine: m}
-	box.policyCache.Store(&boundPolicy{Policy: Policy{ExpirePeriod: 30 * time.Second}})
+	box.policyCache.Store(&boundPolicy{ExpirePeriod: 30 * time.Second})
 	s := &shard{}
 	s.expire(box, 1)
 	s.expire(box, 30_001)

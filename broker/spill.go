@@ -259,7 +259,7 @@ func (l *loader) entries(p *page) error {
 		if !isVolatile(e) {
 			continue
 		}
-		one := &page{request: request{box: p.box, key: p.key, query: &queue.Query{N: 1, Bytes: 1}}, last: e.Place.Before()}
+		one := &page{box: p.box, key: p.key, query: &queue.Query{N: 1, Bytes: 1}, last: e.Place.Before()}
 		if err := l.spilled(one); err != nil {
 			if err := p.takeUnreadable(&queue.Entry{Place: e.Place}, err); err != nil {
 				return err

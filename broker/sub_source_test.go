@@ -228,7 +228,7 @@ func BenchmarkWildcardAck(b *testing.B) {
 func TestDeclinedMessagesAreBounded(t *testing.T) {
 	x := &declined{places: map[queue.Place]struct{}{}, smallest: math.MaxInt}
 	entry := func(seq uint64, body, missing int) *queue.Entry {
-		return &queue.Entry{Place: queue.Place{Seq: seq}, Missing: missing, Value: &message.Message{Body: make([]byte, body)}}
+		return &queue.Entry{Seq: seq, Missing: missing, Value: &message.Message{Body: make([]byte, body)}}
 	}
 	size := entry(0, 1000, 0).Value.(*message.Message).Size()
 	x.add(queue.Place{}, size)

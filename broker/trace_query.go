@@ -425,7 +425,7 @@ type PendingCopy struct {
 func (t *TraceTerm) snapshot() (chunks []traceChunk, e TermEvents) {
 	t.history.mu.Lock()
 	defer t.history.mu.Unlock()
-	e = TermEvents{Trace: Trace{Since: t.since}, ID: t.id, Previous: t.previous, Until: t.since, Truncated: t.truncated}
+	e = TermEvents{Since: t.since, ID: t.id, Previous: t.previous, Until: t.since, Truncated: t.truncated}
 	for _, c := range t.history.chunks {
 		if c.term == t {
 			chunks, e.Until = append(chunks, *c), c.until()

@@ -160,7 +160,7 @@ func (r *master) targetOf(id store.QueueID) *mailbox {
 // the message while the branch had it locked.
 func (r *master) consumedByRecovered(t *store.Touch, out *store.Outcome) {
 	if box := r.boxOf(t.Queue); box != nil {
-		e := &queue.Entry{Place: queue.Place{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}}
+		e := &queue.Entry{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}
 		(&exit{box: box, reason: ReasonAcknowledged, entry: e}).applied(out)
 		r.retained.state.set(box.id, delayKey(e.Place), "")
 		box.stats.dequeued.Add(1)

@@ -33,8 +33,7 @@ func likeActiveMQ(root *cobra.Command) {
 		case "start":
 			c.RunE = func(c *cobra.Command, args []string) error {
 				err := run(c, args)
-				var already *daemon.RunningError
-				if errors.As(err, &already) {
+				if already, ok := errors.AsType[*daemon.RunningError](err); ok {
 					_, err = fmt.Fprintf(c.OutOrStdout(), "INFO: Process with pid '%d' is already running\n", already.PID)
 				}
 				return err

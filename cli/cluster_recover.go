@@ -103,8 +103,7 @@ func (r *recoverRun) run(dirs []string) error {
 		return nil
 	}
 	plan, err := recovery.Prepare(recovery.Disk, dirs)
-	var done *recovery.DoneError
-	if errors.As(err, &done) {
+	if done, ok := errors.AsType[*recovery.DoneError](err); ok {
 		fmt.Fprintln(r.out, done)
 		return nil
 	}

@@ -91,7 +91,7 @@ func TestEarlierUnrelatedCopy(t *testing.T) {
 	lost, empty := seat.NewCluster(), seat.NewCluster()
 	var all []*backup.Copy
 	for _, cluster := range [][16]byte{lost, empty, seat.Successor(empty, time.Now())} {
-		all = append(all, &backup.Copy{Manifest: backup.Manifest{Shot: backup.Shot{Cluster: hex.EncodeToString(cluster[:])}}})
+		all = append(all, &backup.Copy{Cluster: hex.EncodeToString(cluster[:])})
 	}
 	for i, want := range []*backup.Copy{nil, all[0], all[0]} {
 		if got := earlierUnrelatedCopy(all, all[i]); got != want {

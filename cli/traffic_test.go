@@ -99,7 +99,7 @@ func TestConsumerPrintsMessagesWithOneID(t *testing.T) {
 	n := solo.Start(t, broker.Config{})
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) })
 	stored := &content.Store{Reader: redeliveries{"a", "b", "c"},
-		Backlogs: []*content.Backlog{{Target: content.Target{Queue: "q"}, Messages: []content.Ref{{}, {Position: 1}, {Position: 2}}}}}
+		Backlogs: []*content.Backlog{{Queue: "q", Messages: []content.Ref{{}, {Position: 1}, {Position: 2}}}}}
 	if _, err := migrate.Import(t.Context(), migrate.ImportOptions{To: migrate.Broker{URL: url}, Stores: []*content.Store{stored}}); err != nil {
 		t.Fatal(err)
 	}

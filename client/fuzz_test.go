@@ -74,13 +74,13 @@ func openwireBroker(f *testing.F) []byte {
 	}
 	queue := &wire.Destination{Kind: wire.TypeQueue, Name: "q"}
 	id := &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "c", SessionID: 1, Value: 1}, ProducerSequenceID: 1, BrokerSequenceID: 7}
-	all := []wire.Data{info, &wire.BrokerInfo{BrokerName: "b"}, &wire.Response{CorrelationID: 1}, &wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}}}
+	all := []wire.Data{info, &wire.BrokerInfo{BrokerName: "b"}, &wire.Response{CorrelationID: 1}, &wire.KeepAliveInfo{ResponseRequired: true}}
 	for _, kind := range []wire.Type{wire.TypeMessage, wire.TypeTextMessage, wire.TypeBytesMessage, wire.TypeMapMessage} {
 		all = append(all, &wire.MessageDispatch{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: queue,
 			Message: &wire.Message{Kind: kind, MessageID: id, Destination: queue, Content: []byte("\x00\x00\x00\x01a")}})
 	}
 	all = append(all, &wire.MessageDispatch{ConsumerID: &wire.ConsumerID{Value: 1}},
-		&wire.ExceptionResponse{Response: wire.Response{CorrelationID: 2}, Exception: &wire.Throwable{Class: "javax.jms.JMSException", Message: "no"}},
+		&wire.ExceptionResponse{CorrelationID: 2, Exception: &wire.Throwable{Class: "javax.jms.JMSException", Message: "no"}},
 		&wire.ConsumerControl{}, &wire.ShutdownInfo{})
 	var b []byte
 	for i, d := range all {

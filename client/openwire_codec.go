@@ -146,7 +146,7 @@ func (c *openwireCodec) createTemps(b []byte, all ...*wire.Destination) ([]byte,
 			}
 			c.temps[one] = struct{}{}
 			// The response is ignored. Without one, a refusal would end each connection that repeats the request.
-			create := &wire.DestinationInfo{Head: wire.Head{ResponseRequired: true}, ConnectionID: c.protocol.connection, Destination: &one}
+			create := &wire.DestinationInfo{ResponseRequired: true, ConnectionID: c.protocol.connection, Destination: &one}
 			var err error
 			if b, err = c.encoder.Append(b, create); err != nil {
 				return b, err

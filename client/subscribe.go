@@ -132,8 +132,7 @@ func (c *Client) firstSubscribe(ctx context.Context, s *Subscription, l *connect
 
 // handleResubscribe ends a subscription if the broker refused to restore it after a reconnect.
 func (c *Client) handleResubscribe(s *Subscription, err error) {
-	var refused *ServerError
-	if errors.As(err, &refused) {
+	if _, ok := errors.AsType[*ServerError](err); ok {
 		c.dropSubscription(s)
 		s.end(fmt.Errorf("restore the subscription: %w", err))
 	}

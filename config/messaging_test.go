@@ -160,7 +160,7 @@ func TestRouting(t *testing.T) {
 			Virtual{
 				Topics: []VirtualTopic{{Name: ">", Prefix: "Consumer.*.", Original: true, Line: 2}},
 				Composites: []Composite{{Kind: Topic, Name: "t", Line: 3, Forward: []Forward{
-					{Destination: Destination{Kind: Queue, Name: "q", Line: 4}, Selector: "a = 1"}}}},
+					{Kind: Queue, Name: "q", Line: 4, Selector: "a = 1"}}}},
 			}},
 	} {
 		if got := readMessaging(t, c.attrs, c.inside).Virtual; !reflect.DeepEqual(got, c.want) {

@@ -82,8 +82,7 @@ func parseTree(data []byte) (*element, error) {
 			break
 		}
 		if err != nil {
-			var syntax *xml.SyntaxError
-			if errors.As(err, &syntax) {
+			if syntax, ok := errors.AsType[*xml.SyntaxError](err); ok {
 				return nil, r.explain(syntax)
 			}
 			return nil, fmt.Errorf("line %d: %w", r.line(start), err)

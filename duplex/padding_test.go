@@ -169,7 +169,7 @@ func TestUnreadRepliesAreLimitedInBytes(t *testing.T) {
 			return amqpwire.AppendFrame(nil, 0, &amqpwire.Attach{Name: padding, Handle: uint32(i + 1), Role: amqpwire.RoleSender, Target: &amqpwire.Target{}, InitialDeliveryCount: amqpwire.Some[uint32](0)}, nil)
 		},
 		"OpenWire": func(int) []byte {
-			return encodeOpenWire(t, &wire.RemoveSubscriptionInfo{Head: wire.Head{ResponseRequired: true}, SubscriptionName: padding[:4000]})
+			return encodeOpenWire(t, &wire.RemoveSubscriptionInfo{ResponseRequired: true, SubscriptionName: padding[:4000]})
 		},
 	}
 	for _, p := range protocols(t)[:3] {

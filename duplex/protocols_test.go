@@ -80,7 +80,7 @@ func openwireMessage(t *testing.T) func(string) []byte {
 		n++
 		id := &wire.ProducerID{ConnectionID: "c", SessionID: 1, Value: 1}
 		b, err := e.Append(nil, &wire.Message{
-			Head: wire.Head{CommandID: int32(n), ResponseRequired: true}, Kind: wire.TypeBytesMessage, ProducerID: id, Persistent: true,
+			CommandID: int32(n), ResponseRequired: true, Kind: wire.TypeBytesMessage, ProducerID: id, Persistent: true,
 			MessageID: &wire.MessageID{ProducerID: id, ProducerSequenceID: n}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Content: []byte(body),
 		})
 		if err != nil {
@@ -93,7 +93,7 @@ func openwireMessage(t *testing.T) func(string) []byte {
 func openwireFlush(t *testing.T) []byte {
 	e := wire.NewEncoder()
 	e.Use(wire.Options{Version: 12})
-	b, err := e.Append(nil, &wire.FlushCommand{Head: wire.Head{ResponseRequired: true}})
+	b, err := e.Append(nil, &wire.FlushCommand{ResponseRequired: true})
 	if err != nil {
 		t.Fatal(err)
 	}

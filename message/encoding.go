@@ -269,7 +269,7 @@ func appendValue(b []byte, v any) []byte {
 // DecodeHeader decodes a header written by AppendHeader. The strings and byte slices of the message
 // are copies, so b may be reused. The body is left empty.
 func DecodeHeader(b []byte) (*Message, error) {
-	d, m := decoder{Reader: varint.Reader{B: b}}, &Message{}
+	d, m := decoder{B: b}, &Message{}
 	if err := d.header(m); err != nil {
 		return nil, err
 	}

@@ -1,7 +1,5 @@
 package message
 
-import "github.com/quorate/quorate/varint"
-
 // A HeaderScanner decodes a series of headers with few allocations, for a caller that examines each
 // message and keeps few of them. The zero value is ready to use.
 type HeaderScanner struct {
@@ -13,7 +11,7 @@ type HeaderScanner struct {
 // one copy of b, so each of them keeps the whole header in memory.
 func (s *HeaderScanner) Decode(b []byte) (*Message, error) {
 	s.message = Message{}
-	d := decoder{Reader: varint.Reader{B: b}, whole: string(b), spare: s.properties}
+	d := decoder{B: b, whole: string(b), spare: s.properties}
 	if err := d.header(&s.message); err != nil {
 		return nil, err
 	}

@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
-
-	"github.com/quorate/quorate/varint"
 )
 
 // Wire holds the parts of an OpenWire message that do not fit in the common fields. Most messages
@@ -163,7 +161,7 @@ func (m *Message) takeExtension() error {
 	if n == nil || n.Form != Lost || len(n.After) == 0 || n.After[0] != extensionMark {
 		return nil
 	}
-	d := decoder{Reader: varint.Reader{B: n.After[1:]}}
+	d := decoder{B: n.After[1:]}
 	bits := d.Uvarint()
 	w := Wire{RawText: bits&extRawText != 0, DeletedByBroker: bits&extDeletedByBroker != 0, Resent: bits&extResent != 0}
 	if bits&extInTime != 0 {

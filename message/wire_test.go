@@ -4,8 +4,6 @@ import (
 	"math"
 	"reflect"
 	"testing"
-
-	"github.com/quorate/quorate/varint"
 )
 
 func TestExtensionSurvivesTheHeader(t *testing.T) {
@@ -24,7 +22,7 @@ func TestExtensionSurvivesTheHeader(t *testing.T) {
 		if got, err := DecodeHeader(header); err != nil || !reflect.DeepEqual(*got, m) {
 			t.Errorf("%s: decoded %+v, %v; want %+v", name, got, err, m)
 		}
-		d := decoder{Reader: varint.Reader{B: header[1:]}}
+		d := decoder{B: header[1:]}
 		if refused := d.Uvarint() >= hasProperties<<1; refused != (name == "compressed" || name == "blob") {
 			t.Errorf("%s: refused by earlier releases: %v", name, refused)
 		}

@@ -25,7 +25,7 @@ func (s *testBroker) imitateActiveMQ(o openwire.Options) Broker {
 	address := s.node.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = openwire.Serve(ctx, conn, s.node.Broker, o) // the client reports any error
 	})
-	return Broker{URL: proxy(&testBroker{t: s.t, Broker: Broker{URL: address}}, func(near, far net.Conn) {
+	return Broker{URL: proxy(&testBroker{t: s.t, URL: address}, func(near, far net.Conn) {
 		const marker = "end of the list"
 		var request atomic.Int32
 		client, server := openWireEnd(solo.Foreign(near)), openWireEnd(far)
@@ -109,7 +109,7 @@ func (s *testBroker) screenMessages(screen func(*wire.Message) (class string)) B
 		go client.relay(server, func(d wire.Data) []wire.Data {
 			if m, ok := d.(*wire.Message); ok {
 				if class := screen(m); class != "" {
-					client.send(&wire.ExceptionResponse{Response: wire.Response{CorrelationID: m.CommandID}, Exception: &wire.Throwable{Class: class}})
+					client.send(&wire.ExceptionResponse{CorrelationID: m.CommandID, Exception: &wire.Throwable{Class: class}})
 					return nil
 				}
 			}

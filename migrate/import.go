@@ -76,7 +76,7 @@ func Import(ctx context.Context, o ImportOptions) ([]*Imported, error) {
 	ctx = common.withWaitReporter(ctx)
 	earlier := map[string]int{} // number of messages imported before a reconnect, by Imported.Place
 	for {
-		im := &importer{mover: mover{opt: common}, options: &o, clients: map[string]*connection{}, inUse: map[string]bool{}}
+		im := &importer{opt: common, options: &o, clients: map[string]*connection{}, inUse: map[string]bool{}}
 		err := im.importAll(ctx)
 		lost := im.connectionLost()
 		im.close()

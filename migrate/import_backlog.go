@@ -225,7 +225,7 @@ func (s *batchSender) refuse(m *wire.Message, err error) {
 func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Imported) (err error) {
 	if isList(b.Queue) {
 		for _, name := range members(message.Queue, b.Queue) {
-			err = errors.Join(err, im.importBacklog(ctx, &content.Backlog{Target: content.Target{Queue: name}}, r))
+			err = errors.Join(err, im.importBacklog(ctx, &content.Backlog{Queue: name}, r))
 		}
 		if err != nil || len(b.Messages) == 0 {
 			return err

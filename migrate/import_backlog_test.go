@@ -60,10 +60,10 @@ func TestLaterImportOwesNoCronRun(t *testing.T) {
 
 // A salvaged store has the ledger of an import that created its subscription.
 func TestSalvagedLedgerHidesNothing(t *testing.T) {
-	sub := &content.Backlog{Target: content.Target{Client: "app", Name: "s", Topic: "t"}}
+	sub := &content.Backlog{Client: "app", Name: "s", Topic: "t"}
 	old := start(t, broker.Config{})
 	old.importTwice(&content.Store{Backlogs: []*content.Backlog{sub}})
-	messages, ledger := listStore{text(topic("t"), "job")}, &content.Backlog{Target: content.Target{Queue: Ledger}}
+	messages, ledger := listStore{text(topic("t"), "job")}, &content.Backlog{Queue: Ledger}
 	for _, d := range old.consumeAll(old.client(""), &wire.ConsumerInfo{Destination: ledgerQueue}) {
 		ledger.Messages = append(ledger.Messages, content.Ref{Position: int64(len(messages))})
 		messages = append(messages, d.Message)
@@ -98,8 +98,8 @@ func TestSalvageCreatesNoOptionalTarget(t *testing.T) {
 	for _, advisories := range []bool{true, false} {
 		to := start(t, broker.Config{NoAdvisories: !advisories})
 		old := &content.Store{Format: "Quorate", After: 1, Backlogs: []*content.Backlog{
-			{Target: content.Target{Client: "c", Name: "AT_LEAST_ONCE:t", Topic: "t"}, IfPresent: true},
-			{Target: content.Target{Queue: "Consumer.c:AT_LEAST_ONCE.VirtualTopic.t"}, IfPresent: true},
+			{Client: "c", Name: "AT_LEAST_ONCE:t", Topic: "t", IfPresent: true},
+			{Queue: "Consumer.c:AT_LEAST_ONCE.VirtualTopic.t", IfPresent: true},
 		}}
 		if results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{old}}); err != nil || len(results) == 0 {
 			t.Fatalf("with advisories %t: %+v, %v", advisories, results, err)

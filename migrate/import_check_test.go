@@ -35,8 +35,8 @@ func TestMigrationRefusesImportedMessages(t *testing.T) {
 	sent := storedCopies{text(queue("orders"), "0"), text(topic("news"), "1"), text(queue("later"), "2", wire.Property{Name: propDelay, Value: time.Hour.Milliseconds()})}
 	from.send(sent...)
 	store := &content.Store{Reader: sent, Backlogs: []*content.Backlog{
-		{Target: content.Target{Queue: "orders"}, Messages: []content.Ref{{Position: 0}}},
-		{Target: content.Target{Client: "app", Name: "audit", Topic: "news"}, Messages: []content.Ref{{Position: 1}}}}}
+		{Queue: "orders", Messages: []content.Ref{{Position: 0}}},
+		{Client: "app", Name: "audit", Topic: "news", Messages: []content.Ref{{Position: 1}}}}}
 	if err := from.client("").eachJob(testContext(t), func(j *job) {
 		store.Jobs = append(store.Jobs, content.Job{ID: j.id, Next: time.Now().Add(time.Hour).UnixMilli(), Message: content.Ref{Position: 2}})
 	}); err != nil {
@@ -76,9 +76,9 @@ func TestImportOfQueuesThatNoApplicationOwns(t *testing.T) {
 	var warnings []string
 	results, err := Import(testContext(t), ImportOptions{To: to.Broker, Say: func(text string) { warnings = append(warnings, text) },
 		Stores: []*content.Store{{Reader: listStore{text(recordQueue, "")}, Backlogs: []*content.Backlog{
-			{Target: content.Target{Queue: Records}, Messages: []content.Ref{{}}},
-			{Target: content.Target{Queue: Waiting}},
-			{Target: content.Target{Queue: "Consumer.a.VirtualTopic.>"}}}}}})
+			{Queue: Records, Messages: []content.Ref{{}}},
+			{Queue: Waiting},
+			{Queue: "Consumer.a.VirtualTopic.>"}}}}})
 	if err != nil || !strings.Contains(results[0].Problem, "interrupted") || !results[1].Complete() || !results[2].Complete() {
 		t.Fatalf("%v, %+v", err, results)
 	}
@@ -96,7 +96,7 @@ func TestImportOfWildcardQueues(t *testing.T) {
 	for name, want := range map[string]bool{"Consumer.a.VirtualTopic.>": true, "orders.*": true, "a,b": false} {
 		to := start(t, broker.Config{})
 		results, err := Import(testContext(t), ImportOptions{To: to.Broker, Say: func(string) {},
-			Stores: []*content.Store{{Reader: listStore{text(queue(name), "1")}, Backlogs: []*content.Backlog{{Target: content.Target{Queue: name}, Messages: []content.Ref{{}}}}}}})
+			Stores: []*content.Store{{Reader: listStore{text(queue(name), "1")}, Backlogs: []*content.Backlog{{Queue: name, Messages: []content.Ref{{}}}}}}})
 		if err != nil || results[0].Complete() != want {
 			t.Errorf("%s: %v, %+v", name, err, results)
 		}
@@ -148,7 +148,7 @@ func TestDeliveryOfAnImportedJobIsFlagged(t *testing.T) {
 	to.importTwice(&content.Store{Reader: listStore{text(queue("q"), "job")}, Jobs: []content.Job{{ID: "a", Next: time.Now().Add(time.Hour).UnixMilli()}}})
 	id := wire.Property{Name: propJob, Value: "a"}
 	to.importTwice(&content.Store{Reader: listStore{text(queue("q"), "plain"), text(queue("q"), "imported", id)},
-		Backlogs: []*content.Backlog{{Target: content.Target{Queue: "q"}, Messages: []content.Ref{{}, {Position: 1}}}}})
+		Backlogs: []*content.Backlog{{Queue: "q", Messages: []content.Ref{{}, {Position: 1}}}}})
 	from.send(text(queue("q"), "migrated", id))
 	move(t, o)
 	var flags []bool
@@ -173,7 +173,7 @@ func TestMQTTSubscriptionGetsItsWholeFilter(t *testing.T) {
 		}
 		to.expectPending("moved", name, want, "0")
 		if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{{Reader: listStore{text(topic("t.a"), "1")},
-			Backlogs: []*content.Backlog{{Target: content.Target{Client: "imported", Name: name, Topic: "t.a"}, Messages: []content.Ref{{}}}}}}}); err != nil {
+			Backlogs: []*content.Backlog{{Client: "imported", Name: name, Topic: "t.a", Messages: []content.Ref{{}}}}}}}); err != nil {
 			t.Fatal(err)
 		}
 		to.expectPending("imported", name, want, "1")
@@ -197,7 +197,7 @@ func TestMessagesOfApplicationsAreNoRecords(t *testing.T) {
 		to.send(&wire.Message{Kind: wire.TypeBytesMessage, Destination: d, Persistent: true, Content: []byte("stray")})
 	}
 	staged := &content.Store{Format: "Quorate", Reader: listStore{text(stagingQueue, "1")},
-		Backlogs: []*content.Backlog{{Target: content.Target{Queue: Waiting}, Messages: []content.Ref{{}}}}}
+		Backlogs: []*content.Backlog{{Queue: Waiting, Messages: []content.Ref{{}}}}}
 	if results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{staged}}); err != nil || !results[0].Complete() {
 		t.Errorf("%v, %+v", err, results)
 	}
@@ -221,7 +221,7 @@ func TestImportWarnsThatLevelDBLacksNoLocal(t *testing.T) {
 	t.Parallel()
 	for format, want := range map[string]bool{"LevelDB": true, "KahaDB": false, "old KahaDB": true} {
 		s := &content.Store{Format: format, OldSubscriptions: format == "old KahaDB", Reader: listStore{text(topic("t"), "1")},
-			Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}}}}}
+			Backlogs: []*content.Backlog{{Client: "c", Name: "s", Topic: "t", Messages: []content.Ref{{}}}}}
 		said := ""
 		_, err := Import(testContext(t), ImportOptions{To: start(t, broker.Config{}).Broker, Stores: []*content.Store{s}, Say: func(text string) { said += text }})
 		if err != nil || strings.Contains(said, "noLocal") != want {
@@ -237,7 +237,7 @@ func TestSalvagedJobWaitsOnlyForAChangedSubscription(t *testing.T) {
 		to.pending("c", "s", current)
 		to.client("c")
 		store := &content.Store{Format: "Quorate", Reader: listStore{text(queue("q"), "0")}, Jobs: []content.Job{{ID: "j"}},
-			Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}}}}
+			Backlogs: []*content.Backlog{{Client: "c", Name: "s", Topic: "t"}}}
 		for _, merge := range []bool{false, true} {
 			all, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}, Merge: merge})
 			if err != nil {
@@ -312,7 +312,7 @@ func TestBranchesPrecedeApplications(t *testing.T) {
 					all[i].MessageID.TextView = strings.Repeat(id, maxBranchSelector)
 				}
 				store.Branches = append(store.Branches, &content.Branch{ID: wire.XATransactionID{FormatID: 1, GlobalTransactionID: id},
-					Acks: []content.Operation{{Target: content.Target{Queue: "w"}, Message: content.Ref{Position: int64(i)}}}})
+					Acks: []content.Operation{{Queue: "w", Message: content.Ref{Position: int64(i)}}}})
 			}
 			to.importTwice(store)
 			for i, outcome := range []wire.TransactionStep{wire.CommitTwoPhase, wire.Rollback} {
@@ -335,8 +335,8 @@ func TestImportOfABridgeToTheTarget(t *testing.T) {
 			to := start(t, broker.Config{Name: "new"})
 			to.pending("c", "s", "t")
 			s := &content.Store{Reader: listStore{text(topic("t"), "1")}, Backlogs: []*content.Backlog{
-				{Target: content.Target{Client: client, Name: "NC-DS_new_t", Topic: "t"}, Messages: make([]content.Ref, n)},
-				{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}}}}}
+				{Client: client, Name: "NC-DS_new_t", Topic: "t", Messages: make([]content.Ref, n)},
+				{Client: "c", Name: "s", Topic: "t", Messages: []content.Ref{{}}}}}
 			results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{s}})
 			if err != nil {
 				t.Fatal(err)
@@ -372,7 +372,7 @@ func TestSurveyWarnsOfLevelDB(t *testing.T) {
 
 func TestRefusedBranchImportsNothing(t *testing.T) {
 	t.Parallel()
-	received := content.Operation{Target: content.Target{Queue: "in"}}
+	received := content.Operation{Queue: "in"}
 	for name, refused := range map[string]content.Operation{
 		"bridge":    {Target: content.Target{Client: "NC_new_inbound_old", Name: "NC-DS_old_t", Topic: "t"}},
 		"redefined": {Target: content.Target{Client: "c", Name: "s", Topic: "t"}},

@@ -80,7 +80,7 @@ func TestImportAfterAnInterruptedSubscription(t *testing.T) {
 		t.Fatal("nothing was sent")
 	}
 	store := &content.Store{Reader: listStore{moved, text(topic("t"), "1")},
-		Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}, {Position: 1}}}}}
+		Backlogs: []*content.Backlog{{Client: "c", Name: "s", Topic: "t", Messages: []content.Ref{{}, {Position: 1}}}}}
 	for _, b := range []*testBroker{to, start(t, broker.Config{Name: "without a migration"})} {
 		b.importTwice(store)
 		b.expectPending("c", "s", "t", "0", "1")
@@ -98,7 +98,7 @@ func TestImportOfAnIDReusedAfterInterruption(t *testing.T) {
 	}
 	second.MessageID = first.MessageID
 	to.importTwice(&content.Store{Reader: listStore{first, second},
-		Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}, {Position: 1}}}}})
+		Backlogs: []*content.Backlog{{Client: "c", Name: "s", Topic: "t", Messages: []content.Ref{{}, {Position: 1}}}}})
 	to.expectPending("c", "s", "t", "first", "second")
 }
 
@@ -206,7 +206,7 @@ func TestImportOfAMuchOlderBackup(t *testing.T) {
 	to := start(t, broker.Config{})
 	copyAt := func(file int64) *content.Store {
 		return &content.Store{Format: "KahaDB", Reader: listStore{text(queue("q"), "m")},
-			Backlogs: []*content.Backlog{{Target: content.Target{Queue: "q"}, Messages: []content.Ref{{}}}},
+			Backlogs: []*content.Backlog{{Queue: "q", Messages: []content.Ref{{}}}},
 			Journals: []*content.Lineage{{End: file + 1, Logs: []content.Log{{Start: file, End: file + 1, First: 1}}}}}
 	}
 	to.importTwice(copyAt(9))
@@ -251,7 +251,7 @@ func TestImportOfJobs(t *testing.T) {
 
 func TestJobsAreImportedAfterAllSubscriptions(t *testing.T) {
 	jobs := &content.Store{Reader: listStore{text(topic("news"), "job", wire.Property{Name: propDelay, Value: int64(1)})}, Jobs: []content.Job{{ID: "a", Next: 1}}}
-	main := &content.Store{Backlogs: []*content.Backlog{{Target: content.Target{Client: "app", Name: "s", Topic: "news"}}}}
+	main := &content.Store{Backlogs: []*content.Backlog{{Client: "app", Name: "s", Topic: "news"}}}
 	to := start(t, broker.Config{Name: "new"})
 	app := to.client("app")
 	for _, complete := range []bool{false, true} {
@@ -268,7 +268,7 @@ func TestImportKeepsThePathOfABridgeBacklog(t *testing.T) {
 	m := text(topic("t"), "1")
 	m.BrokerPath = []*wire.BrokerID{{Value: "east"}}
 	store := &content.Store{Reader: listStore{m}, Backlogs: []*content.Backlog{
-		{Target: content.Target{Client: "NC_west", Name: "NC-DS_west_t", Topic: "t"}, Messages: []content.Ref{{}}}}}
+		{Client: "NC_west", Name: "NC-DS_west_t", Topic: "t", Messages: []content.Ref{{}}}}}
 	if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}}); err != nil {
 		t.Fatal(err)
 	}
@@ -283,7 +283,7 @@ func TestBranchEndedBetweenTwoImports(t *testing.T) {
 	to := start(t, broker.Config{Name: "new"})
 	xid := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 	o := ImportOptions{To: to.Broker, Stores: []*content.Store{{Reader: listStore{text(queue("q"), "m")},
-		Branches: []*content.Branch{{ID: xid, Sends: []content.Operation{{Target: content.Target{Queue: "q"}}}}}}}}
+		Branches: []*content.Branch{{ID: xid, Sends: []content.Operation{{Queue: "q"}}}}}}}
 	for _, o.interrupt = range []func(string) error{func(string) error { return errKilled }, nil} {
 		_, _ = Import(testContext(t), o)
 		_ = to.client("").step(testContext(t), &xid, wire.CommitTwoPhase)
@@ -328,8 +328,8 @@ func (s *cuttingStore) Read(r content.Ref) (*wire.Message, error) {
 // ackAndSend returns a store with a branch that acknowledges a message of the queue w, and sends one to a subscription.
 func ackAndSend(x wire.XATransactionID) []*content.Store {
 	return []*content.Store{{Reader: listStore{text(queue("w"), "acked"), text(topic("t"), "sent")},
-		Branches: []*content.Branch{{ID: x, Acks: []content.Operation{{Target: content.Target{Queue: "w"}}},
-			Sends: []content.Operation{{Target: content.Target{Client: "app", Name: "s", Topic: "t"}, Message: content.Ref{Position: 1}}}}}}}
+		Branches: []*content.Branch{{ID: x, Acks: []content.Operation{{Queue: "w"}},
+			Sends: []content.Operation{{Client: "app", Name: "s", Topic: "t", Message: content.Ref{Position: 1}}}}}}}
 }
 
 // Each import that cannot complete a branch rolls its acknowledgement back. No consumer has failed.
@@ -376,7 +376,7 @@ func TestTornBranchImportsItsAcknowledgedMessageOnce(t *testing.T) {
 			to.client("lost").disconnect()
 			store := &content.Store{Reader: listStore{acked, text(queue("out"), "sent")},
 				Branches: []*content.Branch{{ID: x, Acks: []content.Operation{{Target: target}},
-					Sends: []content.Operation{{Target: content.Target{Queue: "out"}, Message: content.Ref{Position: 1}}}}}}
+					Sends: []content.Operation{{Queue: "out", Message: content.Ref{Position: 1}}}}}}
 			results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}})
 			if err != nil || !results[0].Complete() {
 				t.Fatalf("%+v, %v", results[0], err)
@@ -405,7 +405,7 @@ func TestRepeatedBranchInAPriorityQueue(t *testing.T) {
 	stores := ackAndSend(wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"})
 	stores[0].Reader = append(stores[0].Reader.(listStore), high)
 	b := stores[0].Branches[0]
-	b.Acks = append(b.Acks, content.Operation{Target: content.Target{Queue: "w"}, Message: content.Ref{Position: 2}})
+	b.Acks = append(b.Acks, content.Operation{Queue: "w", Message: content.Ref{Position: 2}})
 	importAfterARefusal(t, to, stores)
 }
 
@@ -434,7 +434,7 @@ func TestBranchAcknowledgesItsOwnMessage(t *testing.T) {
 	w, x := content.Target{Queue: "w"}, wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 	importAfterARefusal(t, to, []*content.Store{{Reader: append(all, text(topic("t"), "event")),
 		Branches: []*content.Branch{{ID: x, Acks: []content.Operation{
-			{Target: content.Target{Client: "app", Name: "s", Topic: "t"}, Message: content.Ref{Position: 2}}, {Target: w}}}},
+			{Client: "app", Name: "s", Topic: "t", Message: content.Ref{Position: 2}}, {Target: w}}}},
 		Backlogs: []*content.Backlog{{Target: w, Messages: []content.Ref{{Position: 1}}}}}})
 	if err := to.client("").step(testContext(t), &x, wire.CommitTwoPhase); err != nil {
 		t.Fatal(err)
@@ -509,7 +509,7 @@ func (s *testBroker) takeMigration() []*content.Store {
 	s.client(clientID).disconnect() // waits until the killed run has released its messages
 	store, messages := &content.Store{Format: "Quorate"}, listStore{}
 	for _, name := range []string{Records, Waiting} {
-		b := &content.Backlog{Target: content.Target{Queue: name}}
+		b := &content.Backlog{Queue: name}
 		for _, d := range s.consumeAll(nil, &wire.ConsumerInfo{Destination: queue(name)}) {
 			b.Messages, messages = append(b.Messages, content.Ref{Position: int64(len(messages))}), append(messages, d.Message)
 		}
@@ -567,7 +567,7 @@ func TestStagedJobsWaitForAChangedSubscription(t *testing.T) {
 	runUntilKilled(t, o, "removed", 1)
 	from.pending("c", "s", "t")
 	to.pending("c", "s", "other")
-	files := &content.Store{Format: "scheduler", Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}}}}
+	files := &content.Store{Format: "scheduler", Backlogs: []*content.Backlog{{Client: "c", Name: "s", Topic: "t"}}}
 	if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{files}}); err == nil {
 		t.Error("the import reports success")
 	}

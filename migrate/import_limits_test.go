@@ -28,7 +28,7 @@ func (e editedStore) Read(r content.Ref) (*wire.Message, error) {
 
 // sizedStore returns a store whose queue has one message for each size in bytes.
 func sizedStore(sizes ...int) []*content.Store {
-	b := &content.Backlog{Target: content.Target{Queue: "orders"}}
+	b := &content.Backlog{Queue: "orders"}
 	for i := range sizes {
 		b.Messages = append(b.Messages, content.Ref{Position: int64(i + 1)})
 	}
@@ -97,7 +97,7 @@ func expectStopAtFourth(t *testing.T, cfg broker.Config, stores []*content.Store
 func TestImportNoticesALedgerWithoutItsOldestRecords(t *testing.T) {
 	t.Parallel()
 	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sizedStore(1, 1)}
-	o.Stores[0].Backlogs = append(o.Stores[0].Backlogs, &content.Backlog{Target: content.Target{Queue: "empty"}})
+	o.Stores[0].Backlogs = append(o.Stores[0].Backlogs, &content.Backlog{Queue: "empty"})
 	mustImport(t, o)
 
 	// Remove all records from the ledger except the last one.
@@ -181,7 +181,7 @@ func TestInterruptedImportOfBranchesWithEqualIDs(t *testing.T) {
 	to := migrate.Broker{URL: oldstore.Target(t, broker.Config{})}
 	id := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 	sending := func(number int64) migrate.ImportOptions {
-		sends := []content.Operation{{Target: content.Target{Queue: "orders"}, Message: content.Ref{Position: number}}}
+		sends := []content.Operation{{Queue: "orders", Message: content.Ref{Position: number}}}
 		return migrate.ImportOptions{To: to, Stores: []*content.Store{{Reader: numberedStore{ordersQueue}, Branches: []*content.Branch{{ID: id, Sends: sends}}}}}
 	}
 	manager := oldstore.Connect(t, to.URL, "")
@@ -209,7 +209,7 @@ func TestImportOfBranchesWithEqualIDs(t *testing.T) {
 	to := migrate.Broker{URL: oldstore.Target(t, broker.Config{})}
 	id := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
 	sending := func(number int64) migrate.ImportOptions {
-		sends := []content.Operation{{Target: content.Target{Queue: "orders"}, Message: content.Ref{Position: number}}}
+		sends := []content.Operation{{Queue: "orders", Message: content.Ref{Position: number}}}
 		return migrate.ImportOptions{To: to, Stores: []*content.Store{{Reader: numberedStore{ordersQueue}, Branches: []*content.Branch{{ID: id, Sends: sends}}}}}
 	}
 	manager := oldstore.Connect(t, to.URL, "")

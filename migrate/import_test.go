@@ -154,7 +154,7 @@ func refs(numbers ...int64) (all []content.Ref) {
 func replica(start, end int64, first uint64, numbers ...int64) []*content.Store {
 	return []*content.Store{{Dir: fmt.Sprint("replica", end), Reader: numberedStore{ordersQueue},
 		Lineage:  &content.Lineage{End: end, Logs: []content.Log{{Start: start, End: end, First: first}}},
-		Backlogs: []*content.Backlog{{Target: content.Target{Queue: "orders"}, Messages: refs(numbers...)}}}}
+		Backlogs: []*content.Backlog{{Queue: "orders", Messages: refs(numbers...)}}}}
 }
 
 func drain(t *testing.T, url, client string, info wire.ConsumerInfo) string {
@@ -283,11 +283,11 @@ func TestImportReportsMessagesThatAnImportedBranchLacks(t *testing.T) {
 		b := &content.Branch{ID: wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}}
 		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})},
 			Stores: []*content.Store{{Reader: numberedStore{ordersQueue}, Branches: []*content.Branch{b}}}}
-		b.Sends = []content.Operation{{Target: content.Target{Queue: "orders"}, Message: content.Ref{Position: 1}}}
+		b.Sends = []content.Operation{{Queue: "orders", Message: content.Ref{Position: 1}}}
 		if _, err := migrate.Import(t.Context(), o.Interrupted(func(string) error { return interrupted })); !errors.Is(err, interrupted) {
 			t.Fatal(err)
 		}
-		b.Sends = append(b.Sends, content.Operation{Target: content.Target{Queue: "orders"}, Message: content.Ref{Position: 2}})
+		b.Sends = append(b.Sends, content.Operation{Queue: "orders", Message: content.Ref{Position: 2}})
 		if results, err := migrate.Import(t.Context(), o); err != nil || !strings.Contains(results[0].Problem, problem) {
 			t.Errorf("%+v, %v; want %q", results[0], err, problem)
 		}

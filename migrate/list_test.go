@@ -15,7 +15,7 @@ func TestMembersOfAListQueueAreCreated(t *testing.T) {
 	const list = "Consumer.A.VirtualTopic.>,topic://t,queue://Consumer.B.VirtualTopic.T"
 	for name, create := range map[string]func(*testBroker) error{
 		"import": func(to *testBroker) error {
-			store := &content.Store{Backlogs: []*content.Backlog{{Target: content.Target{Queue: list}}}}
+			store := &content.Store{Backlogs: []*content.Backlog{{Queue: list}}}
 			_, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}})
 			return err
 		},

@@ -247,7 +247,7 @@ func TestSharedSubscriptionWaitsForEveryMember(t *testing.T) {
 			from.fill(topic("t"), backlog)
 		}
 		stored := &content.Store{Reader: sharedStore{listStore{text(topic("t"), "salvaged")}, []string{"first", "wörker \"2\""}},
-			Backlogs: []*content.Backlog{{Target: content.Target{Client: "$share/g", Name: "SHARED:t", Topic: "t"}, Messages: make([]content.Ref, backlog)}}}
+			Backlogs: []*content.Backlog{{Client: "$share/g", Name: "SHARED:t", Topic: "t", Messages: make([]content.Ref, backlog)}}}
 		for i, member := range []string{"", "other", "first", "wörker \"2\""} {
 			if member != "" {
 				to.leaveSession(member, filter, 255)
@@ -267,7 +267,7 @@ func TestEmptySubscriptionDoesNotMoveIntoAnExpiredSession(t *testing.T) {
 	from, to, o := startBrokers(t)
 	from.expireSession("dev", "t") // the source may be in any state
 	from.send(scheduledOrder(topic("t")))
-	stored := &content.Store{Reader: listStore{}, Backlogs: []*content.Backlog{{Target: content.Target{Client: "dev", Name: "AT_LEAST_ONCE:t", Topic: "t"}}}}
+	stored := &content.Store{Reader: listStore{}, Backlogs: []*content.Backlog{{Client: "dev", Name: "AT_LEAST_ONCE:t", Topic: "t"}}}
 	to.expireSession("dev", "t")
 	for _, expired := range []bool{true, false} {
 		if !expired {

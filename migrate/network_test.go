@@ -77,7 +77,7 @@ func TestSuccessorOfABridgeMayHaveAList(t *testing.T) {
 func TestSalvageRefusesTheBacklogOfABridgeToTheTarget(t *testing.T) {
 	for name, refused := range map[string]bool{"a": false, "b": true} {
 		to := start(t, broker.Config{Name: name})
-		backlog := &content.Backlog{Target: content.Target{Client: "n_b_inbound_a", Name: bridgePrefix + "a_t", Topic: "t"}, Messages: []content.Ref{{}}}
+		backlog := &content.Backlog{Client: "n_b_inbound_a", Name: bridgePrefix + "a_t", Topic: "t", Messages: []content.Ref{{}}}
 		old := &content.Store{Format: "Quorate", Reader: listStore{text(topic("t"), "0")}, Backlogs: []*content.Backlog{backlog}}
 		all, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{old}})
 		if err != nil || all[0].Complete() == refused {

@@ -42,7 +42,7 @@ func TestDamagedBrokerProvesNoImport(t *testing.T) {
 	to := start(t, broker.Config{})
 	to.node.Holes.Store(1)
 	store := &content.Store{Reader: listStore{to.client("").assignID(text(queue("q"), "m"))},
-		Backlogs: []*content.Backlog{{Target: content.Target{Queue: "q"}, Messages: []content.Ref{{}}}}}
+		Backlogs: []*content.Backlog{{Queue: "q", Messages: []content.Ref{{}}}}}
 	for _, repeated := range []bool{false, true} {
 		if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}}); (err != nil) != repeated {
 			t.Errorf("repeated %t: %v", repeated, err)

@@ -20,7 +20,7 @@ func interruptSubscription(t *testing.T, step string) (from, to *testBroker, o O
 }
 
 func subscriptionStore(all ...*wire.Message) *content.Store {
-	b := &content.Backlog{Target: content.Target{Client: "c", Name: "s", Topic: "t.>"}}
+	b := &content.Backlog{Client: "c", Name: "s", Topic: "t.>"}
 	for i := range all {
 		b.Messages = append(b.Messages, content.Ref{Position: int64(i)})
 	}

@@ -56,6 +56,6 @@ func TestImportDeletesTheRecordsOfAGuardedMove(t *testing.T) {
 		t.Fatal("the second run was not interrupted")
 	}
 	to.importTwice(&content.Store{Reader: listStore{last},
-		Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}}}}})
+		Backlogs: []*content.Backlog{{Client: "c", Name: "s", Topic: "t", Messages: []content.Ref{{}}}}})
 	to.expectPending("c", "s", "t", "0", "last")
 }

@@ -103,7 +103,7 @@ func TestMergeImportsJobsBesideAChangedBacklog(t *testing.T) {
 	to := start(t, broker.Config{Name: "new"})
 	to.pending("app", "s", "news.v2")
 	store := &content.Store{Reader: listStore{text(topic("news"), "old"), text(topic("unrelated"), "job")},
-		Backlogs: []*content.Backlog{{Target: content.Target{Client: "app", Name: "s", Topic: "news"}, Messages: []content.Ref{{}}}},
+		Backlogs: []*content.Backlog{{Client: "app", Name: "s", Topic: "news", Messages: []content.Ref{{}}}},
 		Jobs:     []content.Job{{ID: "a", Next: time.Now().Add(time.Hour).UnixMilli(), Message: content.Ref{Position: 1}}}}
 	results, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}, Merge: true})
 	if err != nil || len(to.jobs()) != 1 {
@@ -166,7 +166,7 @@ func TestResumeBetweenTheCopiesOfTwoTopics(t *testing.T) {
 		second := *first
 		second.Destination = topic("t.b")
 		load := func(b *testBroker, refs ...content.Ref) {
-			store := &content.Store{Reader: storedCopies{first, &second}, Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t.>"}, Messages: refs}}}
+			store := &content.Store{Reader: storedCopies{first, &second}, Backlogs: []*content.Backlog{{Client: "c", Name: "s", Topic: "t.>", Messages: refs}}}
 			if _, err := Import(testContext(t), ImportOptions{To: b.Broker, Stores: []*content.Store{store}}); err != nil {
 				t.Fatal(err)
 			}

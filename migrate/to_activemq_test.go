@@ -311,7 +311,7 @@ func TestSubscriptionReturnsAsPersistent(t *testing.T) {
 func TestImportKeepsASubscriptionThatHasChanged(t *testing.T) {
 	to := start(t, broker.Config{Name: "new"})
 	to.pending("c", "s", "changed")
-	store := &content.Store{Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}}}}
+	store := &content.Store{Backlogs: []*content.Backlog{{Client: "c", Name: "s", Topic: "t"}}}
 	if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{store}}); err != nil {
 		t.Fatal(err)
 	}

@@ -280,7 +280,7 @@ func (c *connection) continueSession(old *storedSession, next session.Session) e
 			next.Subscriptions[s.filter] = v
 		}
 		if !s.exists && !s.live() {
-			edits = append(edits, &edit{Change: session.Change{Targets: []session.Target{c.targetOf(s, session.Resume)}}, rejoins: s.group != ""})
+			edits = append(edits, &edit{Targets: []session.Target{c.targetOf(s, session.Resume)}, rejoins: s.group != ""})
 		}
 	}
 	notes.Rewrite(old.notes, next.Notes())

@@ -234,7 +234,7 @@ func (c *connection) unsubscribe(p *wire.Unsubscribe) (err error) {
 				if slices.ContainsFunc(c.otherSpellings(s), func(o *subscription) bool { return o.qos == s.qos && codes[o] == nil }) {
 					change.Targets = nil // the queue ends with its last filter
 				}
-				edits, codes[s] = append(edits, &filterEdit{edit: edit{Change: change}, old: s}), &ack.Codes[i]
+				edits, codes[s] = append(edits, &filterEdit{Change: change, old: s}), &ack.Codes[i]
 			}
 		}
 	}

@@ -83,7 +83,7 @@ func (c *connection) newSubscription(filter string, qos byte, persistent bool) *
 func (c *connection) durableSubscriptions() (all []*subscription) {
 	for _, d := range c.bc.OwnDurables() {
 		if filter, qos, ok := parseDurableName(d.Name); ok {
-			all = append(all, &subscription{filter: filter, qos: qos, target: target{from: message.Destination{Kind: message.Topic, Name: d.Topic}, durable: d.Name}, noLocal: d.NoLocal})
+			all = append(all, &subscription{filter: filter, qos: qos, from: message.Destination{Kind: message.Topic, Name: d.Topic}, durable: d.Name, noLocal: d.NoLocal})
 		}
 	}
 	return all
@@ -93,7 +93,7 @@ func (c *connection) durableSubscriptions() (all []*subscription) {
 func (c *connection) queueSubscriptions() (all []*subscription) {
 	for _, name := range c.bc.QueuesWith(session.QueuePrefix(c.clientID)) {
 		if filter, qos, ok := parseQueueName(c.clientID, name); ok {
-			all = append(all, &subscription{filter: filter, qos: qos, target: target{from: message.Destination{Kind: message.Queue, Name: name}}})
+			all = append(all, &subscription{filter: filter, qos: qos, from: message.Destination{Kind: message.Queue, Name: name}})
 		}
 	}
 	return all

@@ -138,7 +138,7 @@ func (n *Node) verify(ctx context.Context, daily bool) (console.Verification, er
 	defer cancel()
 	var all []*verifiedMember
 	for _, s := range st.Table.Seats {
-		all = append(all, &verifiedMember{VerifiedNode: console.VerifiedNode{Node: s.Name}, id: replica.ID(s.ID)})
+		all = append(all, &verifiedMember{Node: s.Name, id: replica.ID(s.ID)})
 	}
 	eachMember(all, func(m *verifiedMember) {
 		if slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == m.id && p.Diverged }) {

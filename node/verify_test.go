@@ -141,7 +141,7 @@ func FuzzVerifyResponse(f *testing.F) {
 		if json.NewDecoder(bytes.NewReader(data)).Decode(&m) != nil {
 			return
 		}
-		v := conclude([]*verifiedMember{{VerifiedNode: console.VerifiedNode{Digest: "aa"}}, {VerifiedNode: console.VerifiedNode{Digest: m.Digest, Problem: m.Problem}}}, 2)
+		v := conclude([]*verifiedMember{{Digest: "aa"}, {Digest: m.Digest, Problem: m.Problem}}, 2)
 		if (v.Result == console.ReplicasEqual) != (m.Digest == "aa" && m.Problem == "") {
 			t.Error(&v)
 		}

@@ -15,7 +15,7 @@ func TestClusterAddresses(t *testing.T) {
 		nodes.Set([]string{"tcp://a:1", "tcp://b:1"})
 		_, address := serve(t, broker.Config{}, Options{Cluster: nodes, URL: "tcp://a:1"})
 		p := dial(t, address, wire.Options{})
-		p.write(&wire.ConnectionInfo{Head: wire.Head{CommandID: 1, ResponseRequired: true}, ConnectionID: &wire.ConnectionID{Value: "c"}, Manageable: true})
+		p.write(&wire.ConnectionInfo{CommandID: 1, ResponseRequired: true, ConnectionID: &wire.ConnectionID{Value: "c"}, Manageable: true})
 		if got := p.expect(wire.TypeConnectionControl).(*wire.ConnectionControl); got.ConnectedBrokers != "tcp://a:1,tcp://b:1" || got.FaultTolerant || got.RebalanceConnection {
 			t.Errorf("%+v", got)
 		}

@@ -413,8 +413,8 @@ func TestLogoutWaitsForAcks(t *testing.T) {
 		n.Hold(true, false)
 		p.write(ack(wire.AckStandard, got...))
 		p.command++
-		p.write(&wire.RemoveInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ObjectID: &wire.ConnectionID{Value: "c"}})
-		p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
+		p.write(&wire.RemoveInfo{CommandID: p.command, ResponseRequired: true, ObjectID: &wire.ConnectionID{Value: "c"}})
+		p.write(&wire.KeepAliveInfo{ResponseRequired: true})
 		p.expect(wire.TypeKeepAliveInfo) // no response has arrived yet
 		n.Hold(false, false)
 		p.expect(wire.TypeResponse)
@@ -433,9 +433,9 @@ func TestBrowserWaitsForAcks(t *testing.T) {
 		n.Hold(true, false)
 		p.write(ack(wire.AckStandard, got...))
 		p.command++
-		p.write(&wire.ConsumerInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1},
+		p.write(&wire.ConsumerInfo{CommandID: p.command, ResponseRequired: true, ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1},
 			Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10, Browser: true})
-		p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
+		p.write(&wire.KeepAliveInfo{ResponseRequired: true})
 		p.expect(wire.TypeKeepAliveInfo) // no response has arrived yet
 		n.Hold(false, false)
 		if r, ok := p.response().(*wire.Response); !ok {
@@ -494,7 +494,7 @@ func TestEmptyCommands(t *testing.T) {
 				command.Header().ResponseRequired = true
 			}
 			p.write(d)
-			p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
+			p.write(&wire.KeepAliveInfo{ResponseRequired: true})
 			for {
 				if got, err := p.read(); err != nil || got.Type() == wire.TypeKeepAliveInfo {
 					break

@@ -180,7 +180,7 @@ func TestAnswersBeforeTheLogin(t *testing.T) {
 		}
 		e.Use(wire.Options{Version: wire.Newest})
 		go func() {
-			for send(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}}) == nil {
+			for send(&wire.KeepAliveInfo{ResponseRequired: true}) == nil {
 				taken.Add(1)
 			}
 		}()

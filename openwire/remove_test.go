@@ -147,8 +147,8 @@ func TestLogoutAfterAsyncSends(t *testing.T) {
 			p.write(m)
 		}
 		p.command++
-		p.write(&wire.RemoveInfo{Head: wire.Head{CommandID: p.command, ResponseRequired: true}, ObjectID: &wire.ConnectionID{Value: "c"}})
-		p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
+		p.write(&wire.RemoveInfo{CommandID: p.command, ResponseRequired: true, ObjectID: &wire.ConnectionID{Value: "c"}})
+		p.write(&wire.KeepAliveInfo{ResponseRequired: true})
 		p.expect(wire.TypeKeepAliveInfo) // no response has arrived yet
 		n.Hold(false, false)
 		p.expect(wire.TypeResponse)

@@ -45,7 +45,7 @@ func (c *connection) answer(r request, err error) {
 	if last && t.Class != exceptionClasses[broker.KindSecurity] { // refused logins are logged separately
 		c.Blame(err)
 	}
-	it := item{command: &wire.ExceptionResponse{Response: wire.Response{CorrelationID: r.id}, Exception: t}, response: true}
+	it := item{command: &wire.ExceptionResponse{CorrelationID: r.id, Exception: t}, response: true}
 	if !r.response {
 		c.mu.Lock()
 		it = item{command: &wire.ConnectionError{Exception: t, ConnectionID: &wire.ConnectionID{Value: c.id.Value}}, counted: true}

@@ -66,7 +66,7 @@ func TestConsumerThatWaits(t *testing.T) {
 					Destination: &wire.Destination{Kind: wire.TypeQueue, Name: queue}})
 			}
 			p.write(requested)
-			p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
+			p.write(&wire.KeepAliveInfo{ResponseRequired: true})
 			p.expect(wire.TypeKeepAliveInfo) // the broker has read all commands
 			n.Hold(false, false)
 			p.receive("1")
@@ -143,7 +143,7 @@ func testBranchKeepsItsQueue(t *testing.T, steps ...any) {
 			p.steps(other, wire.End, "done")
 		}
 		p.write(&wire.TransactionInfo{TransactionID: x, Step: wire.End},
-			&wire.TransactionInfo{Head: wire.Head{ResponseRequired: true}, TransactionID: x, Step: wire.CommitOnePhase})
+			&wire.TransactionInfo{ResponseRequired: true, TransactionID: x, Step: wire.CommitOnePhase})
 		time.Sleep(time.Second)
 		n.Hold(false, false)
 		p.expect(wire.TypeResponse)

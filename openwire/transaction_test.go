@@ -46,7 +46,7 @@ func TestTransactionBeyondTheLimitCannotCommit(t *testing.T) {
 			all = append(all, m)
 		}
 		p.write(append(all, &wire.TransactionInfo{TransactionID: &wire.LocalTransactionID{}, Step: wire.Rollback},
-			&wire.TransactionInfo{Head: wire.Head{ResponseRequired: true}, TransactionID: &wire.LocalTransactionID{Value: maxTransactions}, Step: wire.CommitOnePhase})...)
+			&wire.TransactionInfo{ResponseRequired: true, TransactionID: &wire.LocalTransactionID{Value: maxTransactions}, Step: wire.CommitOnePhase})...)
 		p.expect(wire.TypeConnectionError)
 		if d, err := p.read(); err == nil {
 			t.Errorf("the commit was answered by %v", d.Type())

@@ -304,7 +304,7 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 // respondVote sends the result of a prepare.
 func (c *connection) respondVote(r request, vote int) {
 	if r.response {
-		c.respond(&wire.IntegerResponse{Response: wire.Response{CorrelationID: r.id}, Result: int32(vote)})
+		c.respond(&wire.IntegerResponse{CorrelationID: r.id, Result: int32(vote)})
 	}
 }
 
@@ -318,5 +318,5 @@ func (c *connection) recoverBranches(r request) {
 	for _, b := range branches[:min(len(branches), math.MaxInt16)] { // the Java client cannot read a longer list; the next scan finds the rest
 		all = append(all, &wire.XATransactionID{FormatID: b.Format, GlobalTransactionID: b.Global, BranchQualifier: b.Branch})
 	}
-	c.respond(&wire.DataArrayResponse{Response: wire.Response{CorrelationID: r.id}, Data: all})
+	c.respond(&wire.DataArrayResponse{CorrelationID: r.id, Data: all})
 }

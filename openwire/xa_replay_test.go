@@ -177,7 +177,7 @@ func TestReplayBehindBlockedCommit(t *testing.T) {
 		synctest.Wait()
 		result.Head = wire.Head{}
 		p.write(commit, &wire.TransactionInfo{TransactionID: x, Step: wire.Begin}, result, &wire.TransactionInfo{TransactionID: x, Step: wire.End},
-			&wire.TransactionInfo{Head: wire.Head{ResponseRequired: true}, TransactionID: x, Step: wire.Prepare})
+			&wire.TransactionInfo{ResponseRequired: true, TransactionID: x, Step: wire.Prepare})
 		time.Sleep(time.Second)
 		n.Hold(false, false)
 		if vote, ok := p.response().(*wire.IntegerResponse); ok {
@@ -248,7 +248,7 @@ func TestReplayedBranchStaysRollbackOnly(t *testing.T) {
 			change(n)
 			p.write(inBranch(p, "second"),
 				&wire.TransactionInfo{TransactionID: x, Step: wire.End},
-				&wire.TransactionInfo{Head: wire.Head{ResponseRequired: true}, TransactionID: x, Step: wire.CommitOnePhase})
+				&wire.TransactionInfo{ResponseRequired: true, TransactionID: x, Step: wire.CommitOnePhase})
 			for { // a fix may refuse the commit or close the connection
 				d, err := p.read()
 				if err != nil || d.Type() == wire.TypeExceptionResponse {

@@ -358,7 +358,7 @@ func TestEndWaitsForTheMaster(t *testing.T) {
 		x := branchID("x")
 		p.steps(x, wire.Begin, "done")
 		slave.LoseRequests()
-		p.write(&wire.TransactionInfo{Head: wire.Head{ResponseRequired: true}, TransactionID: x, Step: wire.End})
+		p.write(&wire.TransactionInfo{ResponseRequired: true, TransactionID: x, Step: wire.End})
 		if d, err := p.read(); err == nil && d.Type() == wire.TypeResponse {
 			t.Error("End was confirmed without the master")
 		}

@@ -34,7 +34,7 @@ func Parse(text string) (*Selector, error) {
 		return nil, &Error{Text: text, Offset: maxText, Problem: "the selector is longer than 16384 bytes"}
 	}
 	start, convert := cutPrefixes(text)
-	p := &parser{lexer: lexer{text: text, offset: start}, convert: convert}
+	p := &parser{text: text, offset: start, convert: convert}
 	root, err := p.parse()
 	if err != nil {
 		return nil, unprefixed(err, start)
@@ -51,8 +51,7 @@ func Parse(text string) (*Selector, error) {
 // unprefixed makes the text and offset of err relative to the expression at start. A protocol
 // handler may have added a prefix that the client did not write.
 func unprefixed(err error, start int) error {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		e.Text, e.Offset = e.Text[start:], e.Offset-start
 	}
 	return err

@@ -18,7 +18,7 @@ type advisory struct {
 }
 
 func advisoryOf(m *message.Message) advisory {
-	a := advisory{Advisory: payload.Advisory{Message: m}}
+	a := advisory{Message: m}
 	if e, ok := m.Attached.(*broker.Event); ok {
 		a.about = e.Message
 	}

@@ -87,8 +87,7 @@ func isFailover(err error) bool {
 // describe returns the message header and the body of the ERROR frame for err.
 func describe(err error) (message, body string) {
 	body = err.Error()
-	var pe *protocolError
-	if errors.As(err, &pe) {
+	if pe, ok := errors.AsType[*protocolError](err); ok {
 		message = errorMessages.fault[pe.fault]
 	} else {
 		message = errorMessages.kind[broker.KindOf(err)]
@@ -110,8 +109,7 @@ func (s *session) isRecoverable(err error) bool {
 	if !s.connected {
 		return false
 	}
-	var pe *protocolError
-	if errors.As(err, &pe) {
+	if pe, ok := errors.AsType[*protocolError](err); ok {
 		return pe.fault != badFrame && pe.fault != badCommand
 	}
 	switch broker.KindOf(err) {

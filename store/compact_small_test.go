@@ -28,7 +28,7 @@ func TestSlowGrowthKeepsFewTables(t *testing.T) {
 	}
 	for _, q := range deep {
 		for seq := deepMessages; seq <= deepMessages+generations; seq++ {
-			if body, err := s.Body(q, &Stored{Pos: Pos{Seq: Seq(seq)}}); err != nil || string(body) != "body" {
+			if body, err := s.Body(q, &Stored{Seq: Seq(seq)}); err != nil || string(body) != "body" {
 				t.Fatalf("body %d of queue %d: %q, %v", seq, q, body, err)
 			}
 		}

@@ -32,7 +32,7 @@ type reader struct {
 	cause error // why Bad is set, unless varint.Reader has set it
 }
 
-func newReader(b []byte) reader { return reader{Reader: varint.Reader{B: b}, size: len(b)} }
+func newReader(b []byte) reader { return reader{B: b, size: len(b)} }
 
 func (r *reader) offset() int { return r.size - len(r.B) }
 

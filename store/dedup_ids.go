@@ -25,7 +25,7 @@ type idCounters struct {
 }
 
 func newSentIDs() sentIDs {
-	return sentIDs{idCounters: idCounters{limit: defaultSentIDs}, byID: make(map[string]struct{}), families: make(map[string]int)}
+	return sentIDs{limit: defaultSentIDs, byID: make(map[string]struct{}), families: make(map[string]int)}
 }
 
 func (s *sentIDs) has(id []byte) bool {

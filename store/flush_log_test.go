@@ -20,7 +20,7 @@ func TestFlushReadsEachEntryOnce(t *testing.T) {
 	flushedTables(t, s)
 	for _, q := range queues {
 		for i := range entries {
-			if body, err := s.Body(q, &Stored{Pos: Pos{Seq: Seq(i + 1)}}); err != nil || !bytes.Equal(body, []byte{byte(i)}) {
+			if body, err := s.Body(q, &Stored{Seq: Seq(i + 1)}); err != nil || !bytes.Equal(body, []byte{byte(i)}) {
 				t.Fatalf("body %d of queue %d: %x, %v", i, q, body, err)
 			}
 		}
@@ -43,7 +43,7 @@ func TestSharedBodiesAreIngested(t *testing.T) {
 			own++
 		}
 	}
-	if got, err := s.Body(q, &Stored{Pos: Pos{Seq: 1}}); own != 1 || err != nil || !bytes.Equal(got, body) {
+	if got, err := s.Body(q, &Stored{Seq: 1}); own != 1 || err != nil || !bytes.Equal(got, body) {
 		t.Errorf("%d tables of shared bodies, a body of %d bytes, %v", own, len(got), err)
 	}
 }
@@ -71,7 +71,7 @@ func TestFlushReadsSparseEntriesOnce(t *testing.T) {
 	flushedTables(t, s)
 	for _, q := range queues {
 		for i := range entries {
-			if body, err := s.Body(q, &Stored{Pos: Pos{Seq: Seq(i + 1)}}); err != nil || !bytes.Equal(body, []byte{byte(i), byte(q)}) {
+			if body, err := s.Body(q, &Stored{Seq: Seq(i + 1)}); err != nil || !bytes.Equal(body, []byte{byte(i), byte(q)}) {
 				t.Fatalf("body %d of queue %d: %x, %v", i, q, body, err)
 			}
 		}

@@ -93,8 +93,8 @@ func FuzzRecords(f *testing.F) {
 	w.mark(70)
 	w.mark(3)
 	u := uploadState{body: bodyID{1, 2}, parts: 3, size: 4}
-	so := stagedOp{op: op{typ: opEnqueue, targets: []byte{1, 0}, ntargets: 1, header: []byte("h"), size: 3}, src: bodyID{1, 2}}
-	sj := stagedOp{op: op{typ: opSchedule, once: []byte("id"), due: 5, spec: []byte("s"), header: []byte("h")}}
+	so := stagedOp{typ: opEnqueue, targets: []byte{1, 0}, ntargets: 1, header: []byte("h"), size: 3, src: bodyID{1, 2}}
+	sj := stagedOp{typ: opSchedule, once: []byte("id"), due: 5, spec: []byte("s"), header: []byte("h")}
 	j := Job{JobPos: JobPos{5, 1}, Index: 2, Spec: []byte("s"), Header: []byte("h"), BodySize: 3, body: bodyID{1, 2}}
 	q2, m2 := q, m
 	q2.paused, m2.jobs = true, jobCounters{1, 2, 3}
@@ -106,7 +106,7 @@ func FuzzRecords(f *testing.F) {
 	f.Add(m4.append(nil))
 	for _, b := range [][]byte{sj.append(nil), j.append(nil), appendJobDue(nil, 5), q2.append(nil), m2.append(nil), m3.append(nil), e.append(nil), m.append(nil), q.append(nil), w.append(nil), u.append(nil), so.append(nil),
 		appendAhead(nil, []QueueID{1, 2}), (&stageHead{pieces: 1, ops: 2}).append(nil), (&stageHead{1, 2, true, Xid{1, "g", "b"}, 5}).append(nil),
-		(&branchOutcome{n: 1, Branch: Branch{Xid: Xid{1, "g", "b"}, State: BranchForced, Wall: 5}}).append(nil),
+		(&branchOutcome{n: 1, Xid: Xid{1, "g", "b"}, State: BranchForced, Wall: 5}).append(nil),
 		(&branchOutcome{1, Branch{Xid: Xid{1, "g", "b"}, State: BranchRolledBack, Wall: 5}, []Use{{3, false}, {3, true}}}).append(nil)} {
 		f.Add(b)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/durable"
@@ -88,7 +87,7 @@ func (s *Store) fillFromAside(ctx context.Context, next *index) error {
 
 // add adds a table that no manifest describes.
 func (s *salvager) add(path string) error {
-	t := &salvagedTable{KeyRange: pebble.KeyRange{End: []byte{inBodies + 1}}, name: path}
+	t := &salvagedTable{End: []byte{inBodies + 1}, name: path}
 	defer t.close()
 	if err := s.load(t); err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/quorate/quorate/internal/liveness"
-	"github.com/quorate/quorate/varint"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -45,7 +44,7 @@ func (s *Store) ask(ctx context.Context, peer Peer, request []byte) reader {
 	defer cancel()
 	answer, err := peer(ctx, request)
 	if err != nil {
-		return reader{Reader: varint.Reader{Bad: true}, cause: err}
+		return reader{Bad: true, cause: err}
 	}
 	s.fetched.Add(uint64(len(answer)))
 	return newReader(answer)

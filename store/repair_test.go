@@ -352,7 +352,7 @@ func TestLastGoodCopyIsDown(t *testing.T) {
 		for _, m := range all[:2] {
 			m.overwrite(m.locate(layout{}, 30))
 		}
-		if _, err := m.s.Body(m.a, &Stored{Pos: Pos{Seq: 31}}); !errors.Is(err, errHole) {
+		if _, err := m.s.Body(m.a, &Stored{Seq: 31}); !errors.Is(err, errHole) {
 			t.Fatal(err)
 		}
 		if m.pass(2 * repairPatience); m.s.Damage().Missing == 0 || m.s.Damage().Lost > 0 {

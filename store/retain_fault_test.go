@@ -339,7 +339,7 @@ func damagedSegment(t *testing.T, damage string, shared bool) {
 	dir := Place(memdisk.New(), "store")
 	x, disk := newDamagedRig(t, damage, dir, shared)
 	image := disk.Kill()
-	_, err := x.s.Body(x.a, &Stored{Pos: Pos{Seq: 1}})
+	_, err := x.s.Body(x.a, &Stored{Seq: 1})
 	corrupt("Body", err)
 	corrupt("the store after Body", x.s.Failed())
 	corrupt("Verify", Verify(image, "store", io.Discard))

@@ -145,7 +145,7 @@ func (d *delta) hasBodyInMemory() (found bool) {
 }
 
 func (r *retention) add(key []byte, at bodyID, size uint32) {
-	b := retainedBody{at: at, location: location{size: size}}
+	b := retainedBody{at: at, size: size}
 	copy(b.key[:], key)
 	r.bodies = append(r.bodies, b)
 	r.gen.bytes += int64(size)

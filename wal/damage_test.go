@@ -86,8 +86,7 @@ func flippedBits(t *testing.T, n uint64) {
 					b[at] ^= 1 << (at % 8)
 					l, err := Open("wal", Options{FS: newDisk(t, files), SegmentSize: 700, FillAhead: -1})
 					b[at] ^= 1 << (at % 8)
-					var corruptErr *CorruptError
-					if errors.As(err, &corruptErr) {
+					if corruptErr, ok := errors.AsType[*CorruptError](err); ok {
 						if reported++; corruptErr.Offset > int64(at) || corruptErr.Segment != name {
 							t.Fatalf("flip at %d of %s reported as %v", at, name, err)
 						}

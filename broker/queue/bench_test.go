@@ -21,7 +21,7 @@ func BenchmarkPath(b *testing.B) {
 			for b.Loop() {
 				for range 16 {
 					seq++
-					m.Arrive(&Entry{Place: Place{Seq: seq}, Size: 1024, Value: value})
+					m.Arrive(&Entry{Seq: seq, Size: 1024, Value: value})
 				}
 				m.Dispatch(0)
 				buf = m.Take(buf)

@@ -11,7 +11,7 @@ func TestRoom(t *testing.T) {
 	m := New(Limits{Messages: 100, Bytes: 1 << 20, MaxRedeliveries: 6}, 0, false)
 	m.Add(slow)
 	for i := range 6 {
-		m.Arrive(&Entry{Place: Place{Seq: uint64(i + 1)}, Size: 60, Value: i})
+		m.Arrive(&Entry{Seq: uint64(i + 1), Size: 60, Value: i})
 	}
 	deliver := func() (got []uint64) {
 		m.Dispatch(0)
@@ -47,7 +47,7 @@ func TestRoom(t *testing.T) {
 }
 
 func TestCloseDropsTheValuesThatATransactionKeeps(t *testing.T) {
-	m, c, e := New(Limits{Messages: 100, Bytes: 1 << 20}, 0, false), &Consumer{Credit: 1}, &Entry{Place: Place{Seq: 1}, Size: 60, Value: "body"}
+	m, c, e := New(Limits{Messages: 100, Bytes: 1 << 20}, 0, false), &Consumer{Credit: 1}, &Entry{Seq: 1, Size: 60, Value: "body"}
 	m.Add(c)
 	m.Arrive(e)
 	m.Dispatch(0)

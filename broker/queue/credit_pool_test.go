@@ -47,7 +47,7 @@ func (w *poolRig) join(m *Machine, p *Pool, exclusive bool) *Consumer {
 
 func (w *poolRig) arrive(m *Machine, group string) {
 	w.seqs[m]++
-	m.Arrive(&Entry{Place: Place{Seq: w.seqs[m]}, Size: 1, Value: m, Group: group})
+	m.Arrive(&Entry{Seq: w.seqs[m], Size: 1, Value: m, Group: group})
 	w.mark(m)
 }
 

@@ -13,8 +13,8 @@ func TestTrimCountsAnUnreadBody(t *testing.T) {
 			effects := m.Take(nil)
 			m.Loaded(effects[len(effects)-1].Query, page, Place{Seq: 2}, true)
 		}
-		first := &Entry{Place: Place{Seq: 1}, Size: 10, Missing: 90, Bare: true, Value: 0}
-		second := &Entry{Place: Place{Seq: 2}, Size: 100, Value: 0}
+		first := &Entry{Seq: 1, Size: 10, Missing: 90, Bare: true, Value: 0}
+		second := &Entry{Seq: 2, Size: 100, Value: 0}
 		take(m)
 		answer(first)
 		m.Add(&Consumer{})
@@ -32,7 +32,7 @@ func TestTrimCountsAnUnreadBody(t *testing.T) {
 func TestTrimAwaitsTheMessagesOfItsExcess(t *testing.T) {
 	m := New(Limits{Messages: 8, Bytes: 1000, MaxWaiting: -1, Oversized: func(e *Entry) bool { return e.Size > 100 }}, 0, false)
 	arrive := func(size int) *Entry {
-		e := &Entry{Place: Place{Seq: m.tail + 1}, Size: size, Value: 0}
+		e := &Entry{Seq: m.tail + 1, Size: size, Value: 0}
 		m.Arrive(e)
 		return e
 	}

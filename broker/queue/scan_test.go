@@ -52,7 +52,7 @@ func (r *scanRig) answer(q *Query) {
 	for stop := min(n+cmp.Or(q.Look, q.N), r.depth); n < stop && len(page) < q.N && bytes < q.Bytes && !q.Satisfied(); {
 		n++
 		r.examined++
-		if e := (&Entry{Place: Place{Seq: uint64(n)}, Size: 1000, Value: n, Redelivered: r.inherited, Inherited: r.inherited}); q.Match == nil || q.Match(e) {
+		if e := (&Entry{Seq: uint64(n), Size: 1000, Value: n, Redelivered: r.inherited, Inherited: r.inherited}); q.Match == nil || q.Match(e) {
 			page, bytes = append(page, e), bytes+e.Size
 		}
 	}
@@ -156,7 +156,7 @@ func TestScanOvertakesPurge(t *testing.T) {
 			r.finish()
 
 			r.m.Purge()
-			r.m.Arrive(&Entry{Place: Place{Seq: 3}, Size: 1000, Value: 3})
+			r.m.Arrive(&Entry{Seq: 3, Size: 1000, Value: 3})
 			second := r.add(1, only(3))
 			r.m.Leave(first, Seen)
 			r.finish()
@@ -179,7 +179,7 @@ func TestReturnBetweenPurgeAndArrival(t *testing.T) {
 	r.m.Purge()
 	second := r.add(1, only(3))
 	r.m.Leave(first, Seen)
-	r.m.Arrive(&Entry{Place: Place{Seq: 3}, Size: 1000, Value: 3})
+	r.m.Arrive(&Entry{Seq: 3, Size: 1000, Value: 3})
 	r.finish()
 	if r.delivered[first] != 1 || r.delivered[second] != 1 {
 		t.Errorf("the consumers have %d and %d deliveries, want 1 each", r.delivered[first], r.delivered[second])
@@ -207,7 +207,7 @@ func TestIdleViewContinuesAfterAnEviction(t *testing.T) {
 	c := r.add(1, only(3))
 	arrive := func(bare bool) {
 		r.depth++
-		r.m.Arrive(&Entry{Place: Place{Seq: uint64(r.depth)}, Size: 1000, Value: r.depth, Bare: bare})
+		r.m.Arrive(&Entry{Seq: uint64(r.depth), Size: 1000, Value: r.depth, Bare: bare})
 		r.finish()
 	}
 	r.finish()

@@ -33,7 +33,7 @@ func TestRetriesOfUnreadableEntryLoadNoOthers(t *testing.T) {
 			owner := &Consumer{Credit: 1}
 			m.Add(owner)
 			for n := range uint64(depth) {
-				m.Arrive(&Entry{Place: Place{Seq: n + 1}, Size: size, Value: 0, Group: group, Bare: group == ""})
+				m.Arrive(&Entry{Seq: n + 1, Size: size, Value: 0, Group: group, Bare: group == ""})
 			}
 			if group != "" {
 				m.Add(&Consumer{Credit: 1}) // its search parks the owner's messages

@@ -63,7 +63,7 @@ func (m *Model) Jobs(after console.JobPlace, limit int) ([]console.Job, error) {
 	out := make([]console.Job, len(jobs))
 	for i, j := range jobs {
 		out[i] = console.Job{
-			JobPlace: console.JobPlace{Due: j.At.Due, ID: uint64(j.At.ID)}, Name: j.ID, At: time.UnixMilli(j.At.Due),
+			Due: j.At.Due, ID: uint64(j.At.ID), Name: j.ID, At: time.UnixMilli(j.At.Due),
 			Destination: j.Message.Destination.String(), Bytes: j.BodySize, Cron: j.Asked.Cron, Left: j.Left,
 		}
 		if j.Asked.Period > 0 {

@@ -44,7 +44,7 @@ func TestSelector(t *testing.T) {
 		"name='a,b?'":                       "name LIKE 'a,b_'",
 		"a='k=' AND n*2>3 AND b='c*'":       "a='k=' AND n*2>3 AND b LIKE 'c%'",
 	} {
-		r := &run{Options: Options{selectors: []string{option}}}
+		r := &run{selectors: []string{option}}
 		if got := r.selector(expandWildcards); got != want {
 			t.Errorf("%s: got %s, want %s", option, got, want)
 		}
@@ -69,7 +69,7 @@ func TestPurgeExpandsOnlyTheWildcardsOfActiveMQ(t *testing.T) {
 			NameToChange: func(_ context.Context, _, s string) (string, error) { return s, nil },
 			API:          func(_ context.Context, _ string, _ []string, _ url.Values, in, _ any) error { got = in; return nil },
 		}
-		err := purgeQueues(t.Context(), &run{Env: env, Options: Options{args: []string{"q"}, selectors: []string{option}}})
+		err := purgeQueues(t.Context(), &run{Env: env, args: []string{"q"}, selectors: []string{option}})
 		if selection, _ := got.(api.Selection); err != nil || selection.Selector != want {
 			t.Errorf("%s: got %q, %v; want %q", option, selection.Selector, err, want)
 		}
@@ -158,7 +158,7 @@ func TestResetFindsAQueueWithAnEncodedName(t *testing.T) {
 		}
 		return json.Unmarshal([]byte(answer), response)
 	}}
-	if err := (&run{Env: env, Options: Options{reset: true}}).resetStatistics(t.Context(), "x=y"); err != nil || !slices.Equal(reset, []any{"q:destinationName=x&amp;y"}) {
+	if err := (&run{Env: env, reset: true}).resetStatistics(t.Context(), "x=y"); err != nil || !slices.Equal(reset, []any{"q:destinationName=x&amp;y"}) {
 		t.Errorf("reset %v: %v", reset, err)
 	}
 }

@@ -207,7 +207,7 @@ func readList[T any](r *recordReader, minSize int, element func() T) (all []T) {
 
 func (r *recordReader) messages() []queue.Carried {
 	return readList(r, 9, func() queue.Carried {
-		c := queue.Carried{Place: queue.Place{Lane: uint8(r.Uvarint()), Seq: r.Uvarint(), Sub: r.Uvarint()}}
+		c := queue.Carried{Lane: uint8(r.Uvarint()), Seq: r.Uvarint(), Sub: r.Uvarint()}
 		c.Redelivered, c.Count, c.Attempts, c.Due = r.flag(), uint32(r.Uvarint()), uint32(r.Uvarint()), int64(r.Uvarint())
 		m, err := message.DecodeHeader(r.Bytes())
 		if err != nil || c.Sub == 0 || c.Lane > maxLane {

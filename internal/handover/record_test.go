@@ -9,7 +9,7 @@ import (
 
 func FuzzHandoverRecord(f *testing.F) {
 	m := &message.Message{ID: "x", Destination: message.Destination{Kind: message.Queue, Name: "q"}, Body: []byte("x")}
-	one := Backlog{Messages: []queue.Carried{{Place: queue.Place{Sub: 1}, Value: m}}}
+	one := Backlog{Messages: []queue.Carried{{Sub: 1, Value: m}}}
 	whole := (&Record{
 		Queues:  []*Queue{{1, one}},
 		Wills:   []*Will{{Client: "c", Message: m}},

@@ -190,7 +190,7 @@ func (r *reader) list(ctx context.Context, s *content.Store) (err error) {
 			return err
 		case !needed && !renewed:
 		case sub == nil:
-			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: content.Target{Queue: q.Name}, Messages: refs, IfPresent: !needed})
+			s.Backlogs = append(s.Backlogs, &content.Backlog{Queue: q.Name, Messages: refs, IfPresent: !needed})
 		case isOwnState(sub):
 			s.Warn("%d records of the broker's own state, such as retained messages, are left out", len(refs))
 		default:

@@ -261,7 +261,7 @@ func TestMissingTable(t *testing.T) {
 func TestLedgerOfADamagedStoreIsLeftOut(t *testing.T) {
 	for damaged := range 2 {
 		s := content.Store{Damage: make([]content.Damage, damaged),
-			Backlogs: []*content.Backlog{{Target: content.Target{Queue: "q"}}, {Target: content.Target{Queue: migrate.Ledger}}}}
+			Backlogs: []*content.Backlog{{Queue: "q"}, {Queue: migrate.Ledger}}}
 		if distrustLedger(&s); len(s.Backlogs) != 2-damaged || s.Backlogs[0].Queue != "q" || len(s.Warnings) != damaged {
 			t.Errorf("%d damaged files: backlogs %v, warnings %q", damaged, s.Backlogs, s.Warnings)
 		}
@@ -280,7 +280,7 @@ func (p recordPlaces) Read(r content.Ref) (*wire.Message, error) {
 
 func TestBatchRecordsOfADamagedStoreAreLeftOut(t *testing.T) {
 	for damaged, want := range []int{3, 1} {
-		b := &content.Backlog{Target: content.Target{Queue: migrate.Records}, Messages: []content.Ref{{}, {Position: 1}, {Position: 2}}}
+		b := &content.Backlog{Queue: migrate.Records, Messages: []content.Ref{{}, {Position: 1}, {Position: 2}}}
 		s := content.Store{Damage: make([]content.Damage, damaged), Backlogs: []*content.Backlog{b},
 			Reader: recordPlaces{"staged", "queue://q", "topic://t for s of c"}}
 		if distrustBatches(&s); len(b.Messages) != want || b.Messages[0].Position != 0 || len(s.Warnings) != damaged {
@@ -364,7 +364,7 @@ func TestLedgerBringsTheEmptyQueues(t *testing.T) {
 }
 
 func TestRecordsOfPreparedBranchesAreLeftOut(t *testing.T) {
-	b := &content.Backlog{Target: content.Target{Queue: migrate.Ledger}, Messages: []content.Ref{{}, {Position: 1}}}
+	b := &content.Backlog{Queue: migrate.Ledger, Messages: []content.Ref{{}, {Position: 1}}}
 	s := content.Store{Backlogs: []*content.Backlog{b}, Reader: recordPlaces{"XA branch 1:67:62", "XA branch 2:67:62"}}
 	if distrustBranches(&s, []store.Xid{{Format: 1, Global: "g", Branch: "b"}}); len(b.Messages) != 1 || b.Messages[0].Position != 1 {
 		t.Errorf("records %v, want only that of the completed branch", b.Messages)

@@ -94,7 +94,7 @@ func TestCacheKeepsNoLargeValues(t *testing.T) {
 		{&XATransactionID{GlobalTransactionID: string(make([]byte, 1<<17))}, ErrTooBig},
 		{&Message{Kind: TypeBytesMessage, Content: make([]byte, 1<<17)}, ErrTooBig},
 	} {
-		c := coder{Options: Options{Version: Newest, Cache: true}, in: []byte{0, 0, 0}} // a reference to slot 0
+		c := coder{Version: Newest, Cache: true, in: []byte{0, 0, 0}} // a reference to slot 0
 		c.cacheStore(0, tt.value)
 		var got Data
 		if cached(&c, &got); !errors.Is(c.err, tt.want) || (c.readCache[0] == tt.value) != (tt.want == nil) {

@@ -225,7 +225,7 @@ func TestSmallBodyKeepsNoLargeFrame(t *testing.T) {
 
 func TestCachedTextIsLimitedAndCounted(t *testing.T) {
 	const size = 30_000
-	c := coder{Options: Options{Cache: true}, objects: 100}
+	c := coder{Cache: true, objects: 100}
 	d := &Destination{Kind: TypeQueue, Name: strings.Repeat("x", size)}
 	for slot := range uint16(2 * maxCacheText / size) {
 		c.cacheStore(0, d) // a replaced value no longer counts

@@ -57,20 +57,20 @@ func fromOpenWire() []sent {
 		{Name: "whole", Value: 2.0}, {Name: "large", Value: 1e10}, {Name: "small float", Value: float32(1e-5)}, {Name: "character", Value: openwirewire.Char('c')},
 	}
 	return []sent{
-		{"OpenWire", "text", jms{Message: m{Kind: openwirewire.TypeTextMessage, Content: openwirewire.AppendText(nil, []byte("grüße"))}}},
-		{"OpenWire", "null text", jms{Message: m{Kind: openwirewire.TypeTextMessage}}},
-		{"OpenWire", "bytes", jms{Message: m{Kind: openwirewire.TypeBytesMessage, Content: []byte("\x00\x01\xff")}}},
-		{"OpenWire", "no bytes", jms{Message: m{Kind: openwirewire.TypeBytesMessage}}},
-		{"OpenWire", "map", jms{Message: m{Kind: openwirewire.TypeMapMessage, Content: must(openwirewire.AppendMap(nil, append(values, openwirewire.Property{Name: "bytes", Value: []byte{1}})))}}},
-		{"OpenWire", "stream", jms{Message: m{Kind: openwirewire.TypeStreamMessage, Content: must(openwirewire.AppendStream(nil, []any{int32(1), "two", []byte{3}}))}}},
-		{"OpenWire", "object", jms{Message: m{Kind: openwirewire.TypeObjectMessage, Content: []byte("\xac\xed\x00\x05t\x00\x01x")}}},
-		{"OpenWire", "no body", jms{Message: m{Kind: openwirewire.TypeMessage}}},
-		{"OpenWire", "headers", jms{Message: m{Kind: openwirewire.TypeTextMessage, Content: text, CorrelationID: "c-1", JMSType: "t-1", Priority: 7, Persistent: true,
+		{"OpenWire", "text", jms{Kind: openwirewire.TypeTextMessage, Content: openwirewire.AppendText(nil, []byte("grüße"))}},
+		{"OpenWire", "null text", jms{Kind: openwirewire.TypeTextMessage}},
+		{"OpenWire", "bytes", jms{Kind: openwirewire.TypeBytesMessage, Content: []byte("\x00\x01\xff")}},
+		{"OpenWire", "no bytes", jms{Kind: openwirewire.TypeBytesMessage}},
+		{"OpenWire", "map", jms{Kind: openwirewire.TypeMapMessage, Content: must(openwirewire.AppendMap(nil, append(values, openwirewire.Property{Name: "bytes", Value: []byte{1}})))}},
+		{"OpenWire", "stream", jms{Kind: openwirewire.TypeStreamMessage, Content: must(openwirewire.AppendStream(nil, []any{int32(1), "two", []byte{3}}))}},
+		{"OpenWire", "object", jms{Kind: openwirewire.TypeObjectMessage, Content: []byte("\xac\xed\x00\x05t\x00\x01x")}},
+		{"OpenWire", "no body", jms{Kind: openwirewire.TypeMessage}},
+		{"OpenWire", "headers", jms{Kind: openwirewire.TypeTextMessage, Content: text, CorrelationID: "c-1", JMSType: "t-1", Priority: 7, Persistent: true,
 			ReplyTo: &openwirewire.Destination{Kind: openwirewire.TypeQueue, Name: "answers"}, GroupID: "g-1", GroupSequence: 3, UserID: "u-1",
-			Expiration: soon().UnixMilli(), Timestamp: time.Now().UnixMilli()}}},
-		{"OpenWire", "properties", jms{Message: m{Kind: openwirewire.TypeTextMessage, Content: text}, properties: values}},
-		{"OpenWire", "correlation of AMQP", jms{Message: m{Kind: openwirewire.TypeTextMessage, Content: text, CorrelationID: "AMQP_ULONG:7"}}},
-		{"OpenWire", "properties of AMQP", jms{Message: m{Kind: openwirewire.TypeTextMessage, Content: text}, properties: []openwirewire.Property{
+			Expiration: soon().UnixMilli(), Timestamp: time.Now().UnixMilli()}},
+		{"OpenWire", "properties", jms{Kind: openwirewire.TypeTextMessage, Content: text, properties: values}},
+		{"OpenWire", "correlation of AMQP", jms{Kind: openwirewire.TypeTextMessage, Content: text, CorrelationID: "AMQP_ULONG:7"}},
+		{"OpenWire", "properties of AMQP", jms{Kind: openwirewire.TypeTextMessage, Content: text, properties: []openwirewire.Property{
 			{Name: "JMS_AMQP_ContentType", Value: "text/x"}, {Name: "JMS_AMQP_MA_x-opt-a", Value: "a"}, {Name: "JMS_AMQP_FT_f", Value: "f"}, {Name: "JMS_AMQP_other", Value: "o"},
 			{Name: "JMS_AMQP_FirstAcquirer", Value: true}, {Name: "JMS_AMQP_ReplyToGroupID", Value: "r"}, {Name: "JMS_AMQP_DA_d", Value: int32(5)}}}},
 	}

@@ -28,7 +28,7 @@ func TestSkippedMessageBeforeADeletedLog(t *testing.T) {
 		"messages in the gap": {gap: Skipped{Incomplete: true}, doubtful: true, want: []Ref{older, newer}, unproven: true},
 	} {
 		c.gap.BeforeGap, c.gap.Messages = []Ref{older}, []Ref{newer}
-		b := &Backlog{Target: Target{Selector: c.selector}, Skipped: []Skipped{c.gap}}
+		b := &Backlog{Selector: c.selector, Skipped: []Skipped{c.gap}}
 		s := &Store{Reader: emptyMessages{}, Backlogs: []*Backlog{b}}
 		if err := s.Verify(t.Context(), true, c.doubtful); err != nil || !slices.Equal(b.Messages, c.want) || len(s.Unproven) > 0 != c.unproven {
 			t.Errorf("%s: messages %v, unproven %q, error %v", name, b.Messages, s.Unproven, err)

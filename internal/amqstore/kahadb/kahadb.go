@@ -227,7 +227,7 @@ func (o *opener) addBranch(s *state, tx *transaction, part int32) {
 			continue
 		}
 		e, pending := d.messages[op.id]
-		ack := content.Operation{Target: content.Target{Queue: d.name.name}, Message: ref(e.at, part)}
+		ack := content.Operation{Queue: d.name.name, Message: ref(e.at, part)}
 		if sub := d.subscriptions[op.subscription]; sub != nil && pending {
 			_, pending = sub.pending[e.seq]
 			ack = content.Operation{Target: sub.Target, Message: sub.ref(e, part)}
@@ -272,7 +272,7 @@ func (o *opener) collectBacklogs(s *state, part int32) {
 			slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.at, b.at) })
 		}
 		if d.kind == kindQueue {
-			b := &content.Backlog{Target: content.Target{Queue: d.name.name}, Messages: make([]content.Ref, len(entries))}
+			b := &content.Backlog{Queue: d.name.name, Messages: make([]content.Ref, len(entries))}
 			for i, e := range entries {
 				b.Messages[i] = ref(e.at, part)
 			}

@@ -41,7 +41,7 @@ func (o *opener) collect() {
 	for _, key := range keys {
 		switch coll := all[key]; {
 		case coll.kind == typeQueue && c.names[key] != "":
-			o.Backlogs = append(o.Backlogs, &content.Backlog{Target: content.Target{Queue: c.names[key]}, Messages: c.queued(key, coll)})
+			o.Backlogs = append(o.Backlogs, &content.Backlog{Queue: c.names[key], Messages: c.queued(key, coll)})
 		case c.subscriptions[key] != nil:
 			o.Backlogs = append(o.Backlogs, c.backlog(key, c.subscriptions[key]))
 		case coll.kind == typeUnknown && len(coll.entries) > 0:
@@ -178,7 +178,7 @@ func (c *collector) orphans(key int64, coll *collection) {
 		}
 		b := queues[m.Destination.Name]
 		if b == nil {
-			b = &content.Backlog{Target: content.Target{Queue: m.Destination.Name}}
+			b = &content.Backlog{Queue: m.Destination.Name}
 			queues[b.Queue], c.Backlogs = b, append(c.Backlogs, b)
 		}
 		b.Messages = append(b.Messages, ref)
@@ -218,7 +218,7 @@ func (c *collector) send(b *content.Branch, ref content.Ref) {
 		return
 	}
 	if m.Destination.Kind == wire.TypeQueue {
-		b.Sends = append(b.Sends, content.Operation{Target: content.Target{Queue: m.Destination.Name}, Message: ref})
+		b.Sends = append(b.Sends, content.Operation{Queue: m.Destination.Name, Message: ref})
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.subscriptions)) {
@@ -245,7 +245,7 @@ func (c *collector) acknowledge(b *content.Branch, meta []byte) {
 	}
 	if from.kind == typeQueue {
 		if ref, pending := from.take(entry{seq, position}); pending {
-			b.Acks = append(b.Acks, content.Operation{Target: content.Target{Queue: c.names[key]}, Message: ref})
+			b.Acks = append(b.Acks, content.Operation{Queue: c.names[key], Message: ref})
 		}
 		return
 	}

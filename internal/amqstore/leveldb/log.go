@@ -72,7 +72,7 @@ type scan struct {
 // scanLog calls apply for each unit of a log file, with the position of the unit's end. After a
 // damaged range it continues at the next valid record.
 func scanLog(ctx context.Context, f *content.File, start int64, apply func(end int64, unit []record)) (*scan, error) {
-	s := &scan{Log: content.Log{Start: start, End: start}}
+	s := &scan{Start: start, End: start}
 	var unit []record
 	var marks []content.Mark // the messages of the current unit
 	for at := int64(0); at < f.Size && ctx.Err() == nil; {

@@ -11,8 +11,8 @@ import (
 )
 
 func balance(enqueued, pending, acknowledged uint64) *console.Balance {
-	return &console.Balance{Enqueued: enqueued, Pending: pending, ReasonCounts: console.ReasonCounts{
-		Exits: map[string]uint64{"acknowledged": acknowledged}, NotEnqueued: map[string]uint64{"duplicate": 3}}}
+	return &console.Balance{Enqueued: enqueued, Pending: pending,
+		Exits: map[string]uint64{"acknowledged": acknowledged}, NotEnqueued: map[string]uint64{"duplicate": 3}}
 }
 
 func TestVerify(t *testing.T) {

@@ -213,7 +213,7 @@ func (d *drainer) replaceConsumers() error {
 func (d *drainer) addPlainConsumer(broker int, from destination, target string) error {
 	p, err := d.newProxy(broker)
 	if err == nil {
-		d.consumers = append(d.consumers, &consumer{subscription: subscription{from: from}, index: len(d.consumers), broker: broker, target: target, proxy: p})
+		d.consumers = append(d.consumers, &consumer{from: from, index: len(d.consumers), broker: broker, target: target, proxy: p})
 	}
 	return err
 }

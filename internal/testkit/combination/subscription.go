@@ -14,7 +14,7 @@ const notBlue = "color IS NULL OR color <> 'blue'"
 var errUnserved = errors.New("no message reaches the consumer")
 
 func (r *run) addConsumer(index, broker int) (*consumer, error) {
-	c := &consumer{index: index, broker: broker, subscription: subscription{from: receiveFrom(r.Settings, index), options: r.Settings}}
+	c := &consumer{index: index, broker: broker, from: receiveFrom(r.Settings, index), options: r.Settings}
 	c.target = c.from.String()
 	if c.from.topic {
 		c.target = fmt.Sprint("subscription of ", c)
