@@ -72,7 +72,10 @@ func TestBrowser(t *testing.T) {
 	page.Run(`{
 		const real = window.fetch, parts = [{done: 0, busy: 0, left: 1000}, {done: 7, busy: 0, left: 1000}];
 		const error = "the operation is incomplete: some processed, 1000 skipped";
-		window.fetch = (url, init) => (url.includes("/move?") ? Promise.resolve(Response.json({error, done: parts.shift()}, {status: 409})) : real(url, init));
+		window.fetch = async (url, init) => {
+			if (url.includes("/count?")) return Response.json({messages: 1007});
+			return url.includes("/move?") ? Response.json({error, done: parts.shift()}, {status: 409}) : real(url, init);
+		};
 	}`)
 	page.Press("Move …")
 	page.Enter("name", "elsewhere")
