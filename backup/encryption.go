@@ -54,6 +54,7 @@ func (r recipients) encrypt(w io.Writer, write func(io.Writer) error) error {
 	if len(r) == 0 {
 		return write(w)
 	}
+	//lint:ignore SA1019 existing keys are X25519 keys, and this function also accepts post-quantum ones
 	keys, err := age.ParseRecipients(strings.NewReader(strings.Join(r, "\n")))
 	if err != nil {
 		return fmt.Errorf("public keys: %w", err)

@@ -17,6 +17,7 @@ import (
 
 func newKey(t *testing.T) ([]age.Identity, Options) {
 	t.Helper()
+	//lint:ignore SA1019 such keys must keep working
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -26,6 +26,7 @@ func publicKeys(options []string) (keys []string, err error) {
 				return nil, err
 			}
 		}
+		//lint:ignore SA1019 existing keys are X25519 keys, and this function also accepts post-quantum ones
 		parsed, err := age.ParseRecipients(strings.NewReader(text))
 		if err != nil { // the message omits the value, which may be a private key
 			return nil, usageError{fmt.Errorf("--recipient number %d: %w: specify a public key that starts with age1, or an existing file of such keys", i+1, err)}

@@ -18,6 +18,7 @@ func TestEncryptedBackups(t *testing.T) {
 	h := lone.Start(t, disk)
 	h.Send(205)
 	h.Stop()
+	//lint:ignore SA1019 such keys must keep working
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -49,7 +49,6 @@ func fromSTOMP() []sent {
 }
 
 func fromOpenWire() []sent {
-	type m = openwirewire.Message
 	text := openwirewire.AppendText(nil, []byte("x"))
 	values := []openwirewire.Property{
 		{Name: "boolean", Value: true}, {Name: "byte", Value: int8(-1)}, {Name: "short", Value: int16(-2)}, {Name: "int", Value: int32(-3)}, {Name: "long", Value: int64(-4)},
