@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -83,7 +84,7 @@ func NewDirectoryMap(s DirectorySettings, trust func(*tls.Config) error) (*Direc
 		name, dn string
 		kind     Kind
 	}{{"queueSearchBase", s.QueueSearchBase, Queue}, {"topicSearchBase", s.TopicSearchBase, Topic}, {"tempSearchBase", s.TempSearchBase, TempQueue}} {
-		dn, err := ldap.ParseDN(b.dn)
+		dn, err := parseDN(b.dn)
 		if err != nil {
 			return nil, fmt.Errorf("%s %q is not a valid distinguished name: %w", b.name, b.dn, err)
 		}
@@ -218,10 +219,18 @@ func (r *mapReader) addEntry(b mapBase, right Right, e *ldap.Entry) error {
 	return nil
 }
 
+// escapeOrSpecial matches an escape sequence, or a character that RFC 4514 permits only in one.
+var escapeOrSpecial = regexp.MustCompile(`\\.|["<>]`)
+
+// parseDN parses a distinguished name. It accepts unescaped quotes and angle brackets, as some servers do.
+func parseDN(name string) (*ldap.DN, error) {
+	return ldap.ParseDN(escapeOrSpecial.ReplaceAllStringFunc(name, func(found string) string { return `\` + strings.TrimPrefix(found, `\`) }))
+}
+
 // entry returns the Entry for the destination that a distinguished name refers to. If the name is
 // misplaced or invalid, entry returns nil and the reason.
 func (r *mapReader) entry(b mapBase, name string) (*Entry, string) {
-	dn, err := ldap.ParseDN(name)
+	dn, err := parseDN(name)
 	if err != nil {
 		return nil, err.Error()
 	}

@@ -163,6 +163,14 @@ func TestDirectoryMapIsRefused(t *testing.T) {
 	}
 }
 
+func TestNamesWithUnescapedCharacters(t *testing.T) {
+	for name, want := range map[string]string{`ou="Acme Inc",dc=x`: `"Acme Inc"`, `cn=a.>,dc=x`: "a.>", `cn=a.\>,dc=x`: "a.>", `cn=a\\>,dc=x`: `a\>`} {
+		if dn, err := parseDN(name); err != nil || len(dn.RDNs) != 2 || dn.RDNs[0].Attributes[0].Value != want {
+			t.Errorf("%s: got %v, %v", name, dn, err)
+		}
+	}
+}
+
 // A successful query ends the pending state, even if it finds no entries.
 func TestEmptyDirectoryIsNotPending(t *testing.T) {
 	g := &Guard{Directory: &DirectoryMap{}, Permissions: &Permissions{Temp: &Entry{}}}

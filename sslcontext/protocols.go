@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/mldsa"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -180,6 +181,8 @@ func (c *Context) hasKeyFor(cipher string) bool {
 		switch cert.PrivateKey.(type) {
 		case *ecdsa.PrivateKey, ed25519.PrivateKey:
 			return strings.Contains(cipher, "_ECDSA_")
+		case *mldsa.PrivateKey: // only TLS 1.3 can use it
+			return false
 		}
 		return !strings.Contains(cipher, "_ECDSA_")
 	})

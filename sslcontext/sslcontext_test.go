@@ -1,6 +1,7 @@
 package sslcontext
 
 import (
+	"crypto/mldsa"
 	"crypto/tls"
 	"crypto/x509"
 	"log/slog"
@@ -234,5 +235,13 @@ func TestClientOffersOnlyEnabledProtocols(t *testing.T) {
 		if _, err, _ := handshake(t, cfg, server.Config(Terms{Protocols: []uint16{tls.VersionTLS12}})); (err == nil) != want {
 			t.Errorf("%s: %v", version, err)
 		}
+	}
+}
+
+func TestPostQuantumKeyFitsNoOlderCipherSuite(t *testing.T) {
+	var c Context
+	c.material.Store(&material{certificates: []tls.Certificate{{PrivateKey: new(mldsa.PrivateKey)}}})
+	if c.hasKeyFor("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256") {
+		t.Error("an ML-DSA key counts as an RSA key")
 	}
 }

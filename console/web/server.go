@@ -92,14 +92,15 @@ func New(cfg Config) *Server {
 	s := &Server{cfg: cfg.withDefaults(), queue: &connQueue{conns: make(chan net.Conn), closed: make(chan struct{})}}
 	s.logins.entries = map[digest]*cachedLogin{}
 	s.http = &http.Server{
-		Handler:           s.routes(),
-		ReadHeaderTimeout: 10 * time.Second,
-		IdleTimeout:       time.Minute,
-		WriteTimeout:      5 * time.Minute, // disconnects a client that does not read
-		MaxHeaderBytes:    32 << 10,
-		ConnContext:       withConn,
-		ConnState:         noteState,
-		ErrorLog:          slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug),
+		Handler:             s.routes(),
+		ReadHeaderTimeout:   10 * time.Second,
+		IdleTimeout:         time.Minute,
+		WriteTimeout:        5 * time.Minute, // disconnects a client that does not read
+		MaxHeaderBytes:      32 << 10,
+		MaxHeaderValueCount: 8 << 10, // as many as MaxHeaderBytes permits
+		ConnContext:         withConn,
+		ConnState:           noteState,
+		ErrorLog:            slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug),
 	}
 	return s
 }

@@ -171,8 +171,9 @@ func Serve(ctx context.Context, member string, stream net.Conn, h http.Handler) 
 	answered := false
 	l := &listener{stream: keptOpen{stream}, closed: make(chan struct{})}
 	server := http.Server{
-		ReadHeaderTimeout: time.Minute,
-		BaseContext:       func(net.Listener) context.Context { return ctx },
+		ReadHeaderTimeout:   time.Minute,
+		MaxHeaderValueCount: 8 << 10, // as at the console that forwards the request
+		BaseContext:         func(net.Listener) context.Context { return ctx },
 		ConnState: func(_ net.Conn, state http.ConnState) {
 			if state == http.StateClosed {
 				close(l.closed)
