@@ -3,7 +3,7 @@
 # promtool as a Go module, Jolokia's client for Java from Maven, Datadog's check library from PyPI.
 set -eu
 cd "$(dirname "$0")/.."
-promtool=v0.317.0 jolokia=2.6.5 datadog=38.7.0
+promtool=v0.317.0 jolokia=2.6.5 datadog=38.5.0
 
 bin=$PWD/.cache/monitors/bin
 if [ ! -x "$bin/prometheus" ]; then
