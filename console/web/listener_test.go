@@ -77,6 +77,17 @@ func TestWaitingRequestEndsWithItsClient(t *testing.T) {
 	}
 }
 
+// Only the size of the header is limited. By default, Go also limits the number of its lines.
+func TestManyShortHeadersAreAccepted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		request := strings.TrimSuffix(pipedReceive, "\r\n") + strings.Repeat("a:\r\n", 5000) + "\r\n"
+		client, _ := pipeTo(t, request, "")
+		if response, err := io.ReadAll(client); !strings.HasPrefix(string(response), "HTTP/1.1 204") {
+			t.Errorf("got %.40q and %v", response, err)
+		}
+	})
+}
+
 func TestPipelinedRequestsAreAnswered(t *testing.T) {
 	padded := strings.TrimSuffix(pipedReceive, "\r\n") + "X-Padding: " + strings.Repeat("x", 1000) + "\r\n\r\n"
 	for _, count := range []int{1, maxReadAhead/len(padded) + 20} {
