@@ -50,7 +50,7 @@ installed() {
 	program=$1
 	shift
 	"$@" >/dev/null 2>&1 && return
-	echo "$program is not installed, so some files were not checked. CONTRIBUTING.md lists the programs." >&2
+	echo "$program is not installed, so some files were not checked. Run make deps, and see CONTRIBUTING.md for the versions." >&2
 	[ -z "${CI:-}" ] || failed=1
 	return 1
 }
