@@ -81,7 +81,7 @@ check_javascript() {
 }
 
 check_python() {
-	installed "Python 3.14" python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 14))' || return 0
+	installed "Python 3.15" python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 15))' || return 0
 	bin=$(./scripts/linters.sh python)/bin
 	each python "$bin/ruff" check --quiet --no-cache --output-format concise --config tools/lint/ruff.toml || failed=1
 	# One run per file, because scripts in different directories may have the same module name.

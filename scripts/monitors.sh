@@ -3,7 +3,7 @@
 # promtool as a Go module, Jolokia's client for Java from Maven, Datadog's check library from PyPI.
 set -eu
 cd "$(dirname "$0")/.."
-promtool=v0.317.0 jolokia=2.6.5 datadog=38.5.0
+promtool=v0.317.0 jolokia=2.6.5
 
 bin=$PWD/.cache/monitors/bin
 if [ ! -x "$bin/prometheus" ]; then
@@ -17,7 +17,7 @@ done
 venv=$PWD/.cache/monitors/datadog
 if ! "$venv/bin/python" -c 'import datadog_checks.base' 2>/dev/null; then
 	python3 -m venv "$venv"
-	"$venv/bin/pip" install -q "datadog-checks-base[deps]==$datadog" >&2
+	"$venv/bin/pip" install -q -r test/clients/datadog/requirements.txt >&2
 fi
 [ -x "$bin/promtool" ] || GOBIN=$bin go install -tags remove_all_sd "github.com/prometheus/prometheus/cmd/promtool@$promtool" >&2
 echo "$bin"
