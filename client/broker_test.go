@@ -144,70 +144,7 @@ func TestNothingIsLostOrDuplicated(t *testing.T) {
 	})
 }
 
-// TestTransactions runs more transactions on one connection than may be open at once, and rolls
-// back every tenth.
-func TestTransactions(t *testing.T) {
-	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
-		const n = 1100
-		s := u.subscribe(client.Spec{Destination: "/queue/in"})
-		for i := range n {
-			u.send("/queue/in", fmt.Sprint(i))
-			d := u.receive(s, fmt.Sprint(i))[0]
-			tx, err := u.Begin(u.ctx)
-			u.must(err)
-			u.must(tx.Send(&client.Message{Destination: "/queue/out", Persistent: true, Text: true, Body: d.Body}))
-			u.must(tx.Ack(d))
-			if i%10 > 0 {
-				u.must(tx.Commit(u.ctx))
-				continue
-			}
-			u.must(tx.Abort(u.ctx))
-			u.must(d.Ack(u.ctx)) // after the rollback the client still holds the message
-		}
-		out := u.subscribe(client.Spec{Destination: "/queue/out", Prefetch: n})
-		for i := range n {
-			if i%10 > 0 {
-				u.receive(out, fmt.Sprint(i))
-			}
-		}
-	})
-}
-
-// TestTransactionEndsWithItsConnection cuts the connection during a transaction. The transaction
-// must be rolled back and the message redelivered.
-func TestTransactionEndsWithItsConnection(t *testing.T) {
-	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
-		s := u.subscribe(client.Spec{Destination: "/queue/in"})
-		u.send("/queue/in", "a")
-		tx, err := u.Begin(u.ctx)
-		u.must(err)
-		u.must(tx.Ack(u.receive(s, "a")[0]))
-		u.must(tx.Send(&client.Message{Destination: "/queue/in", Persistent: true, Text: true, Body: []byte("b")}))
-		h.Cut()
-		d := u.receive(s, "a+")[0]
-		if err := tx.Commit(u.ctx); !errors.Is(err, client.ErrLost) {
-			t.Errorf("commit returns %v", err)
-		}
-		u.must(d.Ack(u.ctx))
-		u.send("/queue/in", "c")
-		u.receive(s, "c")
-	})
-}
-
 // TestAcknowledging checks individual acknowledgement, cumulative acknowledgement, and Nack.
-func TestTransactionOfRedeliveredMessagesCommits(t *testing.T) {
-	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
-		u.send("/queue/in", "a", "b")
-		s := u.subscribe(client.Spec{Destination: "/queue/in"})
-		u.receive(s, "a", "b")
-		h.Cut()
-		again := u.receive(s, "a+", "b+")
-		tx, err := u.Begin(u.ctx)
-		u.must(err)
-		u.must(errors.Join(tx.Ack(again[0]), tx.Ack(again[1]), tx.Commit(u.ctx)))
-	})
-}
-
 func TestAcknowledging(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
 		u.send("/queue/q", "a", "b", "c", "d", "e", "f")
@@ -266,43 +203,6 @@ func TestBrowserDoesNotStartAgain(t *testing.T) {
 		}
 		u.receive(unread, "a", "b", "c")
 	})
-}
-
-func TestRefusedCommitReturnsItsInput(t *testing.T) {
-	for _, scheme := range []string{"stomp", "tcp"} {
-		cfg, p := broker.Config{Limits: broker.Limits{SendTimeout: -1}}, broker.DefaultPolicy()
-		p.QueueMessages = 1
-		cfg.Policies.Entries = []broker.Entry{{Pattern: "out", Policy: p}}
-		u := openWith(t, cfg).dial(t, scheme, client.Options{})
-		u.send("/queue/out", "full")
-		u.send("/queue/in", "a", "b")
-		s := u.subscribe(client.Spec{Destination: "/queue/in", Cumulative: true})
-		tx, err := u.Begin(u.ctx)
-		u.must(err)
-		u.must(tx.Ack(u.receive(s, "a")[0]))
-		u.must(tx.Send(&client.Message{Destination: "/queue/out", Persistent: true}))
-		if tx.Commit(u.ctx) == nil {
-			t.Fatalf("%s: the commit has succeeded", scheme)
-		}
-		u.send("/queue/other", "the client is connected again")
-		u.receive(s, "a+")
-	}
-}
-
-func TestRefusedCommitKeepsAnOpenWireConnection(t *testing.T) {
-	u := open(t).dial(t, "tcp", client.Options{})
-	s := u.subscribe(client.Spec{Destination: "/temp-queue/in"})
-	u.send("/temp-queue/in", "a", "b")
-	d := u.receive(s, "a")[0]
-	tx, err := u.Begin(u.ctx)
-	u.must(err)
-	u.must(tx.Ack(d))
-	u.must(tx.Send(&client.Message{Destination: "/queue/out", Headers: []frame.Header{{Name: "AMQ_SCHEDULED_CRON", Value: "never"}}}))
-	if tx.Commit(u.ctx) == nil {
-		t.Fatal("the commit has succeeded")
-	}
-	u.must(d.Ack(u.ctx))
-	u.receive(s, "b")
 }
 
 func TestTemporaryQueueIsCreatedAgainAtTheLogin(t *testing.T) {
@@ -501,27 +401,6 @@ func TestEndedSubscriptionHoldsNoMessages(t *testing.T) {
 	})
 }
 
-// ActiveMQ would ignore the acknowledgement, and commit the rest of the transaction.
-func TestLateAckEndsItsTransaction(t *testing.T) {
-	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
-		u.send("/queue/q", "a")
-		s := u.subscribe(client.Spec{Destination: "/queue/q"})
-		held := u.receive(s, "a")[0]
-		tx, err := u.Begin(u.ctx)
-		u.must(err)
-		u.must(tx.Send(&client.Message{Destination: "/queue/out", Body: []byte("result")}))
-		u.must(s.Unsubscribe(u.ctx))
-		if err := tx.Ack(held); !errors.Is(err, client.ErrUnsubscribed) {
-			t.Errorf("Ack returns %v", err)
-		}
-		if tx.Commit(u.ctx) == nil {
-			t.Error("the transaction was committed")
-		}
-		u.send("/queue/out", "next")
-		u.receive(u.subscribe(client.Spec{Destination: "/queue/out"}), "next")
-	})
-}
-
 // A header that protects messages has the same spellings with both protocols.
 func TestHeaderSpellings(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
@@ -578,38 +457,6 @@ func TestExclusiveIgnoresCase(t *testing.T) {
 		u.subscribe(spec)
 		u.send("/queue/q", "a", "b", "c", "d")
 		u.receive(first, "a", "b")
-	})
-}
-
-func TestRolledBackTransactionCannotCommit(t *testing.T) {
-	for _, end := range []func(*client.Tx, context.Context) error{(*client.Tx).Abort, (*client.Tx).Commit} {
-		forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
-			tx, err := u.Begin(u.ctx)
-			u.must(err)
-			u.must(tx.Send(&client.Message{Destination: "/remote-temp-queue/missing,/queue/q", Persistent: true}))
-			_ = end(tx, u.ctx) // both roll back
-			if tx.Commit(u.ctx) == nil {
-				t.Error("Commit confirms messages that were rolled back")
-			}
-			if tx.Send(&client.Message{Destination: "/queue/q"}) == nil {
-				t.Error("the ended transaction accepts a message")
-			}
-		})
-	}
-}
-
-func TestBrowsedDeliveriesInATransaction(t *testing.T) {
-	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
-		u.send("/queue/q", "a")
-		s := u.subscribe(client.Spec{Destination: "/queue/q", Browse: true})
-		tx, err := u.Begin(u.ctx)
-		u.must(err)
-		for range 2 { // the message and the end
-			d, err := s.Receive(u.ctx)
-			u.must(err)
-			u.must(tx.Ack(d))
-		}
-		u.must(tx.Commit(u.ctx))
 	})
 }
 

@@ -197,13 +197,27 @@ type ackHandle struct {
 	from   *wire.Destination
 	number int32 // ordinal of the delivery in its stream
 	stream *stream
+	next   atomic.Pointer[wire.MessageID] // id of the following delivery
 }
 
 // A stream is a subscription on one connection.
 type stream struct {
 	consumer  *wire.ConsumerID
-	delivered int32        // number of deliveries so far; used only by the reader
-	settled   atomic.Int32 // number of the last cumulatively acknowledged delivery
+	delivered *ackHandle                // the last delivery; used only by the reader
+	settled   atomic.Pointer[ackHandle] // the last cumulatively acknowledged delivery
+}
+
+func newStream(consumer *wire.ConsumerID) *stream {
+	s := &stream{consumer: consumer, delivered: new(ackHandle)}
+	s.settled.Store(s.delivered)
+	return s
+}
+
+// add returns the handle of the next delivery.
+func (s *stream) add(id *wire.MessageID, from *wire.Destination) *ackHandle {
+	s.delivered.next.Store(id)
+	s.delivered = &ackHandle{id: id, from: from, number: s.delivered.number + 1, stream: s}
+	return s.delivered
 }
 
 // settle returns the packet that acknowledges one message, or all messages up to it if the
@@ -220,8 +234,13 @@ func (p *openwire) settle(d *Delivery, refused bool, tx *Tx, r receipt) packet {
 	case refused:
 		a.AckType = wire.AckPoison
 	case d.sub.spec.Cumulative:
-		a.AckType, a.FirstMessageID = wire.AckStandard, nil
-		a.MessageCount = max(h.number-h.stream.settled.Swap(h.number), 1)
+		before := h.stream.settled.Swap(h)
+		a.AckType, a.MessageCount = wire.AckStandard, max(h.number-before.number, 1)
+		if d.sub.commits.Load() == 0 {
+			a.FirstMessageID = nil
+		} else if a.MessageCount > 1 { // an open range would include the messages of a commit that the broker refuses meanwhile
+			a.FirstMessageID = before.next.Load()
+		}
 	}
 	return a
 }

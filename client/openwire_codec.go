@@ -213,11 +213,10 @@ func (c *openwireCodec) dispatched(d *wire.MessageDispatch) (incoming, error) {
 	s := c.streams[d.ConsumerID.Value]
 	if s == nil {
 		c.pruneStreams()
-		s = &stream{consumer: d.ConsumerID}
+		s = newStream(d.ConsumerID)
 		c.streams[d.ConsumerID.Value] = s
 	}
-	s.delivered++
-	h.delivery.handle = &ackHandle{id: d.Message.MessageID, from: d.Destination, number: s.delivered, stream: s}
+	h.delivery.handle = s.add(d.Message.MessageID, d.Destination)
 	h.delivery.Body = body(d.Message)
 	h.delivery.Headers = c.protocol.headers(d, h.delivery.Body)
 	return h, nil

@@ -37,7 +37,7 @@ func TestEndedSubscriptionsLeaveNoStreams(t *testing.T) {
 			}
 		}
 	}
-	if n, delivered := len(codec.streams), codec.streams[0].delivered; n > 5 || delivered != 100 {
+	if n, delivered := len(codec.streams), codec.streams[0].delivered.number; n > 5 || delivered != 100 {
 		t.Errorf("%d streams remain, and the lasting one has %d of 100 deliveries", n, delivered)
 	}
 }

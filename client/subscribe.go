@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/stomp/frame"
 )
@@ -36,6 +37,7 @@ type Subscription struct {
 	// packet starts the subscription on each connection. The broker confirms it with receipt.
 	packet  packet
 	receipt receipt
+	commits atomic.Int32 // unanswered commits with a cumulative acknowledgement
 
 	mu struct {
 		sync.Mutex

@@ -3,22 +3,29 @@ package client
 import (
 	"context"
 	"errors"
-	"sync/atomic"
+	"slices"
+	"sync"
 )
 
 // errTxEnded is neither ErrLost nor a ServerError, because the transaction may have been committed.
 var errTxEnded = errors.New("the transaction has already ended")
 
-// A Tx is a transaction. It is bound to one connection. If that connection is lost, the broker
+// A Tx is a transaction. Its first Send or Ack binds it to the client's connection. If that connection is lost, the broker
 // rolls the transaction back, and the methods of Tx return [ErrLost]. A Tx cannot be used
 // again after Commit or Abort, even if that call has failed.
+//
+// The client still holds the deliveries that it has received since the reconnect. After a failed batch, either process
+// those again, or unsubscribe to return them. Otherwise a cumulative acknowledgement consumes them.
 type Tx struct {
-	c      *Client
-	conn   *connection
-	number receipt
-	ended  atomic.Bool // release 0.3 would confirm a further commit, even after a rollback
+	c *Client
 
-	cumulative atomic.Bool // it has a cumulative acknowledgement; see Commit
+	mu         sync.Mutex
+	conn       *connection
+	number     receipt
+	bound      bool            // it has work on conn
+	began      *connection     // the lost connection from which bind has moved it, or nil
+	ended      bool            // release 0.3 would confirm a further commit, even after a rollback
+	cumulative []*Subscription // the subscriptions of its cumulative acknowledgements; see Commit
 }
 
 // Begin starts a transaction. It waits while the client is disconnected.
@@ -27,8 +34,28 @@ func (c *Client) Begin(ctx context.Context) (*Tx, error) {
 	if err != nil {
 		return nil, err
 	}
-	tx := &Tx{c: c, conn: l, number: c.nextReceipt()}
-	return tx, tx.write(c.protocol.transact(tx, begin, 0))
+	tx := &Tx{c: c}
+	return tx, tx.begin(l)
+}
+
+func (tx *Tx) begin(l *connection) error {
+	tx.conn, tx.number = l, tx.c.nextReceipt()
+	return tx.write(tx.c.protocol.transact(tx, begin, 0))
+}
+
+// bind precedes each piece of work. It moves a transaction without work to the current connection, because a worker
+// may have begun it long before its message arrived. mu is held.
+func (tx *Tx) bind() {
+	if !tx.bound && !tx.ended && tx.conn.isBroken() {
+		tx.c.mu.Lock()
+		l := tx.c.mu.conn
+		tx.c.mu.Unlock()
+		if l != nil {
+			tx.began = tx.conn
+			_ = tx.begin(l) // the next write reports a lost connection
+		}
+	}
+	tx.bound = true
 }
 
 // write queues a packet of the transaction without waiting for a response.
@@ -36,7 +63,7 @@ func (tx *Tx) write(p packet) error {
 	if tx.conn.isBroken() {
 		return ErrLost
 	}
-	if tx.ended.Load() {
+	if tx.ended {
 		return errTxEnded
 	}
 	tx.conn.otherCause.Store(true)
@@ -46,6 +73,9 @@ func (tx *Tx) write(p packet) error {
 // Send adds a message to the transaction without waiting for the broker. If the broker refuses the
 // message, Commit fails and the connection may be closed.
 func (tx *Tx) Send(m *Message) error {
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	tx.bind()
 	p, err := tx.c.protocol.send(m, 0, tx, 0)
 	if err != nil {
 		return err
@@ -53,21 +83,28 @@ func (tx *Tx) Send(m *Message) error {
 	return tx.write(p)
 }
 
-// Ack adds an acknowledgement to the transaction. It returns [ErrLost] if d was received on a
-// different connection. If the subscription of d has ended, Ack aborts the transaction and returns
-// [ErrUnsubscribed].
+// Ack adds an acknowledgement to the transaction. It returns [ErrLost] if d was received on a different connection. A
+// transaction that began after the loss of that connection stays open. If the subscription of d has ended, Ack aborts the
+// transaction and returns [ErrUnsubscribed].
 func (tx *Tx) Ack(d *Delivery) error {
-	if d.conn != tx.conn {
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	if tx.bind(); d.conn != tx.conn {
+		if tx.began != nil { // it is lost with d after all, so Commit must fail
+			_ = tx.write(tx.c.protocol.transact(tx, abort, 0)) // a lost connection aborts it too
+			tx.conn = tx.began
+		}
 		return ErrLost
 	}
 	if d.browsed || d.End {
 		return nil
 	}
-	if d.sub.spec.Cumulative {
-		tx.cumulative.Store(true)
+	if d.sub.spec.Cumulative && !slices.Contains(tx.cumulative, d.sub) {
+		tx.cumulative = append(tx.cumulative, d.sub)
 	}
 	err := tx.write(settlement{d.sub, tx.c.protocol.settle(d, false, tx, 0)})
-	if err != nil && !errors.Is(err, ErrLost) && !tx.ended.Swap(true) { // a commit would keep the sends, although d is back in its queue
+	if err != nil && !errors.Is(err, ErrLost) && !tx.ended { // a commit would keep the sends, although d is back in its queue
+		tx.ended = true
 		_ = tx.conn.write(tx.c.protocol.transact(tx, abort, 0)) // a lost connection aborts it too
 	}
 	return err
@@ -91,18 +128,38 @@ func (tx *Tx) Abort(ctx context.Context) error {
 }
 
 func (tx *Tx) end(ctx context.Context, s step) error {
-	if tx.ended.Swap(true) {
-		return errTxEnded
-	}
 	result := make(chan error, 1)
-	err := tx.conn.callAsync(func(r receipt) packet { return tx.c.protocol.transact(tx, s, r) }, func(err error) {
-		if _, refused := errors.AsType[*ServerError](err); refused && tx.cumulative.Load() { // even if ctx is done
-			tx.conn.fail(err)
-		}
-		result <- err
-	})
-	if err != nil {
+	if err := tx.requestEnd(s, result); err != nil {
 		return err
 	}
 	return await(ctx, result)
+}
+
+func (tx *Tx) requestEnd(s step, result chan<- error) error {
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	if tx.ended {
+		return errTxEnded
+	}
+	tx.ended = true
+	l, subs := tx.conn, tx.cumulative
+	count := func(n int32) {
+		for _, sub := range subs {
+			if s == commit {
+				sub.commits.Add(n)
+			}
+		}
+	}
+	count(1)
+	err := l.callAsync(func(r receipt) packet { return tx.c.protocol.transact(tx, s, r) }, func(err error) {
+		if _, refused := errors.AsType[*ServerError](err); refused && len(subs) > 0 { // even if the caller has stopped waiting
+			l.fail(err)
+		}
+		count(-1)
+		result <- err
+	})
+	if err != nil {
+		count(-1)
+	}
+	return err
 }

@@ -1,0 +1,237 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/stomp/frame"
+)
+
+// TestTransactions runs more transactions on one connection than may be open at once, and rolls
+// back every tenth.
+func TestTransactions(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		const n = 1100
+		s := u.subscribe(client.Spec{Destination: "/queue/in"})
+		for i := range n {
+			u.send("/queue/in", fmt.Sprint(i))
+			d := u.receive(s, fmt.Sprint(i))[0]
+			tx, err := u.Begin(u.ctx)
+			u.must(err)
+			u.must(tx.Send(&client.Message{Destination: "/queue/out", Persistent: true, Text: true, Body: d.Body}))
+			u.must(tx.Ack(d))
+			if i%10 > 0 {
+				u.must(tx.Commit(u.ctx))
+				continue
+			}
+			u.must(tx.Abort(u.ctx))
+			u.must(d.Ack(u.ctx)) // after the rollback the client still holds the message
+		}
+		out := u.subscribe(client.Spec{Destination: "/queue/out", Prefetch: n})
+		for i := range n {
+			if i%10 > 0 {
+				u.receive(out, fmt.Sprint(i))
+			}
+		}
+	})
+}
+
+// TestTransactionEndsWithItsConnection cuts the connection during a transaction. The transaction
+// must be rolled back and the message redelivered.
+func TestTransactionEndsWithItsConnection(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		s := u.subscribe(client.Spec{Destination: "/queue/in"})
+		u.send("/queue/in", "a")
+		tx, err := u.Begin(u.ctx)
+		u.must(err)
+		u.must(tx.Ack(u.receive(s, "a")[0]))
+		u.must(tx.Send(&client.Message{Destination: "/queue/in", Persistent: true, Text: true, Body: []byte("b")}))
+		h.Cut()
+		d := u.receive(s, "a+")[0]
+		if err := tx.Commit(u.ctx); !errors.Is(err, client.ErrLost) {
+			t.Errorf("commit returns %v", err)
+		}
+		u.must(d.Ack(u.ctx))
+		u.send("/queue/in", "c")
+		u.receive(s, "c")
+	})
+}
+
+func TestTransactionOfRedeliveredMessagesCommits(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		u.send("/queue/in", "a", "b")
+		s := u.subscribe(client.Spec{Destination: "/queue/in"})
+		u.receive(s, "a", "b")
+		h.Cut()
+		again := u.receive(s, "a+", "b+")
+		tx, err := u.Begin(u.ctx)
+		u.must(err)
+		u.must(errors.Join(tx.Ack(again[0]), tx.Ack(again[1]), tx.Commit(u.ctx)))
+	})
+}
+
+func TestRefusedCommitReturnsItsInput(t *testing.T) {
+	for _, scheme := range []string{"stomp", "tcp"} {
+		cfg, p := broker.Config{Limits: broker.Limits{SendTimeout: -1}}, broker.DefaultPolicy()
+		p.QueueMessages = 1
+		cfg.Policies.Entries = []broker.Entry{{Pattern: "out", Policy: p}}
+		u := openWith(t, cfg).dial(t, scheme, client.Options{})
+		u.send("/queue/out", "full")
+		u.send("/queue/in", "a", "b")
+		s := u.subscribe(client.Spec{Destination: "/queue/in", Cumulative: true})
+		tx, err := u.Begin(u.ctx)
+		u.must(err)
+		u.must(tx.Ack(u.receive(s, "a")[0]))
+		u.must(tx.Send(&client.Message{Destination: "/queue/out", Persistent: true}))
+		if tx.Commit(u.ctx) == nil {
+			t.Fatalf("%s: the commit has succeeded", scheme)
+		}
+		u.send("/queue/other", "the client is connected again")
+		u.receive(s, "a+")
+	}
+}
+
+func TestRefusedCommitKeepsAnOpenWireConnection(t *testing.T) {
+	u := open(t).dial(t, "tcp", client.Options{})
+	s := u.subscribe(client.Spec{Destination: "/temp-queue/in"})
+	u.send("/temp-queue/in", "a", "b")
+	d := u.receive(s, "a")[0]
+	tx, err := u.Begin(u.ctx)
+	u.must(err)
+	u.must(tx.Ack(d))
+	u.must(tx.Send(&client.Message{Destination: "/queue/out", Headers: []frame.Header{{Name: "AMQ_SCHEDULED_CRON", Value: "never"}}}))
+	if tx.Commit(u.ctx) == nil {
+		t.Fatal("the commit has succeeded")
+	}
+	u.must(d.Ack(u.ctx))
+	u.receive(s, "b")
+}
+
+// ActiveMQ would ignore the acknowledgement, and commit the rest of the transaction.
+func TestLateAckEndsItsTransaction(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		u.send("/queue/q", "a")
+		s := u.subscribe(client.Spec{Destination: "/queue/q"})
+		held := u.receive(s, "a")[0]
+		tx, err := u.Begin(u.ctx)
+		u.must(err)
+		u.must(tx.Send(&client.Message{Destination: "/queue/out", Body: []byte("result")}))
+		u.must(s.Unsubscribe(u.ctx))
+		if err := tx.Ack(held); !errors.Is(err, client.ErrUnsubscribed) {
+			t.Errorf("Ack returns %v", err)
+		}
+		if tx.Commit(u.ctx) == nil {
+			t.Error("the transaction was committed")
+		}
+		u.send("/queue/out", "next")
+		u.receive(u.subscribe(client.Spec{Destination: "/queue/out"}), "next")
+	})
+}
+
+func TestRolledBackTransactionCannotCommit(t *testing.T) {
+	for _, end := range []func(*client.Tx, context.Context) error{(*client.Tx).Abort, (*client.Tx).Commit} {
+		forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+			tx, err := u.Begin(u.ctx)
+			u.must(err)
+			u.must(tx.Send(&client.Message{Destination: "/remote-temp-queue/missing,/queue/q", Persistent: true}))
+			_ = end(tx, u.ctx) // both roll back
+			if tx.Commit(u.ctx) == nil {
+				t.Error("Commit confirms messages that were rolled back")
+			}
+			if tx.Send(&client.Message{Destination: "/queue/q"}) == nil {
+				t.Error("the ended transaction accepts a message")
+			}
+		})
+	}
+}
+
+func TestBrowsedDeliveriesInATransaction(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		u.send("/queue/q", "a")
+		s := u.subscribe(client.Spec{Destination: "/queue/q", Browse: true})
+		tx, err := u.Begin(u.ctx)
+		u.must(err)
+		for range 2 { // the message and the end
+			d, err := s.Receive(u.ctx)
+			u.must(err)
+			u.must(tx.Ack(d))
+		}
+		u.must(tx.Commit(u.ctx))
+	})
+}
+
+func (u *user) begin() *client.Tx {
+	u.t.Helper()
+	tx, err := u.Begin(u.ctx)
+	u.must(err)
+	return tx
+}
+
+// A worker that begins its transaction first spends its idle time in it.
+func TestTransactionWithoutWorkFollowsAReconnect(t *testing.T) {
+	result := &client.Message{Destination: "/queue/out", Persistent: true, Text: true, Body: []byte("result")}
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		in, out := u.subscribe(client.Spec{Destination: "/queue/in", Cumulative: true}), u.subscribe(client.Spec{Destination: "/queue/out"})
+		acksFirst, sendsFirst := u.begin(), u.begin()
+		h.Cut()
+		u.send("/queue/in", "a", "b")
+		u.must(errors.Join(acksFirst.Ack(u.receive(in, "a")[0]), acksFirst.Send(result), acksFirst.Commit(u.ctx)))
+		d := u.receive(in, "b")[0]
+		u.must(errors.Join(sendsFirst.Send(result), sendsFirst.Ack(d), sendsFirst.Commit(u.ctx)))
+		u.receive(out, "result", "result")
+	})
+}
+
+func TestTransactionIsLostWithItsDelivery(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		s := u.subscribe(client.Spec{Destination: "/queue/in"})
+		u.send("/queue/in", "a")
+		tx, d := u.begin(), u.receive(s, "a")[0]
+		h.Cut()
+		u.receive(s, "a+")
+		_ = tx.Send(&client.Message{Destination: "/queue/in", Persistent: true})
+		if ack, commit := tx.Ack(d), tx.Commit(u.ctx); !errors.Is(ack, client.ErrLost) || !errors.Is(commit, client.ErrLost) {
+			t.Errorf("Ack returns %v, and Commit %v", ack, commit)
+		}
+		u.send("/queue/in", "b")
+		u.receive(s, "b")
+	})
+}
+
+// The worker stops waiting for a commit that the broker refuses, and continues with the next messages.
+func TestCumulativeAckSkipsAnUnansweredCommit(t *testing.T) {
+	for _, next := range [][]string{{"b"}, {"b", "c"}} {
+		cfg, p := broker.Config{Limits: broker.Limits{SendTimeout: -1}}, broker.DefaultPolicy()
+		p.QueueMessages = 1
+		cfg.Policies.Entries = []broker.Entry{{Pattern: "out", Policy: p}}
+		h := openWith(t, cfg)
+		u := h.dial(t, "tcp", client.Options{})
+		u.send("/queue/out", "full")
+		u.send("/queue/in", append([]string{"a"}, next...)...)
+		s := u.subscribe(client.Spec{Destination: "/queue/in", Cumulative: true})
+		a, later := u.receive(s, "a")[0], u.receive(s, next...)
+		atOnce, cancel := context.WithCancel(u.ctx)
+		cancel()
+
+		h.Hold(true, false) // the refusal waits behind the confirmation of this message
+		u.must(u.SendAsync(u.ctx, &client.Message{Destination: "/queue/in", Persistent: true}, func(error) {}))
+		first, second := u.begin(), u.begin()
+		u.must(errors.Join(first.Ack(a), first.Send(&client.Message{Destination: "/queue/out", Persistent: true})))
+		_ = first.Commit(atOnce)
+		u.must(second.Ack(later[len(later)-1]))
+		_ = second.Commit(atOnce)
+		for h.Held() < 2 { // the message and the second commit
+			u.must(u.ctx.Err())
+			runtime.Gosched()
+		}
+		h.Hold(false, false)
+		u.send("/queue/in", "last")
+		u.must(s.Unsubscribe(u.ctx))
+		u.receive(u.subscribe(client.Spec{Destination: "/queue/in"}), "a+")
+	}
+}
