@@ -87,13 +87,18 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	if err != nil {
 		return Change{}, err
 	}
-	forward := forwardTo(r, op, box.dest, to)
+	forward, review := forwardTo(r, op, box.dest, to), ReviewOf(ctx)
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		on, err := forward(ctx, m)
-		if err = cmp.Or(err, checkKept(op, on)); err == nil {
-			r.keepSubscriptions(ctx, on.recipients)
+		if err = cmp.Or(err, checkKept(op, on)); err != nil {
+			return on, err
 		}
-		return on, err
+		keeps := func(b *mailbox) bool { return !b.discardsAsExpired(on.msg) }
+		if len(on.recipients) > 0 && !slices.ContainsFunc(on.recipients, keeps) && !box.discardsAsExpired(m) && !review.Force {
+			return on, errorf(KindInvalidDestination, op, "the message has expired, and the policy of %s would discard it%s", to, review.forceHint("moves it all the same"))
+		}
+		r.keepSubscriptions(ctx, on.recipients)
+		return on, nil
 	}})
 }
 
@@ -342,8 +347,8 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 	var stops int32
 	defer box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.discarding.Add(-stops) }})
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
-		if now := box.shard.now(); slices.ContainsFunc(box.held.entries, func(e *queue.Entry) bool { return e.Expires != 0 && e.Expires <= now }) {
-			stops = 1 // a dispatch would dead-letter the released messages again before a step can take them
+		if now := box.shard.now(); slices.ContainsFunc(box.held.entries, func(e *queue.Entry) bool { return e.Volatile || e.Expires != 0 && e.Expires <= now }) {
+			stops = 1 // a dispatch would deliver or dead-letter the released messages again before a step can take them
 			box.discarding.Add(stops)
 		}
 		box.shard.releaseHeld(box)

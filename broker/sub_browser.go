@@ -143,7 +143,8 @@ func (b *browser) readList(s queue.Source, stored *page, then func(*page)) {
 	b.read(s, then)
 }
 
-// pendingOffloaded returns the entries of a page of offloaded messages that are not acknowledged.
+// pendingOffloaded returns the entries of a page of offloaded messages that are not acknowledged. An operator's query
+// gets all that are not settled, because it must count every message that a request may change or skip.
 func (b *browser) pendingOffloaded(p *page) []*queue.Entry {
 	m := b.at.Load().machine
 	return slices.DeleteFunc(p.entries, func(read *queue.Entry) bool {
@@ -151,7 +152,7 @@ func (b *browser) pendingOffloaded(p *page) []*queue.Entry {
 			return true
 		}
 		e := m.Find(read.Place)
-		if e == nil || e.State() == queue.Held {
+		if e == nil || e.State() == queue.Held && b.query == nil {
 			return true
 		}
 		read.Redelivered, read.Count = e.Redelivered, e.Count
@@ -224,7 +225,11 @@ func (b *browser) volatile(upTo queue.Place) []*queue.Entry {
 	if m == nil {
 		return nil
 	}
-	all := m.Volatile(b.cursor, upTo)
+	list := m.Volatile
+	if b.query != nil { // see pendingOffloaded
+		list = m.Unsettled
+	}
+	all := list(b.cursor, upTo)
 	if b.sub.selector == nil {
 		return all
 	}

@@ -78,6 +78,11 @@ func (m *Machine) Returned() (list []*Entry) {
 // Volatile returns, in order, the unacknowledged volatile messages in memory whose places are in
 // (after, upTo].
 func (m *Machine) Volatile(after, upTo Place) []*Entry {
+	return slices.DeleteFunc(m.Unsettled(after, upTo), func(e *Entry) bool { return e.state == Held })
+}
+
+// Unsettled is like Volatile, but includes the Held messages, which may still return to the queue.
+func (m *Machine) Unsettled(after, upTo Place) []*Entry {
 	var out []*Entry
 	i, _ := m.window.find(after)
 	for ; i < len(m.window.list); i++ {
@@ -85,7 +90,7 @@ func (m *Machine) Volatile(after, upTo Place) []*Entry {
 		if upTo.Less(e.Place) {
 			break
 		}
-		if e.Volatile && e.Value != nil && after.Less(e.Place) && (e.state.waiting() || e.state == Delivered) {
+		if e.Volatile && e.Value != nil && after.Less(e.Place) && e.state != Gone && (e.state != Held || !e.Bare) {
 			out = append(out, e)
 		}
 	}
