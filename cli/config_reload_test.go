@@ -71,7 +71,7 @@ func TestConfigDiffAndReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	for _, flag := range []string{"--stomp=" + taken.Addr().String(), "--log-file=" + filepath.Join(data, "missing", "node.log")} {
+	for _, flag := range []string{"--stomp=" + taken.Addr().String(), "--log-file=" + filepath.Join(data, "missing", "node.log"), "--log-file=" + data} {
 		if out, _, code := quorate(t, "restart", "--data", data, flag); code != 1 || out != "the node keeps running\n" {
 			t.Errorf("restart %s: status %d: %s", flag, code, out)
 		}

@@ -124,6 +124,15 @@ func checkStart(ctx context.Context, cfg *config.Config) error {
 			return fmt.Errorf("log: %s is not a directory", dir)
 		}
 	}
+	if info, err := os.Stat(cfg.Log.File); err == nil && (info.IsDir() || info.Mode().IsRegular()) { // opening a pipe could block
+		f, err := os.OpenFile(cfg.Log.File, os.O_WRONLY|os.O_APPEND, 0)
+		if err == nil {
+			err = f.Close()
+		}
+		if err != nil {
+			return fmt.Errorf("log: %w", err)
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(2*time.Second))
 	defer cancel()
 	st, err := console.NewClient(cfg.AdminSocket).Status(ctx)
