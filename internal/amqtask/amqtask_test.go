@@ -76,6 +76,25 @@ func TestPurgeExpandsOnlyTheWildcardsOfActiveMQ(t *testing.T) {
 	}
 }
 
+func TestDryRunFailsIfItWouldSkipMessages(t *testing.T) {
+	env := Env{
+		Out:          io.Discard,
+		Escape:       strings.Clone,
+		SplitName:    func(s string) (string, string) { return "", s },
+		NameToChange: func(_ context.Context, _, s string) (string, error) { return s, nil },
+		API: func(_ context.Context, _ string, _ []string, _ url.Values, _, out any) error {
+			if p, ok := out.(*api.Preview); ok {
+				p.Expected = api.Change{Done: 1, Busy: 2}
+			}
+			return nil
+		},
+	}
+	err := purgeQueues(t.Context(), &run{Env: env, args: []string{"q"}, selectors: []string{"a=1"}, dryRun: true})
+	if err == nil || !strings.Contains(err.Error(), "2 messages would be skipped") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // TestOutput runs tasks against a fake master that has one queue.
 func TestOutput(t *testing.T) {
 	var out strings.Builder

@@ -140,6 +140,9 @@ func purgeQueues(ctx context.Context, t *run) error {
 		case t.dryRun:
 			if err = t.API(ctx, http.MethodPost, path, query, body, &preview); err == nil {
 				fmt.Fprintf(t.Out, "INFO: Dry run for queue %s: %s\n", t.Escape(q), preview)
+				if skipped := preview.Expected.Busy + preview.Expected.Left; skipped > 0 {
+					err = fmt.Errorf("%d messages would be skipped", skipped)
+				}
 			}
 		case selector == "":
 			fmt.Fprintf(t.Out, "INFO: Purging all messages in queue: %s\n", t.Escape(q))
