@@ -58,8 +58,8 @@ Prefetch limits and alwaysRetroactive apply to new consumers. Redelivery setting
 message's next failure, and its earlier failures count.
 
 A message takes the route that is in effect at its commit, or when its schedule is due. Pending
-messages stay in their queues. After a virtual topic is added or removed, consumers of a name
-such as Consumer.A.VirtualTopic.> must subscribe again.`,
+messages stay in their queues. A reload is refused if its virtual topics would change what a
+connected consumer reads, as for a name such as Consumer.A.VirtualTopic.>.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)

@@ -138,7 +138,9 @@ func (m *migration) run(ctx context.Context, out io.Writer) error {
 		m.from.println(fmt.Sprintf("interrupted after moving %s; run the same command again to continue", plural(m.sum(), "message")))
 		return exit(130)
 	}
-	if err != nil {
+	if err != nil && m.sum() == 0 {
+		return fmt.Errorf("%w\nfix the cause, and run the command again", err)
+	} else if err != nil {
 		return fmt.Errorf("%w\nmoved at least %s; run the same command again to continue", err, plural(m.sum(), "message"))
 	}
 	return m.printResult(out, left, time.Since(began))
@@ -330,7 +332,7 @@ func (m *migration) printResult(out io.Writer, p *migrate.Plan, took time.Durati
 		fmt.Fprintf(out, "%s was not moved: it is temporary and ends with its connection\n", printable(t))
 	}
 	for _, l := range p.Left {
-		fmt.Fprintln(out, paint.colour(red, printable(l.Place+" was not moved: "+l.Why)))
+		fmt.Fprintln(out, paint.colour(red, printable("could not move "+l.Place+": "+l.Why)))
 	}
 	switch filtered := result.Filtered; {
 	case !result.Complete:

@@ -34,7 +34,8 @@ func topicListCommand() *cobra.Command {
 }
 
 func topicDeleteCommand() *cobra.Command {
-	c := &cobra.Command{Use: "delete NAME", Short: "Delete a topic", Args: cobra.ExactArgs(1)}
+	c := &cobra.Command{Use: "delete NAME", Short: "Delete a topic", Long: `Deletes a topic that has no subscriptions. Its retained message stays. To remove that
+message, publish an empty retained message to the topic.`, Args: cobra.ExactArgs(1)}
 	s := socketsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := s.nameToChange(c.Context(), "topic", args[0])

@@ -93,8 +93,8 @@ func Open(ctx context.Context, disk recovery.FS, dir string, known *replica.Land
 			"Their MQTT sessions do not expire until their clients return")
 	}
 	if r.sharedJobs > 0 {
-		s.Warn("%d earlier scheduled messages are left out. If the cluster has delivered one, the queues and subscriptions that it lacked then have missed it: "+
-			"if there are any, --after 0 includes those messages, with duplicates of others", r.sharedJobs)
+		s.Warn("%d scheduled messages are left out, because the cluster had them too. This matters only if one became due while the cluster lacked a queue "+
+			"or subscription that should have received it. In that case, --after 0 includes them, but also duplicates other messages", r.sharedJobs)
 	}
 	if r.sharedOfSessions > 0 {
 		s.Warn("%d earlier messages of MQTT sessions are left out, and those sessions do not expire until their clients return. "+
