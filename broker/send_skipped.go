@@ -80,12 +80,32 @@ func (c *localConn) omitSkipped(s *outgoing) (err error) {
 		return nil
 	}
 	path, targets, stored := pathOf(s.msg), len(s.boxes), s.stored
-	s.dropTargets(func(b *mailbox) bool { return b.skips(path, c) })
+	s.dropTargets(func(b *mailbox) bool {
+		c.warnIfNamesake(b, path)
+		return b.skips(path, c)
+	})
 	s.omitted = s.omitted || len(s.boxes) < targets
 	if stored > 0 && s.stored == 0 {
 		s.keysIn, err = c.r.retained.mailbox(c.ctx, "send")
 	}
 	return err
+}
+
+// warnIfNamesake reports a message that the bridge of b would relay, if it did not take the sender for its own target.
+// checkNamesakesLocked misses two brokers that are never connected at the same time. A refusal would also stop a cluster that
+// has replaced the target.
+func (c *localConn) warnIfNamesake(b *mailbox, path []string) {
+	if c.clusterMark == "" || !b.ofBridge() || c.marks(b) {
+		return
+	}
+	name := brokerpath.Last(c.info.Via)
+	if !strings.Contains(b.durable.Client, "_"+name+"_inbound") || exceedsTTL(path, b.namedTTL()) {
+		return
+	}
+	if mark := bridgeMark.FindStringSubmatch(b.durable.Name); mark != nil && mark[1] != "" && c.r.usage.shouldLog("namesakes") {
+		c.r.cfg.Logger.Warn("A bridge skips messages because their sender has the brokerName of its target: give each broker its own name, "+
+			"or delete the subscription if its cluster no longer exists", "broker", clip(name), "remote", c.info.Remote, "subscription", clip(b.name))
+	}
 }
 
 // keysRecord is logged in place of a message whose stored targets were all omitted, because the store records duplicate

@@ -107,6 +107,31 @@ func TestSkippedMessageTakesNoSpace(t *testing.T) {
 	}
 }
 
+func TestNamesakeOfAnOfflineBridgeIsReported(t *testing.T) {
+	for name, c := range map[string]struct {
+		from  ConnInfo
+		scope string
+		want  int
+	}{
+		"namesake":       {ConnInfo{Via: "[east]", Cluster: "2"}, "_@h2", 1},
+		"beyond the TTL": {ConnInfo{Via: "[east]", Cluster: "2"}, "", 0},
+		"echo":           {bridgeToEast, "_@h2", 0},
+		"other broker":   {bridgeToWest, "_@h2", 0},
+		"ActiveMQ":       {ConnInfo{Via: "[east]"}, "_@h2", 0},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			var log logBuffer
+			r := newRig(t, func(c *Config) { c.Logger = log.logger() })
+			r.must(r.b.CreateDurable(t.Context(), subscriptionForEast(c.scope)))
+			r.must(r.connectAs(c.from).c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, forwardedOver(c.from.Via), nil, r.must))
+			synctest.Wait()
+			if got := log.count("give each broker its own name"); got != c.want {
+				t.Errorf("%d warnings, want %d", got, c.want)
+			}
+		})
+	}
+}
+
 // The messages in flight exceed the limit many times.
 func TestSkippedBurstLeavesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
