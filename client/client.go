@@ -252,6 +252,7 @@ func (c *Client) activate(l *connection) {
 	c.mu.conn = l
 	c.mu.stats.Address = l.address
 	c.mu.stats.Connects++
+	l.number = int(c.mu.stats.Connects)
 	close(c.mu.connected)
 	c.mu.Unlock()
 	l.start()

@@ -17,6 +17,7 @@ type connection struct {
 	netConn net.Conn
 	address string
 	codec   codec
+	number  int // the client's connections are numbered from 1
 
 	// Negotiated during the login.
 	readTimeout     time.Duration // the connection fails after this long without input; 0 means never

@@ -193,39 +193,16 @@ func (s *Subscription) lastSeen() int64 {
 
 // An ackHandle holds the data that is needed to acknowledge a delivery.
 type ackHandle struct {
-	id     *wire.MessageID
-	from   *wire.Destination
-	number int32 // ordinal of the delivery in its stream
-	stream *stream
-	next   atomic.Pointer[wire.MessageID] // id of the following delivery
-}
-
-// A stream is a subscription on one connection.
-type stream struct {
-	consumer  *wire.ConsumerID
-	delivered *ackHandle                // the last delivery; used only by the reader
-	settled   atomic.Pointer[ackHandle] // the last cumulatively acknowledged delivery
-}
-
-func newStream(consumer *wire.ConsumerID) *stream {
-	s := &stream{consumer: consumer, delivered: new(ackHandle)}
-	s.settled.Store(s.delivered)
-	return s
-}
-
-// add returns the handle of the next delivery.
-func (s *stream) add(id *wire.MessageID, from *wire.Destination) *ackHandle {
-	s.delivered.next.Store(id)
-	s.delivered = &ackHandle{id: id, from: from, number: s.delivered.number + 1, stream: s}
-	return s.delivered
+	id       *wire.MessageID
+	from     *wire.Destination
+	consumer *wire.ConsumerID
 }
 
 // settle returns the packet that acknowledges one message, or all messages up to it if the
-// subscription is cumulative. The packet's message count excludes deliveries that an earlier
-// acknowledgement covered, even if that acknowledgement was part of a transaction.
-func (p *openwire) settle(d *Delivery, refused bool, tx *Tx, r receipt) packet {
+// subscription is cumulative.
+func (p *openwire) settle(d *Delivery, covered []received, refused bool, tx *Tx, r receipt) packet {
 	h := d.handle.(*ackHandle)
-	a := &wire.MessageAck{Head: head(r), Destination: h.from, ConsumerID: h.stream.consumer, AckType: wire.AckIndividual,
+	a := &wire.MessageAck{Head: head(r), Destination: h.from, ConsumerID: h.consumer, AckType: wire.AckIndividual,
 		FirstMessageID: h.id, LastMessageID: h.id, MessageCount: 1}
 	if tx != nil {
 		a.TransactionID = p.transaction(tx)
@@ -234,15 +211,24 @@ func (p *openwire) settle(d *Delivery, refused bool, tx *Tx, r receipt) packet {
 	case refused:
 		a.AckType = wire.AckPoison
 	case d.sub.spec.Cumulative:
-		before := h.stream.settled.Swap(h)
-		a.AckType, a.MessageCount = wire.AckStandard, max(h.number-before.number, 1)
-		if d.sub.commits.Load() == 0 {
-			a.FirstMessageID = nil
-		} else if a.MessageCount > 1 { // an open range would include the messages of a commit that the broker refuses meanwhile
-			a.FirstMessageID = before.next.Load()
+		if d.sub.unsettled.commits.Load() > 0 { // a range would include the messages of a commit that the broker refuses meanwhile
+			return individually(a, covered)
 		}
+		a.AckType, a.FirstMessageID, a.MessageCount = wire.AckStandard, nil, int32(max(len(covered), 1))
 	}
 	return a
+}
+
+// individually returns one acknowledgement like last for each other covered delivery, and then last.
+func individually(last *wire.MessageAck, covered []received) (all []wire.Command) {
+	for _, r := range covered {
+		if h := r.handle.(*ackHandle); h.id != last.LastMessageID {
+			a := *last
+			a.Head, a.Destination, a.FirstMessageID, a.LastMessageID = wire.Head{}, h.from, h.id, h.id
+			all = append(all, &a)
+		}
+	}
+	return append(all, last)
 }
 
 // disconnect returns the packet that ends the connection. The packet names the last message that

@@ -16,15 +16,13 @@ type openwireCodec struct {
 	conn     *connection
 	reader   *wire.Reader
 	encoder  *wire.Encoder
-	streams  map[int64]*stream             // by subscription number; used only by the reader
 	temps    map[wire.Destination]struct{} // temporary destinations created on this connection
 }
 
 // login negotiates the wire format, authenticates the client, and creates its session and
 // producers.
 func (p *openwire) login(l *connection) (codec, error) {
-	c := &openwireCodec{protocol: p, conn: l, reader: wire.NewReader(deadlineReader{l}), encoder: wire.NewEncoder(),
-		streams: map[int64]*stream{}, temps: map[wire.Destination]struct{}{}}
+	c := &openwireCodec{protocol: p, conn: l, reader: wire.NewReader(deadlineReader{l}), encoder: wire.NewEncoder(), temps: map[wire.Destination]struct{}{}}
 	l.codec = c // a command that arrives during the login may need a response
 	if err := c.negotiate(); err != nil {
 		return nil, fmt.Errorf("log in: %w", err)
@@ -210,29 +208,8 @@ func (c *openwireCodec) dispatched(d *wire.MessageDispatch) (incoming, error) {
 	if d.Message.MessageID == nil {
 		return incoming{}, errors.New("received a message without a message ID")
 	}
-	s := c.streams[d.ConsumerID.Value]
-	if s == nil {
-		c.pruneStreams()
-		s = newStream(d.ConsumerID)
-		c.streams[d.ConsumerID.Value] = s
-	}
-	h.delivery.handle = s.add(d.Message.MessageID, d.Destination)
+	h.delivery.handle = &ackHandle{id: d.Message.MessageID, from: d.Destination, consumer: d.ConsumerID}
 	h.delivery.Body = body(d.Message)
 	h.delivery.Headers = c.protocol.headers(d, h.delivery.Body)
 	return h, nil
-}
-
-// pruneStreams drops the streams of ended subscriptions once they outnumber the others.
-func (c *openwireCodec) pruneStreams() {
-	mu := &c.conn.c.mu
-	mu.Lock()
-	defer mu.Unlock()
-	if len(c.streams) <= 2*len(mu.subs) {
-		return
-	}
-	kept := make(map[int64]*stream)
-	for _, s := range mu.subs {
-		kept[int64(s.number)] = c.streams[int64(s.number)]
-	}
-	c.streams = kept
 }

@@ -25,23 +25,6 @@ func TestUnmatchedAckEndsTheConnection(t *testing.T) {
 	}
 }
 
-func TestEndedSubscriptionsLeaveNoStreams(t *testing.T) {
-	c := &Client{}
-	codec := openwireCodec{protocol: newOpenwire(&c.opt, &c.target), conn: &connection{c: c}, streams: map[int64]*stream{}}
-	for n := 1; n <= 100; n++ {
-		c.mu.subs = []*Subscription{{number: 0}, {number: n}}
-		for _, s := range c.mu.subs {
-			m := &wire.Message{MessageID: &wire.MessageID{ProducerID: codec.protocol.producer}}
-			if _, err := codec.dispatched(&wire.MessageDispatch{ConsumerID: codec.protocol.consumer(s), Message: m}); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	if n, delivered := len(codec.streams), codec.streams[0].delivered.number; n > 5 || delivered != 100 {
-		t.Errorf("%d streams remain, and the lasting one has %d of 100 deliveries", n, delivered)
-	}
-}
-
 func TestLoginResumesOnlyRecentTemporaryDestinations(t *testing.T) {
 	var p openwire
 	for i := range 3 * maxResumedTemps {

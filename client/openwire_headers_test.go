@@ -29,7 +29,7 @@ func TestPropertiesDoNotPassForHeaders(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := newOpenwire(&Options{}, &Target{})
-		codec := &openwireCodec{conn: &connection{c: &Client{}}, protocol: p, streams: map[int64]*stream{}}
+		codec := &openwireCodec{conn: &connection{c: &Client{}}, protocol: p}
 		in, err := codec.dispatched(&wire.MessageDispatch{ConsumerID: &wire.ConsumerID{},
 			Message: &wire.Message{Kind: c.kind, MessageID: &wire.MessageID{ProducerID: p.producer}, Properties: encoded}})
 		if err != nil {

@@ -13,8 +13,8 @@ type protocol interface {
 	// subscribe starts a subscription. unsubscribe ends it, and can delete its queue.
 	subscribe(s *Subscription) (packet, error)
 	unsubscribe(s *Subscription, deletes bool, r receipt) packet
-	// settle acknowledges or rejects a delivery. tx may be nil.
-	settle(d *Delivery, refused bool, tx *Tx, r receipt) packet
+	// settle acknowledges or rejects a delivery. covered is the result of unsettled.take. tx may be nil.
+	settle(d *Delivery, covered []received, refused bool, tx *Tx, r receipt) packet
 	transact(tx *Tx, s step, r receipt) packet
 	// disconnect returns the last request of a connection that has the given subscriptions.
 	disconnect(subs []*Subscription, r receipt) packet

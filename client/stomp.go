@@ -165,7 +165,7 @@ func (p *stomp) unsubscribe(s *Subscription, deletes bool, r receipt) packet {
 	return request(frame.Unsubscribe, r, nil, headers...)
 }
 
-func (p *stomp) settle(d *Delivery, refused bool, tx *Tx, r receipt) packet {
+func (p *stomp) settle(d *Delivery, _ []received, refused bool, tx *Tx, r receipt) packet {
 	command := frame.Ack
 	if refused {
 		command = frame.Nack

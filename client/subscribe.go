@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/quorate/quorate/stomp/frame"
 )
@@ -37,7 +36,8 @@ type Subscription struct {
 	// packet starts the subscription on each connection. The broker confirms it with receipt.
 	packet  packet
 	receipt receipt
-	commits atomic.Int32 // unanswered commits with a cumulative acknowledgement
+
+	unsettled unsettled // used if spec.Cumulative is set
 
 	mu struct {
 		sync.Mutex
@@ -57,8 +57,9 @@ type Delivery struct {
 	End     bool
 	conn    *connection
 	sub     *Subscription
-	handle  any  // protocol data for the acknowledgement
-	browsed bool // already acknowledged by ackBrowsed
+	handle  any    // protocol data for the acknowledgement
+	number  uint64 // see unsettled.add
+	browsed bool   // already acknowledged by ackBrowsed
 }
 
 // Header returns the value of the named header, or "" if the header is missing.
@@ -230,6 +231,9 @@ func (s *Subscription) Receive(ctx context.Context) (*Delivery, error) {
 				s.mu.last = d.handle
 			}
 			s.mu.Unlock()
+			if s.spec.Cumulative && !d.End {
+				s.unsettled.add(d)
+			}
 			if s.spec.Browse && !d.End {
 				d.ackBrowsed()
 			}
@@ -365,7 +369,10 @@ type settlement struct {
 }
 
 func (d *Delivery) settlePacket(refused bool) func(receipt) packet {
-	return func(r receipt) packet { return settlement{d.sub, d.conn.c.protocol.settle(d, refused, nil, r)} }
+	return func(r receipt) packet {
+		p, _ := d.settlement(refused, nil, r)
+		return p
+	}
 }
 
 // String returns the message ID and the destination, for use in logs.

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 )
@@ -22,10 +23,10 @@ type Tx struct {
 	mu         sync.Mutex
 	conn       *connection
 	number     receipt
-	bound      bool            // it has work on conn
-	began      *connection     // the lost connection from which bind has moved it, or nil
-	ended      bool            // release 0.3 would confirm a further commit, even after a rollback
-	cumulative []*Subscription // the subscriptions of its cumulative acknowledgements; see Commit
+	bound      bool                      // it has work on conn
+	began      *connection               // the lost connection from which bind has moved it, or nil
+	ended      bool                      // release 0.3 would confirm a further commit, even after a rollback
+	cumulative map[*unsettled][]received // what its cumulative acknowledgements cover; see Commit
 }
 
 // Begin starts a transaction. It waits while the client is disconnected.
@@ -34,7 +35,7 @@ func (c *Client) Begin(ctx context.Context) (*Tx, error) {
 	if err != nil {
 		return nil, err
 	}
-	tx := &Tx{c: c}
+	tx := &Tx{c: c, cumulative: map[*unsettled][]received{}}
 	return tx, tx.begin(l)
 }
 
@@ -58,13 +59,20 @@ func (tx *Tx) bind() {
 	tx.bound = true
 }
 
-// write queues a packet of the transaction without waiting for a response.
-func (tx *Tx) write(p packet) error {
+func (tx *Tx) usable() error {
 	if tx.conn.isBroken() {
 		return ErrLost
 	}
 	if tx.ended {
 		return errTxEnded
+	}
+	return nil
+}
+
+// write queues a packet of the transaction without waiting for a response.
+func (tx *Tx) write(p packet) error {
+	if err := tx.usable(); err != nil {
+		return err
 	}
 	tx.conn.otherCause.Store(true)
 	return tx.conn.write(p)
@@ -89,25 +97,44 @@ func (tx *Tx) Send(m *Message) error {
 func (tx *Tx) Ack(d *Delivery) error {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
-	if tx.bind(); d.conn != tx.conn {
-		if tx.began != nil { // it is lost with d after all, so Commit must fail
-			_ = tx.write(tx.c.protocol.transact(tx, abort, 0)) // a lost connection aborts it too
-			tx.conn = tx.began
-		}
+	tx.bind()
+	if tx.began != nil && !tx.ended && (d.conn != tx.conn || d.sub.unsettled.abandonedSince(tx.began)) { // its batch began on the lost connection
+		tx.rollBack()
+		tx.conn = tx.began
+	}
+	if d.conn != tx.conn {
 		return ErrLost
 	}
 	if d.browsed || d.End {
 		return nil
 	}
-	if d.sub.spec.Cumulative && !slices.Contains(tx.cumulative, d.sub) {
-		tx.cumulative = append(tx.cumulative, d.sub)
+	if err := tx.usable(); err != nil {
+		return err
 	}
-	err := tx.write(settlement{d.sub, tx.c.protocol.settle(d, false, tx, 0)})
-	if err != nil && !errors.Is(err, ErrLost) && !tx.ended { // a commit would keep the sends, although d is back in its queue
+	p, covered := d.settlement(false, tx, 0)
+	if u := &d.sub.unsettled; d.sub.spec.Cumulative {
+		tx.cumulative[u] = append(tx.cumulative[u], covered...)
+	}
+	err := tx.write(p)
+	if err != nil && !errors.Is(err, ErrLost) { // a commit would keep the sends, although d is back in its queue
+		tx.rollBack()
 		tx.ended = true
-		_ = tx.conn.write(tx.c.protocol.transact(tx, abort, 0)) // a lost connection aborts it too
 	}
 	return err
+}
+
+// rollBack aborts the transaction without waiting. mu is held.
+func (tx *Tx) rollBack() {
+	_ = tx.write(tx.c.protocol.transact(tx, abort, 0)) // a lost connection aborts it too
+	tx.release()
+}
+
+// release returns the acknowledged deliveries of an aborted transaction to their subscriptions. mu is held.
+func (tx *Tx) release() {
+	for u, covered := range tx.cumulative {
+		u.restore(tx.conn, covered)
+	}
+	clear(tx.cumulative)
 }
 
 // Commit commits the transaction atomically and waits for the broker's confirmation. After
@@ -141,12 +168,14 @@ func (tx *Tx) requestEnd(s step, result chan<- error) error {
 	if tx.ended {
 		return errTxEnded
 	}
-	tx.ended = true
-	l, subs := tx.conn, tx.cumulative
+	if tx.ended = true; s == abort {
+		defer tx.release() // after the request, which must precede another acknowledgement of its deliveries
+	}
+	l, subs := tx.conn, slices.Collect(maps.Keys(tx.cumulative))
 	count := func(n int32) {
-		for _, sub := range subs {
+		for _, u := range subs {
 			if s == commit {
-				sub.commits.Add(n)
+				u.commits.Add(n)
 			}
 		}
 	}

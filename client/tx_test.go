@@ -203,6 +203,49 @@ func TestTransactionIsLostWithItsDelivery(t *testing.T) {
 	})
 }
 
+// A commit would confirm two results for the message a.
+func TestTransactionIsLostWithItsCumulativeBatch(t *testing.T) {
+	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
+		s := u.subscribe(client.Spec{Destination: "/queue/in", Cumulative: true})
+		u.send("/queue/in", "a")
+		tx := u.begin()
+		u.receive(s, "a")
+		h.Cut()
+		again := u.receive(s, "a+")[0]
+		if ack, commit := tx.Ack(again), tx.Commit(u.ctx); !errors.Is(ack, client.ErrLost) || !errors.Is(commit, client.ErrLost) {
+			t.Errorf("Ack returns %v, and Commit %v", ack, commit)
+		}
+		tx = u.begin()
+		u.must(errors.Join(tx.Ack(again), tx.Commit(u.ctx)))
+
+		tx = u.begin() // an idle worker has no such batch
+		h.Cut()
+		u.send("/queue/in", "b")
+		u.must(errors.Join(tx.Ack(u.receive(s, "b")[0]), tx.Commit(u.ctx)))
+	})
+}
+
+// Behind an unanswered commit, an acknowledgement covers the aborted message b, but neither the rejected c nor the urgent e.
+func TestCumulativeAckBehindACommitIsExact(t *testing.T) {
+	h := open(t)
+	u := h.dial(t, "tcp", client.Options{})
+	u.send("/queue/in", "a", "b", "c", "d")
+	u.must(u.Send(u.ctx, &client.Message{Destination: "/queue/in", Persistent: true, Body: []byte("e"), Headers: []frame.Header{{Name: "priority", Value: "9"}}}))
+	s := u.subscribe(client.Spec{Destination: "/queue/in", Cumulative: true})
+	all := u.receive(s, "a", "b", "c", "d", "e")
+	first, aborted, second := u.begin(), u.begin(), u.begin()
+	u.must(errors.Join(all[2].Nack(u.ctx), first.Ack(all[0]), aborted.Ack(all[1]), aborted.Abort(u.ctx)))
+	atOnce, cancel := context.WithCancel(u.ctx)
+	cancel()
+	h.Hold(true, false)
+	_ = first.Commit(atOnce)
+	u.must(second.Ack(all[3]))
+	h.Hold(false, false)
+	u.must(errors.Join(second.Commit(u.ctx), s.Unsubscribe(u.ctx)))
+	u.send("/queue/in", "last")
+	u.receive(u.subscribe(client.Spec{Destination: "/queue/in"}), "e+", "last")
+}
+
 // The worker stops waiting for a commit that the broker refuses, and continues with the next messages.
 func TestCumulativeAckSkipsAnUnansweredCommit(t *testing.T) {
 	for _, next := range [][]string{{"b"}, {"b", "c"}} {
