@@ -209,7 +209,7 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(&o, nil, done) })
 }
 
-// errNoRecipient refuses a copy that the routing rules lead nowhere.
+// errNoRecipient refuses a copy that the routing rules lead nowhere, or that its recipients would discard as expired.
 var errNoRecipient = errors.New("the copy has no recipient")
 
 // postAll sends messages on an internal connection, and may modify them. It returns the number of
@@ -273,6 +273,9 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 			if err == nil && len(on.boxes) == 0 && !r.reachesTopic(on.msg) {
 				return nil, nil
 			}
+			if err == nil && on.expiresUnseen() {
+				err = expiredError(op, to, "")
+			}
 			return on, err
 		}})
 	}
@@ -290,7 +293,7 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 		return err
 	})
 	if err == nil && done < selected {
-		err = errorf(KindInvalidArgument, op, "%d of the %d messages were not copied, because no routing rule of %s selects them", selected-done, selected, to)
+		err = errorf(KindInvalidArgument, op, "%d of the %d messages were not copied, because no routing rule of %s selects them, or its policy would discard them as expired", selected-done, selected, to)
 	}
 	return done, err
 }

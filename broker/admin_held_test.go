@@ -78,7 +78,7 @@ func TestRequestsIncludeMessagesOfAnOpenTransaction(t *testing.T) {
 	})
 }
 
-func TestMoveDestroysNoExpiredMessage(t *testing.T) {
+func TestNoExpiredMessageIsMovedOrCopiedToItsDestruction(t *testing.T) {
 	simulate(t, "", func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			c.Policies.Entries = []Entry{{Pattern: "discards.>", Policy: policyWith(func(p *Policy) { p.DeadLetter.ProcessExpired = false })}}
@@ -97,6 +97,9 @@ func TestMoveDestroysNoExpiredMessage(t *testing.T) {
 			m.Expiration = time.Now().UnixMilli() + 10
 			r.connect("").send(m, nil)
 			advance(20 * time.Millisecond)
+			if n, err := r.b.Copy(t.Context(), c.from, Selection{}, queueNamed(c.to)); (n == 1 && err == nil) != (c.from == "kept") {
+				t.Errorf("%s: copied %d, %v", c.from, n, err)
+			}
 			preview := &Review{DryRun: true, Force: c.force}
 			if _, err := r.b.Move(WithReview(t.Context(), preview), c.from, Selection{}, queueNamed(c.to)); !errors.Is(err, ErrDryRun) || preview.Expected != c.want {
 				t.Errorf("%s: the preview is %+v, %v", c.from, preview.Expected, err)

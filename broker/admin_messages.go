@@ -93,13 +93,21 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 		if err = cmp.Or(err, checkKept(op, on)); err != nil {
 			return on, err
 		}
-		keeps := func(b *mailbox) bool { return !b.discardsAsExpired(on.msg) }
-		if len(on.recipients) > 0 && !slices.ContainsFunc(on.recipients, keeps) && !box.discardsAsExpired(m) && !review.Force {
-			return on, errorf(KindInvalidDestination, op, "the message has expired, and the policy of %s would discard it%s", to, review.forceHint("moves it all the same"))
+		if on.expiresUnseen() && !box.discardsAsExpired(m) && !review.Force {
+			return on, expiredError(op, to, review.forceHint("moves it all the same"))
 		}
 		r.keepSubscriptions(ctx, on.recipients)
 		return on, nil
 	}})
+}
+
+// expiresUnseen reports whether each recipient would discard the message at once as expired.
+func (s *outgoing) expiresUnseen() bool {
+	return len(s.recipients) > 0 && !slices.ContainsFunc(s.recipients, func(b *mailbox) bool { return !b.discardsAsExpired(s.msg) })
+}
+
+func expiredError(op string, to message.Destination, hint string) error {
+	return errorf(KindInvalidDestination, op, "the message has expired, and the policy of %s would discard it%s", to, hint)
 }
 
 // readdressed returns m as an operator moves or copies it. A dead letter keeps its origin in another dead letter queue.

@@ -164,6 +164,9 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 		if err := c.r.park("copy", s); err != nil {
 			return err
 		}
+		if s.expiresUnseen() {
+			return errNoRecipient
+		}
 	}
 	c.sendsTo(s.msg.Destination)
 	if tx != nil {

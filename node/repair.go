@@ -164,7 +164,7 @@ func (n *Node) damage() store.Damage {
 	case d.Replace && obstacle != nil:
 		d.Problem += "; the repair waits because " + *obstacle + ": start all nodes. If none is intact, restore a backup with quorate restore"
 	case d.Lost > 0 && d.Files+d.Missing == 0:
-		d.Problem += "; the log lists all of them: delete them with quorate message remove or quorate queue purge"
+		d.Problem += "; the log lists all of them: delete them with quorate message remove, queue purge or subscription delete"
 	}
 	return d
 }
