@@ -23,11 +23,14 @@ type Tx struct {
 	mu         sync.Mutex
 	conn       *connection
 	number     receipt
-	bound      bool                      // it has work on conn
-	began      *connection               // the lost connection from which bind has moved it, or nil
-	ended      bool                      // release 0.3 would confirm a further commit, even after a rollback
-	cumulative map[*unsettled][]received // what its cumulative acknowledgements cover; see Commit
+	bound      bool            // it has work on conn
+	began      *connection     // the lost connection from which bind has moved it, or nil
+	ended      bool            // release 0.3 would confirm a further commit, even after a rollback
+	cumulative *cumulativeAcks // a pointer, so that Tx stays comparable
 }
+
+// cumulativeAcks holds the deliveries that a transaction has acknowledged in each cumulative subscription; see Commit.
+type cumulativeAcks struct{ covered map[*unsettled][]received }
 
 // Begin starts a transaction. It waits while the client is disconnected.
 func (c *Client) Begin(ctx context.Context) (*Tx, error) {
@@ -35,7 +38,7 @@ func (c *Client) Begin(ctx context.Context) (*Tx, error) {
 	if err != nil {
 		return nil, err
 	}
-	tx := &Tx{c: c, cumulative: map[*unsettled][]received{}}
+	tx := &Tx{c: c, cumulative: &cumulativeAcks{map[*unsettled][]received{}}}
 	return tx, tx.begin(l)
 }
 
@@ -113,7 +116,7 @@ func (tx *Tx) Ack(d *Delivery) error {
 	}
 	p, covered := d.settlement(false, tx, 0)
 	if u := &d.sub.unsettled; d.sub.spec.Cumulative {
-		tx.cumulative[u] = append(tx.cumulative[u], covered...)
+		tx.cumulative.covered[u] = append(tx.cumulative.covered[u], covered...)
 	}
 	err := tx.write(p)
 	if err != nil && !errors.Is(err, ErrLost) { // a commit would keep the sends, although d is back in its queue
@@ -131,10 +134,10 @@ func (tx *Tx) rollBack() {
 
 // release returns the acknowledged deliveries of an aborted transaction to their subscriptions. mu is held.
 func (tx *Tx) release() {
-	for u, covered := range tx.cumulative {
+	for u, covered := range tx.cumulative.covered {
 		u.restore(tx.conn, covered)
 	}
-	clear(tx.cumulative)
+	clear(tx.cumulative.covered)
 }
 
 // Commit commits the transaction atomically and waits for the broker's confirmation. After
@@ -171,7 +174,7 @@ func (tx *Tx) requestEnd(s step, result chan<- error) error {
 	if tx.ended = true; s == abort {
 		defer tx.release() // after the request, which must precede another acknowledgement of its deliveries
 	}
-	l, subs := tx.conn, slices.Collect(maps.Keys(tx.cumulative))
+	l, subs := tx.conn, slices.Collect(maps.Keys(tx.cumulative.covered))
 	count := func(n int32) {
 		for _, u := range subs {
 			if s == commit {
