@@ -18,6 +18,7 @@ import (
 // A bridgeReach says which messages the last consumer of a bridge's subscription forwards.
 type bridgeReach struct {
 	target string          // the brokerName
+	mark   string          // the consumer's clusterMark
 	ttl    int             // negative: no limit
 	conn   context.Context // ends with the consumer's connection
 }
@@ -30,7 +31,7 @@ func (b *mailbox) noteBridge(c *localConn) {
 		b.bridgeReach.Store(nil)
 		return
 	}
-	reach := &bridgeReach{target: target, ttl: -1, conn: c.ctx}
+	reach := &bridgeReach{target: target, mark: c.clusterMark, ttl: -1, conn: c.ctx}
 	if named := b.namedTTL(); named > 0 && c.info.MessageTTL > 0 {
 		reach.ttl = max(named, c.info.MessageTTL)
 	}
@@ -95,14 +96,11 @@ func (c *localConn) omitSkipped(s *outgoing) (err error) {
 // checkNamesakesLocked misses two brokers that are never connected at the same time. A refusal would also stop a cluster that
 // has replaced the target.
 func (c *localConn) warnIfNamesake(b *mailbox, path []string) {
-	if c.clusterMark == "" || !b.ofBridge() || c.marks(b) {
+	reach := b.bridgeReach.Load() // the client id cannot name the target, because names may contain underscores
+	if reach == nil || c.clusterMark == "" || c.clusterMark == reach.mark || exceedsTTL(path, reach.ttl) {
 		return
 	}
-	name := brokerpath.Last(c.info.Via)
-	if !strings.Contains(b.durable.Client, "_"+name+"_inbound") || exceedsTTL(path, b.namedTTL()) {
-		return
-	}
-	if mark := bridgeMark.FindStringSubmatch(b.durable.Name); mark != nil && mark[1] != "" && c.r.usage.shouldLog("namesakes") {
+	if name := brokerpath.Last(c.info.Via); name == reach.target && c.r.usage.shouldLog("namesakes") {
 		c.r.cfg.Logger.Warn("A bridge skips messages because their sender has the brokerName of its target: give each broker its own name, "+
 			"or delete the subscription if its cluster no longer exists", "broker", clip(name), "remote", c.info.Remote, "subscription", clip(b.name))
 	}

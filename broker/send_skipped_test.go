@@ -109,20 +109,22 @@ func TestSkippedMessageTakesNoSpace(t *testing.T) {
 
 func TestNamesakeOfAnOfflineBridgeIsReported(t *testing.T) {
 	for name, c := range map[string]struct {
-		from  ConnInfo
-		scope string
-		want  int
+		from ConnInfo
+		ttl  int
+		want int
 	}{
-		"namesake":       {ConnInfo{Via: "[east]", Cluster: "2"}, "_@h2", 1},
-		"beyond the TTL": {ConnInfo{Via: "[east]", Cluster: "2"}, "", 0},
-		"echo":           {bridgeToEast, "_@h2", 0},
-		"other broker":   {bridgeToWest, "_@h2", 0},
-		"ActiveMQ":       {ConnInfo{Via: "[east]"}, "_@h2", 0},
+		"namesake":         {ConnInfo{Via: "[us_east]", Cluster: "2"}, 2, 1},
+		"beyond the TTL":   {ConnInfo{Via: "[us_east]", Cluster: "2"}, 1, 0},
+		"echo":             {ConnInfo{Via: "[us_east]", Cluster: "1"}, 2, 0},
+		"part of the name": {ConnInfo{Via: "[east]", Cluster: "2"}, 2, 0},
+		"ActiveMQ":         {ConnInfo{Via: "[us_east]"}, 2, 0},
 	} {
 		simulate(t, name, func(t *testing.T) {
 			var log logBuffer
-			r := newRig(t, func(c *Config) { c.Logger = log.logger() })
-			r.must(r.b.CreateDurable(t.Context(), subscriptionForEast(c.scope)))
+			r, sub := newRig(t, func(c *Config) { c.Logger = log.logger() }), subscriptionForEast("")
+			sub.Client = "NC_us_east_inbound_hub"
+			fullBridge{r, sub}.open(ConnInfo{Via: "[us_east]", Cluster: "1", MessageTTL: c.ttl}).c.Close()
+			synctest.Wait()
 			r.must(r.connectAs(c.from).c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, forwardedOver(c.from.Via), nil, r.must))
 			synctest.Wait()
 			if got := log.count("give each broker its own name"); got != c.want {
