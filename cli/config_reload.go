@@ -58,8 +58,8 @@ Prefetch limits and alwaysRetroactive apply to new consumers. Redelivery setting
 message's next failure, and its earlier failures count.
 
 A message takes the route that is in effect at its commit, or when its schedule is due. Pending
-messages stay in their queues. A reload is refused if its virtual topics would change what a
-connected consumer reads, as for a name such as Consumer.A.VirtualTopic.>.`,
+messages stay in their queues. A reload is refused if changed virtual topics would give a
+connected consumer other queues. That can affect names such as Consumer.A.VirtualTopic.>.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)

@@ -95,8 +95,9 @@ func (tx *Tx) Send(m *Message) error {
 }
 
 // Ack adds an acknowledgement to the transaction. It returns [ErrLost] if d was received on a different connection. A
-// transaction that began after the loss of that connection stays open. If the subscription of d has ended, Ack aborts the
-// transaction and returns [ErrUnsubscribed].
+// transaction that began after the loss of that connection stays open. The transaction is lost, even for a newer d, if a
+// reconnect since Begin has interrupted a batch of d's cumulative subscription. If the subscription of d has ended, Ack
+// aborts the transaction and returns [ErrUnsubscribed].
 func (tx *Tx) Ack(d *Delivery) error {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
