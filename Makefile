@@ -1,10 +1,10 @@
 # The entry point for building, testing and releasing. `make` without a target prints the help.
 GO      ?= go
 # The number from the source and the commit, as in 1.2.0+0123abcd.
-VERSION ?= $(shell sed -n 's/^const versionNumber = "\(.*\)"/\1/p' cli/version.go)$(addprefix +,$(shell \
+VERSION ?= $(shell sed -n 's/^const versionNumber = "\(.*\)"/\1/p' internal/cli/version.go)$(addprefix +,$(shell \
 	git describe --always --exclude '*' --abbrev=8 --dirty=.dirty 2>/dev/null))
-LDFLAGS := -s -w -X github.com/quorate/quorate/cli.Version=$(VERSION)
-# The latest release. The Go API must stay compatible with it.
+LDFLAGS := -s -w -X github.com/quorate/quorate/internal/cli.Version=$(VERSION)
+# The latest release.
 LAST_RELEASE := 82c30656
 
 # The build cache holds a package once for each set of compiler settings. All targets use these
@@ -66,25 +66,25 @@ unit e2e simulation: export QUORATE_SEED ?= 1
 
 # $(call packages,FIRST,FILTER) lists the packages that pass a filter. The slowest packages start first.
 packages = $(1) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | $(2))
-# cluster/zookeeper runs without the race detector, because the ZooKeeper client library
+# internal/cluster/election/zookeeper runs without the race detector, because the ZooKeeper client library
 # has a data race when it restores its watches after a reconnect (conn.go, lastZxid).
-e2e_packages = -e /quorate/test -e /cluster/zookeeper$$
+e2e_packages = -e /quorate/test -e /election/zookeeper$$
 # These packages start no goroutine, so the race detector would only make their tests five times slower.
-sequential_packages = $(foreach p,config keystore selector broker/queue migrate internal/recovery internal/amqstore \
-	internal/layers internal/payload internal/history testkit/model mapping wire,-e /$(p)$$)
+sequential_packages = $(foreach p,config keystore selector broker/queue migrate recovery amqstore \
+	payload console/history testkit/model mapping wire codec/amqp codec/mqtt codec/openwire codec/stomp,-e /$(p)$$)
 
 # These packages test in virtual time. Only they and the sequential ones yield the processor to e2e, because
 # a test in real time would starve on a busy machine.
-virtual_packages = $(foreach p,broker store mqtt amqp wal,-e /quorate/$(p)$$)
+virtual_packages = $(foreach p,broker store protocol/mqtt protocol/amqp wal,-e /$(p)$$)
 
 # By default, the race detector delays the exit of each test binary by one second. It also maps new memory for each
 # allocation of a large message, which costs a tenth of the processor time in broker.
 unit: export GORACE ?= atexit_sleep_ms=10 clear_shadow_mmap_threshold=4194304
 unit: race_test = $(gotest) $$race -p 3 -parallel 4 -timeout 30m
 # With -o, Go keeps the test binaries and links only those that have changed. Their names must differ.
-unit: all = nice -n 4 $(race_test) -o .cache/bin/unit/ $(call packages,./broker ./store,grep $(virtual_packages)) || status=1; \
-	CGO_ENABLED=0 nice -n 4 $(gotest) -p 3 $(call packages,./migrate,grep $(sequential_packages)) || status=1; \
-	$(race_test) -o .cache/bin/unit/ $(call packages,./node,grep -v $(e2e_packages) $(sequential_packages) $(virtual_packages)) && exit $$status
+unit: all = nice -n 4 $(race_test) -o .cache/bin/unit/ $(call packages,./internal/broker ./internal/storage/store,grep $(virtual_packages)) || status=1; \
+	CGO_ENABLED=0 nice -n 4 $(gotest) -p 3 $(call packages,./internal/migrate,grep $(sequential_packages)) || status=1; \
+	$(race_test) -o .cache/bin/unit/ $(call packages,./internal/node,grep -v $(e2e_packages) $(sequential_packages) $(virtual_packages)) && exit $$status
 unit: ## run the package tests with the race detector, or only those of PACKAGES
 	@if command -v cc >/dev/null; then race=$$($(GO) run ./internal/testkit/overlay/raceflags) || exit; CGO_ENABLED=1; \
 	else echo "deps: there is no C compiler, so the race detector is off"; fi; \
@@ -94,9 +94,9 @@ unit: ## run the package tests with the race detector, or only those of PACKAGES
 e2e: build ## test clusters of real processes with ZooKeeper and third-party clients
 	@echo 1000000 2>/dev/null >/proc/self/timerslack_ns; \
 	$(gotest) -o .cache/bin/e2e/ -p 2 -parallel 4 -timeout 30m $(call packages,./test,grep $(e2e_packages) | grep -v /test/sim$$)
-	@$(GO) -C bench test -vet=off -count=1 .
+	@$(GO) -C test/bench test -vet=off -count=1 .
 
-lint: ## run all linters, and check the compatibility of the Go API
+lint: ## run all linters
 	@nice $(fast_gc) $(MAKE) -k lint-go lint-static lint-other
 
 fmt: ## format the Go code
@@ -112,7 +112,7 @@ help-all: ## list all targets: long suites, benchmarks and generated files
 	@$(list)
 
 ##@ Parts of test and lint
-.PHONY: deps simulation lint-go lint-static lint-other lint-systems api
+.PHONY: deps simulation lint-go lint-static lint-other lint-systems
 
 deps: ## install the linters and the programs that `make test` uses (Debian)
 	./scripts/deps.sh
@@ -122,11 +122,11 @@ simulation: ## simulate clusters in virtual time with a fixed number of seeds
 
 # go mod tidy also needs modules that no build uses. If it cannot fetch them, it prints
 # an error and no diff, and the check passes.
-lint-go: api lint-systems ## run gofmt, go mod tidy, go vet, api and lint-systems
+lint-go: lint-systems ## run gofmt, go mod tidy, go vet and lint-systems
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "these files need gofmt:"; echo "$$out"; exit 1; }
-	@for dir in . bench tools; do diff=$$($(GO) -C $$dir mod tidy -diff) || test -z "$$diff" || { echo "$$diff"; echo "$$dir/go.mod is not tidy: run go -C $$dir mod tidy"; exit 1; }; done
+	@for dir in . test/bench tools; do diff=$$($(GO) -C $$dir mod tidy -diff) || test -z "$$diff" || { echo "$$diff"; echo "$$dir/go.mod is not tidy: run go -C $$dir mod tidy"; exit 1; }; done
 	$(GO) vet ./...
-	$(GO) -C bench vet ./...
+	$(GO) -C test/bench vet ./...
 
 lint-static: ## run staticcheck
 	$(GO) tool -modfile=tools/go.mod staticcheck ./...
@@ -136,9 +136,6 @@ lint-other: ## lint and type-check new JavaScript, shell, Python and Java files
 
 lint-systems: ## type-check the program for macOS and Windows
 	$(GO) -C tools run ./crosscheck ../cmd/quorate darwin/arm64 windows/amd64
-
-api: ## check with apidiff that the Go API is compatible with the latest release
-	GO=$(GO) ./scripts/api.sh $(LAST_RELEASE)
 
 ##@ Long tests
 long_suites := test-e2e-long test-orders test-store test-replica test-sim test-mutants test-reload test-models test-combinations \
@@ -181,22 +178,22 @@ test-e2e-long: build ## run e2e with more rounds of faults, all pairs of feature
 
 # A goroutine falls behind only if the others use the same processor.
 ORDERS ?= 5
-test-orders: PACKAGES ?= $(call packages,./node ./broker ./store,grep -v $(e2e_packages))
+test-orders: PACKAGES ?= $(call packages,./internal/node ./internal/broker ./internal/storage/store,grep -v $(e2e_packages))
 test-orders: ## run the package tests, or those of PACKAGES, with ORDERS (5) unusual orders of goroutines
 	flags=$$($(GO) run ./internal/testkit/overlay/raceflags -orders) && \
 	$(gotest) $$flags -count=$(ORDERS) -cpu 1 -parallel 4 -timeout 0 $(PACKAGES)
 
 EFFORT ?= 40
 test-store: ## run the large package tests and Pebble's assertions; use EFFORT (40) times the seeds, also for the log, queues, selectors and migration
-	QUORATE_EFFORT=$(EFFORT) $(gotest) -timeout 0 ./store -faults $(EFFORT)0
-	$(gotest) -tags invariants -timeout 60m ./store
-	QUORATE_EFFORT=$(EFFORT) $(gotest) -timeout 0 ./wal ./broker/queue ./selector ./migrate
-	QUORATE_EFFORT=1 $(gotest) -timeout 60m ./broker ./mqtt ./openwire ./bridge
+	QUORATE_EFFORT=$(EFFORT) $(gotest) -timeout 0 ./internal/storage/store -faults $(EFFORT)0
+	$(gotest) -tags invariants -timeout 60m ./internal/storage/store
+	QUORATE_EFFORT=$(EFFORT) $(gotest) -timeout 0 ./internal/storage/wal ./internal/broker/queue ./internal/message/selector ./internal/migrate
+	QUORATE_EFFORT=1 $(gotest) -timeout 60m ./internal/broker ./internal/protocol/mqtt ./internal/protocol/openwire ./internal/protocol/bridge
 
 SEARCH ?= 200
 test-replica: ## run each randomized replication test with SEARCH (200) seeds
-	QUORATE_SEARCH=$(SEARCH) $(gotest) -timeout 60m ./replica
-	QUORATE_EFFORT=5 $(gotest) -timeout 60m ./replica/seat
+	QUORATE_SEARCH=$(SEARCH) $(gotest) -timeout 60m ./internal/cluster/replica
+	QUORATE_EFFORT=5 $(gotest) -timeout 60m ./internal/cluster/replica/seat
 
 SIM_TIME ?= 10m
 test-sim: ## simulate clusters in virtual time for SIM_TIME (10m); SEED=n prints the full trace of one run
@@ -208,7 +205,7 @@ test-mutants: ## plant bugs one at a time; the simulation must find each within 
 
 RELOADS ?= 100
 test-reload: ## reload a cluster's configuration RELOADS times under load, with failovers in between
-	QUORATE_RELOADS=$(RELOADS) $(gotest) -timeout 30m -run TestReloadsUnderLoad -v ./node
+	QUORATE_RELOADS=$(RELOADS) $(gotest) -timeout 30m -run TestReloadsUnderLoad -v ./internal/node
 
 test-models: ## check the bootstrap, election, lease and resume models, or one MODEL, and their mutants with Spin
 	./scripts/model.sh $(MODEL)
@@ -239,9 +236,9 @@ test-limits: build ## check the refusal at each limit; measure how time and memo
 # and compares behaviour with a real ActiveMQ.
 test-compat: build ## test ActiveMQ client versions (CLIENTS), AMQP and MQTT clients, and every console page
 	-./scripts/debian.sh tshark
-	$(gotest) -run TestWireshark -v ./openwire/wire
+	$(gotest) -run TestWireshark -v ./internal/codec/openwire
 	QUORATE_COMPAT="$(or $(CLIENTS),all)" $(gotest) -timeout 120m -run 'Compatibility$$|TestBesideActiveMQ|TestAMQPClients|TestMQTTClients|TestQpid' -v ./test
-	QUORATE_PAGES=1 $(gotest) -timeout 20m -run TestPages -v ./console/web ./test
+	QUORATE_PAGES=1 $(gotest) -timeout 20m -run TestPages -v ./internal/console/web ./test
 
 test-activemq: build ## compare behaviour with a real ActiveMQ; docs/differences.md must list each difference
 	QUORATE_BESIDE=1 $(gotest) -timeout 20m -v ./test/beside
@@ -353,38 +350,38 @@ torture-hours: ## print the hours of torture testing for each revision
 
 # The runs of the brokers are interleaved.
 bench: build ## compare with other brokers in rounds of 60 seconds, for two hours; see docs/dev/benchmarks.md
-	$(GO) -C bench run . -systems quorate,nats,nats-default,rabbitmq-amqp,activemq-openwire,bound -workloads b,a -rounds 5 -time 60s -limit 4m
-	$(GO) -C bench run . -mode java -systems java,activemq-java -workloads i,j -rounds 5 -time 60s -limit 2m
+	$(GO) -C test/bench run . -systems quorate,nats,nats-default,rabbitmq-amqp,activemq-openwire,bound -workloads b,a -rounds 5 -time 60s -limit 4m
+	$(GO) -C test/bench run . -mode java -systems java,activemq-java -workloads i,j -rounds 5 -time 60s -limit 2m
 
 bench-ratios: build ## print the ratios to NATS, to the disk, to the lower bound and between AMQP and STOMP from one interleaved run
-	$(GO) -C bench run . -mode ratios -rounds 6
+	$(GO) -C test/bench run . -mode ratios -rounds 6
 
 bench-serial: build ## profile the serial share of a master, and calculate its limit on 16 cores
-	$(GO) -C bench run . -mode serial -time 5s
+	$(GO) -C test/bench run . -mode serial -time 5s
 
 bench-java: build ## compare with ActiveMQ, using ActiveMQ's Java client
-	$(GO) -C bench run . -mode java
+	$(GO) -C test/bench run . -mode java
 
 bench-mqtt: build ## compare MQTT QoS 1 with Mosquitto; measure 10,000 idle connections of each protocol
 	./scripts/brokers.sh
-	$(GO) -C bench run . -mode mqtt
-	$(GO) -C bench run . -mode idle
+	$(GO) -C test/bench run . -mode mqtt
+	$(GO) -C test/bench run . -mode idle
 
 bench-amqp: build ## compare AMQP 1.0 with RabbitMQ and Artemis
 	./scripts/brokers.sh
-	$(GO) -C bench run . -mode amqp
+	$(GO) -C test/bench run . -mode amqp
 
 bench-drain: build ## compare draining a million messages from one queue with other brokers
-	$(GO) -C bench run . -rounds 1 -workloads d -depth 1000000 -limit 5m
+	$(GO) -C test/bench run . -rounds 1 -workloads d -depth 1000000 -limit 5m
 
 bench-growth: build ## measure the effect of message size, connection count and queue depth
-	$(GO) -C bench run . -mode growth -rounds 1
+	$(GO) -C test/bench run . -mode growth -rounds 1
 
 bench-isolation: build ## measure the effect of one misbehaving client on the others
-	$(GO) -C bench run . -mode isolation -rounds 6
+	$(GO) -C test/bench run . -mode isolation -rounds 6
 
 bench-monitors: build ## measure the effect of ten open consoles and metrics scrapers on throughput
-	$(GO) -C bench run . -mode monitors -rounds 12 -time 10s
+	$(GO) -C test/bench run . -mode monitors -rounds 12 -time 10s
 
 bench-backlog: build ## measure memory, restart time and new traffic with backlogs of ten million messages and 5 GB
 	QUORATE_BACKLOG=10000000 QUORATE_BACKLOG_SIZE=100 $(gotest) -timeout 40m -run TestBacklog/queues=1$$ -v ./test
@@ -397,7 +394,7 @@ bench-standby: build ## measure the lag of a standby site behind NODES (3) nodes
 	QUORATE_SITE_NODES=$(or $(NODES),3) QUORATE_SITE_TIME=$(or $(SITE_TIME),2m) $(gotest) -timeout 0 -run TestSiteUnderLoad -v ./test
 
 bench-dead-letters: ## group and retry one million dead letters
-	QUORATE_DEAD_LETTERS=1000000 $(gotest) -run TestDeadLettersWithUniqueCauses -v ./console/api
+	QUORATE_DEAD_LETTERS=1000000 $(gotest) -run TestDeadLettersWithUniqueCauses -v ./internal/console/api
 
 bench-import: ## import MESSAGES (1000000) of 1 KiB from LevelDB and KahaDB; STORES=dir keeps the stores
 	$(gotest) -timeout 60m -v ./test/imports -run TestSpeed -messages $(or $(MESSAGES),1000000) -stores '$(abspath $(STORES))'
@@ -405,8 +402,8 @@ bench-import: ## import MESSAGES (1000000) of 1 KiB from LevelDB and KahaDB; STO
 ##@ Generated files
 .PHONY: record-openwire record-translation record-release record-screenshots record-profile
 
-record-openwire: ## record ActiveMQ's client and broker traffic for the tests of openwire/wire
-	path=$$(./scripts/activemq.sh) && cd openwire/wire/testdata && \
+record-openwire: ## record ActiveMQ's client and broker traffic for the tests of internal/codec/openwire
+	path=$$(./scripts/activemq.sh) && cd internal/codec/openwire/testdata && \
 	java -cp "$$path" record/Vectors.java > vectors.new && mv vectors.new vectors.txt && \
 	java --add-opens java.base/java.lang=ALL-UNNAMED -cp "$$path" record/Sessions.java .
 
@@ -422,8 +419,8 @@ record-screenshots: build ## take the screenshots for docs/monitoring.md (ten mi
 
 record-profile: build ## record the CPU profile for profile-guided optimization (two minutes)
 	rm -rf .cache/profiles
-	$(GO) -C bench run . -systems quorate,openwire,amqp -workloads a,b,c,h -rounds 1 -time 2s -profiles ../.cache/profiles
-	$(GO) -C bench run . -systems quorate -workloads d,e,i,k -rounds 1 -time 2s -profiles ../.cache/profiles -pgo ../cmd/quorate/cpu.pgo
+	$(GO) -C test/bench run . -systems quorate,openwire,amqp -workloads a,b,c,h -rounds 1 -time 2s -profiles ../../.cache/profiles
+	$(GO) -C test/bench run . -systems quorate -workloads d,e,i,k -rounds 1 -time 2s -profiles ../../.cache/profiles -pgo ../../cmd/quorate/cpu.pgo
 
 # Older target names. They still work, but the help does not list them.
 .PHONY: availability backup beside compat consoles crowd disks e2e-long import-bench import-stores limits migration

@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/access"
-	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/broker"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
+	"github.com/quorate/quorate/internal/protocol/openwire"
+	"github.com/quorate/quorate/internal/protocol/stomp"
+	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/solo"
-	"github.com/quorate/quorate/openwire"
-	"github.com/quorate/quorate/stomp"
-	"github.com/quorate/quorate/stomp/frame"
 )
 
 // A testBroker is a broker with a listener for each protocol.

@@ -45,9 +45,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/liveness"
-	"github.com/quorate/quorate/internal/sleep"
-	"github.com/quorate/quorate/tcp"
+	"github.com/quorate/quorate/internal/base/tcp"
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 // ErrClosed is returned after Close, or after the last reconnect attempt has failed.
@@ -114,7 +113,7 @@ type Event struct {
 }
 
 func (o Options) withDefaults() Options {
-	for i, d := range []time.Duration{5 * time.Second, liveness.Timeout(500 * time.Millisecond)} {
+	for i, d := range []time.Duration{5 * time.Second, timing.Timeout(500 * time.Millisecond)} {
 		if o.HeartBeat[i] == 0 {
 			o.HeartBeat[i] = d
 		}
@@ -125,7 +124,7 @@ func (o Options) withDefaults() Options {
 	}
 	o.Window = min(o.Window, 2000)
 	if o.DialTimeout <= 0 {
-		o.DialTimeout = liveness.Timeout(time.Second)
+		o.DialTimeout = timing.Timeout(time.Second)
 	}
 	if o.Changed == nil {
 		o.Changed = func(Event) {}
@@ -216,7 +215,7 @@ func (c *Client) run(ctx context.Context, cancelled <-chan struct{}, l *connecti
 		c.deactivate(l)
 		if l.progressed.Load() {
 			delay = c.target.InitialDelay
-		} else if sleep.For(ctx, delay) == nil { // back off if the broker accepts the login and then closes the connection
+		} else if timing.Sleep(ctx, delay) == nil { // back off if the broker accepts the login and then closes the connection
 			delay = c.target.nextDelay(delay)
 		}
 		if ctx.Err() != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/stomp/frame"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // loginTimeout replaces the default of one second. After a timeout, the client would abandon the

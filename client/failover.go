@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 // stagger is how long a connection attempt runs before the next address is tried in parallel.
@@ -18,7 +18,7 @@ func (c *Client) connect(ctx context.Context, rounds int, startup bool) (*connec
 	var last error
 	for round := 0; rounds < 0 || round < rounds; round++ {
 		if round > 0 {
-			if err := sleep.For(ctx, delay); err != nil {
+			if err := timing.Sleep(ctx, delay); err != nil {
 				return nil, errors.Join(err, last)
 			}
 			delay = c.target.nextDelay(delay)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/openwire/wire"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 // A recording is a connection that replays fixed input and discards all output.

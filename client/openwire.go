@@ -10,9 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/handshake"
-	"github.com/quorate/quorate/openwire/wire"
-	"github.com/quorate/quorate/stomp/frame"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // openwire implements protocol for OpenWire, ActiveMQ's native protocol. Its packets are commands,
@@ -93,7 +92,7 @@ func (p *openwire) offer() wire.Options {
 	if idle == 0 {
 		idle = 3 * p.opt.HeartBeat[1]
 	}
-	return handshake.Offer(idle)
+	return wire.HandshakeOffer(idle)
 }
 
 func (p *openwire) info() *wire.ConnectionInfo {

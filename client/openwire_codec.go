@@ -6,8 +6,7 @@ import (
 	"net"
 	"strings"
 
-	"github.com/quorate/quorate/internal/handshake"
-	"github.com/quorate/quorate/openwire/wire"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 // An openwireCodec reads and writes OpenWire on one connection.
@@ -62,7 +61,7 @@ func (c *openwireCodec) negotiate() error {
 	if !ok {
 		return fmt.Errorf("received %v instead of WireFormatInfo", d.Type())
 	}
-	agreed, err := handshake.Complete(local, answer, c.encoder, c.reader)
+	agreed, err := wire.CompleteHandshake(local, answer, c.encoder, c.reader)
 	if err != nil {
 		return err
 	}

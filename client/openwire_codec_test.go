@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/quorate/quorate/openwire/wire"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 // The texts are those of ActiveMQ 5.15.3.

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/openwire/wire"
-	"github.com/quorate/quorate/stomp/frame"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
+	"github.com/quorate/quorate/internal/message"
 )
 
 // Applications use STOMP's destination names and headers with both protocols. This file maps them

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/quorate/quorate/openwire/wire"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 func TestPropertiesDoNotPassForHeaders(t *testing.T) {

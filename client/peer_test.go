@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/stomp/frame"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // A peer is a scripted STOMP server. Unlike a real broker, it lets a test choose exactly when a

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/quorate/quorate/stomp/frame"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // ErrUnsubscribed is returned by Receive, Ack and Nack after Unsubscribe or Delete.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/quorate/quorate/tcp"
+	"github.com/quorate/quorate/internal/base/tcp"
 )
 
 // tlsConfig returns the TLS configuration for an address, or nil if the target does not use TLS.

@@ -7,9 +7,9 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/stomp/frame"
+	"github.com/quorate/quorate/internal/broker"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // TestTransactions runs more transactions on one connection than may be open at once, and rolls

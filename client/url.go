@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/brokerurl"
-	"github.com/quorate/quorate/sslcontext"
+	"github.com/quorate/quorate/internal/base/brokerurl"
+	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
 // A Target is a parsed broker URL: the addresses, the protocol, and the reconnect settings.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/sslcontext"
+	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
 func TestParseURL(t *testing.T) {

@@ -108,7 +108,7 @@ while IFS= read -r file; do
 		echo "$file is not a file. Paths are relative to the top of the repository." >&2
 		exit 2
 	fi
-	case $file in console/pages/files/lib/*) continue ;; esac # unmodified libraries
+	case $file in internal/console/web/files/lib/*) continue ;; esac # unmodified libraries
 	kind=$(language "$file")
 	[ -n "$kind" ] || continue
 	echo "$file" >>"$tmp/$kind"

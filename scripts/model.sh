@@ -1,10 +1,10 @@
 #!/bin/sh
-# Checks the models of models/ and their mutants with spin, as models/runs lists them, and prints a table. Fails
+# Checks the models of test/models and their mutants with spin, as test/models/runs lists them, and prints a table. Fails
 # if anything comes out otherwise than expected. JOBS runs go on at a time (2), each within MEMORY MiB (1500) and
 # LIMIT seconds (240). What a run found is left in .cache/model, as text.
 #
 #   scripts/model.sh                 all of it
-#   scripts/model.sh found PEERS     the runs of models/runs whose line has both words
+#   scripts/model.sh found PEERS     the runs of test/models/runs whose line has both words
 set -eu
 cd "$(dirname "$0")/.."
 JOBS=${JOBS:-2} MEMORY=${MEMORY:-1500} LIMIT=${LIMIT:-240}
@@ -19,7 +19,7 @@ one() {
 	shift 3
 	dir=$out/$number-$model
 	mkdir -p "$dir"
-	cp "models/$model.pml" "$dir/"
+	cp "test/models/$model.pml" "$dir/"
 	cd "$dir"
 
 	began=$(date +%s%N)
@@ -53,9 +53,9 @@ if ! command -v spin >/dev/null 2>&1 || ! command -v cc >/dev/null 2>&1; then
 fi
 rm -rf "$out"
 mkdir -p "$out"
-grep -v '^ *\(#\|$\)' models/runs >"$out/runs"
+grep -v '^ *\(#\|$\)' test/models/runs >"$out/runs"
 for word in "$@"; do
-	grep -w -e "$word" "$out/runs" >"$out/some" || { echo "no run of models/runs has the word $word"; exit 1; }
+	grep -w -e "$word" "$out/runs" >"$out/some" || { echo "no run of test/models/runs has the word $word"; exit 1; }
 	mv "$out/some" "$out/runs"
 done
 row model flags states seconds expected got

@@ -18,10 +18,11 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/quorate/quorate/backup"
+
+	"github.com/quorate/quorate/internal/cluster/backup"
+	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/wire"
-	"github.com/quorate/quorate/wal"
 )
 
 // TestBackupUnderLoad backs up a large backlog while producers and consumers run, and compares

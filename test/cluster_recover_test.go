@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )

@@ -13,8 +13,9 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/quorate/quorate/console"
-	"github.com/quorate/quorate/durable"
+
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/storage/disk"
 	laborders "github.com/quorate/quorate/internal/testkit/lab/orders"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/wire"
@@ -179,7 +180,7 @@ func (b *bursts) sendUntilRetained(nodes ...*proc.Node) {
 			return
 		}
 	}
-	if free, ok := durable.DiskUsage(vfs.Default, nodes[0].Dir); fast < attempts || ok && free.AvailBytes < 2<<30 {
+	if free, ok := disk.DiskUsage(vfs.Default, nodes[0].Dir); fast < attempts || ok && free.AvailBytes < 2<<30 {
 		b.t.Skipf("no segments are retained: %d of %d bursts were fast, and %d MB are free", fast, attempts, free.AvailBytes>>20)
 	}
 	b.t.Fatalf("no segments are retained after %d bursts", attempts)

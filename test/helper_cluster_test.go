@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/testkit/load"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/console"
 )
 
 var adminRules = []rule{

@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/window"
-	"github.com/quorate/quorate/openwire/peer"
-	"github.com/quorate/quorate/openwire/wire"
 )
 
 // TestBrowser uses the web console in a browser: on the master, on a slave, and during a failover.

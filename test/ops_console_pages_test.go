@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/console/api"
-	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/console/api"
+	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/window"
 )

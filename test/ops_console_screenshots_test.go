@@ -13,10 +13,11 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/window"
-	"github.com/quorate/quorate/openwire/peer"
-	"github.com/quorate/quorate/openwire/wire"
 )
 
 // TestScreenshots takes the screenshots in docs/monitoring.md. It runs in real time, because the

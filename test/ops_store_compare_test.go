@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/proc"
-	"github.com/quorate/quorate/wal"
 )
 
 // TestCompare runs store verify --compare on two copies of a store. The copies must be equal until

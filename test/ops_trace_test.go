@@ -13,8 +13,9 @@ import (
 	"time"
 
 	goamqp "github.com/Azure/go-amqp"
+
 	quorateclient "github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 

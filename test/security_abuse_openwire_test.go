@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	codec "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/wire"
-	codec "github.com/quorate/quorate/openwire/wire"
 )
 
 // openWireLogin sends the initial commands of an OpenWire client. It returns a connection that uses

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
-	openwire "github.com/quorate/quorate/openwire/wire"
 )
 
 // The tests in this file need version 0.3 or later. Such a release shares edges, the handover,

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/testkit/proc"
-	"github.com/quorate/quorate/openwire/peer"
-	openwire "github.com/quorate/quorate/openwire/wire"
 )
 
 // TestUpgradePayloads checks that a cluster stores compressed messages and blob messages in their new

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/internal/storage/disk"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
@@ -81,7 +81,7 @@ func (b *bursts) wantRefused(n *proc.Node, binary string) {
 func (b *bursts) dataSums(n *proc.Node) map[string][sha256.Size]byte {
 	b.t.Helper()
 	sums := map[string][sha256.Size]byte{}
-	for _, part := range []string{storedir.Log, storedir.State} {
+	for _, part := range []string{disk.LogDir, disk.StateDir} {
 		b.must(filepath.WalkDir(filepath.Join(storeOf(n), part), func(path string, d fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(path) != ".wal" && filepath.Ext(path) != ".seg" {
 				return err

@@ -9,7 +9,7 @@ import (
 	"slices"
 	_ "time/tzdata" // images without a database of time zones would send at the wrong hour
 
-	"github.com/quorate/quorate/cli"
+	"github.com/quorate/quorate/internal/cli"
 )
 
 func main() {

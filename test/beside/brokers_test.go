@@ -14,12 +14,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
 func TestMain(m *testing.M) {
-	liveness.Extend() // otherwise a client disconnects when ActiveMQ pauses for a second
+	timing.Extend() // otherwise a client disconnects when ActiveMQ pauses for a second
 	os.Exit(m.Run())
 }
 

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/config"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/migrate"
+	"github.com/quorate/quorate/internal/migrate"
 )
 
 // TestIDsThereAndBack moves messages from ActiveMQ to Quorate and back. ActiveMQ must not discard them

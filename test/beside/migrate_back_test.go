@@ -11,8 +11,8 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/migrate"
-	"github.com/quorate/quorate/stomp/frame"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
+	"github.com/quorate/quorate/internal/migrate"
 )
 
 // A wayBack tests a migration from Quorate to a real ActiveMQ. The maps hold the brokers' addresses

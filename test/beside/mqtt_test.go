@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	stomp "github.com/quorate/quorate/internal/testkit/wire"
-	"github.com/quorate/quorate/mqtt/wire"
 )
 
 // TestDevices plays each script of testdata/mqtt to both brokers. Each line is a client's action,

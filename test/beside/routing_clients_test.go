@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	amqp "github.com/quorate/quorate/amqp/wire"
-	"github.com/quorate/quorate/openwire/peer"
-	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/internal/codec/amqp"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
 
 // patience limits each wait for a broker.

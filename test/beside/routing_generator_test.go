@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // A generator writes the script of one seed. It draws from few names, so that the rules overlap.

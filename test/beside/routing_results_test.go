@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	amqp "github.com/quorate/quorate/amqp/wire"
-	"github.com/quorate/quorate/internal/wildcard"
+	"github.com/quorate/quorate/internal/codec/amqp"
+	"github.com/quorate/quorate/internal/message/wildcard"
 )
 
 // A record is one observation: a received message, a refusal, or the counters of a destination.

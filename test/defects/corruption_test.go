@@ -6,8 +6,9 @@ import (
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/load"
-	"github.com/quorate/quorate/wal"
 )
 
 // Defect 8: queues were unreadable or incomplete after some failovers, and data sent to a slave was

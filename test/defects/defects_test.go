@@ -15,7 +15,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
@@ -70,7 +70,7 @@ var scenarios = []struct {
 
 func TestDefects(t *testing.T) {
 	proc.Build(t)
-	liveness.Extend() // for the nodes that run in this process
+	timing.Extend() // for the nodes that run in this process
 	var running sync.WaitGroup
 	for g := range groups {
 		running.Go(func() {

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 

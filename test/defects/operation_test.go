@@ -16,7 +16,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
-	"github.com/quorate/quorate/console"
+
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 

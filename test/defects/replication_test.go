@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/quorate/quorate/console"
+
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/hosts"
 	"github.com/quorate/quorate/internal/testkit/proc"
-	"github.com/quorate/quorate/wal"
 )
 
 // Defect 1: the node with the longest journal won the election even if its tail was never

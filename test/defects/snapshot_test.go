@@ -11,10 +11,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/replica"
-	"github.com/quorate/quorate/replica/link"
-	"github.com/quorate/quorate/replica/seat"
-	"github.com/quorate/quorate/wal"
+	"github.com/quorate/quorate/internal/cluster/replica"
+	"github.com/quorate/quorate/internal/cluster/replica/link"
+	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 // manyFiles is the number of files in a checkpoint of a manyFilesMachine.

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/config"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/cli"
-	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/config"
 )
 
 var (
@@ -24,7 +24,7 @@ var (
 
 func TestMain(m *testing.M) {
 	if len(os.Args) < 2 || os.Args[1] != "stop" { // the command stop must detect a suspended node
-		liveness.Extend()
+		timing.Extend()
 	}
 	if os.Getenv(asCommand) != "" {
 		os.Exit(cli.Main(context.Background(), os.Args[1:], os.Stdout, os.Stderr))

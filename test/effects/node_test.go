@@ -14,10 +14,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/config"
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/node"
 	"github.com/quorate/quorate/internal/testkit/balances"
-	"github.com/quorate/quorate/node"
 )
 
 // A running is a node that a scenario has started.

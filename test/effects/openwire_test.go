@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/openwire/peer"
-	"github.com/quorate/quorate/openwire/wire"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
 
 // openWire sends the commands of ActiveMQ's Java client.

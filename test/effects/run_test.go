@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/config"
 )
 
 // A setup is the configuration of one node of a scenario.

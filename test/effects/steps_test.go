@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/console/api"
 )
 
 // quiet is how long a step waits to check that nothing happens. A slow machine cannot make such a

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/config"
 )
 
 // valueOptions are the honoured options that appear inside configuration values and therefore have

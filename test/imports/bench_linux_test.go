@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/testkit/oldstore"
 	"github.com/quorate/quorate/internal/testkit/proc"
-	"github.com/quorate/quorate/openwire/wire"
 )
 
 var (

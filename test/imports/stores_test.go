@@ -12,10 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/amqstore"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/migrate"
+	"github.com/quorate/quorate/internal/migrate/amqstore"
 	"github.com/quorate/quorate/internal/testkit/oldstore"
-	"github.com/quorate/quorate/migrate"
 )
 
 var (

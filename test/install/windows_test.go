@@ -51,7 +51,7 @@ func (w windows) kill(data string) {
 
 func TestWindowsSystemCalls(t *testing.T) {
 	w := startWindows(t)
-	command(t, "env", "GOOS=windows", "GOARCH=amd64").run("go", "test", "-c", "-vet=off", "-o", w.dir, "../../internal/platform")
+	command(t, "env", "GOOS=windows", "GOARCH=amd64").run("go", "test", "-c", "-vet=off", "-o", w.dir, "../../internal/base/platform")
 	w.wine.expect(0, "PASS: TestPipeBelongsToOneUser", "platform.test.exe", "-test.v", "-test.timeout=1m")
 }
 

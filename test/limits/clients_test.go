@@ -11,9 +11,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	mqtt "github.com/quorate/quorate/mqtt/wire"
-	"github.com/quorate/quorate/openwire/peer"
-	openwire "github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/internal/codec/mqtt"
+	"github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
 
 type stompClient struct {

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/codec/mqtt"
+	"github.com/quorate/quorate/internal/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
-	mqtt "github.com/quorate/quorate/mqtt/wire"
 )
 
 var sessions = flag.Int("sessions", 100_000, "number of offline sessions in TestWideFanOut")

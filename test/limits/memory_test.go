@@ -15,10 +15,10 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/quorate/quorate/internal/limits"
-	mqtt "github.com/quorate/quorate/mqtt/wire"
-	"github.com/quorate/quorate/openwire/peer"
-	openwire "github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/codec/mqtt"
+	"github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/internal/limits"
-	mqtt "github.com/quorate/quorate/mqtt/wire"
+	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/codec/mqtt"
 )
 
 // TestRefusal repeats a request until the node refuses it.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/broker"
 )
 
 var update = flag.Bool("update", false, "regenerate pages of docs/reference")
@@ -43,9 +43,9 @@ func writeDeviations(b *strings.Builder) {
 	testNames := regexp.MustCompile(` \([^()]*Test[^()]*\)|; otherwise see [^;]*`)
 	b.WriteString("# Deviations from the AMQP and MQTT specifications\n\n| rule | requirement | in Quorate |\n| --- | --- | --- |\n")
 	for _, table := range []struct{ specification, file string }{
-		{"AMQP 1.0", "amqp/testdata/conformance.txt"},
-		{"MQTT 3.1.1", "mqtt/testdata/conformance-3.1.1.txt"},
-		{"MQTT 5", "mqtt/testdata/conformance-5.txt"},
+		{"AMQP 1.0", "internal/protocol/amqp/testdata/conformance.txt"},
+		{"MQTT 3.1.1", "internal/protocol/mqtt/testdata/conformance-3.1.1.txt"},
+		{"MQTT 5", "internal/protocol/mqtt/testdata/conformance-5.txt"},
 	} {
 		for _, m := range deviation.FindAllStringSubmatch(read(table.file), -1) {
 			fmt.Fprintf(b, "| %s: %s | %s | %s |\n", table.specification, m[1], m[2], testNames.ReplaceAllString(m[3], ""))

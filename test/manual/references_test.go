@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/cli"
-	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/node"
 )
 
 // A linkChecker caches the anchors of Markdown files by file name.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/quorate/quorate/amqp/wire"
+	wire "github.com/quorate/quorate/internal/codec/amqp"
 )
 
 type amqpClient string

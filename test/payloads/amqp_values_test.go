@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/quorate/quorate/amqp/wire"
+	wire "github.com/quorate/quorate/internal/codec/amqp"
 )
 
 // constructors lists every format code of AMQP [AMQP 1.6]. The upper four bits of a code determine

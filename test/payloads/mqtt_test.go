@@ -11,7 +11,7 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/quorate/quorate/mqtt/wire"
+	wire "github.com/quorate/quorate/internal/codec/mqtt"
 )
 
 type mqttClient string

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/openwire/peer"
-	"github.com/quorate/quorate/openwire/wire"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
 
 type openwireClient string

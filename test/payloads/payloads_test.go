@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/amqp"
-	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/protocol/amqp"
+	"github.com/quorate/quorate/internal/protocol/mqtt"
+	"github.com/quorate/quorate/internal/protocol/openwire"
+	"github.com/quorate/quorate/internal/protocol/stomp"
 	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/internal/testkit/solo"
-	"github.com/quorate/quorate/mqtt"
-	"github.com/quorate/quorate/openwire"
-	"github.com/quorate/quorate/stomp"
 )
 
 const (

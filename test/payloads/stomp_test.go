@@ -10,7 +10,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/quorate/quorate/stomp/frame"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 type stompClient string

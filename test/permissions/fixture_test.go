@@ -15,16 +15,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/access"
-	"github.com/quorate/quorate/amqp"
-	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/console/web"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console/web"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/protocol/amqp"
+	"github.com/quorate/quorate/internal/protocol/mqtt"
+	"github.com/quorate/quorate/internal/protocol/openwire"
+	"github.com/quorate/quorate/internal/protocol/stomp"
+	"github.com/quorate/quorate/internal/security/access"
+	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/station"
-	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/mqtt"
-	"github.com/quorate/quorate/openwire"
-	"github.com/quorate/quorate/stomp"
-	"github.com/quorate/quorate/store"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // An operation is an action that needs a permission of the group "shop". A client requests most

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/access"
-	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/broker"
+	wire "github.com/quorate/quorate/internal/codec/mqtt"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/protocol/mqtt"
+	"github.com/quorate/quorate/internal/security/access"
 	"github.com/quorate/quorate/internal/testkit/solo"
-	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/mqtt"
-	"github.com/quorate/quorate/mqtt/wire"
 )
 
 // A device is an MQTT 5 client.

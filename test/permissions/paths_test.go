@@ -10,15 +10,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/bridge"
-	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/broker"
+	ow "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/protocol/bridge"
+	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/internal/testkit/wire"
-	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/openwire"
-	"github.com/quorate/quorate/openwire/peer"
-	ow "github.com/quorate/quorate/openwire/wire"
 )
 
 // dial logs ann in. The returned connection accepts STOMP frames, and translates them if the

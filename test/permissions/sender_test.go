@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/wire"
-	"github.com/quorate/quorate/message"
 )
 
 // TestConsoleSenders checks that users of the console's own realm send messages under their own

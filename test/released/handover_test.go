@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
-	mqtt "github.com/quorate/quorate/mqtt/wire"
-	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/internal/codec/mqtt"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 // inHandover is the directory of an archive that has the store and the backup with a handover

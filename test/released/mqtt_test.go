@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/quorate/quorate/mqtt/wire"
+	wire "github.com/quorate/quorate/internal/codec/mqtt"
 )
 
 // An mqttClient exchanges single packets, so a test can stop in the middle of a QoS 2 exchange.

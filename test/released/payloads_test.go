@@ -5,7 +5,7 @@ import (
 	"compress/zlib"
 	"encoding/hex"
 
-	"github.com/quorate/quorate/openwire/wire"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 const blobURL, blobType = "http://files.example/blob", "image/png"

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
-	"github.com/quorate/quorate/test/torture/trial"
+	"github.com/quorate/quorate/test/torture/internal/trial"
 )
 
 // The ledger has one line for each tested cluster, with tab-separated columns:

@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/quorate/quorate/test/torture/nemesis"
-	"github.com/quorate/quorate/test/torture/trial"
+	"github.com/quorate/quorate/test/torture/internal/nemesis"
+	"github.com/quorate/quorate/test/torture/internal/trial"
 )
 
 func main() {

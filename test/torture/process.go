@@ -15,7 +15,7 @@ import (
 
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/rig"
-	"github.com/quorate/quorate/test/torture/trial"
+	"github.com/quorate/quorate/test/torture/internal/trial"
 )
 
 // Each cluster is driven by a child process of the same binary. The child does not write to the

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
-	"github.com/quorate/quorate/test/torture/trial"
+	"github.com/quorate/quorate/test/torture/internal/trial"
 )
 
 // run runs all clusters of the plan concurrently and returns the exit status.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/test/torture/trial"
+	"github.com/quorate/quorate/test/torture/internal/trial"
 )
 
 // A screen shows one status line for each cluster. A terminal is redrawn every second. Other

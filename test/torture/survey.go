@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/test/torture/nemesis"
-	"github.com/quorate/quorate/test/torture/trial"
+	"github.com/quorate/quorate/test/torture/internal/nemesis"
+	"github.com/quorate/quorate/test/torture/internal/trial"
 )
 
 // printGaps writes a Markdown table of the longest time without a confirmed send, by fault. Each

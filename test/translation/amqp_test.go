@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/amqp/wire"
+	wire "github.com/quorate/quorate/internal/codec/amqp"
 )
 
 // amqp is the address of a broker's AMQP port. Its send method takes a *wire.Message.

@@ -3,9 +3,9 @@ package translation
 import (
 	"time"
 
-	amqpwire "github.com/quorate/quorate/amqp/wire"
-	openwirewire "github.com/quorate/quorate/openwire/wire"
-	"github.com/quorate/quorate/stomp/frame"
+	amqpwire "github.com/quorate/quorate/internal/codec/amqp"
+	openwirewire "github.com/quorate/quorate/internal/codec/openwire"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // A sent is a test message in the form of its sending protocol. Cases with the same name in several

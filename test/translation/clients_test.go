@@ -17,7 +17,7 @@ import (
 )
 
 // recordClients has real AMQP clients send and receive a message through a real ActiveMQ. It saves
-// the bytes of both directions for the tests of amqp/wire.
+// the bytes of both directions for the tests of internal/codec/amqp.
 func recordClients(t *testing.T, broker string) {
 	root, err := proc.Root()
 	if err != nil {

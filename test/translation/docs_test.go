@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/amqp/mapping"
-	"github.com/quorate/quorate/amqp/wire"
+	wire "github.com/quorate/quorate/internal/codec/amqp"
+	"github.com/quorate/quorate/internal/protocol/amqp/mapping"
 )
 
 // TestDocumented compares each table cell of docs/protocols.md with the recordings that

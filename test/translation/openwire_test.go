@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	amqpwire "github.com/quorate/quorate/amqp/wire"
-	"github.com/quorate/quorate/openwire/peer"
-	"github.com/quorate/quorate/openwire/wire"
+	amqpwire "github.com/quorate/quorate/internal/codec/amqp"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
 )
 
 // openwire is the address of a broker's OpenWire port. Its send method takes a value of type jms.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	amqpwire "github.com/quorate/quorate/amqp/wire"
-	openwirewire "github.com/quorate/quorate/openwire/wire"
+	amqpwire "github.com/quorate/quorate/internal/codec/amqp"
+	openwirewire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 // A protocol sends and receives messages as a client of one protocol.

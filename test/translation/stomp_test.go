@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/amqp/wire"
-	"github.com/quorate/quorate/stomp/frame"
+	wire "github.com/quorate/quorate/internal/codec/amqp"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // stomp is the address of a broker's STOMP port. Its send method takes a frame.Frame without a

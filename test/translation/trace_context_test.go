@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	amqpwire "github.com/quorate/quorate/amqp/wire"
-	mqttwire "github.com/quorate/quorate/mqtt/wire"
-	openwirewire "github.com/quorate/quorate/openwire/wire"
-	"github.com/quorate/quorate/stomp/frame"
+	amqpwire "github.com/quorate/quorate/internal/codec/amqp"
+	mqttwire "github.com/quorate/quorate/internal/codec/mqtt"
+	openwirewire "github.com/quorate/quorate/internal/codec/openwire"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // The examples of the W3C's Trace Context.

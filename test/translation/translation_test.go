@@ -12,13 +12,13 @@ import (
 	"testing"
 	"time"
 
-	amqpserver "github.com/quorate/quorate/amqp"
-	"github.com/quorate/quorate/amqp/wire"
-	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/broker"
+	wire "github.com/quorate/quorate/internal/codec/amqp"
+	amqpserver "github.com/quorate/quorate/internal/protocol/amqp"
+	mqttserver "github.com/quorate/quorate/internal/protocol/mqtt"
+	openwireserver "github.com/quorate/quorate/internal/protocol/openwire"
+	stompserver "github.com/quorate/quorate/internal/protocol/stomp"
 	"github.com/quorate/quorate/internal/testkit/solo"
-	mqttserver "github.com/quorate/quorate/mqtt"
-	openwireserver "github.com/quorate/quorate/openwire"
-	stompserver "github.com/quorate/quorate/stomp"
 )
 
 // recordings is the file with the messages that ActiveMQ delivered.

@@ -2,7 +2,7 @@
 const js = require("@eslint/js");
 const globals = require("globals");
 
-const browser = ["console/pages/files/**"];
+const browser = ["internal/console/web/files/**"];
 
 module.exports = [
   js.configs.recommended,

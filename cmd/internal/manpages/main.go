@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
 
-	"github.com/quorate/quorate/cli"
-	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/internal/cli"
+	"github.com/quorate/quorate/internal/node"
 )
 
 func main() {

@@ -15,7 +15,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/console"
 )
 
 const (

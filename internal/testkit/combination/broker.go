@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
@@ -58,7 +58,7 @@ func (p *portPool) release(addrs []string) {
 func retry(ctx context.Context, f func() error) error {
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 200*time.Millisecond) {
 		err := f()
-		if err == nil || sleep.For(ctx, pause) != nil {
+		if err == nil || timing.Sleep(ctx, pause) != nil {
 			return err
 		}
 	}

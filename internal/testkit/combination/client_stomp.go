@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/quorate/quorate/stomp/frame"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // A stompClient speaks STOMP 1.2 and asks for a receipt for every frame.

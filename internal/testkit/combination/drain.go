@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 // A drainer consumes all messages that remain after the last step.
@@ -243,7 +243,7 @@ func (d *drainer) pollConsumers(wait time.Duration) error {
 	const batch = 20
 	for _, c := range d.consumers {
 		if c.deleted {
-			_ = sleep.For(d.ctx, wait)
+			_ = timing.Sleep(d.ctx, wait)
 			continue
 		}
 		for range batch {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 const (
@@ -294,6 +294,6 @@ func (r *run) wait(Step) error {
 	for _, c := range r.consumers {
 		c.proxy.reopen()
 	}
-	_ = sleep.For(r.ctx, timeToLive+shortDelay)
+	_ = timing.Sleep(r.ctx, timeToLive+shortDelay)
 	return nil
 }

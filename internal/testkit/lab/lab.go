@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/node"
+	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/faultfs"
 	"github.com/quorate/quorate/internal/testkit/lab/orders"
-	"github.com/quorate/quorate/node"
-	"github.com/quorate/quorate/store"
 )
 
 // A World is the disk and the clock of one process.
@@ -30,7 +30,7 @@ type World struct {
 // socket.
 func Open() (*World, error) {
 	if os.Getenv(orders.LongTimeouts) != "" {
-		liveness.Extend()
+		timing.Extend()
 	}
 	root := os.Getenv(orders.Root)
 	if root == "" {

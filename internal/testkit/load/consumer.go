@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/testkit/history"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
@@ -48,7 +48,7 @@ func (r *Run) consume(ctx context.Context, i int) {
 		}
 		cancel()
 		if !accepted {
-			_ = sleep.For(ctx, 20*time.Millisecond)
+			_ = timing.Sleep(ctx, 20*time.Millisecond)
 		}
 	}
 }

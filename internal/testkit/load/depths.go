@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 // How long the master's queue depths may take to match the clients' records, and how often they are
@@ -68,7 +68,7 @@ func (s *Streams) pollDepths(ctx context.Context, check func(map[string]uint64) 
 		case bad == nil || ctx.Err() == nil:
 			bad = []string{fmt.Sprintf("depth: cannot get the queue depths from the master: %v", err)}
 		}
-		if sleep.For(ctx, depthInterval) != nil {
+		if timing.Sleep(ctx, depthInterval) != nil {
 			return bad
 		}
 	}

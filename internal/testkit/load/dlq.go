@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/testkit/history"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
@@ -40,7 +40,7 @@ func startDLQConsumer(ctx context.Context, s *Streams) *dlqConsumer {
 			u.consume(c, history.Conn{Name: "DLQ consumer", Addr: addr, Opened: time.Now()})
 			stop()
 			c.Close()
-			_ = sleep.For(ctx, 20*time.Millisecond)
+			_ = timing.Sleep(ctx, 20*time.Millisecond)
 		}
 	})
 	return u

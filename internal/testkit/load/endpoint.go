@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
@@ -68,7 +68,7 @@ func (p *Plan) connect(ctx context.Context, d endpoint, start int, headers ...st
 			return c, addr
 		}
 		if n%len(d.addrs) == len(d.addrs)-1 {
-			_ = sleep.For(ctx, 5*time.Millisecond)
+			_ = timing.Sleep(ctx, 5*time.Millisecond)
 		}
 	}
 	return nil, ""

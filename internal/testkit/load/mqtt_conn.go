@@ -5,8 +5,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/quorate/quorate/internal/sleep"
-	codec "github.com/quorate/quorate/mqtt/wire"
+	"github.com/quorate/quorate/internal/base/timing"
+	codec "github.com/quorate/quorate/internal/codec/mqtt"
 )
 
 // An mqttConn is a connection of a minimal MQTT 3.1.1 client that implements only the required
@@ -33,7 +33,7 @@ func dialMQTT(ctx context.Context, addrs []string, start int, client string, cle
 			return d
 		}
 		if n%len(addrs) == len(addrs)-1 {
-			_ = sleep.For(ctx, 5*time.Millisecond)
+			_ = timing.Sleep(ctx, 5*time.Millisecond)
 		}
 	}
 	return nil

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	codec "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/history"
-	codec "github.com/quorate/quorate/mqtt/wire"
 )
 
 // An mqttSession is the state of an MQTT subscriber that persists across its connections.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	codec "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/history"
-	codec "github.com/quorate/quorate/mqtt/wire"
 )
 
 // A publication is an MQTT message whose acknowledgement flow is not complete.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/internal/base/timing"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/testkit/history"
-	"github.com/quorate/quorate/stomp/frame"
 )
 
 // sendWithClient sends with Quorate's Go client until ctx ends. The client resends after a
@@ -23,7 +23,7 @@ func (l *producer) sendWithClient(ctx context.Context) {
 	defer c.Close()
 	var open sync.WaitGroup
 	for ctx.Err() == nil {
-		_ = sleep.For(ctx, l.r.pacer.wait(1))
+		_ = timing.Sleep(ctx, l.r.pacer.wait(1))
 		k := l.key()
 		l.r.histories(func(h *history.History) { h.SentDue(k, time.Time{}) })
 		open.Add(1)

@@ -11,11 +11,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/replica"
-	"github.com/quorate/quorate/replica/link"
-	"github.com/quorate/quorate/replica/seat"
-	"github.com/quorate/quorate/store"
-	"github.com/quorate/quorate/wal"
+	"github.com/quorate/quorate/internal/cluster/replica"
+	"github.com/quorate/quorate/internal/cluster/replica/link"
+	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 // Dir is the directory of the node on its disk.

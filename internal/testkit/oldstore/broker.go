@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/protocol/openwire"
 	"github.com/quorate/quorate/internal/testkit/solo"
-	"github.com/quorate/quorate/openwire"
 )
 
 // Target starts a broker in this process and returns its OpenWire URL. Unless cfg has a clock, the

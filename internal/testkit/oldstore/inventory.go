@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/migrate"
-	"github.com/quorate/quorate/openwire/peer"
-	"github.com/quorate/quorate/openwire/wire"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/codec/openwire/peer"
+	"github.com/quorate/quorate/internal/migrate"
 )
 
 // A Client is an OpenWire connection that works with ActiveMQ and Quorate alike.

@@ -20,7 +20,7 @@ import (
 
 // A Patch replaces Old with New in File. File has one of these forms:
 //
-//	"replica/loop.go"                a file of this module
+//	"internal/cluster/replica/loop.go"                a file of this module
 //	"go:runtime/proc.go"             a file of the standard library
 //	"go.etcd.io/raft/v3:raft.go"     a file of a required module
 //

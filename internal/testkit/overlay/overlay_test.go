@@ -24,7 +24,7 @@ func TestPatches(t *testing.T) {
 			}
 		}
 	}
-	_, err = Write(root, t.TempDir(), Patch{"wal/doc.go", "no such text", ""})
+	_, err = Write(root, t.TempDir(), Patch{"internal/storage/wal/doc.go", "no such text", ""})
 	if err == nil || !strings.Contains(err.Error(), "0 times") {
 		t.Errorf("a patch that does not apply: %v", err)
 	}

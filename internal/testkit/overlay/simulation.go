@@ -94,7 +94,7 @@ import (
 	"net"
 	"os"
 
-	"github.com/quorate/quorate/test/sim/world"
+	"github.com/quorate/quorate/test/sim/internal/world"
 )
 
 func init() {
@@ -106,26 +106,26 @@ func init() {
 `},
 
 	// The simulation checks that edges and relays keep no state that they no longer need.
-	{File: "broker/edge_export.go"},
-	{"node/simulation.go", "", `package node
+	{File: "internal/broker/edge_export.go"},
+	{"internal/node/simulation.go", "", `package node
 
-import "github.com/quorate/quorate/broker"
+import "github.com/quorate/quorate/internal/broker"
 
 func (n *Node) CheckIdle(master *broker.Broker) error { return n.edge.Load().relay.CheckIdle(master) }
 func (n *Node) CheckEmpty() error { return n.edge.Load().relay.CheckEmpty() }
 `},
 
 	// A few spilled messages must reach the disk.
-	{"store/spill_throttle.go", "Memory) / spillMemTables", "Memory) / spillMemTables / 64"},
+	{"internal/storage/store/spill_throttle.go", "Memory) / spillMemTables", "Memory) / spillMemTables / 64"},
 
 	// These functions of the product bypass the functions above, or cache their results.
-	prepend("console/socket.go", "func Listen(path string) (net.Listener, error) {", `return net.Listen("unix", path)`),
-	prepend("transport/port_check.go", "func Try(name, bind string) error {", "return nil"),
-	prepend("console/model/process_linux.go", "func (p *Process) readSystem() {", "return"),
-	prepend("internal/platform/process_unix.go", "func CPUTime() time.Duration {", "return 0"),
-	prepend("internal/platform/process_unix.go", "func MaxOpenFiles() int {", "return 1 << 16"),
-	prepend("internal/platform/file_unix.go", "func DiskSize(dir string) (int64, error) {", "return 256 << 30, nil"),
-	prepend("internal/processid/processid.go", "func Prefix() string {", `return "ID:" + os.SimHostname() + "-" + strconv.Itoa(os.Getpid()) + "-1"`),
+	prepend("internal/console/socket.go", "func Listen(path string) (net.Listener, error) {", `return net.Listen("unix", path)`),
+	prepend("internal/protocol/transport/port_check.go", "func Try(name, bind string) error {", "return nil"),
+	prepend("internal/console/model/process_linux.go", "func (p *Process) readSystem() {", "return"),
+	prepend("internal/base/platform/process_unix.go", "func CPUTime() time.Duration {", "return 0"),
+	prepend("internal/base/platform/process_unix.go", "func MaxOpenFiles() int {", "return 1 << 16"),
+	prepend("internal/base/platform/file_unix.go", "func DiskSize(dir string) (int64, error) {", "return 256 << 30, nil"),
+	prepend("internal/message/processid.go", "func ProcessIDPrefix() string {", `return "ID:" + os.SimHostname() + "-" + strconv.Itoa(os.Getpid()) + "-1"`),
 }
 
 const noLookup = `if ParseIP(host) == nil { return nil, newDNSError(errNoSuchHost, host, "") }`

@@ -44,7 +44,7 @@ func binary(variable, name, pkg string) (string, error) {
 		name += "-race"
 	}
 	// Ignore the machine's /etc/default/activemq, which can make the program switch to another user.
-	args = append(args, "-ldflags", "-s -w -X github.com/quorate/quorate/cli.defaultsDir=/nonexistent")
+	args = append(args, "-ldflags", "-s -w -X github.com/quorate/quorate/internal/cli.defaultsDir=/nonexistent")
 	if overlay := os.Getenv("QUORATE_OVERLAY"); overlay != "" {
 		args = append(args, "-overlay", overlay)
 		h := fnv.New32()

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/console"
 )
 
 // ThroughSlave is true if the variable QUORATE_EDGE is set. Tests that support it then connect their

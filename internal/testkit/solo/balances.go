@@ -3,9 +3,9 @@ package solo
 import (
 	"fmt"
 
-	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/console"
-	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/testkit/balances"
 )
 

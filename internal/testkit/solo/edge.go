@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // An Edge is an edge that sees the node's log and attaches itself to the node's broker.

@@ -3,8 +3,8 @@ package solo
 import (
 	"slices"
 
-	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // LoseRequests discards all that the edge sends to the current master from now on.

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/wal"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 // An Ending is a way in which the master's term ends during an operation.

@@ -14,11 +14,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/wal"
 	"github.com/quorate/quorate/internal/testkit/memnet"
-	"github.com/quorate/quorate/store"
-	"github.com/quorate/quorate/wal"
 )
 
 // A Node is a broker with its log.

@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/console"
-	"github.com/quorate/quorate/console/model"
-	"github.com/quorate/quorate/histogram"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/cluster/replica"
+	"github.com/quorate/quorate/internal/config"
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/model"
+	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/testkit/solo"
-	"github.com/quorate/quorate/message"
 )
 
 // A Station is a fake node that implements model.Node.
@@ -109,7 +109,7 @@ func (s *Station) Facts() model.Facts {
 
 // Figures implements model.Node.
 func (s *Station) Figures() model.Figures {
-	var h histogram.Histogram
+	var h replica.Histogram
 	h.Add(3 * time.Millisecond)
 	end := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	return model.Figures{

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
 )
 
 // DeadLetter sends a message for each cause, and rejects the message with that cause. It returns

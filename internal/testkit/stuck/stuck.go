@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/station"
-	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/store"
 )
 
 // A Queue is a queue that a test stalls.

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	codec "github.com/quorate/quorate/amqp/wire"
+	codec "github.com/quorate/quorate/internal/codec/amqp"
 )
 
 // DialAMQP is like DialOpenWire for an AMQP port. Messages are sent over a link to the anonymous

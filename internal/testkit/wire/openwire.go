@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	codec "github.com/quorate/quorate/openwire/wire"
+	codec "github.com/quorate/quorate/internal/codec/openwire"
 )
 
 // DialOpenWire is like Dial for an OpenWire port. The caller still reads and writes STOMP frames,

@@ -9,8 +9,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/quorate/quorate/replica/link"
-	"github.com/quorate/quorate/test/sim/world"
+	"github.com/quorate/quorate/internal/cluster/replica/link"
+	"github.com/quorate/quorate/test/sim/internal/world"
 )
 
 func main() {

@@ -5,7 +5,7 @@ package main
 import (
 	_ "unsafe" // for go:linkname
 
-	"github.com/quorate/quorate/test/sim/world"
+	"github.com/quorate/quorate/test/sim/internal/world"
 )
 
 // internal/testkit/overlay adds these functions to Go's runtime.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/quorate/quorate/test/sim/world"
+	"github.com/quorate/quorate/test/sim/internal/world"
 )
 
 var control world.Control

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/quorate/quorate/cli"
+	"github.com/quorate/quorate/internal/cli"
 	"github.com/quorate/quorate/internal/testkit/lab"
 )
 

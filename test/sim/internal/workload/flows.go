@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/testkit/model"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )

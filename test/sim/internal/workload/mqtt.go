@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/testkit/model"
-	"github.com/quorate/quorate/mqtt/wire"
 )
 
 // A device is an MQTT 3.1.1 client with a persistent session. It either publishes or subscribes.

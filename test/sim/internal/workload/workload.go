@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/quorate/quorate/console"
-	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/api"
 	"github.com/quorate/quorate/internal/testkit/model"
 )
 

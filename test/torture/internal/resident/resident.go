@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
@@ -105,7 +105,7 @@ func (s *Clients) Stats() Stats {
 }
 
 func (s *Clients) run(ctx context.Context, r *resident) {
-	for sleep.For(ctx, pollInterval) == nil {
+	for timing.Sleep(ctx, pollInterval) == nil {
 		pid := r.node.Pid()
 		if pid == 0 {
 			continue
@@ -179,7 +179,7 @@ func (s *Clients) awaitProgress(ctx context.Context, r *resident) {
 			}
 			problem = fmt.Sprintf("open connection %s is waiting for %s", c.name, missing)
 		}
-		if sleep.For(ctx, pollInterval) != nil {
+		if timing.Sleep(ctx, pollInterval) != nil {
 			s.Report("stuck: %s", problem)
 			return
 		}

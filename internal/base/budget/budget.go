@@ -1,0 +1,336 @@
+// Package budget bounds the memory of a node's work on large messages: receiving, browsing, inflating,
+// converting, moving and forwarding them.
+//
+// All such work draws on one pool. A single message may need more than the pool has, so each Stage
+// also has one overdraft, which work that does not fit takes in turns. The total is therefore at most
+// the pool and one message for each stage. Work that fits never waits behind work that does not.
+//
+// The owner of an overdraft never waits for memory of its own stage, so work may grow step by step
+// without a deadlock. If that owner waits for a stalled client while others need the overdraft, the
+// client is disconnected. A client that is only slow is disconnected only for a fast one, because two slow
+// clients would interrupt each other for ever. Bridges never interrupt each other for being slow.
+package budget
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/limits"
+	"github.com/quorate/quorate/internal/base/timing"
+)
+
+const (
+	// Free is the size in bytes up to which the work for one delivery needs no Hold.
+	Free = 256 << 10
+	// FreeInput is the size in bytes up to which a request needs no Hold.
+	FreeInput = 1 << 20
+
+	// A client is slow if it has transferred less than minProgress bytes in stallTime. It has stalled if it
+	// has transferred less than minSlowProgress bytes.
+	minProgress     = 1 << 20
+	minSlowProgress = 64 << 10
+	stallTime       = 10 * time.Second
+)
+
+// A Stage is a step in the path of a message. Work may wait for the work of later stages only.
+type Stage int
+
+// The stages.
+const (
+	Fetch Stage = iota // a bridge passes a message to this broker
+	Receive
+	Browse
+	Operate // an operator copies, moves, removes or restores messages
+	Convert
+	Forward // a bridge passes a message to another broker
+	Relay   // an edge gets a retained message from the master, which may be on the same node
+	Load    // the master reads or copies a message for a replay, and waits only for the store
+)
+
+var (
+	// ErrCanceled means that the work has ended before it got its memory.
+	ErrCanceled = errors.New("the wait for memory was canceled")
+	// ErrStalled is the reason for disconnecting a stalled client.
+	ErrStalled = errors.New("the client has stalled within a large message while other clients were waiting for its memory (broker.memory)")
+)
+
+// A Budget is the memory of one node. It is safe for concurrent use.
+type Budget struct {
+	memory int64
+	bodies bodies
+
+	mu        sync.Mutex
+	free      int // bytes left in the pool
+	overdraft [Load + 1]*claim
+	waiting   []*claim // oldest first
+	shared    []*claim
+}
+
+// A claim is the memory of one piece of work. Budget.mu guards it.
+type claim struct {
+	stage   Stage
+	pooled  int // bytes taken from the pool; 0 for the owner of an overdraft
+	wanted  int
+	granted chan struct{}
+	holds   []*Hold
+
+	// These fields are set for shared work. result is constant once built is closed.
+	key    string
+	source []byte
+	built  chan struct{}
+	result any // nil if the work has failed
+}
+
+// New returns the budget of a node whose broker.memory has the given number of bytes.
+func New(memory int64) *Budget {
+	return &Budget{memory: memory, free: int(min(memory, limits.LargeMemory.Of(memory)))}
+}
+
+// Of returns the bytes of a share on this node. A nil Budget stands for the default memory.
+func (b *Budget) Of(s limits.Share) int64 {
+	if b == nil {
+		return s.Base
+	}
+	return s.Of(b.memory)
+}
+
+// A Hold is one client's use of the budget. Only one goroutine may call Resize and Share, and not
+// concurrently with Release. The other methods are safe for concurrent use, and accept a nil Hold.
+type Hold struct {
+	b      *Budget
+	cancel <-chan struct{}
+
+	// Guarded by Budget.mu.
+	claim    *claim // nil after Release
+	evict    func()
+	deadline time.Time // the client is slow from then on
+	stallsAt time.Time // a slow client has stalled from then on
+	moved    int
+	wasSlow  bool // the last minProgress bytes have missed their deadline
+}
+
+// Hold returns a hold without memory. Closing cancel ends its waits.
+func (b *Budget) Hold(s Stage, cancel <-chan struct{}) *Hold {
+	h := &Hold{b: b, cancel: cancel}
+	h.claim = &claim{stage: s, holds: []*Hold{h}}
+	return h
+}
+
+// Largest returns the number of bytes that converting one message may take.
+func (h *Hold) Largest() int {
+	if h == nil {
+		return int(limits.ConversionMemory.Base)
+	}
+	return int(h.b.Of(limits.ConversionMemory))
+}
+
+// Resize sets the memory of the hold to n bytes, and waits until they are available.
+func (h *Hold) Resize(n int) error {
+	b := h.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c := h.claim
+	if c.wanted = n; b.grant(c) {
+		b.serve()
+		return nil
+	}
+	c.granted = make(chan struct{})
+	b.waiting = append(b.waiting, c)
+	b.mu.Unlock()
+	err := h.await(c)
+	b.mu.Lock()
+	b.waiting = without(b.waiting, c)
+	return err
+}
+
+func (h *Hold) await(c *claim) error {
+	check := time.NewTicker(time.Second)
+	defer check.Stop()
+	for {
+		select {
+		case <-c.granted:
+			return nil
+		case <-h.cancel:
+			return ErrCanceled
+		case <-check.C:
+			for _, evict := range h.stalled(c.stage) {
+				evict()
+			}
+		}
+	}
+}
+
+// grant gives a claim its wanted size from the pool or the overdraft, if either has room.
+func (b *Budget) grant(c *claim) bool {
+	owner := &b.overdraft[c.stage]
+	switch {
+	case c.wanted <= b.free+c.pooled:
+		b.free, c.pooled = b.free+c.pooled-c.wanted, c.wanted
+		if *owner == c {
+			*owner = nil
+		}
+	case *owner == nil, *owner == c:
+		*owner, b.free, c.pooled = c, b.free+c.pooled, 0
+	default:
+		return false
+	}
+	return true
+}
+
+// serve grants the waiting claims that now have room.
+func (b *Budget) serve() {
+	b.waiting = slices.DeleteFunc(b.waiting, func(c *claim) bool {
+		if !b.grant(c) {
+			return false
+		}
+		for _, h := range c.holds {
+			h.restartClock() // the wait was not the client's fault
+		}
+		close(c.granted)
+		return true
+	})
+}
+
+// Share returns the result of build, which calls Resize for its memory. Holds with the same key and
+// source share one result and its memory, so a message is converted once for all its subscribers.
+// The hold gives up the memory that it had before.
+func (h *Hold) Share(key string, source []byte, build func() (any, error)) (any, error) {
+	for {
+		c, first := h.join(key, source)
+		if first {
+			return h.build(c, build)
+		}
+		select {
+		case <-c.built:
+		case <-h.cancel:
+		}
+		select {
+		case <-c.built:
+		default:
+			return nil, ErrCanceled
+		}
+		if c.result != nil {
+			return c.result, nil
+		}
+	}
+}
+
+func (h *Hold) join(key string, source []byte) (c *claim, first bool) {
+	b := h.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	stage := h.claim.stage
+	h.leave()
+	i := slices.IndexFunc(b.shared, func(c *claim) bool { return c.stage == stage && c.key == key && bytes.Equal(c.source, source) })
+	if first = i < 0; first {
+		i, b.shared = len(b.shared), append(b.shared, &claim{stage: stage, key: key, source: source, built: make(chan struct{})})
+	}
+	c = b.shared[i]
+	h.claim, c.holds = c, append(c.holds, h)
+	return c, first
+}
+
+func (h *Hold) build(c *claim, build func() (any, error)) (result any, err error) {
+	defer func() { // also after a panic
+		h.b.mu.Lock()
+		defer h.b.mu.Unlock()
+		if c.result = result; result == nil {
+			h.b.shared = without(h.b.shared, c) // another hold starts again
+		}
+		close(c.built)
+	}()
+	if result, err = build(); err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// Release returns the memory. It may be called more than once.
+func (h *Hold) Release() { h.locked(h.leave) }
+
+// Released reports whether Release has been called.
+func (h *Hold) Released() (released bool) {
+	h.locked(func() { released = h.claim == nil })
+	return released
+}
+
+func (h *Hold) leave() {
+	b, c := h.b, h.claim
+	if h.claim = nil; c == nil {
+		return
+	}
+	if c.holds = without(c.holds, h); len(c.holds) == 0 {
+		c.wanted, b.shared = 0, without(b.shared, c)
+		b.grant(c)
+		b.serve()
+	}
+}
+
+// Watch reports that the work now waits for its client. evict ends its turn, usually by a disconnect.
+// It must not block, and may be called repeatedly. Watch(nil) reports that the work waits for the node again.
+func (h *Hold) Watch(evict func()) {
+	h.locked(func() {
+		if h.evict == nil {
+			h.restartClock()
+		}
+		h.evict = evict
+	})
+}
+
+// Moved reports that the client has transferred n bytes.
+func (h *Hold) Moved(n int) {
+	h.locked(func() {
+		before := h.moved
+		if h.moved += n; h.moved/minSlowProgress > before/minSlowProgress {
+			h.stallsAt = time.Now().Add(timing.Timeout(stallTime))
+		}
+		if h.moved >= minProgress {
+			h.wasSlow = h.evict != nil && time.Now().After(h.deadline)
+			h.restartClock()
+		}
+	})
+}
+
+// Expect gives a watched client the time for n bytes, if its progress cannot be observed.
+func (h *Hold) Expect(n int) {
+	h.locked(func() { h.deadline = h.deadline.Add(time.Duration(n/minProgress) * time.Second) })
+}
+
+func (h *Hold) restartClock() { h.moved, h.deadline = 0, time.Now().Add(timing.Timeout(stallTime)) }
+
+func (h *Hold) locked(f func()) {
+	if h != nil {
+		h.b.mu.Lock()
+		defer h.b.mu.Unlock()
+		f()
+	}
+}
+
+// stalled returns the functions that disconnect the clients which must yield an overdraft to h.
+func (h *Hold) stalled(s Stage) (evictions []func()) {
+	b := h.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c := b.overdraft[s]
+	if c == nil {
+		return nil
+	}
+	if b.grant(c); b.overdraft[s] == nil { // the pool has room for it by now
+		b.serve()
+		return nil
+	}
+	now, patient := time.Now(), h.wasSlow || s == Fetch || s == Forward
+	for _, owner := range c.holds {
+		if owner.evict != nil && now.After(owner.deadline) && (!patient || now.After(owner.stallsAt)) {
+			evictions = append(evictions, owner.evict)
+		}
+	}
+	return evictions
+}
+
+func without[T comparable](all []T, v T) []T {
+	return slices.DeleteFunc(all, func(o T) bool { return o == v })
+}

@@ -1,0 +1,2 @@
+// Package timing provides waits that a context can cancel, and the timeouts of failure detection.
+package timing

@@ -1,0 +1,367 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/wildcard"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// queueOpError returns the error of an operation on a queue: err itself, or an error if the store's
+// outcome shows that the queue was already deleted or is locked by a prepared transaction.
+func queueOpError(op string, box *mailbox, out store.Outcome, err error) error {
+	if err == nil && out.Code == store.NoQueue {
+		return errorf(KindInvalidDestination, op, "%s was deleted", box.dest)
+	}
+	if err == nil && out.Code == store.NotEmpty {
+		return errNotEmpty
+	}
+	if err == nil && out.Code == store.Locked {
+		return errorf(KindInUse, op, "%s is in use by a prepared XA transaction", box.dest)
+	}
+	return err
+}
+
+// Pause stops dispatch from a queue until Resume. The pause survives a failover. Consumers can
+// still acknowledge, and producers can still send.
+func (b *Broker) Pause(ctx context.Context, name string) error {
+	return b.pause(ctx, "pause", name, true)
+}
+
+// Resume restarts dispatch from a paused queue.
+func (b *Broker) Resume(ctx context.Context, name string) error {
+	return b.pause(ctx, "resume", name, false)
+}
+
+func (b *Broker) pause(ctx context.Context, op, name string, paused bool) error {
+	r, box, err := b.lookupQueue(op, name)
+	if err != nil {
+		return err
+	}
+	return r.pause(ctx, op, box, paused)
+}
+
+func (r *master) pause(ctx context.Context, op string, box *mailbox, paused bool) error {
+	var batch store.Batch
+	batch.Pause(box.id, paused)
+	out, err := r.proposeAndWait(ctx, op, &batch, func(out store.Outcome, err error) {
+		if err == nil && out.Code == store.Done {
+			box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.open().Pause(paused) }})
+		}
+	})
+	return queueOpError(op, box, out, err)
+}
+
+func (b *Broker) lookupQueue(op, name string) (*master, *mailbox, error) {
+	r := b.current()
+	if r == nil {
+		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
+	}
+	box, err := r.lookupQueue(op, name)
+	return r, box, err
+}
+
+func (r *master) lookupQueue(op, name string) (*mailbox, error) {
+	r.registry.mu.RLock()
+	defer r.registry.mu.RUnlock()
+	box := r.registry.queues[name]
+	if box == nil {
+		return nil, errorf(KindInvalidDestination, op, "%s does not exist", message.Destination{Kind: message.Queue, Name: name})
+	}
+	return box, nil
+}
+
+// Create creates a queue or a topic unless it exists. It returns an error if the destination
+// exceeds a limit of its policy.
+func (b *Broker) Create(ctx context.Context, d message.Destination) error {
+	const op = "create"
+	r := b.current()
+	if r == nil {
+		return &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
+	}
+	d = r.dotted(d)
+	if err := checkName(op, d); err != nil {
+		return err
+	}
+	consumerQueue := r.rules().virtualTopics().feed(d) && withSingleTail(d) == d
+	if d.Kind.IsTemp() || wildcard.IsPattern(d.Name) && !consumerQueue || d.Composite() {
+		return errorf(KindInvalidDestination, op, "%s: name a single queue or topic that is not temporary, without wildcards or commas", d)
+	}
+	if d.Kind == message.Topic {
+		return r.registry.stored.declare(op, d)
+	}
+	_, err := r.queueFor(ctx, op, d, creator{outsider: true})
+	return err
+}
+
+// lookupDurable returns the mailbox of a durable subscription.
+func (b *Broker) lookupDurable(op, client, name string) (*master, *mailbox, error) {
+	r := b.current()
+	if r == nil {
+		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
+	}
+	reg := &r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if box := reg.subs[subscriber{client, name}]; box != nil {
+		return r, box, nil
+	}
+	return r, nil, activeMQError(KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
+}
+
+// CreateDurable creates a durable subscription without a connected client.
+func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) error {
+	const op = "subscribe"
+	r := b.current()
+	if r == nil {
+		return &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
+	}
+	if want.Client == "" || want.Name == "" {
+		return errorf(KindInvalidArgument, op, "a durable subscription needs a client id and a name")
+	}
+	if strings.Contains(want.Topic, "?consumer.") {
+		return errorf(KindInvalidArgument, op, "the topic %q has options, which belong to a consumer: remove them", clip(want.Topic))
+	}
+	r.creating.Lock()
+	defer r.creating.Unlock()
+	if _, _, err := b.lookupDurable(op, want.Client, want.Name); err == nil {
+		return errorf(KindInUse, op, "client %q already has a subscription %q", want.Client, want.Name)
+	}
+	if err := r.checkSessionName(op, &want); err != nil {
+		return err
+	}
+	return r.openDurable(ctx, want)
+}
+
+// openDurable opens and closes a consumer of a durable subscription, which it creates if necessary.
+func (r *master) openDurable(ctx context.Context, want store.Subscription) error {
+	c := r.internalConn(want.Client)
+	defer c.Close()
+	s, err := c.Subscribe(Spec{Destination: message.Destination{Kind: message.Topic, Name: want.Topic}, DurableName: want.Name, Selector: want.Selector, NoLocal: want.NoLocal, Pull: true})
+	if err != nil {
+		return err
+	}
+	return c.await(ctx, func(done func(error)) error { s.Close(done); return nil })
+}
+
+// internalProtocol is the protocol of the connections that internalConn returns.
+const internalProtocol = "broker"
+
+// internalConn opens a connection for the broker's own use. The connection is not listed in
+// Connections. The caller must close it.
+func (r *master) internalConn(client string) *localConn {
+	c := newConn(&connection{r: r, info: ConnInfo{ID: r.name("ID:"), ClientID: client, Protocol: internalProtocol}, out: discardOutlet{}, since: r.cfg.Now()})
+	c.ctx, c.cancel = context.WithCancel(r.ctx)
+	c.producerSet.named.Store(true) // suppresses producer advisories
+	return c
+}
+
+// await waits until a request is complete.
+func (c *localConn) await(ctx context.Context, request func(done func(error)) error) error {
+	ended := make(chan error, 1)
+	if err := request(func(err error) { ended <- err }); err != nil {
+		return err
+	}
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+		return &Error{Kind: KindUnknown, Err: ctx.Err()}
+	case <-c.r.ctx.Done():
+		return &Error{Kind: KindUnknown, Detail: "the broker is stopping"}
+	}
+}
+
+// Post sends a message on an internal connection, and returns when the message is confirmed. It
+// returns the message's ID, which it generates if m has none. No permission is checked. With
+// Config.UserIDs, the message names the user of WithUser as its sender.
+func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err error) {
+	r := b.current()
+	if r == nil {
+		return "", &Error{Kind: KindNotMaster, Op: "send", Detail: "this node is not the master"}
+	}
+	c := r.internalConn("")
+	defer c.Close()
+	operator, _ := ctx.Value(operatorKey{}).(string)
+	c.scheduledBy = byOperator + operator
+	if err := checkTarget("send", r.dotted(m.Destination)); err != nil {
+		return "", err
+	}
+	o := *m
+	if o.ID == "" {
+		o.ID = c.ID() + ":1:1:1"
+	}
+	if r.cfg.UserIDs {
+		o.UserID = userOf(ctx)
+	}
+	if action, _ := m.Property(propAction); (action == actionRemove || action == actionRemoveAll) && b.ChangesSchedules(m) {
+		return o.ID, b.discardJobs(ctx, m)
+	}
+	// Send can block on flow control. The delay is for HTTP clients that close without reading the response.
+	defer timing.AfterGrace(ctx, 5*time.Second, c.Close)()
+	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(&o, nil, done) })
+}
+
+// errNoRecipient refuses a copy that the routing rules lead nowhere, or that its recipients would discard as expired.
+var errNoRecipient = errors.New("the copy has no recipient")
+
+// postAll sends messages on an internal connection, and may modify them. It returns the number of
+// confirmed messages, and skips those without a recipient. The sends are pipelined, so that
+// one log flush covers many of them.
+func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int, err error) {
+	r := b.current()
+	if r == nil {
+		return 0, &Error{Kind: KindNotMaster, Op: "send", Detail: "this node is not the master"}
+	}
+	c := r.internalConn("")
+	defer c.Close()
+	defer context.AfterFunc(ctx, c.Close)() // a send can block on flow control
+	ended, sent := make(chan error, len(all)), 0
+	for i, m := range all {
+		if m.ID == "" {
+			m.ID = fmt.Sprintf("%s:1:1:%d", c.ID(), i+1)
+		} else {
+			m = r.asCopy(m)
+		}
+		if refused := c.sendTo(outgoing{msg: m, noDrop: true, copied: true}, nil, func(err error) { ended <- err }); refused == nil {
+			sent++
+		} else if !errors.Is(refused, errNoRecipient) {
+			err = refused
+			break
+		}
+	}
+	for range sent {
+		select {
+		case failed := <-ended:
+			if failed == nil {
+				done++
+			} else if err == nil {
+				err = failed
+			}
+		case <-ctx.Done():
+			return done, &Error{Kind: KindUnknown, Op: "send", Err: ctx.Err()}
+		case <-r.ctx.Done():
+			return done, &Error{Kind: KindUnknown, Op: "send", Detail: "the broker is stopping"}
+		}
+	}
+	return done, err
+}
+
+// Copy sends copies of the selected messages to another destination, and returns their number.
+// Messages that arrive during the operation are not copied.
+func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.Destination) (int, error) {
+	const op = "copy"
+	r, box, err := b.lookupQueue(op, name)
+	if err == nil {
+		to = r.dotted(to)
+		err = checkTarget(op, to)
+	}
+	if err == nil && (r.managesJobs(to) || r.answersStatistics(to)) {
+		err = errorf(KindInvalidDestination, op, "%s would execute the messages as requests instead of storing them", to)
+	}
+	if err == nil {
+		forward := forwardTo(r, op, box.dest, to)
+		err = r.checkBulkOp(ctx, op, &s, &bulkOp{box: box, copies: true, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
+			on, err := forward(ctx, m)
+			if err == nil && len(on.boxes) == 0 && !r.reachesTopic(on.msg) {
+				return nil, nil
+			}
+			if err == nil && on.expiresUnseen() {
+				err = expiredError(op, to, "")
+			}
+			return on, err
+		}})
+	}
+	if err != nil {
+		return 0, err
+	}
+	done, selected := 0, 0
+	err = r.eachSelected(ctx, op, &s, &bulkOp{box: box, copies: true}, false, func(ctx context.Context, page []Seen) error {
+		var copies []*message.Message
+		for _, seen := range page {
+			copies = append(copies, r.readdressed(seen.Message, box.dest, to).Without(message.BrokerPath)) // a bridge would not return it to an earlier broker
+		}
+		n, err := b.postAll(ctx, copies)
+		done, selected = done+n, selected+len(page)
+		return err
+	})
+	if err == nil && done < selected {
+		err = errorf(KindInvalidArgument, op, "%d of the %d messages were not copied, because no routing rule of %s selects them, or its policy would discard them as expired", selected-done, selected, to)
+	}
+	return done, err
+}
+
+// ErrNoConnection means that no connection has the given id.
+var ErrNoConnection = errors.New("no such connection")
+
+// Disconnect closes a connection. The client receives an error that says that an operator closed
+// it.
+func (b *Broker) Disconnect(id string) error {
+	r := b.current()
+	if r == nil {
+		return &Error{Kind: KindNotMaster, Op: "disconnect", Detail: "this node is not the master"}
+	}
+	r.conns.Lock()
+	c := r.conns.ids[id]
+	r.conns.Unlock()
+	if c == nil {
+		return &Error{Kind: KindNotFound, Op: "disconnect", Detail: id, Err: ErrNoConnection}
+	}
+	c.fail(errorf(KindInternal, "disconnect", "an operator has closed the connection"))
+	return nil
+}
+
+// ResetStatistics resets the counters of a destination. If d is zero, it resets those of all
+// destinations and connections.
+func (b *Broker) ResetStatistics(d message.Destination) {
+	r := b.current()
+	if r == nil {
+		return
+	}
+	if !d.IsZero() {
+		q, t := r.find(d)
+		switch {
+		case q != nil:
+			q.stats.reset()
+		case t != nil:
+			t.stats.reset()
+			t.durableStats.reset()
+		}
+		return
+	}
+	for _, q := range r.registry.boxes() {
+		q.stats.reset()
+	}
+	for _, t := range r.registry.allTopics() {
+		t.stats.reset()
+		t.durableStats.reset()
+	}
+	for _, c := range r.connections() {
+		c.stats.reset()
+	}
+}
+
+// Holding returns the prepared XA branches that lock messages of a queue.
+func (b *Broker) Holding(name string) (all []store.Branch, err error) {
+	r, box, err := b.lookupQueue("list transactions", name)
+	if err != nil {
+		return nil, err
+	}
+	return r.holding(box), nil
+}
+
+func (r *master) holding(box *mailbox) (all []store.Branch) {
+	for _, t := range r.cfg.Store.Branches() {
+		if t.State == store.BranchPrepared && slices.ContainsFunc(r.cfg.Store.Touches(t.Xid), func(t store.Touch) bool { return t.Queue == box.id }) {
+			all = append(all, t)
+		}
+	}
+	return all
+}

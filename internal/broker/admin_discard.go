@@ -1,0 +1,343 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker/session"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/security/access"
+	"github.com/quorate/quorate/internal/storage/feature"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// Purge removes all pending messages of a queue. RestoreFromBin can restore them; see Review.
+// Unacknowledged deliveries stay with their consumers, but are not redelivered.
+func (b *Broker) Purge(ctx context.Context, name string) error {
+	r, box, err := b.lookupQueue("purge", name)
+	if err != nil {
+		return err
+	}
+	if err := r.handover.beginRemoval("purge"); err != nil {
+		return err
+	}
+	defer r.handover.endRemoval()
+	return r.discardAll(ctx, "purge", exit{box: box, reason: ReasonPurged}, func(x *exit) error {
+		if x.onlyEmpty {
+			out, err := store.Outcome{}, r.syncLog(ctx) // proves that this node is still the master
+			if _, exists := r.cfg.Store.Queue(box.id); !exists {
+				out.Code = store.NoQueue
+			}
+			return queueOpError("purge", box, out, err)
+		}
+		box.intake.purging.Add(1)
+		out, err := r.proposeAndWait(ctx, "purge", x.batch(), func(out store.Outcome, err error) {
+			defer box.intake.purging.Add(-1)
+			if err == nil {
+				x.applied(&out)
+				info, _ := r.cfg.Store.Queue(box.id)
+				box.intake.purged.Store(uint64(info.Last))
+				box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.purge(x) }})
+			}
+		})
+		return queueOpError("purge", box, out, err)
+	})
+}
+
+// purge removes the messages of a logged purge from the mailbox's queue.Machine. A purge with the bin
+// drops no non-persistent message; see binVolatile. The mailbox's shard calls it.
+func (b *mailbox) purge(x *exit) {
+	defer b.gate.open()
+	b.shard.releaseHeld(b)
+	b.shard.r.retained.state.clear(b.id, delayPrefix)
+	b.forgetPurgedPins()
+	if b.machine == nil {
+		return
+	}
+	b.markSeen(append(b.machine.Outstanding(), b.machine.Returned()...))
+	if x.toBin {
+		b.purgeBin = cmp.Or(x.bin, b.purgeBin)
+		b.machine.PurgeStored(x.mark)
+		return
+	}
+	b.shard.perform(b) // write the pending spills before the spill is cleared
+	b.shard.clearSpill(b)
+	x.countVolatile(b.stats.volatile.Load() - int64(b.machine.Purge()))
+}
+
+// Delete deletes a queue with its messages. RestoreFromBin can restore them. A queue with consumers is
+// refused.
+func (b *Broker) Delete(ctx context.Context, name string) error {
+	const op = "delete"
+	r, box, err := b.lookupQueue(op, name)
+	if err != nil {
+		return err
+	}
+	return r.discardQueue(ctx, op, exit{box: box, reason: ReasonDeleted})
+}
+
+// checkUnused returns an error if a queue has consumers or prepared transactions.
+func (r *master) checkUnused(op string, box *mailbox) error {
+	if box.stats.consumers.Load() > 0 {
+		return hasConsumersError(box.dest)
+	}
+	if box.intake.prepared.Load().orZero().messages > 0 || len(r.holding(box)) > 0 {
+		return queueOpError(op, box, store.Outcome{Code: store.Locked}, nil)
+	}
+	return nil
+}
+
+// discardQueue deletes a queue that is not in use.
+func (r *master) discardQueue(ctx context.Context, op string, x exit) error {
+	box := x.box
+	if r.cfg.Bin.Keep > 0 { // a new consumer must not get messages that go to the bin
+		box.discarding.Add(1)
+		defer box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.discarding.Add(-1) }})
+	}
+	if err := r.checkUnused(op, box); err != nil {
+		return err
+	}
+	return r.discardAll(ctx, op, x, func(x *exit) error {
+		out, err := r.deleteQueue(ctx, op, x)
+		return queueOpError(op, box, out, err)
+	})
+}
+
+func (c *localConn) Delete(d message.Destination, done func(error)) {
+	const op = "delete"
+	d = c.r.dotted(d)
+	asked := d
+	if d.Kind != message.Topic {
+		asked.Kind = message.Queue // the name is looked up among the queues
+	}
+	err := c.mayAll(access.Delete, asked)
+	if err != nil {
+	} else if d.Kind == message.Topic {
+		if err = c.r.checkNoSubscribers(op, d); err == nil {
+			err = c.r.forgetTopic(op, d.Name)
+		}
+	} else if box, none := c.r.lookupQueue(op, d.Name); none == nil {
+		err = c.deleteQueue(op, box)
+	}
+	c.submit(failedOp(op, done, err))
+}
+
+// deleteQueue deletes a queue for a client. The messages may be meant for other clients, so the
+// request is refused if the bin cannot keep them. A queue with a name such as
+// Consumer.CLIENT:QOS.VirtualTopic.X is the subscription of a stored session, which its own client
+// can always end. An edge of 0.3 does that with this request.
+func (c *localConn) deleteQueue(op string, box *mailbox) error {
+	own := c.usesSessions() && session.IsQueue(box.name)
+	return c.r.discardQueue(c.reviewed(own), op, exit{box: box, reason: ReasonDeleted, actor: c.label})
+}
+
+// checkNoSubscribers returns an error if a topic has subscribers or durable subscriptions. A topic
+// without them has no stored state to delete.
+func (r *master) checkNoSubscribers(op string, d message.Destination) error {
+	reg := &r.registry
+	reg.mu.RLock()
+	t := reg.topics[d.Name]
+	reg.mu.RUnlock()
+	if t != nil && t.subscribers.Load() != nil {
+		return hasConsumersError(d)
+	}
+	if len(reg.durablesOf(d.Name)) > 0 {
+		return errorf(KindInUse, op, "%s has durable subscriptions", d)
+	}
+	return nil
+}
+
+func hasConsumersError(d message.Destination) error {
+	return activeMQError(KindInUse, "Destination still has an active subscription: %s", d)
+}
+
+func (c *localConn) DeleteUnused(queue string, done func(error)) {
+	const op = "delete"
+	c.submit(failedOp(op, done, c.deleteUnused(op, queue)))
+}
+
+func (c *localConn) deleteUnused(op, queue string) error {
+	if err := c.mayAll(access.Delete, message.Destination{Kind: message.Queue, Name: queue}); err != nil {
+		return err
+	}
+	r := c.r
+	box, err := r.lookupQueue(op, queue)
+	if err != nil {
+		return err
+	}
+	if !box.unused() {
+		return errorf(KindInUse, op, "%s has consumers or messages", box.dest)
+	}
+	err = r.exitIfEmpty(op, exit{box: box, reason: ReasonDeleted}, func(x *exit) error {
+		out, err := r.deleteQueue(c.ctx, op, x)
+		return queueOpError(op, box, out, err)
+	})
+	if errors.Is(err, errNotEmpty) {
+		return errorf(KindInUse, op, "%s has messages", box.dest)
+	}
+	return err
+}
+
+// queueDeleted updates the master's state after the log has applied the deletion of a queue.
+func (r *master) queueDeleted(name string, box *mailbox) {
+	r.registry.mu.Lock()
+	if r.registry.queues[name] == box {
+		r.registry.dropQueue(box)
+	}
+	r.registry.mu.Unlock()
+	r.registry.resources.release(&box.charge)
+	box.end(ReasonDeleted)
+	r.observe(Event{Kind: DestinationRemoved, Destination: box.dest})
+}
+
+// DeleteTopic deletes a topic that has no subscriptions.
+func (b *Broker) DeleteTopic(name string) error {
+	const op = "delete"
+	r, d := b.current(), message.Destination{Kind: message.Topic, Name: name}
+	if r == nil {
+		return &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
+	}
+	<-r.registry.stored.restored
+	if _, t := r.find(d); t == nil {
+		return errorf(KindInvalidDestination, op, "%s does not exist", d)
+	}
+	if err := r.checkNoSubscribers(op, d); err != nil {
+		return err
+	}
+	return r.forgetTopic(op, name)
+}
+
+// DeleteDurable deletes a durable subscription with its pending messages. RestoreFromBin can restore
+// them. An active subscription is refused. So is one to which a prepared XA branch sends, unless the
+// request is forced.
+func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
+	r, box, err := b.lookupDurable("unsubscribe", client, name)
+	if err != nil {
+		return err
+	}
+	return r.dropDurable(ctx, "unsubscribe", exit{box: box, reason: ReasonDeleted})
+}
+
+// discardVia is the path of every request whose messages belong in the bin. It refuses the request
+// if the bin cannot keep them. Otherwise it calls remove. toBin is false only if the bin is disabled,
+// or the request is forced or a subscription owner's. remove writes up to copied bytes of v to the disk.
+func (r *master) discardVia(ctx context.Context, op string, v volume, copied int64, remove func(toBin bool) error) error {
+	review, toBin := ReviewOf(ctx), r.cfg.Bin.Keep > 0
+	others := r.removalBins.arriving.Add(v.bytes) - v.bytes
+	defer r.removalBins.arriving.Add(-v.bytes)
+	if toBin {
+		err := r.checkBin(v.bytes, copied, others)
+		if toBin = err == nil; !toBin && review.owner {
+			r.cfg.Logger.Warn("A client deletes messages that the bin cannot keep", "request", op, "user", userOf(ctx), "messages", v.messages, "err", err)
+		} else if !toBin && !review.Force {
+			return errorf(KindResourceLimit, op, "nothing was changed, because the bin cannot keep the %d messages: %v%s", v.messages, err, review.forceHint("destroys them"))
+		}
+	}
+	if err := review.proceed(v.messages, !toBin); err != nil {
+		return err
+	}
+	if toBin {
+		if err := r.activate(ctx, op, feature.Bin); err != nil {
+			return err
+		}
+	}
+	return remove(toBin)
+}
+
+// binGrace is how long no request may displace an entry from a full bin.
+const binGrace = time.Hour
+
+// checkBin returns the reason why the bin cannot take further bytes, of which copied bytes need new disk
+// space. Running requests add arriving bytes.
+func (r *master) checkBin(bytes, copied, arriving int64) error {
+	if err := r.checkFeature(feature.Bin); err != nil {
+		return fmt.Errorf("its first use needs all nodes, but %w", err)
+	}
+	if r.diskNeedsBinSpace(0) {
+		return errors.New("the disk is full")
+	}
+	if r.diskNeedsBinSpace(copied) {
+		return fmt.Errorf("the disk is too full for a copy of %d bytes", copied)
+	}
+	free := r.binLimit() - arriving
+	for _, q := range r.cfg.Store.InBin() {
+		if r.cfg.Now().Sub(time.UnixMilli(q.Binned.Wall)) < min(binGrace, r.cfg.Bin.Keep) {
+			free -= int64(q.Bytes)
+		}
+	}
+	if bytes > free {
+		return fmt.Errorf("they have %d bytes, and binLimit leaves %d", bytes, max(free, 0))
+	}
+	return nil
+}
+
+// discardAll takes all messages out of a mailbox, by a purge or a deletion. propose logs the exit.
+//
+// An empty mailbox does not need the bin, whose first use rules out a downgrade. Its exit has onlyEmpty
+// set, and is repeated with the bin if propose returns errNotEmpty.
+func (r *master) discardAll(ctx context.Context, op string, x exit, propose func(*exit) error) error {
+	box, review := x.box, ReviewOf(ctx)
+	if err := review.checkInternal(op, box); err != nil {
+		return err
+	}
+	if x.user = userOf(ctx); x.actor == nil {
+		x.actor = operatorLabel(x.user)
+	}
+	if x.reason.fate() != fateBin {
+		return propose(&x)
+	}
+	if err := r.checkDamageStays(op, review); err != nil {
+		return err
+	}
+	var prepared, held int64 // messages that the bin cannot keep
+	if box.durable != nil {
+		prepared = box.intake.prepared.Load().orZero().messages
+	}
+	if x.reason != ReasonPurged {
+		held = r.orphanAcks.countVolatile(box)
+	}
+	switch hasBin := r.cfg.Bin.Keep > 0; {
+	case review.mayDestroy():
+	case prepared > 0 && (hasBin || !review.client):
+		return errorf(KindInUse, op, "a prepared XA transaction sends messages to the subscription, which the bin cannot keep: end the transaction first%s", review.forceHint("destroys them"))
+	case held > 0 && hasBin:
+		return errorf(KindInUse, op, "%s has non-persistent messages in an open transaction, which the bin cannot keep: end the transaction first%s", box.dest, review.forceHint("destroys them"))
+	}
+	defer review.destroys(prepared, held)
+	if box.shard.runAndWait(r.ctx, func() {}) != nil { // the shard counts the confirmed non-persistent messages
+		return notServing()
+	}
+	v := box.volume()
+	if v.messages == 0 {
+		if err := review.proceed(0, false); err != nil {
+			return err
+		}
+		if err := r.exitIfEmpty(op, x, propose); !errors.Is(err, errNotEmpty) {
+			return err
+		}
+		v = box.volume()
+	}
+	return r.discardVia(ctx, op, v, box.stats.volatileBytes.Load(), func(toBin bool) error {
+		if x.toBin = toBin; toBin {
+			return r.binVolatile(ctx, op, &x, propose)
+		}
+		return propose(&x)
+	})
+}
+
+// exitIfEmpty proposes an exit that takes no message, or returns errNotEmpty.
+func (r *master) exitIfEmpty(op string, x exit, propose func(*exit) error) error {
+	x.onlyEmpty = true
+	return r.withholding(op, x.box, func() error {
+		if x.box.stats.volatile.Load() > 0 {
+			return errNotEmpty
+		}
+		return propose(&x)
+	})
+}
+
+// errNotEmpty means that a message has arrived before an exit with onlyEmpty.
+var errNotEmpty = errors.New("a message has arrived")

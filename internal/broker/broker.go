@@ -1,0 +1,365 @@
+// Package broker implements messaging: connections, destinations, subscriptions, dispatch,
+// acknowledgements, transactions, dead letter queues and limits. It is independent of the client
+// protocols and of how the store is replicated.
+//
+//	protocol ─ Conn.Send ─ Subscription.Ack ─ Tx.Commit      (any goroutine of the protocol)
+//	               │ admission, one pipeline per connection
+//	               ▼
+//	          Store.Propose … applied … done                 (the goroutine that applies the log)
+//	               │ arrivals, settlements: events
+//	               ▼
+//	          shard: queue.Machine of each mailbox           (one goroutine per shard)
+//	               │ effects
+//	               ▼
+//	          Outlet.Deliver, loader, Store.Propose
+//
+// A Broker serves clients only while its node is master: call Start on promotion and Stop on
+// demotion. Stop discards all state in memory, including dispatch state, non-persistent messages
+// and temporary destinations, unless HandOver has passed them on. DESIGN.md describes the design.
+package broker
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/security/access"
+	"github.com/quorate/quorate/internal/storage/store"
+	"github.com/quorate/quorate/internal/storage/wal"
+)
+
+// Config configures a Broker. Store is required. The zero value of every other field selects a
+// default.
+type Config struct {
+	Name     string
+	URL      string // the URL at which clients reach the broker; used in advisories
+	Policies Policies
+	Access   func() *access.Guard // returns the current users and permissions, never nil; a nil function disables access control
+	Limits   Limits
+	Bin      Bin
+	Store    Store
+	Spill    Spill            // disk storage for non-persistent backlogs; if nil, they stay in memory within Limits.Memory
+	Room     func() FreeSpace // returns the free disk space; if nil, only Limits apply
+	Older    func() error     // returns an error while a node may be unable to read the newest log format; may be nil
+	Leased   func() bool      // reports whether this node may deliver and confirm now; nil means always
+	Now      func() time.Time // wall time, for expiry; nil: time.Now
+	Logger   *slog.Logger
+	Shards   int         // number of event loops; default 4
+	Observe  func(Event) // receives every Event; must not block
+
+	EarlyBin func() bool // reports whether the first master of a store should activate the bin before its use; may be nil
+
+	// LoggedIn is called once for each login, with its final outcome. refused is nil for an
+	// accepted login. LoggedIn must not block, and may be nil.
+	LoggedIn func(info ConnInfo, refused error)
+	// OperatorMaySend reports whether a console user, as recorded by WithOperator, may still send
+	// messages. nil means that there is no console.
+	OperatorMaySend func(record string) bool
+	// OperatorRefresher is access.Guard.Refresher for such a record. nil means that Access has all console users.
+	OperatorRefresher func(record string) func(context.Context) (string, error)
+
+	Destinations    []message.Destination // queues and topics that Start creates
+	Virtual         Virtual
+	SelectorCache   SelectorCache
+	Statistics      StatisticsPlugin
+	NoScheduler     bool // ignore the AMQ_SCHEDULED_* properties
+	MaxRepeat       int  // limit for the repeats of one scheduled message; 0: no limit
+	NoAdvisories    bool
+	AdviseAnonymous bool // producers without a destination cause advisories
+	UserIDs         bool // each message names the user who sent it, and a sender cannot name another user
+	NoDurables      bool // durable subscriptions are refused
+
+	GCPeriod     time.Duration // time between two scans for inactive destinations; 0: no scans
+	GCSweep      int           // limit for the destinations that one scan deletes; 0: no limit
+	IdleDurables time.Duration // a durable subscription is deleted after it has been offline for this long; 0: never
+	TempGrace    time.Duration // how long after Start messages are kept for an unknown temporary destination; 0 if clients do not recreate temporary destinations after a failover
+	TraceBytes   int64         // memory for the history of message events; 0: 8 MiB; negative: no history
+	TraceTerm    *TraceTerm    // keeps the history after Stop; may be nil
+	RecoveryID   string        // identifies the cluster's last restore, recovery or promotion; empty: there was none
+	Stamp        Stamp
+	Force        Persistence
+
+	// CheckVersion returns an error if a node may be unable to read a format version. logged is true once
+	// the log has recorded that version. If CheckVersion is nil, Older and OlderPayloads apply.
+	CheckVersion func(version uint64, logged bool) error
+
+	// OlderPayloads returns an error if a node may be unable to deliver compressed bodies and blob
+	// messages. raised is true once the log records that all nodes supported them. A nil function
+	// means that all nodes run this version.
+	OlderPayloads func(raised bool) error
+
+	// MasterID identifies one Start to the edges, and must be in its term record; see MarkTerm. With
+	// 0, ServeEdge refuses all edges. With Gated, the broker serves only after AwaitEdges.
+	MasterID uint64
+	Gated    bool
+}
+
+// Stamp corrects the timestamps of messages, as ActiveMQ's timeStampingBrokerPlugin does. The zero
+// value changes nothing.
+type Stamp struct {
+	On         bool          // set the timestamp from the broker's clock
+	FutureOnly bool          // keep the original times if the correction would make the message expire earlier
+	ZeroTTL    time.Duration // time to live for messages that have none; 0: they never expire
+	MaxTTL     time.Duration // upper limit for the time to live; 0: no limit
+	Network    bool          // also correct messages from other brokers
+}
+
+// Persistence overrides the delivery mode that senders choose.
+type Persistence uint8
+
+// The values of Persistence.
+const (
+	AsSent Persistence = iota
+	AlwaysPersistent
+	NeverPersistent
+)
+
+// A Broker serves connections while its node is master. It is safe for concurrent use.
+type Broker struct {
+	cfg      Config
+	failures access.Failures
+	edge     *Edge // set for the broker of an edge, which is never master
+
+	mu struct {
+		sync.Mutex
+		master *master
+	}
+}
+
+// New returns a broker. The broker refuses connections until Start is called.
+func New(cfg Config) *Broker {
+	cfg.Limits = cfg.Limits.withDefaults()
+	if cfg.Leased == nil {
+		cfg.Leased = func() bool { return true }
+	}
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Shards <= 0 {
+		cfg.Shards = 4
+	}
+	if cfg.Virtual.Topics == nil {
+		cfg.Virtual.Topics = []VirtualTopic{DefaultVirtualTopic()}
+	}
+	if cfg.LoggedIn == nil {
+		cfg.LoggedIn = func(ConnInfo, error) {}
+	}
+	if cfg.Observe == nil {
+		cfg.Observe = func(Event) {}
+	}
+	return &Broker{cfg: cfg}
+}
+
+// Start begins a term as master. It reads the list of queues from the store and starts the event
+// loops, which run until Stop is called or ctx ends. The leader's term record must have been
+// applied.
+func (b *Broker) Start(ctx context.Context) error {
+	if b.cfg.Store == nil {
+		return errors.New("start broker: Config.Store is nil")
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.mu.master != nil {
+		return errors.New("start broker: already running")
+	}
+	r, err := newMaster(ctx, b)
+	if err != nil {
+		return err
+	}
+	b.mu.master = r
+	return nil
+}
+
+// PrepareStop announces that connections are about to be closed because Stop follows. Subscriptions
+// that would end with their last consumer are then kept for the next master.
+func (b *Broker) PrepareStop() {
+	if r := b.current(); r != nil {
+		r.stopping.Store(true)
+		r.demoted.Store(true)
+	}
+}
+
+// Stop ends the term as master. It closes the Outlet of every connection with err, discards all
+// state that is only in memory, and waits for the event loops to exit.
+func (b *Broker) Stop(err error) {
+	b.mu.Lock()
+	r := b.mu.master
+	b.mu.master = nil
+	b.mu.Unlock()
+	if r != nil {
+		r.stop(err)
+	}
+}
+
+// Leased reports whether this node may deliver and confirm at this moment. An Outlet checks it
+// again just before it writes to the socket [M8].
+func (b *Broker) Leased() bool { return b.cfg.Leased() }
+
+// Name returns the broker's name.
+func (b *Broker) Name() string { return b.cfg.Name }
+
+func (b *Broker) current() *master {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.mu.master
+}
+
+// ConnInfo describes a connecting client.
+type ConnInfo struct {
+	ID       string // unique in the cluster; generated if empty. A client may reconnect with the same ID; see Connect
+	Protocol string // for example "stomp+1.2"
+	ClientID string // may be empty; otherwise only one connection can use it at a time
+	Steal    bool   // close another connection with the same client id instead of being refused
+	User     string
+	Password string               // cleared after authentication
+	TLS      *tls.ConnectionState // state with verified certificates, or nil without TLS; cleared after authentication
+	Gone     <-chan struct{}      // closed when the client has disconnected; may be nil
+	Remote   string               // address of the peer
+	Trusted  bool                 // the client was authenticated elsewhere and has all permissions
+	AsOwner  bool                 // no login: the connection has the current permissions of the owner of ClientID's session
+	Login    *Login               // the result of LogIn; if nil, Connect checks User, Password and TLS
+	Via      string               // set if the client is another broker of a network; same format as Spec.Via
+	Node     string               // the node that holds the socket, if an Edge does; Connect sets it
+
+	// DuplexName and DuplexURL describe the other broker, on one connection of its duplex bridge.
+	DuplexName, DuplexURL string
+
+	// Cluster distinguishes Quorate brokers with the same Via, and may be empty. Relays means that their bridge
+	// forwards messages or demand for more than one hop. MessageTTL is that of the bridge, or 0 if it is unknown.
+	Cluster    string
+	Relays     bool
+	MessageTTL int
+
+	// StopsAtLimit means that the protocol closes the connection when a limit refuses a message, so
+	// that no later message overtakes it. An edge pipelines sends, so the master must refuse them too.
+	StopsAtLimit bool
+
+	// Resumes means that the client reconnects with the same ID, and then creates its temporary
+	// destinations and subscriptions again with the same names and Spec.ID. See Conn.ExpectReconnect.
+	Resumes bool
+
+	// MaxConsumers and MaxProducers limit the connection's concurrent consumers and producers; 0 is
+	// unlimited. Advisory consumers count toward the limit, but are never refused.
+	MaxConsumers, MaxProducers int
+
+	// Provisional means that the protocol may still refuse the client after Connect. It reports its
+	// decision to Conn.Info().Login.
+	Provisional bool
+
+	// Polls means that a delivery waits in the protocol until the client asks for it, and is then acknowledged at once.
+	Polls bool
+
+	// OutlivesToken means that the protocol checks a token for each request, so the connection stays open
+	// when the token of its login expires.
+	OutlivesToken bool
+}
+
+// An Outlet is the broker's view of a protocol connection. Goroutines of the broker and of the log
+// call its methods concurrently, so the methods must not block. They may acknowledge deliveries,
+// but must not call any other method of the broker.
+type Outlet interface {
+	// Deliver passes a message to the protocol. The subscription's prefetch limits the outstanding
+	// deliveries. maxUnwritten limits the bytes of the deliveries for which the Outlet has not
+	// called Delivery.Written.
+	Deliver(*Delivery)
+	// Close ends the connection. It is called at most once. If err is ErrUnknown or ErrNotMaster,
+	// the protocol must write nothing more to the client. The protocol then calls Conn.Close from
+	// one of its own goroutines.
+	Close(err error)
+}
+
+// Connect opens a connection. A client may reconnect before the loss of its old connection is
+// detected. If ID, client id and user are the same, Connect first closes the old connection and its
+// Outlet, and releases all its resources.
+func (b *Broker) Connect(info ConnInfo, out Outlet) (*Conn, error) {
+	r := b.authenticator()
+	if r == nil || b.edge != nil && (info.Trusted || info.AsOwner) {
+		return nil, notServing()
+	}
+	l, err := b.authenticate(r, &info)
+	if err != nil {
+		return nil, err
+	}
+	if info.Provisional {
+		info.Login = l
+	}
+	var c *Conn
+	if b.edge != nil {
+		c, err = b.edge.connect(info, l.principal, out)
+	} else {
+		c, err = r.connectDirect(info, l.principal, out)
+	}
+	if err != nil || !info.Provisional {
+		l.Decide(err)
+	}
+	return c, err
+}
+
+// connectDirect opens the connection of an authenticated client of the master's own ports.
+func (r *master) connectDirect(info ConnInfo, p *principal, out Outlet) (*Conn, error) {
+	if info.Node = ""; !r.edgeGate.await(r.ctx) {
+		return nil, notServing()
+	}
+	c, err := r.connect(info, p, out)
+	if err != nil {
+		return nil, err
+	}
+	c.refreshPrincipal() // a concurrent AccessChanged may have missed the new connection
+	c.endWithToken()
+	r.observe(Event{Kind: ConnectionStarted, Conn: c.public()})
+	return c.public(), nil
+}
+
+// A Writer proposes batches of operations. done is called once for each batch, in the order of the
+// proposals, on the goroutine that applies the log. It must return quickly.
+type Writer interface {
+	Propose(b *store.Batch, done func(store.Result, error))
+}
+
+// A Directory lists the stored queues and the entries of the bin.
+type Directory interface {
+	Queues() []store.QueueInfo
+	Queue(id store.QueueID) (store.QueueInfo, bool)
+	InBin() []store.QueueInfo
+	Discarded(id store.QueueID) (store.QueueInfo, bool)
+}
+
+// A Reader reads pending messages, in order.
+type Reader interface {
+	Load(q store.QueueID, after store.Pos, n, maxBytes int) ([]store.Stored, error)
+	Body(q store.QueueID, st *store.Stored) ([]byte, error)
+	ReignIndex() wal.Index // see store.Store.TermIndex
+}
+
+// A JobReader reads scheduled messages in the order of their due times.
+type JobReader interface {
+	Jobs(after store.JobPos, n, maxBytes int) ([]store.Job, error)
+	Job(id store.JobID) (store.Job, error)
+	JobBody(j *store.Job) ([]byte, error)
+}
+
+// A Ledger reports the stored XA branches and the cluster's format version.
+type Ledger interface {
+	Branch(store.Xid) store.Branch
+	Branches() []store.Branch
+	Touches(store.Xid) []store.Touch
+	Uses(store.Xid) []store.Use
+	Level() uint64
+}
+
+// Store is the broker's interface to the durable state.
+type Store interface {
+	Writer
+	Directory
+	Reader
+	JobReader
+	Ledger
+	Usage() store.Usage
+}

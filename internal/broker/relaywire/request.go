@@ -1,0 +1,214 @@
+package relaywire
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"github.com/quorate/quorate/internal/base/varint"
+	"github.com/quorate/quorate/internal/message"
+)
+
+// A Request is a request from an edge to the master. The edge numbers its connections, and each
+// connection numbers its request queues, subscriptions and local transactions.
+type Request struct {
+	Kind   RequestKind
+	Flags  RequestFlags
+	Number uint64 // identifies the answer and the tag; 0 if the edge expects no answer
+	Conn   uint64
+	Line   uint64 // the request queue
+	Sub    uint64 // 0: none
+	Tx     uint64 // 0: none; even: a local transaction; odd: an XA branch, numbered by the master
+	Args   [4]int64
+	IDs    []uint64  // deliveries, ascending
+	oneID  [1]uint64 // holds IDs in the usual case of one delivery
+	Text   string    // the cause of a settlement, or the method of a call
+	Value  []byte    // a CBOR value
+
+	Producer Producer
+	Message  *message.Message
+}
+
+// A Producer identifies a message for duplicate detection.
+type Producer struct {
+	Name      string
+	Sequence  uint64
+	New       bool
+	ID        string
+	Forwarded bool
+	Follows   bool
+	NoReply   bool
+}
+
+// A RequestKind selects the operation of a Request.
+type RequestKind uint8
+
+// The kinds of request. Each comment lists the fields that are set.
+const (
+	RequestCall        RequestKind = iota + 1 // Text, Value
+	RequestSend                               // Producer, Message, Tx; Sub and Args[0] for SendTo; Value for SendOnce
+	RequestSettle                             // Sub, IDs, Tx, Text; Args: the Result, the number of stored messages
+	RequestCommit                             // Tx
+	RequestRollback                           // Tx
+	RequestFail                               // Tx, Value
+	RequestWithdraw                           // Sub, Tx, IDs
+	RequestUnsubscribe                        // Sub; Args: the argument of CloseAfter
+	RequestEcho                               // does nothing, and is answered in order
+	RequestPrefetch                           // Sub; Args: the prefetch
+	RequestFlow                               // Sub; Args: credit, wait, number of the Flow, deliveries received under Flow
+	RequestWritten                            // Args: bytes
+	RequestSuspend                            // Sub; Args: bytes, which are negative when they are written
+)
+
+// RequestFlags modify a Request.
+type RequestFlags uint64
+
+// The flags of a request.
+const (
+	FlagOrdered   RequestFlags = 1 << iota // the request must not overtake a blocked request of its line
+	FlagAwaited                            // the edge waits until the master has accepted or refused the request
+	FlagTracked                            // the request must leave a tag in the log, even if it stores nothing
+	FlagSkipped                            // Outcome.Skipped
+	FlagDecline                            // the settlement is a call of Decline
+	FlagSeen                               // the unsubscribe is a call of Close
+	FlagNew                                // Producer.New
+	FlagForwarded                          // Producer.Forwarded
+	FlagBarrier                            // no request of the connection may overtake the request
+	FlagFollows                            // Producer.Follows
+	FlagNoReply                            // Producer.NoReply
+	FlagWorker                             // the connection has had a consumer during such a send, perhaps at an earlier master
+)
+
+// Has reports whether one of the flags is set.
+func (q *Request) Has(f RequestFlags) bool { return q.Flags&f != 0 }
+
+// MakeIDs gives IDs the length n.
+func (q *Request) MakeIDs(n int) {
+	if q.IDs = q.oneID[:]; n != 1 {
+		q.IDs = make([]uint64, n)
+	}
+}
+
+// AddTo queues the request as a frame.
+func (q *Request) AddTo(w *StreamWriter) {
+	var body []byte
+	if q.Kind == RequestSend {
+		body = q.Message.Body
+	}
+	w.Add(FrameRequest, q.AppendFields, body)
+}
+
+// AppendFields appends the frame's payload, up to the body of the message.
+func (q *Request) AppendFields(b []byte) []byte {
+	flags := q.Flags
+	if q.Producer.New {
+		flags |= FlagNew
+	}
+	if q.Producer.Forwarded {
+		flags |= FlagForwarded
+	}
+	if q.Producer.Follows {
+		flags |= FlagFollows
+	}
+	if q.Producer.NoReply {
+		flags |= FlagNoReply
+	}
+	b = AppendNumbers(b, uint64(q.Kind), uint64(flags), q.Number, q.Conn, q.Line, q.Sub, q.Tx)
+	for _, n := range q.Args {
+		b = binary.AppendVarint(b, n)
+	}
+	b = appendText(appendText(b, q.Text), q.Value)
+	b = binary.AppendUvarint(b, uint64(len(q.IDs)))
+	previous := uint64(0)
+	for _, id := range q.IDs {
+		b, previous = binary.AppendUvarint(b, id-previous), id
+	}
+	if q.Kind != RequestSend {
+		return b
+	}
+	b = appendText(appendText(b, q.Producer.Name), q.Producer.ID)
+	return appendHeader(binary.AppendUvarint(b, q.Producer.Sequence), q.Message)
+}
+
+// Decode reads a request from the payload of a frame. keep makes a part of the payload permanent.
+func (q *Request) Decode(payload []byte, keep func([]byte) []byte) (err error) {
+	r := &varint.Reader{B: payload}
+	q.Kind, q.Flags = RequestKind(r.Uvarint()), RequestFlags(r.Uvarint())
+	q.Number, q.Conn, q.Line, q.Sub, q.Tx = r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint(), r.Uvarint()
+	for i := range q.Args {
+		q.Args[i] = r.Varint()
+	}
+	q.Text = string(r.Bytes())
+	if value := r.Bytes(); len(value) > 0 {
+		q.Value = bytes.Clone(value)
+	}
+	if n := r.Count(1); n > 0 {
+		q.MakeIDs(n)
+		previous := uint64(0)
+		for i := range q.IDs {
+			previous += r.Uvarint()
+			q.IDs[i] = previous
+		}
+	}
+	if q.Kind == RequestSend {
+		q.Producer = Producer{Name: string(r.Bytes()), ID: string(r.Bytes()), Sequence: r.Uvarint(),
+			New: q.Has(FlagNew), Forwarded: q.Has(FlagForwarded), Follows: q.Has(FlagFollows), NoReply: q.Has(FlagNoReply)}
+		q.Message, err = readMessage(r, keep)
+	}
+	if r.Bad {
+		return ErrBadFrame
+	}
+	return err
+}
+
+// An Answer is the master's response to a request.
+type Answer struct {
+	Number uint64
+	Flags  AnswerFlags
+	Err    *Error
+	Result []byte // the CBOR result of a call
+}
+
+// AnswerFlags modify an Answer.
+type AnswerFlags uint64
+
+// The flags of an answer.
+const (
+	AnswerAccepted  AnswerFlags = 1 << iota // a request with FlagAwaited was accepted, and its outcome follows
+	AnswerRefused                           // the broker refused the request without starting it
+	AnswerTxFailed                          // the request's transaction can no longer commit
+	AnswerCommitted                         // the commit took effect, even if there is an error
+)
+
+// AppendFields appends the frame's payload, up to the result.
+func (a *Answer) AppendFields(b []byte) []byte {
+	var err []byte
+	if a.Err != nil {
+		err = Encode(a.Err)
+	}
+	return appendText(AppendNumbers(b, a.Number, uint64(a.Flags)), err)
+}
+
+// Decode reads the payload of a frame.
+func (a *Answer) Decode(payload []byte) error {
+	r := &varint.Reader{B: payload}
+	a.Number, a.Flags = r.Uvarint(), AnswerFlags(r.Uvarint())
+	encoded := r.Bytes()
+	if r.Bad {
+		return ErrBadFrame
+	}
+	if len(r.B) > 0 {
+		a.Result = bytes.Clone(r.B)
+	}
+	if len(encoded) == 0 {
+		return nil
+	}
+	w, err := Decode[*Error](encoded)
+	a.Err = w
+	return err
+}
+
+// Calls reports whether the request is one of the named calls.
+func (q *Request) Calls(names ...string) bool {
+	return q.Kind == RequestCall && slices.Contains(names, q.Text)
+}

@@ -1,0 +1,103 @@
+package relaywire
+
+import (
+	"github.com/quorate/quorate/internal/base/varint"
+	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/message"
+)
+
+// A Login describes a client that an edge has authenticated.
+type Login struct {
+	ID, Protocol, ClientID, User, Remote, Via string
+	Record                                    string // see access.Identity.Record; empty if the edge has no access control
+	DuplexName, DuplexURL, Cluster            string `cbor:",omitempty"`
+	Relays                                    bool   `cbor:",omitempty"`
+	MessageTTL                                int    `cbor:",omitempty"`
+	FormerID, FormerClientID                  string `cbor:",omitempty"` // of a connection whose sends outlive it
+	Steal, Resumes                            bool
+	StopsAtLimit                              bool
+	Drainer                                   bool // the Outlet is a Drainer
+	Aborter                                   bool // the Outlet is an Aborter
+	MaxConsumers, MaxProducers                int
+}
+
+// A SavedConn is the state that an edge sends to a new master for one connection.
+type SavedConn[Spec any] struct {
+	Number       uint64
+	Login        Login
+	Weak         bool // the previous master may have closed the connection at the edge's request
+	Departing    bool // see Conn.PrepareDisconnect
+	Uninformed   bool `cbor:",omitempty"` // the edge may have missed an earlier master's report of lost backlogs
+	LastDelivery uint64
+	LastSub      uint64
+	Unwritten    int64 // bytes of deliveries that count against the connection's budget
+	Temps        []message.Destination
+	Producers    map[string]message.Destination // nil if the protocol has announced none
+	Subs         []SavedSub[Spec]
+	Will         *Will // nil if the client has none
+}
+
+// A SavedSub is the state of one subscription. Spec is the broker's description of it.
+type SavedSub[Spec any] struct {
+	Number    uint64
+	Line      uint64
+	Rank      uint64 // orders the subscriptions of all edges by age, for exclusive consumers
+	Spec      Spec   // with the current prefetch
+	Weak      bool   // the previous master may have closed the subscription at the edge's request
+	NoLocal   *bool  // the argument of the last SetNoLocal
+	Suspended int64
+	Claims    []byte // see Claim.Append
+
+	Assignments []Assignment `cbor:",omitempty"`
+}
+
+// A QueueRef identifies a stored queue by its ID, or a temporary queue by its name.
+type QueueRef struct {
+	ID   uint64 `cbor:",omitempty"`
+	Temp string `cbor:",omitempty"`
+}
+
+// An Assignment is what one queue has decided about one consumer.
+type Assignment struct {
+	Queue     QueueRef
+	Started   bool                 // see NoticeQueueStarted
+	Exclusive bool                 // see DeliveryExclusive
+	Groups    map[string][2]uint64 // the owned message groups, with Seq and Sub of the latest delivery
+}
+
+// A Claim is an unacknowledged delivery that an edge reports to a new master.
+type Claim struct {
+	Origin
+	ID    uint64
+	Count uint32
+	Dest  message.Destination // set if the mailbox is not in the store
+}
+
+// Append adds the claim to an encoded list.
+func (c *Claim) Append(b []byte) []byte {
+	b = AppendNumbers(b, c.ID, uint64(c.Flags), uint64(c.Count), c.Queue, uint64(c.Place.Lane), c.Place.Seq, c.Place.Sub, uint64(c.Identity))
+	if c.Queue == 0 {
+		b = appendText(AppendNumbers(b, uint64(c.Dest.Kind)), c.Dest.Name)
+	}
+	return b
+}
+
+// DecodeClaims reads the results of Claim.Append.
+func DecodeClaims(b []byte) (all []Claim, err error) {
+	for r := (&varint.Reader{B: b}); len(r.B) > 0; {
+		var c Claim
+		c.ID, c.Flags, c.Count, c.Queue = r.Uvarint(), DeliveryFlags(r.Uvarint()), uint32(r.Uvarint()), r.Uvarint()
+		c.Place = queue.Place{Lane: uint8(r.Uvarint()), Seq: r.Uvarint(), Sub: r.Uvarint()}
+		if c.Identity = uint32(r.Uvarint()); c.Queue == 0 {
+			c.Dest = message.Destination{Kind: message.Kind(r.Uvarint()), Name: string(r.Bytes())}
+		}
+		if r.Bad {
+			return nil, ErrBadFrame
+		}
+		if all == nil { // the claims have about the same length
+			all = make([]Claim, 0, len(b)/(len(b)-len(r.B))+1)
+		}
+		all = append(all, c)
+	}
+	return all, nil
+}

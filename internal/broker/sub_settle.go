@@ -1,0 +1,706 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker/queue"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// A Result is the client's outcome for deliveries.
+type Result uint8
+
+// The results. Received, Retrying and Kept leave the deliveries outstanding.
+const (
+	Consumed Result = iota // remove the messages permanently
+	Received               // the client will settle the deliveries later; their prefetch credit is returned now
+	Retrying               // processing failed and the client retries by itself; counts as a failed delivery
+	Kept                   // like Received, but a later Settle of a range skips the delivery; only a Settle of that delivery alone settles it
+	Unread                 // the application never saw the messages; requeue them without the redelivered flag or a count
+	Returned               // the application may have seen the messages; requeue them with the redelivered flag
+	Failed                 // requeue with one more failed delivery, or dead-letter beyond the redelivery limit
+	Rejected               // dead-letter at once, or treat as Failed if the policy has a redelivery delay
+	Poisoned               // dead-letter at once, because the client has exhausted its retries
+	Expired                // the client found the messages expired; dead-letter them
+	Tried                  // requeue with one more failed delivery; the client, not the broker, applies the redelivery limit
+)
+
+// open reports whether the deliveries stay outstanding.
+func (r Result) open() bool { return r == Received || r == Retrying || r == Kept }
+
+// An Outcome is a Result with additional details.
+type Outcome struct {
+	Result Result
+	Cause  string // recorded in the dead letter for Rejected and Poisoned, and in the trace for Skipped
+
+	// Skipped says, with Consumed, that no application saw the messages because the subscription
+	// does not apply to them. They are counted as ReasonSkipped.
+	Skipped bool
+
+	// Note is stored for the connection's client id, in the log entry that removes the messages. It requires
+	// Settle with Consumed and without a transaction. A closed connection stores no note.
+	Note string
+}
+
+// event returns the shard event for the outcome of a message in box.
+func (o *Outcome) event(box *mailbox) (eventKind, queue.Reason) {
+	switch o.Result {
+	case Received, Kept:
+		return evExtend, 0
+	case Retrying:
+		return evRetry, 0
+	case Unread:
+		return evReturn, queue.Unread
+	case Returned:
+		return evReturn, queue.Seen
+	case Failed:
+		return evReturn, queue.Failed
+	case Tried:
+		return evReturn, queue.Tried
+	case Rejected:
+		// ActiveMQ's redelivery plug-in also intercepts messages that would be dead-lettered.
+		if box.policy().RedeliveryDelay > 0 {
+			return evReturn, queue.Failed
+		}
+		return evReject, 0
+	case Poisoned:
+		return evReject, 0
+	case Expired:
+		return evExpire, 0
+	}
+	return evAck, 0
+}
+
+func (s localSub) settleRange(first, last uint64, how Outcome, tx *Tx, done func(error)) {
+	if how.Note != "" {
+		s.conn.consumeWithNote(s.Subscription, selection{first: first, last: last}, how.Note, done)
+		return
+	}
+	o := newAckOp("settle", done)
+	if s.browser == nil && how.Result.open() { // a browser's deliveries need no later settlement
+		s.notifyShards(first, last, how)
+		s.conn.submit(o)
+		return
+	}
+	s.settle(o, selection{first: first, last: last}, how, tx, nil)
+}
+
+// Fresh reports whether a delivery is outstanding and lacks the redelivered flag, which means that
+// its queue has not delivered the message before.
+func (s *Subscription) Fresh(id uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list := s.between(id, id)
+	return len(list) > 0 && !list[0].taken && !list[0].Redelivered
+}
+
+// notifyShards posts an outcome that leaves the deliveries outstanding.
+func (s *Subscription) notifyShards(first, last uint64, how Outcome) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var a ackSet
+	for _, d := range s.between(first, last) {
+		if !d.taken && d.source != nil {
+			a.add(d)
+			s.markOpen(d, how.Result)
+		}
+	}
+	a.notifyShards(how)
+}
+
+// A selection names the deliveries with IDs from first to last.
+type selection struct {
+	first, last uint64
+	only        []uint64 // if not nil, exactly these deliveries of the range, in ascending order
+}
+
+// covers reports whether a settlement applies to a delivery in the range.
+func (sel *selection) covers(d *Delivery) bool {
+	if sel.only != nil {
+		_, named := slices.BinarySearch(sel.only, d.ID)
+		return named
+	}
+	return !d.kept || sel.first == sel.last
+}
+
+// markOpen records a result that leaves d outstanding. mu is held.
+func (s *Subscription) markOpen(d *Delivery, result Result) {
+	d.counted = d.counted || result == Retrying
+	if result == Kept && !d.kept {
+		d.kept = true
+		s.kept++
+	}
+}
+
+// settle settles a range and submits o. If d is not nil, it must be outstanding.
+func (s *Subscription) settle(o *op, sel selection, how Outcome, tx *Tx, d *Delivery) {
+	a := o.ack
+	if tx != nil {
+		a = new(ackSet) // the transaction keeps the set
+	}
+	a.outcome = how
+	n, err := s.take(a, sel, tx, d)
+	switch {
+	case err != nil:
+		err.Op = o.name
+		o.err = err
+		s.conn.submit(o)
+	case tx != nil && n == 0 && s.browser == nil:
+		tx.Fail(s.notOutstandingError(o.name))
+		s.conn.submit(o)
+	case a.source == nil:
+		s.conn.submit(o)
+	case tx != nil:
+		tx.settle(o, a)
+	case how.Result != Consumed:
+		s.conn.submitReturn(o)
+	default:
+		s.consume(o)
+	}
+}
+
+// maxBatchOps limits a batch whose operations need not be atomic. The deliveries of a consumer and the entries of the bin
+// can outnumber store.Options.MaxTransactionOps. Only a test changes it.
+var maxBatchOps = 50_000
+
+// consume logs the removal of the acknowledged messages.
+func (s *Subscription) consume(o *op) {
+	if o.ack.size() > maxBatchOps {
+		s.consumeInParts(o.ack, o.ack.outcome)
+	}
+	o.applied, o.undo = ackApplied, undoAck
+	b := new(store.Batch)
+	if o.ack.remove(b) == 0 {
+		o.local = func() { o.ack.settled(o.ack.outcome, nil) }
+		s.conn.submit(o)
+		return
+	}
+	s.conn.propose(o, b)
+}
+
+// consumeInParts moves the messages of a into requests of their own. The pipeline completes a later request after them, and
+// passes it a failure of the log.
+func (s *Subscription) consumeInParts(a *ackSet, how Outcome) {
+	for entries := range slices.Chunk(a.entries, maxBatchOps) {
+		part := newAckOp("settle", nil)
+		*part.ack = ackSet{source: a.source, entries: entries, outcome: how}
+		s.consume(part)
+	}
+	for i := range a.more {
+		s.consumeInParts(&a.more[i], how)
+	}
+	a.entries, a.more = nil, nil
+}
+
+// A settlement returns its credit at once and is never blocked, so consumers could outrun the log without
+// limit. The unlogged work consists of the settled messages and the delivery counts that wait for the log.
+// Above maxUnlogged of them, dispatch pauses in each mailbox that has more than freeUnlogged.
+const (
+	maxUnlogged  = 16384
+	freeUnlogged = 32
+)
+
+func (g *txWork) countUnlogged(sign int64) {
+	for _, a := range g.acks {
+		a.countUnlogged(sign)
+	}
+}
+
+func (a *ackSet) countUnlogged(sign int64) {
+	if a.source == nil {
+		return
+	}
+	a.source.box.addUnlogged(sign * int64(len(a.entries)))
+	for i := range a.more {
+		a.more[i].countUnlogged(sign)
+	}
+}
+
+func (b *mailbox) addUnlogged(n int64) {
+	b.unlogged.Add(n)
+	b.shard.r.unlogged.Add(n)
+}
+
+// awaitsLog reports whether the unlogged work pauses the dispatch.
+func (b *mailbox) awaitsLog() bool {
+	return b.unlogged.Load() > freeUnlogged && b.shard.r.unlogged.Load() > maxUnlogged
+}
+
+func ackApplied(o *op, res store.Result) error {
+	o.ack.settled(o.ack.outcome, res.Ops)
+	return nil
+}
+
+// undoAck requeues the messages of an acknowledgement that failed.
+func undoAck(o *op) { o.ack.post(evReturn, queue.Lost) }
+
+// between returns the deliveries in pending with IDs from first to last, including taken ones. mu
+// is held.
+func (s *Subscription) between(first, last uint64) []*Delivery {
+	list := s.pending[s.head:]
+	from := 0
+	if first > 0 {
+		from = sort.Search(len(list), func(i int) bool { return list[i].ID >= first })
+	}
+	list = list[from:]
+	return list[:sort.Search(len(list), func(i int) bool { return list[i].ID > last })]
+}
+
+// take collects the selected deliveries in a, and notifies their shards. Both
+// happen under the subscription's lock, so that the shards get the outcome before they get the end
+// of the subscription. take returns the number of settled deliveries, including those that tx
+// already holds. It returns an error if d is not nil and cannot be settled.
+func (s *Subscription) take(a *ackSet, sel selection, tx *Tx, d *Delivery) (n int, err *Error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case d == nil:
+	case d.taken || s.closed:
+		return 0, &Error{Kind: KindNotFound, Detail: fmt.Sprintf("the message is not outstanding on the subscription to %s", s.spec.Destination)}
+	case d.tx != nil && d.tx != tx:
+		return 0, &Error{Kind: KindInUse, Detail: "another open transaction has acknowledged the message"}
+	}
+	if s.browser != nil {
+		tx = nil // a browser consumes nothing
+	}
+	if tx != nil && sel.first == 0 {
+		if s.upTo.tx == tx {
+			sel.first = s.upTo.id + 1 // the transaction already holds the earlier deliveries
+		}
+		if sel.last < sel.first {
+			return 1, nil
+		}
+		s.upTo.tx, s.upTo.id = tx, sel.last
+	}
+	for _, d := range s.between(sel.first, sel.last) {
+		switch {
+		case d.taken || d.tx != nil && d.tx != tx, !sel.covers(d):
+			continue
+		case d.kept:
+			d.kept = false
+			s.kept--
+		}
+		switch {
+		case d.tx != nil: // an earlier range has added it to the transaction
+		case tx != nil:
+			d.tx = tx
+			s.staged++
+			a.held = append(a.held, d)
+			a.add(d)
+		default:
+			d.taken = true
+			s.taken++
+			s.countUnacked(-d.cost())
+			if d.source != nil {
+				a.add(d)
+			} else if s.browser == nil { // a delivery on an edge has no source
+				a.held = append(a.held, d)
+			}
+		}
+		n++
+	}
+	s.acks += uint64(n)
+	s.trim()
+	switch {
+	case s.browser != nil:
+		credit := n // capturing the result would allocate it for every acknowledgement
+		s.browser.post(func() { s.browser.grant(credit) })
+	case tx != nil:
+		a.post(evAck, 0)
+	default:
+		a.notifyShards(a.outcome)
+	}
+	return n, nil
+}
+
+// release detaches deliveries from a transaction that has ended. If settled is true, they are no
+// longer outstanding.
+func (s *Subscription) release(a *ackSet, settled bool) {
+	s.reportReleased(a.held, settled)
+	if closed := s.unstage(a.held, settled); closed {
+		s.conn.r.orphanAcks.remove(a.held)
+	}
+}
+
+// unstage is the part of release that changes the list of deliveries.
+func (s *Subscription) unstage(held []*Delivery, settled bool) (closed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(held) > 0 && (!settled || s.upTo.tx == held[0].tx) { // another transaction may have skipped these deliveries
+		s.upTo.tx = nil
+	}
+	for _, d := range held {
+		d.tx = nil
+		if s.closed {
+			continue
+		}
+		s.staged--
+		if settled {
+			d.taken = true
+			s.taken++
+			s.countUnacked(-d.cost())
+		}
+	}
+	s.trim()
+	return s.closed
+}
+
+// trim removes the taken deliveries from pending.
+func (s *Subscription) trim() {
+	for s.head < len(s.pending) && s.pending[s.head].taken {
+		s.pending[s.head] = nil
+		s.head++
+		s.taken--
+	}
+	live := len(s.pending) - s.head
+	switch {
+	case live == 0:
+		s.pending, s.head = s.pending[:0], 0
+	case s.head > 64 && s.head > live:
+		n := copy(s.pending, s.pending[s.head:])
+		clear(s.pending[n:])
+		s.pending, s.head = s.pending[:n], 0
+	case s.taken > 64 && s.taken > live/2:
+		n := 0
+		for _, d := range s.pending[s.head:] {
+			if !d.taken {
+				s.pending[n] = d
+				n++
+			}
+		}
+		clear(s.pending[n:])
+		s.pending, s.head, s.taken = s.pending[:n], 0, 0
+	}
+}
+
+// Outstanding returns the number of unacknowledged deliveries. It excludes deliveries that are
+// acknowledged in an open transaction.
+func (s *Subscription) Outstanding() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.pending) - s.head - s.taken - s.staged
+}
+
+// An ackSet holds deliveries of one subscription that are settled together, grouped by source.
+type ackSet struct {
+	source  *source // nil if the set is empty
+	entries []*queue.Entry
+	one     [1]*queue.Entry
+	more    []ackSet     // deliveries from other sources
+	topics  []*counters  // Delivery.topic of the deliveries from all sources
+	topic   [1]*counters // saves an allocation, like one
+	outcome Outcome
+	held    []*Delivery // deliveries that a transaction holds until it ends; on an edge, all deliveries of the set
+}
+
+func (s localSub) settleThrough(op string, first uint64, d *Delivery, how Outcome, tx *Tx, done func(error)) {
+	s.settle(newAckOp(op, done), selection{first: first, last: d.ID}, how, tx, d)
+}
+
+func (s localSub) refuse(op string, err error, done func(error)) {
+	s.conn.submit(failedOp(op, done, err))
+}
+
+// notOutstandingError returns the error for a delivery that is not outstanding.
+func (s *Subscription) notOutstandingError(op string) error {
+	return errorf(KindNotFound, op, "the message is not outstanding on the subscription to %s", s.spec.Destination)
+}
+
+// add adds one message to the set.
+func (a *ackSet) add(d *Delivery) {
+	l, e := d.source, d.entry
+	if d.topic != nil {
+		if a.topics == nil {
+			a.topics = a.topic[:0]
+		}
+		a.topics = append(a.topics, d.topic)
+	}
+	if a.source == nil {
+		a.source, a.entries = l, a.one[:0]
+	}
+	if a.source == l {
+		a.entries = append(a.entries, e)
+		return
+	}
+	for i := range a.more {
+		if m := &a.more[i]; m.source == l {
+			m.entries = append(m.entries, e)
+			return
+		}
+	}
+	a.more = append(a.more, ackSet{source: l, entries: []*queue.Entry{e}})
+}
+
+// size returns the number of messages from all sources.
+func (a *ackSet) size() int {
+	n := len(a.entries)
+	for i := range a.more {
+		n += len(a.more[i].entries)
+	}
+	return n
+}
+
+// remove adds the removal of the stored messages to a batch, and returns their number.
+func (a *ackSet) remove(b *store.Batch) int {
+	n := 0
+	for _, e := range a.entries {
+		if !e.Volatile {
+			x := a.exit(a.outcome, e)
+			x.log(b)
+			n++
+		}
+	}
+	for i := range a.more {
+		n += a.more[i].remove(b)
+	}
+	return n
+}
+
+// exit returns the exit of one of the consumed messages.
+func (a *ackSet) exit(how Outcome, e *queue.Entry) exit {
+	x := exit{box: a.source.box, reason: ReasonAcknowledged, entry: e, actor: a.source.sub.conn.label}
+	if how.Skipped {
+		x.reason, x.cause = ReasonSkipped, how.Cause
+	}
+	return x
+}
+
+// settled counts the consumed messages and notifies their shards. outs begins with the outcomes of
+// the operations that remove added. settled returns the remaining outcomes.
+func (a *ackSet) settled(how Outcome, outs []store.Outcome) []store.Outcome {
+	x := a.exit(how, nil)
+	x.at = a.source.box.shard.r.now()
+	for _, e := range a.entries {
+		if !e.Volatile && len(outs) > 0 {
+			x.entry = e
+			x.applied(&outs[0])
+			outs = outs[1:]
+		}
+	}
+	n := uint64(len(a.entries))
+	l := a.source
+	l.box.stats.dequeued.Add(n)
+	l.sub.conn.stats.dequeued.Add(n)
+	l.sub.dequeued.Add(n)
+	if l.sub.spec.Via != "" {
+		l.box.stats.forwarded.Add(n)
+	}
+	l.sub.lastAck.Store(x.at)
+	for _, c := range a.topics {
+		c.dequeued.Add(1)
+		c.left.Add(1)
+		if l.sub.spec.Via != "" {
+			c.forwarded.Add(1)
+		}
+	}
+	l.box.shard.inbox.post(event{kind: evSettle, box: l.box, entries: a.entries, reason: x.reason, note: x.cause, from: l.sub.conn})
+	for i := range a.more {
+		outs = a.more[i].settled(how, outs)
+	}
+	return outs
+}
+
+// notifyShards posts the outcome of the messages to their shards.
+func (a *ackSet) notifyShards(how Outcome) {
+	if a.source == nil {
+		return
+	}
+	kind, why := how.event(a.source.box)
+	a.source.box.shard.inbox.post(event{kind: kind, box: a.source.box, consumer: a.source.consumer, entries: a.entries, why: why, note: how.Cause})
+	for i := range a.more {
+		a.more[i].notifyShards(how)
+	}
+}
+
+// post posts one event for the messages of each source.
+func (a *ackSet) post(kind eventKind, why queue.Reason) {
+	if a.source == nil {
+		return
+	}
+	a.source.box.shard.inbox.post(event{kind: kind, box: a.source.box, consumer: a.source.consumer, entries: a.entries, why: why})
+	for i := range a.more {
+		a.more[i].post(kind, why)
+	}
+}
+
+// delayPrefix starts the key of a redelivery delay record.
+//
+// A message that waits for a delayed redelivery stays pending at its position in its queue. Its
+// number of attempts and the end of the delay are a record of the queueState, with the key
+// "m<lane>/<seq>" and the value "<attempts>/<milliseconds since 1970>". The record exists from the
+// first delay until the message leaves the queue.
+const delayPrefix = "m"
+
+func delayKey(p queue.Place) string {
+	return delayPrefix + strconv.Itoa(int(p.Lane)) + "/" + strconv.FormatUint(p.Seq, 10)
+}
+
+// parsePair decodes "<a>/<b>".
+func parsePair(s string, firstBits int) (a, b uint64, ok bool) {
+	first, second, _ := strings.Cut(s, "/")
+	a, errA := strconv.ParseUint(first, 10, firstBits)
+	b, errB := strconv.ParseUint(second, 10, 63)
+	return a, b, errA == nil && errB == nil
+}
+
+// recordDelays stores the redelivery delays that the machine's current effects request. It logs the
+// delivery counts first, because the client's confirmation waits only for the delay record, and
+// restoreDelay ignores the record of a message that has no count.
+func (s *shard) recordDelays(box *mailbox) {
+	s.flushCounts()
+	for i := range s.effects {
+		if f := &s.effects[i]; f.Action == queue.Delay {
+			s.r.retained.state.set(box.id, delayKey(f.Entry.Place), fmt.Sprintf("%d/%d", f.Entry.Attempts, s.r.now()+int64(f.N)))
+		}
+	}
+}
+
+// forgetDelay deletes the record of a message that has left its queue.
+func (b *mailbox) forgetDelay(e *queue.Entry) {
+	if (e.Attempts > 0 || e.Count > 0) && !e.Volatile { // without a delay in the policy, restoreDelay sets no attempts
+		b.shard.r.retained.state.set(b.id, delayKey(e.Place), "")
+	}
+}
+
+// restoreDelay applies the stored record to a message that was read from the store. The loader calls it.
+func (b *mailbox) restoreDelay(e *queue.Entry) {
+	r := b.shard.r
+	if e.Count == 0 || b.policy().RedeliveryDelay <= 0 {
+		return
+	}
+	attempts, due, ok := parsePair(r.retained.state.get(b.id, delayKey(e.Place)), 32)
+	if !ok {
+		return
+	}
+	e.Attempts = uint32(attempts)
+	// Cap the remaining delay, because the clock of the previous master may have been ahead, or the
+	// policy may have changed.
+	now := r.now()
+	if until := min(int64(due), now+b.policy().redeliveryDelay(e.Attempts)); until > now {
+		e.DelayUntil(until)
+	}
+}
+
+// redeliveryDelay returns the delay before the n-th redelivery in milliseconds.
+func (p *Policy) redeliveryDelay(n uint32) int64 {
+	l := queue.Limits{
+		RedeliveryDelay: p.RedeliveryDelay.Milliseconds(), NextRedeliveryDelay: p.NextRedeliveryDelay.Milliseconds(),
+		RedeliveryBackOff: p.RedeliveryBackOff, MaxRedeliveryDelay: p.MaxRedeliveryDelay.Milliseconds(),
+	}
+	return l.Delay(n)
+}
+
+// pruneDelays deletes the delay, pin and rejection records of messages that are no longer in their queue. Such
+// records remain after a master of an earlier version, which does not maintain them.
+func (r *master) pruneDelays() {
+	if !r.retained.state.awaitLoaded() {
+		return
+	}
+	list := r.retained.state.list
+	for _, rec := range slices.Concat(list(delayPrefix), list(pinPrefix), list(rejectedPrefix)) {
+		if r.ctx.Err() != nil {
+			return
+		}
+		lane, seq, ok := parsePair(rec.key[1:], 8)
+		if !ok || seq == 0 {
+			continue
+		}
+		at := queue.Place{Lane: uint8(lane), Seq: seq}
+		list, err := r.cfg.Store.Load(rec.queue, posBefore(at), 1, 1)
+		if err == nil && (len(list) == 0 || list[0].Pos != storePos(at)) {
+			r.retained.state.set(rec.queue, rec.key, "")
+		}
+	}
+}
+
+// deadLetterTimeout limits how long a confirmation waits for a dead letter queue that cannot be
+// created, because the later requests of the connection wait too.
+const deadLetterTimeout = 5 * time.Second
+
+// submitReturn submits a request that has returned messages to their queues. The client's
+// confirmation waits until the resulting dead letters and redelivery delays are in the log. The
+// confirmation of Unread follows the deliveries that the queues have made before the return.
+func (c *localConn) submitReturn(o *op) {
+	if result := o.ack.outcome.Result; result == Returned || result == Tried {
+		c.submit(o)
+		return
+	}
+	sets, r := append([]ackSet{*o.ack}, o.ack.more...), c.r
+	o.c, o.applied = c, ignoreOutcome
+	c.pipe.add(o)
+	r.handover.removals.Add(1) // the export must include the non-persistent sends that wait behind o
+	moving, moved := context.WithTimeout(r.ctx, deadLetterTimeout)
+	var left atomic.Int32
+	left.Store(int32(len(sets)))
+	step := func() {
+		if left.Add(-1) == 0 {
+			moved()
+		}
+	}
+	delays := false
+	for _, a := range sets {
+		box := a.source.box
+		delays = delays || o.ack.outcome.Result != Unread && box.id != 0 && box.policy().RedeliveryDelay > 0
+		box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+			defer step()
+			if box.machine == nil {
+				return
+			}
+			box.shard.perform(box)
+			for _, e := range a.entries {
+				if then, ok := box.dying[e]; ok && then == nil {
+					left.Add(1)
+					box.dying[e] = step
+				}
+			}
+		}})
+	}
+	finish := func(err error) {
+		o.outcome(store.Result{}, err)
+		r.handover.endRemoval()
+	}
+	context.AfterFunc(moving, func() {
+		switch {
+		case r.ctx.Err() != nil:
+			finish(store.ErrUnknown)
+		case delays:
+			r.retained.state.whenLogged(finish)
+		default:
+			finish(nil)
+		}
+	})
+}
+
+// moveEnded records that a dead letter has left the mailbox, or stays there. The shard calls it.
+func (b *mailbox) moveEnded(e *queue.Entry) {
+	if !e.Volatile {
+		b.shard.r.retained.state.set(b.id, rejectedKey(e.Place), "")
+	}
+	b.endRead(e)
+	then, dying := b.dying[e]
+	if dying && e.Volatile {
+		b.dyingBytes -= e.Size
+	}
+	if delete(b.dying, e); len(b.dying) == 0 {
+		b.dying, b.dyingBytes = nil, 0
+	}
+	if then != nil {
+		then()
+	}
+}
+
+// withDelay returns m with the properties that ActiveMQ's redelivery plugin sets, if e was delayed.
+func (b *mailbox) withDelay(m *message.Message, e *queue.Entry) *message.Message {
+	if e.Attempts == 0 {
+		return m
+	}
+	return m.With("redeliveryDelay", b.policy().redeliveryDelay(e.Attempts)).With(propJob, m.JMSMessageID())
+}

@@ -1,0 +1,146 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/api"
+)
+
+// Management commands use the JSON API, as the web console does. A program can therefore perform
+// the same operations over HTTP.
+
+// api sends a request to the master's JSON API. It escapes the segments of path.
+func (s *sockets) api(ctx context.Context, method string, path []string, query url.Values, in, out any) error {
+	escaped := make([]string, len(path))
+	for i, p := range path {
+		if escaped[i] = url.PathEscape(p); strings.Trim(p, ".") == "" { // unescaped, "." and ".." would be resolved as path elements
+			escaped[i] = strings.ReplaceAll(p, ".", "%2E")
+		}
+	}
+	to := "/api/v1/" + strings.Join(escaped, "/")
+	if len(query) > 0 {
+		to += "?" + query.Encode()
+	}
+	return s.onMaster(ctx, func(m *console.Client) error { return m.Ask(ctx, method, to, in, out) })
+}
+
+// listAll fetches all items of an API list. The first element of search, if any, filters the list. key identifies an item.
+func listAll[T any](ctx context.Context, s *sockets, resource string, search []string, key func(T) string) ([]T, error) {
+	query := url.Values{"limit": {"1000"}}
+	if len(search) > 0 {
+		_, name := splitName(search[0])
+		query.Set("search", name)
+	}
+	return joinPages(key, func(offset int) (page api.List[T], err error) {
+		query.Set("offset", strconv.Itoa(offset))
+		err = s.api(ctx, http.MethodGet, []string{resource}, query, nil, &page)
+		return page, err
+	})
+}
+
+// joinPages fetches a list whose items can come and go meanwhile. Each page must begin with a known item, or removals
+// may have shifted others before its offset.
+func joinPages[T any](key func(T) string, fetch func(offset int) (api.List[T], error)) ([]T, error) {
+	const stepBack = 100
+	all, known := []T{}, map[string]bool{}
+	for offset := 0; ; {
+		page, err := fetch(offset)
+		if err != nil {
+			return nil, err
+		}
+		if offset > 0 && (len(page.Items) == 0 || !known[key(page.Items[0])]) {
+			offset = max(offset-stepBack, 0)
+			continue
+		}
+		added := slices.DeleteFunc(slices.Clone(page.Items), func(item T) bool { return known[key(item)] })
+		for _, item := range added {
+			known[key(item)] = true
+		}
+		if all = append(all, added...); len(page.Items) <= 1 || offset+len(page.Items) >= page.Total {
+			return all, nil
+		}
+		offset += len(page.Items) - 1
+	}
+}
+
+func destinationName(d api.Destination) string { return d.Name }
+
+// A listing is a command that prints a table or JSON, either once or repeatedly with --watch.
+type listing struct {
+	*sockets
+	json  bool
+	watch time.Duration
+}
+
+func listingOf(c *cobra.Command) *listing {
+	l := &listing{sockets: socketsOf(c)}
+	c.Flags().BoolVar(&l.json, "json", false, "print the result as JSON")
+	periodVar(c.Flags(), &l.watch, "watch", 0, "refresh at this interval until Ctrl-C")
+	c.Flags().Lookup("watch").NoOptDefVal = "2s"
+	return l
+}
+
+// show calls fetch and prints the result as JSON or as a table. With --watch, only an error of the
+// first call is fatal, so the command keeps running during a failover.
+func (l *listing) show(c *cobra.Command, fetch func() (v any, table func(io.Writer) error, err error)) error {
+	out := c.OutOrStdout()
+	for first := true; ; first = false {
+		v, table, err := fetch()
+		if err != nil && first {
+			return err
+		}
+		if l.watch > 0 && bool(paintFor(out)) {
+			fmt.Fprint(out, "\x1b[H\x1b[2J")
+		}
+		switch {
+		case c.Context().Err() != nil:
+			return nil
+		case err != nil:
+			_, err = fmt.Fprintln(c.ErrOrStderr(), printable(err.Error()))
+		case l.json:
+			err = printJSON(out, v)
+		default:
+			err = table(out)
+		}
+		if err != nil || l.watch <= 0 {
+			return err
+		}
+		if timing.Sleep(c.Context(), l.watch) != nil {
+			return nil
+		}
+	}
+}
+
+// createCommand returns the command that creates a queue or a topic.
+func createCommand(kind string) *cobra.Command {
+	c := &cobra.Command{Use: "create NAME", Short: "Create a " + kind, Args: cobra.ExactArgs(1)}
+	s := socketsOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := nameOf(kind, args[0])
+		if err != nil {
+			return err
+		}
+		if err := s.api(c.Context(), http.MethodPost, []string{kind + "s"}, nil, map[string]string{"name": name}, nil); err != nil {
+			return err
+		}
+		return printResult(c, "%s://%s exists now", kind, name)
+	}
+	return c
+}
+
+func printResult(c *cobra.Command, format string, args ...any) error {
+	_, err := fmt.Fprintln(c.OutOrStdout(), printable(fmt.Sprintf(format, args...)))
+	return err
+}

@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/api"
+)
+
+const balanceHelp = `Shows the message balance: enqueued = pending + the sum of all exits by reason.
+The counts start when a node becomes master. They are not read at one instant, so
+"unaccounted" may differ from 0 for a moment while messages move.`
+
+// showCommand returns the command that shows the balance of a queue or a topic.
+func showCommand(kind string) *cobra.Command {
+	c := &cobra.Command{Use: "show NAME", Short: "Show the message balance of a " + kind, Long: balanceHelp, Args: cobra.ExactArgs(1)}
+	l := listingOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := nameOf(kind, args[0])
+		if err != nil {
+			return err
+		}
+		return l.show(c, func() (any, func(io.Writer) error, error) {
+			var d api.Destination
+			err := l.api(c.Context(), http.MethodGet, []string{kind + "s", name}, nil, nil, &d)
+			return d, func(out io.Writer) error { return printBalance(out, d.Balance) }, err
+		})
+	}
+	return c
+}
+
+func subscriptionShowCommand() *cobra.Command {
+	c := &cobra.Command{Use: "show CLIENT NAME", Short: "Show the message balance of a durable subscription", Long: balanceHelp, Args: cobra.ExactArgs(2)}
+	l := listingOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return l.show(c, func() (any, func(io.Writer) error, error) {
+			var s api.Subscription
+			err := l.api(c.Context(), http.MethodGet, []string{"subscription"}, url.Values{"client": {args[0]}, "name": {args[1]}}, nil, &s)
+			return s, func(out io.Writer) error { return printBalance(out, s.Balance) }, err
+		})
+	}
+	return c
+}
+
+func printBalance(out io.Writer, b *console.Balance) error {
+	if b == nil {
+		return errors.New("the master runs an earlier version, which has no message balance")
+	}
+	rows := [][]string{
+		{"enqueued", count(b.Enqueued), fmt.Sprintf("Includes %d that were pending at the last change of master.", b.Recovered)},
+		{"pending", count(b.Pending), "Waiting for a consumer or for an acknowledgement."},
+	}
+	rows = append(rows, reasonRows("exit: ", b.Exits)...)
+	rows = append(rows, []string{"unaccounted", strconv.FormatInt(b.Unaccounted, 10), "Enqueued minus pending and all exits. It is 0 while no message moves."})
+	rows = append(rows, reasonRows("not enqueued: ", b.NotEnqueued)...)
+	return printTable(out, []string{"BALANCE", "MESSAGES", "MEANING"}, rows, nil)
+}
+
+// reasonRows returns a row for each reason, including reasons that only a later version knows.
+func reasonRows(prefix string, counts map[string]uint64) (rows [][]string) {
+	descriptions := map[string]string{}
+	for r := range broker.Reasons() {
+		descriptions[r.String()] = r.Description()
+	}
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		rows = append(rows, []string{prefix + name, count(counts[name]), descriptions[name]})
+	}
+	return rows
+}
+
+// unusualCounts formats the counts of all message outcomes except "acknowledged" for a table row,
+// such as "purged=3 rejected=1".
+func unusualCounts(b *console.Balance) string {
+	if b == nil {
+		return ""
+	}
+	var parts []string
+	for _, counts := range []map[string]uint64{b.Exits, b.NotEnqueued} {
+		for _, name := range slices.Sorted(maps.Keys(counts)) {
+			if name != broker.ReasonAcknowledged.String() {
+				parts = append(parts, name+"="+count(counts[name]))
+			}
+		}
+	}
+	return joined(" ", parts...)
+}
+
+// printWithCounts prints a table whose last column holds the result of unusualCounts. It omits that
+// column if it is empty in every row.
+func printWithCounts(out io.Writer, headings []string, rows [][]string) error {
+	last := len(headings)
+	if slices.ContainsFunc(rows, func(row []string) bool { return row[last] != "" }) {
+		return printTable(out, append(headings, "OTHER OUTCOMES"), rows, nil)
+	}
+	for i := range rows {
+		rows[i] = rows[i][:last]
+	}
+	return printTable(out, headings, rows, nil)
+}

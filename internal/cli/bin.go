@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/console/api"
+)
+
+func binCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "bin", Short: "Restore messages that were purged, removed or deleted",
+		Long: `The bin is a recycle bin for messages that an operator purges, removes or deletes. It keeps
+them for 24 hours, or for the time set in binTime. It drops them earlier if the disk space
+is needed. Messages that applications have consumed are not kept in the bin.
+
+A command is refused if the bin cannot keep its messages. With --force, it destroys them.`,
+	}
+	c.AddCommand(binListCommand(), binRestoreCommand(), binDeleteCommand())
+	return c
+}
+
+func binListCommand() *cobra.Command {
+	c := &cobra.Command{Use: "list [TEXT]", Short: "List the entries of the bin, newest first; TEXT filters by name", Args: cobra.MaximumNArgs(1)}
+	l := listingOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return l.show(c, func() (any, func(io.Writer) error, error) {
+			all, err := listAll(c.Context(), l.sockets, "bin", args, func(d api.Discard) string { return d.ID })
+			return all, func(out io.Writer) error {
+				var rows [][]string
+				for _, d := range all {
+					from := d.Destination
+					if d.Subscription != "" {
+						from += fmt.Sprintf(" (%s of %s)", d.Subscription, d.Client)
+					}
+					rows = append(rows, []string{d.ID, from, d.How, d.At.Local().Format(time.DateTime), cmp.Or(d.User, "-"), count(d.Messages), size(int64(d.Bytes)), time.Until(d.Until).Round(time.Minute).String()})
+				}
+				return printTable(out, []string{"ID", "DESTINATION", "OPERATION", "TIME", "USER", "MESSAGES", "SIZE", "EXPIRES IN"}, rows, nil)
+			}, err
+		})
+	}
+	return c
+}
+
+func binRestoreCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "restore ID", Short: "Restore the messages of a bin entry to their original destination", Args: cobra.ExactArgs(1),
+		Long: `Restores the entry that 'quorate bin list' shows as ID. The messages are added after those
+that are in the queue now. A deleted queue is created again. An interrupted restore can be
+repeated and creates no duplicates. A restored scheduled message gets a new job id.`,
+	}
+	s := reviewOf(c, false)
+	c.Flags().BoolVar(&s.force, "force", false, "also restore expired messages that the policy discards, or a queue whose MQTT session has changed or ended")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var done api.Change
+		return s.run(c, http.MethodPost, []string{"bin", args[0], "restore"}, nil, nil, &done, func() error {
+			return printChange(c, done, "restored %d messages", done.Done)
+		})
+	}
+	return c
+}
+
+func binDeleteCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "delete ID", Short: "Permanently delete an entry of the bin", Args: cobra.ExactArgs(1),
+		Long: `Destroys the entry that 'quorate bin list' shows as ID. The command is refused while the entry
+is being filled or restored. If the entry has grown since a listing, the first attempt fails and
+prints the new number of messages.`,
+	}
+	s := reviewOf(c, false)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return s.run(c, http.MethodDelete, []string{"bin", args[0]}, nil, nil, nil, func() error {
+			return printResult(c, "permanently deleted %s", args[0])
+		})
+	}
+	return c
+}

@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+
+	"github.com/quorate/quorate/client"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
+)
+
+// A bodyPrinter prints message bodies, each followed by a newline.
+type bodyPrinter struct {
+	out      io.Writer
+	terminal bool
+	mu       sync.Mutex
+}
+
+// write prints one body. It returns an error unless the whole body was written. On a terminal,
+// control characters are escaped.
+func (b *bodyPrinter) write(body []byte) error {
+	text := string(body)
+	if b.terminal {
+		lines := strings.Split(text, "\n")
+		for i, l := range lines {
+			lines[i] = printable(l)
+		}
+		text = strings.Join(lines, "\n")
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if _, err := io.WriteString(b.out, text+"\n"); err != nil {
+		return fmt.Errorf("cannot print a message, so it stays in its queue: %w", err)
+	}
+	return nil
+}
+
+// markText selects STOMP's default conversion. The broker repeats the header on text messages.
+var markText = frame.Header{Name: "transformation", Value: "jms-byte"}
+
+// hasBody distinguishes text and bytes, which may be empty, from a map, stream or object that the client cannot receive.
+func hasBody(d *client.Delivery) bool {
+	return d.Body != nil || d.Header("content-length") == "0" || d.Header(markText.Name) == markText.Value
+}

@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/console"
+)
+
+// Exit statuses that several commands share.
+const (
+	exitUnknown     exit = 4   // a check found no fault, but could not check everything
+	exitInterrupted exit = 130 // Ctrl-C
+)
+
+// clusterExitStatus returns exit status 1 if the cluster is not serving. If complete is true, it
+// also returns 1 if the cluster has less than its full redundancy.
+func clusterExitStatus(st console.Status, complete bool) error {
+	serves := st.Master != "" && (st.Master != st.Node || st.Ready)
+	if st.Site != nil {
+		serves = st.Ready
+	}
+	if !serves || complete && len(incompleteReasons(st)) > 0 {
+		return exit(1)
+	}
+	return nil
+}
+
+// incompleteReasons returns the reasons why a node's status does not prove that the cluster is
+// complete.
+func incompleteReasons(st console.Status) (reasons []string) {
+	if st.Site != nil {
+		if st.Site.Unknown || st.Site.Behind > 0 {
+			return []string{"the primary site has not confirmed that this node has all its log entries"}
+		}
+		return nil
+	}
+	switch {
+	case len(st.Members) == 0 || st.Node != "" && !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Seat == st.Node }):
+		reasons = append(reasons, st.Node+" is not a member")
+	case st.Node != "" && !st.Ready:
+		reasons = append(reasons, st.Node+" is not ready")
+	}
+	for _, note := range st.Notes { // release 0.3 uses the same words
+		if strings.Contains(note, " has the store of another cluster") {
+			reasons = append(reasons, "nodes of another cluster are running")
+			break
+		}
+	}
+	return append(reasons, unhealthyMembers(st)...)
+}
+
+// unhealthyMembers describes each configured node that could not take over as master.
+func unhealthyMembers(st console.Status) (reasons []string) {
+	const maxLag = 2 * time.Second
+	if st.Integrity.Differs() {
+		reasons = append(reasons, "the replicas differ")
+	}
+	if st.Replicas < st.ConfiguredReplicas {
+		reasons = append(reasons, fmt.Sprintf("%d of %d configured nodes are members", st.Replicas, st.ConfiguredReplicas))
+	}
+	for _, m := range st.Members {
+		switch {
+		case m.Vacant:
+			reasons = append(reasons, "a member position is vacant")
+		case m.Diverged:
+			reasons = append(reasons, m.Seat+" has diverged")
+		case !m.Up:
+			reasons = append(reasons, m.Seat+" is missing")
+		case m.Damaged:
+			reasons = append(reasons, m.Seat+" has damaged data")
+		case m.Learning, m.Late > timing.Timeout(maxLag).Milliseconds():
+			reasons = append(reasons, m.Seat+" is catching up")
+		case m.Unfit != "":
+			reasons = append(reasons, m.Seat+" cannot be master: "+m.Unfit)
+		}
+	}
+	return reasons
+}
+
+// failIfSkipped returns exit status 1 if an operation skipped messages. The caller has already
+// printed the counts. printed is the error from printing them, and takes precedence.
+func failIfSkipped(printed error, skipped int) error {
+	if printed == nil && skipped > 0 {
+		return exit(1)
+	}
+	return printed
+}

@@ -1,0 +1,258 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/console/api"
+	"github.com/quorate/quorate/internal/message/wildcard"
+)
+
+func messageCommand() *cobra.Command {
+	c := &cobra.Command{Use: "message", Short: "List, trace, send, move, copy, remove or retry messages"}
+	c.AddCommand(
+		messageListCommand(),
+		messageTraceCommand(),
+		messageSendCommand(),
+		messageOperation("move", "Move messages from a queue to another destination"),
+		messageOperation("copy", "Copy messages from a queue to another destination"),
+		messageOperation("remove", "Remove messages from a queue"),
+		messageOperation("retry", "Move messages from a dead letter queue back to their original destinations"),
+	)
+	completeNames(c, "queues")
+	return c
+}
+
+func messageListCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "list QUEUE", Short: "List or search the messages of queues without consuming them", Args: cobra.ExactArgs(1),
+		Long: `Lists the messages of a queue in order, without consuming them. QUEUE can be a pattern with
+ActiveMQ's wildcards: 'orders.*' searches some queues, and '>' all of them. With --json, the
+output includes all headers, properties and bodies.`,
+	}
+	return listMessages(c, func(args []string, query url.Values) ([]string, error) {
+		name, err := nameOf("queue", args[0])
+		if wildcard.IsPattern(name) || query.Get("correlationId") != "" { // the other route of an earlier version ignores correlationId
+			query.Set("queues", name)
+			return []string{"messages"}, err
+		}
+		return []string{"queues", name, "messages"}, err
+	})
+}
+
+// listMessages completes c as a command that lists messages. route returns the path of the request, and
+// adds to its query.
+func listMessages(c *cobra.Command, route func(args []string, query url.Values) ([]string, error)) *cobra.Command {
+	l := listingOf(c)
+	selector := c.Flags().String("selector", "", "list only messages that match this selector, such as \"JMSPriority > 4\"")
+	correlation := c.Flags().String("correlation-id", "", "list only messages with this JMSCorrelationID")
+	text := c.Flags().String("text", "", "list only messages whose body contains this text")
+	limit := c.Flags().Int("count", 100, "maximum number of messages to list; 0 lists all")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		query := url.Values{"selector": {*selector}, "correlationId": {*correlation}, "text": {*text}}
+		path, err := route(args, query)
+		if err != nil {
+			return err
+		}
+		return l.show(c, func() (any, func(io.Writer) error, error) {
+			all, err := l.messages(c, path, maps.Clone(query), *limit)
+			if err == nil && l.json {
+				l.completeBodies(c, path, query, all)
+			}
+			return all, func(out io.Writer) error { return printMessages(out, all) }, err
+		})
+	}
+	return c
+}
+
+// messages fetches messages page by page. The argument most limits their number; 0 means no limit.
+func (s *sockets) messages(c *cobra.Command, path []string, query url.Values, most int) ([]api.Message, error) {
+	const page = 1000
+	all := []api.Message{}
+	for {
+		limit := page
+		if most > 0 {
+			limit = min(page, most-len(all))
+		}
+		query.Set("limit", strconv.Itoa(limit))
+		var part api.Messages
+		if err := s.api(c.Context(), http.MethodGet, path, query, nil, &part); err != nil {
+			return nil, err
+		}
+		if all = append(all, part.Items...); part.Next == "" {
+			return all, nil
+		}
+		if most > 0 && len(all) >= most {
+			noteTruncated(c, most)
+			return all, nil
+		}
+		query.Set("after", part.Next)
+	}
+}
+
+// completeBodies fetches the bodies that a list has cut. A message that has left its queue keeps the cut body.
+func (s *sockets) completeBodies(c *cobra.Command, list []string, query url.Values, all []api.Message) {
+	subscription := url.Values{"client": query["client"], "name": query["name"]}
+	for i := range all {
+		m := &all[i]
+		if !m.Body.Cut {
+			continue
+		}
+		if query.Has("queues") {
+			list = []string{"queues", m.Queue, "messages"}
+		}
+		var whole api.Message
+		err := s.api(c.Context(), http.MethodGet, append(slices.Clip(list), m.Place), subscription, nil, &whole)
+		if err == nil && whole.ID != m.ID {
+			err = errors.New("the message has left its place")
+		}
+		if err != nil {
+			fmt.Fprintln(c.ErrOrStderr(), printable(fmt.Sprintf("quorate: the body of %s is cut: %v", m.ID, err)))
+			continue
+		}
+		m.Body = whole.Body
+	}
+}
+
+// noteTruncated prints to standard error that --count has cut a list short.
+func noteTruncated(c *cobra.Command, shown int) {
+	fmt.Fprintf(c.ErrOrStderr(), "quorate: the list stops after %d entries; --count 0 lists all\n", shown)
+}
+
+// printMessages prints a table. Only a search shows the queue, and only a list with dead letters shows origins and causes.
+func printMessages(out io.Writer, all []api.Message) error {
+	headings := []string{"QUEUE", "MESSAGE", "SENT", "SIZE", "FAILED DELIVERIES", "CONSUMER", "BODY", "ORIGIN", "CAUSE"}
+	first, end := 1, len(headings)-2
+	var rows [][]string
+	for i := range all {
+		m := &all[i]
+		sent, origin := "-", ""
+		if m.Sent != nil {
+			sent = m.Sent.Local().Format(time.DateTime)
+		}
+		if m.Queue != "" {
+			first = 0
+		}
+		cause, dead := m.Properties["dlqDeliveryFailureCause"].(string)
+		if dead {
+			origin, end = m.Original, len(headings)
+		}
+		rows = append(rows, []string{m.Queue, m.ID, sent, size(int64(m.Size)), strconv.Itoa(m.Failures), m.Consumer,
+			cmp.Or(shortText(m.Body.Text), m.Body.Kind), origin, shortText(strings.TrimPrefix(cause, "java.lang.Throwable: "))})
+	}
+	for i, row := range rows {
+		rows[i] = row[first:end]
+	}
+	return printTable(out, headings[first:end], rows, nil)
+}
+
+// shortText cuts a text to the width of a column.
+func shortText(text string) string {
+	const longest = 60
+	if runes := []rune(text); len(runes) > longest {
+		return string(runes[:longest]) + "…"
+	}
+	return text
+}
+
+func messageSendCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "send DESTINATION [TEXT]", Short: "Send one message", Args: cobra.RangeArgs(1, 2),
+		Long: "Sends one persistent message. DESTINATION is queue://NAME, topic://NAME, or the name of a queue.\nIf TEXT is omitted, the body is read from standard input. A body that is not UTF-8 is sent as bytes.",
+	}
+	s := socketsOf(c)
+	properties := c.Flags().StringArray("property", nil, "message property as name=value; may be repeated")
+	correlation := c.Flags().String("correlation-id", "", "JMSCorrelationID of the message")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		kind, name, err := s.target(c.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		if strings.HasPrefix(kind, "temp-") {
+			return usagef("%q is a %s: expected a queue or a topic", args[0], kind)
+		}
+		m := api.NewMessage{CorrelationID: *correlation, Properties: map[string]any{}}
+		for _, p := range *properties {
+			n, v, ok := strings.Cut(p, "=")
+			if !ok {
+				return usageError{fmt.Errorf("--property %s: expected name=value", p)}
+			}
+			if !utf8.ValidString(p) { // JSON would replace the invalid bytes
+				return usagef("--property %q: must be UTF-8", p)
+			}
+			m.Properties[n] = v
+		}
+		if len(args) > 1 {
+			m.Text = args[1]
+		} else {
+			raw, err := io.ReadAll(c.InOrStdin())
+			if err != nil {
+				return err
+			}
+			m.Text = string(raw)
+		}
+		if !utf8.ValidString(m.Text) { // JSON would replace the invalid bytes
+			m.Text, m.Base64 = "", base64.StdEncoding.EncodeToString([]byte(m.Text))
+		}
+		var sent api.Sent
+		if err := s.api(c.Context(), http.MethodPost, []string{kind + "s", name, "messages"}, nil, m, &sent); err != nil {
+			return err
+		}
+		return printResult(c, "%s", sent.ID)
+	}
+	return c
+}
+
+// messageOperation returns the command for the operation named by do, such as "move". The command
+// applies to one message, to the messages that match a selector, or to all messages. It does not
+// affect messages that arrive while it runs.
+func messageOperation(do, short string) *cobra.Command {
+	hasDestination := do == "move" || do == "copy"
+	c := &cobra.Command{Use: do + " QUEUE", Short: short, Args: cobra.ExactArgs(1), Long: short + ".\n\nSelect the messages with --id, --selector or --all. Messages that are in flight to consumers\ncan only be copied. The exit status is 1 if a selected message is skipped, or if no message\nhas the ID."}
+	if hasDestination {
+		c.Use, c.Args = do+" QUEUE DESTINATION", cobra.ExactArgs(2)
+	}
+	s := reviewOf(c, do != "copy")
+	sel := api.Selection{}
+	c.Flags().StringVar(&sel.ID, "id", "", "select the message with this JMSMessageID")
+	c.Flags().StringVar(&sel.Selector, "selector", "", "select the messages that match this selector, such as \"color = 'red'\"")
+	c.Flags().BoolVar(&sel.All, "all", false, "select all messages")
+	c.Flags().IntVar(&sel.Most, "count", 0, "maximum number of messages to process; 0 means no limit")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := s.nameToChange(c.Context(), "queue", args[0])
+		if err != nil {
+			return err
+		}
+		if (sel.ID != "" || sel.Selector != "") == sel.All {
+			return usageError{errors.New("select the messages either with --id or --selector, or with --all")}
+		}
+		if hasDestination {
+			kind, to, err := s.target(c.Context(), args[1])
+			if err != nil {
+				return err
+			}
+			sel.To = kind + "://" + to
+		}
+		var done api.Change
+		return s.run(c, http.MethodPost, []string{"queues", name, do}, nil, sel, &done, func() error {
+			if sel.ID != "" && done == (api.Change{}) {
+				return fmt.Errorf("queue %s has no matching message with the ID %s", name, sel.ID)
+			}
+			return printChange(c, done, "%d processed", done.Done)
+		})
+	}
+	return c
+}

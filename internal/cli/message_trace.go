@@ -1,0 +1,180 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/console/api"
+)
+
+// The exit statuses of message trace if it finds neither an event nor a stored copy.
+const (
+	traceNotFound   exit = 3 // the history and the whole store were searched
+	traceIncomplete exit = 4 // the history or the search of the store is incomplete
+)
+
+const traceTime = time.DateTime + ".000"
+
+func messageTraceCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "trace ID", Short: "Show what happened to a message", Args: cobra.ExactArgs(1),
+		Long: `Shows the history of a message: when and from which client it arrived, where it was copied,
+which consumers received it, and how it left the broker. It also shows where copies of the
+message are stored now. ID is the JMSMessageID, or the message-id of an AMQP message.
+
+If the message has a W3C traceparent, the command also shows its trace context. ID can be a W3C
+trace id or a traceparent, which selects the messages of that distributed trace.
+
+Each node keeps a limited history of its time as master in memory. The command asks all running
+nodes, and says which part of the history is missing. The search for stored copies stops after
+5 seconds or 1,000 copies.
+
+Exit status:
+  0  an event or a stored copy was found
+  1  the master could not be queried
+  3  the message is neither in the store nor in the history that usage.traceLimit retains
+  4  nothing was found, but that history or the search is incomplete`,
+	}
+	l := listingOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if args[0] == "" {
+			return usageError{errors.New("the message ID is empty")}
+		}
+		var t api.Trace
+		err := l.show(c, func() (any, func(io.Writer) error, error) {
+			t = api.Trace{}
+			err := l.api(c.Context(), http.MethodGet, []string{"trace"}, url.Values{"id": args}, nil, &t)
+			return t, func(out io.Writer) error { return printTrace(out, &t) }, err
+		})
+		if err != nil || l.watch > 0 {
+			return err
+		}
+		return traceStatus(&t)
+	}
+	return c
+}
+
+func traceStatus(t *api.Trace) error {
+	switch {
+	case len(t.Events) > 0 || len(t.Copies) > 0:
+		return nil
+	case t.Since == nil || t.HistoryLost || !t.SearchComplete:
+		return traceIncomplete
+	}
+	return traceNotFound
+}
+
+func printTrace(out io.Writer, t *api.Trace) error {
+	var contexts, events, copies [][]string
+	for _, c := range t.Contexts {
+		contexts = append(contexts, []string{c.MessageID, c.Traceparent, c.Tracestate})
+	}
+	for i := range t.Events {
+		e := &t.Events[i]
+		events = append(events, []string{e.At.Local().Format(traceTime), e.Kind, locationText(e.Location), clientText(e.Client), withMessage(e.MessageID, eventDetail(e))})
+	}
+	for i := range t.Copies {
+		c := &t.Copies[i]
+		copies = append(copies, []string{locationText(c.Location), c.State, withMessage(c.MessageID, copyDetail(c))})
+	}
+	history, stored := "History (disabled)", "Stored copies"
+	if t.Since != nil {
+		history = "History since " + t.Since.Local().Format(traceTime)
+	}
+	if t.HistoryMissing {
+		history += " (incomplete)"
+	}
+	if !t.SearchComplete {
+		stored += " (incomplete search)"
+	}
+	if len(contexts) > 0 {
+		if err := printSection(out, "Trace context", []string{"MESSAGE", "TRACEPARENT", "TRACESTATE"}, contexts); err != nil {
+			return err
+		}
+	}
+	if err := printSection(out, history, []string{"TIME", "EVENT", "DESTINATION", "CLIENT", "DETAIL"}, events); err != nil {
+		return err
+	}
+	if err := printSection(out, stored, []string{"DESTINATION", "STATE", "DETAIL"}, copies); err != nil {
+		return err
+	}
+	for _, note := range t.Notes {
+		if _, err := fmt.Fprintln(out, printable(note)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// printSection prints a title, a table and an empty line.
+func printSection(out io.Writer, title string, headings []string, rows [][]string) error {
+	var b strings.Builder
+	b.WriteString(paintFor(out).colour(bold, title+":") + "\n")
+	if len(rows) == 0 {
+		b.WriteString("nothing found\n")
+	} else if err := printTable(&b, headings, rows, nil); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(out, b.String())
+	return err
+}
+
+func locationText(l api.Location) string {
+	if l.Subscription == "" {
+		return l.Destination
+	}
+	return fmt.Sprintf("%s (%s of %s)", l.Destination, l.Subscription, l.SubscriptionClient)
+}
+
+func clientText(c *api.TraceClient) string {
+	if c == nil {
+		return "-"
+	}
+	name := labelled("client ", c.ClientID)
+	if name == "" && c.Address == "" {
+		name = labelled("connection ", c.Connection)
+	}
+	return joined(", ", labelled("user ", c.User), name, joined(" ", c.Protocol, c.Address))
+}
+
+// withMessage names the message of a row. The id is empty unless the trace covers a W3C trace id.
+func withMessage(id, detail string) string { return joined(", ", labelled("message ", id), detail) }
+
+func eventDetail(e *api.TraceEvent) string {
+	if e.Kind == "scheduled" {
+		return labelled("job ", e.Cause)
+	}
+	return joined(" ", joined(": ", e.Reason, e.Description), labelled("Cause: ", e.Cause))
+}
+
+func copyDetail(c *api.StoredCopy) string {
+	parts := []string{labelled("bin entry ", c.Bin), labelled("job ", c.Job), labelled("first sent to ", c.Original)}
+	if c.Due != nil {
+		parts = append(parts, "due "+c.Due.Local().Format(time.DateTime))
+	}
+	if c.Failures > 0 {
+		parts = append(parts, fmt.Sprintf("failed deliveries: %d", c.Failures))
+	}
+	return joined(", ", append(parts, labelled("cause: ", c.Cause))...)
+}
+
+// labelled returns a value with its label, or "" for an empty value.
+func labelled(label, value string) string {
+	if value == "" {
+		return ""
+	}
+	return label + value
+}
+
+// joined joins the parts that are not empty.
+func joined(separator string, parts ...string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), separator)
+}

@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/base/platform"
+	"github.com/quorate/quorate/internal/security/access"
+)
+
+func passwordCommand() *cobra.Command {
+	c := &cobra.Command{Use: "password", Short: "Hash a password for use in a configuration file"}
+	c.AddCommand(passwordHashCommand())
+	return c
+}
+
+func passwordHashCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "hash",
+		Short: "Print the hash of a password",
+		Long: `Reads a password and prints its bcrypt hash. Use the hash instead of the password in
+users.properties or in an authenticationUser element. The password cannot be read back from
+the hash.
+
+  quorate password hash
+  echo "$PASSWORD" | quorate password hash`,
+		Args: cobra.NoArgs,
+	}
+	cost := c.Flags().Int("cost", access.StandardCost, fmt.Sprintf("bcrypt cost, from %d to %d; each step doubles the time that a login takes", access.LeastCost, access.MostCost))
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		password, err := readSecret(c.Context(), c.InOrStdin(), c.ErrOrStderr(), "Password: ")
+		if err != nil {
+			return err
+		}
+		hash, err := access.Hash(password, *cost)
+		if err != nil {
+			return err
+		}
+		_, err = fmt.Fprintln(c.OutOrStdout(), hash)
+		return err
+	}
+	return c
+}
+
+// readSecret reads one line. On a terminal it prints the prompt and turns off the echo.
+func readSecret(ctx context.Context, in io.Reader, out io.Writer, prompt string) (string, error) {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt) // Ctrl-C must not leave the echo turned off
+	defer stop()
+	if f, ok := in.(*os.File); ok {
+		if restore, ok := platform.HideTyping(int(f.Fd())); ok {
+			fmt.Fprint(out, prompt)
+			defer func() {
+				restore()
+				fmt.Fprintln(out)
+			}()
+		}
+	}
+	type answer struct {
+		line string
+		err  error
+	}
+	read := make(chan answer, 1)
+	go func() {
+		line, err := bufio.NewReader(in).ReadString('\n')
+		read <- answer{line, err}
+	}()
+	select {
+	case a := <-read:
+		line := strings.TrimSuffix(strings.TrimSuffix(a.line, "\n"), "\r")
+		if errors.Is(a.err, io.EOF) && line != "" {
+			a.err = nil
+		}
+		if a.err != nil {
+			return "", fmt.Errorf("read the password: %w", a.err)
+		}
+		return line, nil
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
+}

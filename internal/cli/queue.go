@@ -1,0 +1,242 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/api"
+)
+
+func queueCommand() *cobra.Command {
+	c := &cobra.Command{Use: "queue", Short: "List, inspect, purge, pause or delete queues"}
+	c.AddCommand(
+		queueListCommand(),
+		showCommand("queue"),
+		queueGroupsCommand(),
+		queueOperation("purge", "purged", "Remove all pending messages from a queue", "The messages go to the bin.\nConsumers can still acknowledge the messages that they hold."),
+		queueOperation("pause", "paused", "Stop deliveries from a queue until it is resumed", "Producers can still send to the queue.\nThe queue stays paused after a failover."),
+		queueOperation("resume", "resumed", "Resume deliveries from a paused queue", ""),
+		queueOperation("delete", "deleted", "Delete a queue and all its messages", "A queue that has consumers cannot be deleted."),
+		queueRetryCommand(),
+		queueDropGroupCommand(),
+		queueSelectorsCommand(),
+		queueDropSelectorCommand(),
+		createCommand("queue"),
+		queueWhyCommand(),
+	)
+	completeNames(c, "queues")
+	return c
+}
+
+// onMaster calls do with the client of a selected local node that reaches the master.
+func (s *sockets) onMaster(ctx context.Context, do func(*console.Client) error) error {
+	clients, err := s.clients()
+	if err != nil {
+		return err
+	}
+	client, _, err := reachMaster(ctx, clients)
+	if err != nil {
+		return err
+	}
+	return do(client)
+}
+
+// reachMaster returns the master if it is among the local nodes, or else a node that forwards requests
+// to the master.
+func reachMaster(ctx context.Context, clients []*console.Client) (*console.Client, console.Status, error) {
+	answers, responders, err := queryStatus(ctx, clients)
+	if len(answers) == 0 {
+		return nil, console.Status{}, err
+	}
+	for _, suits := range []func(console.Status) bool{
+		func(st console.Status) bool { return st.Role == console.Master },
+		func(st console.Status) bool { return st.Role == console.Slave && forwards(st) },
+		forwards,
+	} {
+		if i := slices.IndexFunc(answers, suits); i >= 0 {
+			return responders[i], answers[i], nil
+		}
+	}
+	st := bestInformed(answers)
+	switch st.Master {
+	case st.Node:
+		return nil, st, errors.Join(err, fmt.Errorf("%s is not serving as the master: %s", cmp.Or(st.Node, "this node"), st.Reason))
+	case "":
+		return nil, st, errors.Join(err, fmt.Errorf("there is no master: the state of this node is %s", describeState(st)))
+	}
+	return nil, st, errors.Join(err, fmt.Errorf("%s is not the master, and runs an earlier version or is not a member: run this command on the machine of %s", st.Node, st.Master))
+}
+
+// forwards reports whether a node forwards requests. Such a node shows its version as a member.
+func forwards(st console.Status) bool {
+	return len(st.Members) > 1 && slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Seat == st.Node && m.Version != "" })
+}
+
+func queueListCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "list [PATTERN]",
+		Short: "List queues, topics and durable subscriptions with their message counts",
+		Long: `Lists the destinations that match PATTERN. The pattern uses ActiveMQ's wildcards, such as
+ORDERS.> or *.EU. Advisory topics are omitted unless --all is given.
+
+Each row ends with the counts of all outcomes other than "acknowledged", such as purged=3.
+'quorate queue show' explains them.`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	l := listingOf(c)
+	all := c.Flags().Bool("all", false, "include advisory topics")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		kind, pattern := "", ">"
+		if len(args) > 0 {
+			kind, pattern = splitName(args[0])
+		}
+		return l.show(c, func() (any, func(io.Writer) error, error) {
+			list := []console.Destination{}
+			err := l.api(c.Context(), http.MethodGet, []string{"destinations"}, nil, nil, &list)
+			list = slices.DeleteFunc(list, func(d console.Destination) bool {
+				destKind, name, _ := strings.Cut(d.Name, "://")
+				return kind != "" && kind != destKind || !broker.Match(pattern, name) || !*all && strings.HasPrefix(name, "ActiveMQ.Advisory.")
+			})
+			return list, func(out io.Writer) error { return printDestinations(out, list) }, err
+		})
+	}
+	return c
+}
+
+func printDestinations(out io.Writer, list []console.Destination) error {
+	paint := paintFor(out)
+	var rows [][]string
+	for _, d := range list {
+		name := d.Name
+		if d.Subscription != "" {
+			name += fmt.Sprintf(" (%s of %s)", d.Subscription, d.Client)
+		}
+		state := ""
+		if d.Paused {
+			state = "paused"
+		}
+		rows = append(rows, []string{name, count(d.Pending), size(int64(d.Bytes)), strconv.Itoa(d.Consumers), count(d.Enqueued), count(d.Dequeued), count(d.Expired), count(d.Dead), joined(" ", state, unusualCounts(d.Balance))})
+	}
+	return printTable(out, []string{"DESTINATION", "PENDING", "SIZE", "CONSUMERS", "ENQUEUED", "DEQUEUED", "EXPIRED", "DEAD-LETTERED", ""}, rows,
+		func(_, column int, cell string) string {
+			if column == 8 {
+				return paint.colour(yellow, cell)
+			}
+			return cell
+		})
+}
+
+func count(n uint64) string { return strconv.FormatUint(n, 10) }
+
+// queueOperation returns the command for an operation on a whole queue. do is the name of the
+// operation, such as "purge". done is the word that is printed after success, such as "purged".
+func queueOperation(do, done, short, long string) *cobra.Command {
+	c := &cobra.Command{Use: do + " NAME", Short: short, Long: strings.TrimSpace(short + ". " + long), Args: cobra.ExactArgs(1)}
+	var s *review
+	if do == "purge" || do == "delete" {
+		s = reviewOf(c, true)
+	} else {
+		s = &review{sockets: socketsOf(c)}
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := s.nameToChange(c.Context(), "queue", args[0])
+		if err != nil {
+			return err
+		}
+		method, path := http.MethodPost, []string{"queues", name, do}
+		if do == "delete" {
+			method, path = http.MethodDelete, path[:2]
+		}
+		return s.run(c, method, path, nil, nil, nil, func() error {
+			return printResult(c, "%s %s", done, name)
+		})
+	}
+	return c
+}
+
+func queueRetryCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "retry NAME", Short: "Move messages from a dead letter queue back to their original destinations", Args: cobra.ExactArgs(1),
+		Long: `Moves all dead letters from the queue NAME, such as ActiveMQ.DLQ, back to their original
+destinations. Messages that never failed stay there. The exit status is 1 if a dead letter stays in the queue.
+A topic's dead letter that a bridge has brought from another broker needs --force, because its subscriber is there.`,
+	}
+	s := reviewOf(c, true)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := s.nameToChange(c.Context(), "queue", args[0])
+		if err != nil {
+			return err
+		}
+		var result api.Change
+		return s.run(c, http.MethodPost, []string{"queues", name, "retry"}, nil, api.Selection{All: true}, &result, func() error {
+			return printChange(c, result, "moved %d messages from %s back to their original destinations", result.Done, name)
+		})
+	}
+	return c
+}
+
+func queueGroupsCommand() *cobra.Command {
+	c := &cobra.Command{Use: "groups NAME", Short: "List the message groups of a queue and their consumers", Args: cobra.ExactArgs(1)}
+	l := listingOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := nameOf("queue", args[0])
+		if err != nil {
+			return err
+		}
+		return l.show(c, func() (any, func(io.Writer) error, error) {
+			list := []console.Group{}
+			err := l.api(c.Context(), http.MethodGet, []string{"queues", name, "groups"}, nil, nil, &list)
+			return list, func(out io.Writer) error {
+				var rows [][]string
+				for _, g := range list {
+					rows = append(rows, []string{g.Name, g.Consumer, strconv.Itoa(g.Outstanding), strconv.Itoa(g.Waiting)})
+				}
+				return printTable(out, []string{"GROUP", "CONSUMER", "IN FLIGHT", "WAITING"}, rows, nil)
+			}, err
+		})
+	}
+	return c
+}
+
+func queueDropGroupCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "drop-group NAME [GROUP]",
+		Short: "Release one or all message groups of a queue from their consumers",
+		Long: `Releases GROUP from its consumer, or all groups of the queue if GROUP is omitted. When the
+previous consumer has no unacknowledged messages of the group left, the group's next message
+goes to any available consumer.`,
+		Args: cobra.RangeArgs(1, 2),
+	}
+	s := socketsOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := s.nameToChange(c.Context(), "queue", args[0])
+		if err != nil {
+			return err
+		}
+		query := url.Values{}
+		if len(args) > 1 {
+			if args[1] == "" {
+				return usageError{errors.New("the group name is empty: omit it to release all groups")}
+			}
+			query.Set("group", args[1])
+		}
+		var removed api.Groups
+		if err := s.api(c.Context(), http.MethodDelete, []string{"queues", name, "groups"}, query, nil, &removed); err != nil {
+			return err
+		}
+		return printResult(c, "released %d groups of %s from their consumers", removed.Dropped, name)
+	}
+	return c
+}

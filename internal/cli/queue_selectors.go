@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/console/api"
+)
+
+func queueSelectorsCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "selectors NAME",
+		Short: "List the cached selectors of a virtual topic's queue",
+		Long: `The queue receives the messages that match these selectors even while it has no
+consumer. TRUE represents a consumer without a selector.`,
+		Args: cobra.ExactArgs(1),
+	}
+	l := listingOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := nameOf("queue", args[0])
+		if err != nil {
+			return err
+		}
+		return l.show(c, func() (any, func(io.Writer) error, error) {
+			selectors := []string{}
+			err := l.api(c.Context(), http.MethodGet, []string{"queues", name, "selectors"}, nil, nil, &selectors)
+			return selectors, func(out io.Writer) error {
+				rows := make([][]string, len(selectors))
+				for i, text := range selectors {
+					rows[i] = []string{text}
+				}
+				return printTable(out, []string{"SELECTOR"}, rows, nil)
+			}, err
+		})
+	}
+	return c
+}
+
+func queueDropSelectorCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "drop-selector NAME [SELECTOR]",
+		Short: "Delete one cached selector of a queue, or all of them",
+		Long: `Write the selector exactly as 'quorate queue selectors' prints it. Pending messages
+stay in the queue, and connected consumers continue to receive their messages.`,
+		Args: cobra.RangeArgs(1, 2),
+	}
+	s := socketsOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, err := s.nameToChange(c.Context(), "queue", args[0])
+		if err != nil {
+			return err
+		}
+		query := url.Values{"selector": args[1:]}
+		if len(args) > 1 && args[1] == "" {
+			return usageError{errors.New("the selector is empty: omit it to delete all selectors")}
+		}
+		var result api.DeletedSelectors
+		if err := s.api(c.Context(), http.MethodDelete, []string{"queues", name, "selectors"}, query, nil, &result); err != nil {
+			return err
+		}
+		if len(args) > 1 && result.Deleted == 0 {
+			return fmt.Errorf("queue %s has no cached selector %q", name, args[1])
+		}
+		return printResult(c, "deleted %d cached selectors of %s", result.Deleted, name)
+	}
+	return c
+}

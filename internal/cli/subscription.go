@@ -1,0 +1,80 @@
+package cli
+
+import (
+	"io"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/console/api"
+)
+
+func subscriptionCommand() *cobra.Command {
+	c := &cobra.Command{Use: "subscription", Short: "List, create or delete durable subscriptions"}
+	c.AddCommand(subscriptionListCommand(), subscriptionShowCommand(), subscriptionMessagesCommand(), subscriptionCreateCommand(), subscriptionDeleteCommand())
+	return c
+}
+
+func subscriptionListCommand() *cobra.Command {
+	c := &cobra.Command{Use: "list [TEXT]", Short: "List durable subscriptions; TEXT filters by client ID, name or topic", Args: cobra.MaximumNArgs(1)}
+	l := listingOf(c)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return l.show(c, func() (any, func(io.Writer) error, error) {
+			all, err := listAll(c.Context(), l.sockets, "subscriptions", args, func(s api.Subscription) string { return s.Client + "\x00" + s.Name })
+			return all, func(out io.Writer) error {
+				var rows [][]string
+				for _, o := range all {
+					state := "offline"
+					if o.Active {
+						state = "connected"
+					}
+					rows = append(rows, []string{o.Client, o.Name, o.Topic, state, count(o.Messages), o.Selector, unusualCounts(o.Balance)})
+				}
+				return printWithCounts(out, []string{"CLIENT", "NAME", "TOPIC", "STATE", "PENDING", "SELECTOR"}, rows)
+			}, err
+		})
+	}
+	return c
+}
+
+func subscriptionMessagesCommand() *cobra.Command {
+	c := &cobra.Command{Use: "messages CLIENT NAME", Short: "List the messages of a durable subscription without consuming them", Args: cobra.ExactArgs(2)}
+	return listMessages(c, func(args []string, query url.Values) ([]string, error) {
+		query["client"], query["name"] = args[:1], args[1:]
+		return []string{"subscription", "messages"}, nil
+	})
+}
+
+func subscriptionCreateCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "create CLIENT NAME TOPIC", Short: "Create a durable subscription before its client connects", Args: cobra.ExactArgs(3),
+		Long: "Creates a durable subscription, so that the broker keeps messages for a client from now on.\nThe client uses the subscription when it subscribes with this client ID, name, topic and selector.\n" +
+			"For a STOMP client, begin the selector with convert_string_expressions:.",
+	}
+	s := socketsOf(c)
+	selector := c.Flags().String("selector", "", "keep only messages that match this selector, such as \"color = 'red'\"")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		topic, err := nameOf("topic", args[2])
+		if err != nil {
+			return err
+		}
+		o := api.NewSubscription{Client: args[0], Name: args[1], Topic: topic, Selector: *selector}
+		if err := s.api(c.Context(), http.MethodPost, []string{"subscriptions"}, nil, o, nil); err != nil {
+			return err
+		}
+		return printResult(c, "the subscription %s of client %s exists now", o.Name, o.Client)
+	}
+	return c
+}
+
+func subscriptionDeleteCommand() *cobra.Command {
+	c := &cobra.Command{Use: "delete CLIENT NAME", Short: "Delete a durable subscription and its pending messages", Args: cobra.ExactArgs(2)}
+	s := reviewOf(c, true)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return s.run(c, http.MethodDelete, []string{"subscriptions"}, url.Values{"client": {args[0]}, "name": {args[1]}}, nil, nil, func() error {
+			return printResult(c, "deleted the subscription %s of client %s", args[1], args[0])
+		})
+	}
+	return c
+}

@@ -1,0 +1,70 @@
+package cli
+
+import (
+	"cmp"
+	"io"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/console"
+)
+
+func transactionCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "transaction", Short: "List, commit or roll back prepared XA transactions",
+		Long: `A prepared XA transaction waits for the decision of its transaction manager, without a time
+limit and across failovers. The messages that it consumes stay locked until then.
+
+Commit or roll back a transaction yourself only if its transaction manager will never do so.
+Before a rollback, close the Java consumer that received its messages. That consumer would not learn of the rollback.
+The transaction manager may have made the opposite decision for the transaction's other resources.`,
+	}
+	c.AddCommand(
+		transactionListCommand(),
+		transactionEndCommand("commit", "committed", "Commit a prepared transaction without its transaction manager"),
+		transactionEndCommand("rollback", "rolled back", "Roll back a prepared transaction without its transaction manager"),
+	)
+	return c
+}
+
+func transactionListCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use: "list", Short: "List prepared transactions, and transactions that an operator has completed", Args: cobra.NoArgs,
+		Long: `Lists the prepared transactions, oldest first. A transaction that an operator has committed or
+rolled back stays in the list until its transaction manager has received the outcome.`,
+	}
+	l := listingOf(c)
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		return l.show(c, func() (any, func(io.Writer) error, error) {
+			list := []console.Transaction{}
+			err := l.api(c.Context(), http.MethodGet, []string{"transactions"}, nil, nil, &list)
+			return list, func(out io.Writer) error { return printTransactions(out, list) }, err
+		})
+	}
+	return c
+}
+
+func printTransactions(out io.Writer, list []console.Transaction) error {
+	var rows [][]string
+	for _, t := range list {
+		rows = append(rows, []string{t.Name, time.Since(t.Since).Round(time.Second).String(), strconv.Itoa(t.Sends), strconv.Itoa(t.Removes), cmp.Or(t.State, "prepared")})
+	}
+	return printTable(out, []string{"TRANSACTION", "AGE", "SENDS", "REMOVES", "STATE"}, rows, nil)
+}
+
+func transactionEndCommand(do, done, short string) *cobra.Command {
+	c := &cobra.Command{
+		Use: do + " TRANSACTION", Short: short, Args: cobra.ExactArgs(1),
+		Long: short + ".\nTRANSACTION is the name that 'quorate transaction list' shows. The broker reports the outcome\nto the transaction manager when it next asks for the transaction.",
+	}
+	s := reviewOf(c, false)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		return s.run(c, http.MethodPost, []string{"transactions", args[0], do}, nil, nil, nil, func() error {
+			return printResult(c, "%s %s", done, args[0])
+		})
+	}
+	return c
+}

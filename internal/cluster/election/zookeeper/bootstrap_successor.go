@@ -1,0 +1,100 @@
+package zookeeper
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/go-zookeeper/zk"
+
+	"github.com/quorate/quorate/internal/cluster/replica"
+	"github.com/quorate/quorate/internal/cluster/replica/seat"
+)
+
+// An operator can recover a lost cluster by creating a successor cluster from one surviving store.
+// The recovered node finds the record of the former cluster in ZooKeeper and replaces it once the
+// node serves. Members of the former cluster that return later do not start elections.
+
+// holdForFormerMembers keeps a recovered node from serving while members of the former cluster are
+// registered in ZooKeeper. The replica cannot always detect those members itself, because it may
+// have no connection to them.
+func (d *Driver) holdForFormerMembers(st *replica.Status) {
+	d.mu.Lock()
+	var present []string
+	for i := range d.mu.roster.members {
+		if m := &d.mu.roster.members[i]; m.node() != st.ID && m.founded() {
+			present = append(present, m.Seat)
+		}
+	}
+	d.mu.Unlock()
+	if len(present) == 0 {
+		d.cfg.Replica.Hold("")
+		return
+	}
+	d.cfg.Replica.Hold(fmt.Sprintf("nodes with stores of the former cluster are still registered in ZooKeeper: %s", strings.Join(present, ", ")))
+}
+
+// recordIsAbandoned reports whether this node may replace the cluster record of an unrelated
+// cluster. All of these conditions must hold:
+//
+//   - This node leads a cluster that an operator created from an existing store.
+//   - The recorded cluster was bootstrapped by empty nodes.
+//   - No node of the recorded cluster is still registered.
+func (d *Driver) recordIsAbandoned(record *seat.Table, st *replica.Status) bool {
+	own := st.Table.Cluster
+	if st.Role != replica.Leader || !seat.Chosen(own) || record.Cluster == own || seat.Related(record.Cluster, own) {
+		return false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !slices.ContainsFunc(d.mu.roster.members, func(m Member) bool {
+		return m.founded() && st.Table.Member(uint64(m.node())) == nil && !slices.Contains(st.Learners, m.node())
+	})
+}
+
+// replaceRecord overwrites the record of the cluster that this node's cluster has replaced.
+func (d *Driver) replaceRecord(t *tree, st *replica.Status) error {
+	data, err := encodeRecord(st.Table)
+	if err != nil {
+		return err
+	}
+	written, err := t.supersede(data)
+	if written {
+		d.log.Warn("Replaced the cluster record in ZooKeeper, because this cluster supersedes the recorded one", "path", t.record)
+	}
+	return err
+}
+
+// checkSuperseded records whether the record belongs to a successor of this node's cluster. The
+// replica's fence is durable, so it also holds while ZooKeeper is down.
+func (d *Driver) checkSuperseded(t *tree, st *replica.Status) {
+	record, _, err := decodeRecord(t.recordData)
+	if err != nil || !st.Founded || st.Alone && st.Chosen {
+		return // reconcileRecord handles these cases
+	}
+	if r, ok := d.cfg.Replica.(interface{ Fence(cluster [16]byte) }); ok {
+		r.Fence(record.Cluster)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.succeeded = st.Table != nil && seat.Succeeds(record.Cluster, st.Table.Cluster)
+}
+
+// supersede overwrites the cluster record if it has not changed since it was last read. It reports
+// whether it wrote the record.
+func (t *tree) supersede(data []byte) (bool, error) {
+	old, stat, err := t.s.conn.Get(t.record)
+	differs := string(old) != string(t.recordData)
+	if err == nil && !differs {
+		_, err = t.s.conn.Set(t.record, data, stat.Version)
+	}
+	t.s.invalidate()
+	switch {
+	case err == nil:
+		return !differs, nil
+	case errors.Is(err, zk.ErrBadVersion), errors.Is(err, zk.ErrNoNode):
+		return false, nil
+	}
+	return false, fmt.Errorf("replace the cluster record: %w", err)
+}

@@ -1,0 +1,115 @@
+package replica
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/internal/storage/wal"
+	"github.com/quorate/quorate/internal/testkit/seed"
+)
+
+// blockingMachine is a Machine that blocks after one entry until it is resumed.
+type blockingMachine struct {
+	Machine
+	at      wal.Index
+	reached chan struct{}
+	resume  chan struct{}
+}
+
+func (m *blockingMachine) Settle(i wal.Index, term uint64, members []byte) {
+	m.Machine.Settle(i, term, members)
+	if i == m.at {
+		close(m.reached)
+		<-m.resume
+	}
+}
+
+// Compaction must keep the entries that raft has not yet counted as applied, even if the Machine
+// has flushed them. Raft counts a group of entries as applied only after the group's last entry,
+// and it scans the unapplied entries when the node starts an election.
+func TestCampaignWhileApplying(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newCluster(t, seed.Of(t), 3)
+		defer c.closeAll()
+		c.bootstrap()
+		master := c.leader()
+		slave := others(c, master)[0]
+		slave.close()
+		for range 100 {
+			if _, err := master.put(c.batch()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		m := &blockingMachine{at: master.node.Status().LastIndex - 5, reached: make(chan struct{}), resume: make(chan struct{})}
+		slave.tweak = func(cfg *Config) {
+			m.Machine, cfg.Machine = cfg.Machine, m
+			cfg.Limits.SegmentBytes = 1 << 10
+		}
+		slave.start()
+		<-m.reached
+		<-time.After(3 * housekeepingEvery * tickInterval) // let compaction drop as much of the log as it may
+		master.kill(100)
+		slave.node.Stand()
+		c.leader()
+		close(m.resume)
+		c.converge()
+	})
+}
+
+// If removing a segment fails once, the segment stays for a while and the node keeps running.
+// Failing the node would be permanent, and the other nodes would soon hit the same error.
+func TestRemovalFails(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		for _, h := range c.hosts {
+			h.tweak = func(cfg *Config) { cfg.Limits.SegmentBytes, cfg.Limits.LogBytes = 8<<10, 16<<10 }
+		}
+		c.bootstrap()
+		l := c.leader()
+		for _, h := range c.hosts {
+			h.disk.failRemovals.Store(1)
+		}
+		for range 60 {
+			if _, err := l.put(c.batch() + strings.Repeat(".", 1<<10)); err != nil {
+				t.Fatal(err)
+			}
+			<-time.After(tickInterval)
+		}
+		<-time.After(2 * housekeepingEvery * tickInterval)
+		for _, h := range c.hosts {
+			if h.disk.failRemovals.Load() > 0 {
+				t.Errorf("%s: nothing was removed", h.name)
+			}
+			if err := h.node.Status().Failed; err != nil {
+				t.Errorf("%s: %v", h.name, err)
+			}
+			if limit := int64(40 << 10); h.node.wal.Size() > limit {
+				t.Errorf("%s: the log has %d bytes, want at most %d", h.name, h.node.wal.Size(), limit)
+			}
+		}
+		c.converge()
+	})
+}
+
+// Compaction does not depend on a timer. Otherwise a fast sender would fill a small disk with the
+// log.
+func TestLogOfAFastSender(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		for _, h := range c.hosts {
+			h.tweak = func(cfg *Config) {
+				cfg.Limits = Limits{SegmentBytes: 8 << 10, LogBytes: 16 << 10, CatchUpBytes: 32 << 10}
+			}
+		}
+		c.bootstrap()
+		l := c.leader()
+		c.converge()
+		for range 250 {
+			if _, err := l.put(c.batch() + strings.Repeat(".", 1<<10)); err != nil {
+				t.Fatal(err)
+			}
+			if limit := int64(80 << 10); l.node.LogSize() > limit {
+				t.Fatalf("the log has %d bytes, want at most %d", l.node.LogSize(), limit)
+			}
+		}
+	})
+}

@@ -1,0 +1,232 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/tcp"
+)
+
+// A dialer keeps redialing one address.
+type dialer struct {
+	addr         string
+	cancel       context.CancelFunc
+	wake         chan struct{} // cuts the delay before the next attempt short
+	began        time.Duration // start of the first attempt
+	tried        atomic.Bool   // the first attempt has had a result
+	silentCloses int           // consecutive attempts that the peer closed at the start of TLS
+}
+
+// SetPeers sets the addresses of the other nodes. New addresses are dialed indefinitely. Links to
+// removed addresses are closed.
+func (m *Mesh) SetPeers(addrs []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.addrs = slices.Clone(addrs)
+	m.dialLocked()
+}
+
+// dialLocked starts and stops dialers to match the address list. It does nothing before Run.
+func (m *Mesh) dialLocked() {
+	if m.mu.ctx == nil || m.mu.ctx.Err() != nil {
+		return
+	}
+	for addr, d := range m.mu.dialers {
+		if !slices.Contains(m.mu.addrs, addr) {
+			d.cancel()
+			delete(m.mu.dialers, addr)
+			delete(m.mu.refusals, addr)
+		}
+	}
+	for _, addr := range m.mu.addrs {
+		if m.mu.dialers[addr] != nil {
+			continue
+		}
+		ctx, cancel := context.WithCancel(m.mu.ctx)
+		d := &dialer{addr: addr, cancel: cancel, wake: make(chan struct{}, 1), began: m.cfg.Clock()}
+		m.mu.dialers[addr] = d
+		m.wg.Go(func() { m.dial(ctx, d) })
+	}
+}
+
+// Dialing reports whether the first attempt to reach some address has had no result yet, and has taken
+// less than limit.
+func (m *Mesh) Dialing(limit time.Duration) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(m.mu.addrs, func(addr string) bool {
+		d := m.mu.dialers[addr]
+		return d == nil || !d.tried.Load() && m.cfg.Clock()-d.began < limit
+	})
+}
+
+// wakeDialers makes all dialers retry at once, because a peer has just connected.
+func (m *Mesh) wakeDialers() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, d := range m.mu.dialers {
+		select {
+		case d.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// dial connects, writes until the connection breaks, and redials with backoff.
+func (m *Mesh) dial(ctx context.Context, d *dialer) {
+	wait, last := m.cfg.Retry[0], ""
+	for ctx.Err() == nil {
+		began := m.cfg.Clock()
+		err := m.transmit(ctx, d)
+		if ctx.Err() != nil {
+			return
+		}
+		m.noteDialResult(d.addr, err)
+		if text := reason(err); text != last {
+			m.cfg.Log.Log(ctx, severity(err), "No replication connection", "to", d.addr, "reason", text)
+			last = text
+		}
+		if m.cfg.Clock()-began > m.cfg.Retry[1] {
+			wait = m.cfg.Retry[0]
+		}
+		if errors.Is(err, errSelf) || errors.Is(err, errDuplicate) {
+			wait = m.cfg.Retry[1]
+		}
+		d.sleep(ctx, wait/2+rand.N(wait))
+		wait = min(2*wait, m.cfg.Retry[1])
+	}
+}
+
+// reason returns the text of an error without the local port, which differs for each attempt.
+func reason(err error) string {
+	if op := new(net.OpError); errors.As(err, &op) {
+		return op.Op + ": " + op.Err.Error()
+	}
+	return err.Error()
+}
+
+// severity returns the warning level for errors that an operator must fix, and the debug level for
+// all others.
+func severity(err error) slog.Level {
+	if errors.Is(err, ErrToken) || errors.Is(err, ErrProtocol) || errors.As(err, new(refusal)) || errors.As(err, new(errTLS)) {
+		return slog.LevelWarn
+	}
+	return slog.LevelDebug
+}
+
+// sleep waits until the delay has passed, the dialer is woken, or ctx is done.
+func (d *dialer) sleep(ctx context.Context, wait time.Duration) {
+	t := time.NewTimer(wait)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-d.wake:
+	case <-ctx.Done():
+	}
+}
+
+var errDuplicate = errors.New("already connected to this peer at another address")
+
+// transmit dials once and writes until the connection breaks.
+func (m *Mesh) transmit(ctx context.Context, d *dialer) error {
+	helloVersion := m.helloVersion.Load()
+	hello, c, tlsErr, err := m.connectPeer(ctx, d)
+	d.tried.Store(true)
+	if err != nil {
+		return err
+	}
+	out := newOutbound(m, hello, d.addr, c, helloVersion)
+	p := m.peer(hello.ID)
+	if !p.attachOut(out) {
+		_ = c.Close()
+		return errDuplicate
+	}
+	m.logEncryption(out, tlsErr)
+	m.noteDialResult(d.addr, nil)
+	stop := context.AfterFunc(ctx, func() { p.drop(out, errors.New("the address was removed from the list of peers")) })
+	defer stop()
+	// The peer never writes on this connection, so Read returns only when it breaks.
+	m.wg.Go(func() {
+		var b [1]byte
+		_, err := c.Read(b[:])
+		if err == nil {
+			err = ErrFrame
+		}
+		p.drop(out, err)
+	})
+	err = out.write()
+	p.drop(out, err)
+	return err
+}
+
+// connectPeer connects to a dialer's address, over TLS if it is configured. If TLS is optional, it
+// falls back to plain TCP for a peer without TLS or with an invalid certificate. The third result
+// is the reason for the fallback.
+func (m *Mesh) connectPeer(ctx context.Context, d *dialer) (hello Hello, c net.Conn, tlsErr, err error) {
+	hello, c, err = m.connect(ctx, d.addr, "", m.cfg.TLS != nil)
+	if !errors.Is(err, errClosedOnTLS) {
+		d.silentCloses = 0
+	} else if d.silentCloses++; d.silentCloses > 1 { // one close proves nothing, because a process that is exiting also closes the connection
+		err = errTLS{err}
+	}
+	if !m.cfg.TLSOptional || !errors.As(err, new(errTLS)) && !errors.As(err, new(refusal)) {
+		return hello, c, nil, err
+	}
+	tlsErr = err
+	hello, c, err = m.connect(ctx, d.addr, "", false)
+	if errors.As(err, new(refusal)) && err.Error() != tlsErr.Error() {
+		err = fmt.Errorf("%w; without TLS: %w", tlsErr, err) // the peer may require TLS
+	}
+	return hello, c, tlsErr, err
+}
+
+// connect dials addr and performs the handshake. The handshake timeout starts only after the dial,
+// because the name lookup can be slow if a name server is down.
+func (m *Mesh) connect(ctx context.Context, addr, kind string, secure bool) (Hello, net.Conn, error) {
+	if len(kind) > maxKind {
+		return Hello{}, nil, fmt.Errorf("stream kind has %d bytes, the limit is %d", len(kind), maxKind)
+	}
+	dialing, cancel := context.WithTimeout(ctx, tcp.LookupTime+m.cfg.HandshakeTime)
+	defer cancel()
+	raw, err := m.cfg.Network.Dial(dialing, addr)
+	if err != nil {
+		return Hello{}, nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
+	hello, c, err := m.handshake(raw, addr, kind, secure)
+	if !stop() && err == nil {
+		err = ctx.Err()
+	}
+	if err == nil && kind == "" {
+		err = setUserTimeout(raw)
+	}
+	if err != nil {
+		_ = raw.Close()
+		return hello, nil, err
+	}
+	return hello, c, nil
+}
+
+// handshake performs the TLS handshake, if requested, and the link handshake on a dialed
+// connection.
+func (m *Mesh) handshake(raw net.Conn, addr, kind string, secure bool) (Hello, net.Conn, error) {
+	if err := raw.SetDeadline(time.Now().Add(m.cfg.HandshakeTime)); err != nil {
+		return Hello{}, nil, err
+	}
+	c := raw
+	if secure {
+		var err error
+		if c, err = m.secure(raw, addr); err != nil {
+			return Hello{}, nil, err
+		}
+	}
+	hello, err := m.dialHandshake(c, kind)
+	return hello, c, explainAlert(err)
+}

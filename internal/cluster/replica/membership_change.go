@@ -1,0 +1,198 @@
+package replica
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/quorate/quorate/internal/cluster/replica/link"
+	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/storage/wal"
+)
+
+// maxPromotionLag is how many entries a learner may be behind when it is promoted to voter.
+const maxPromotionLag = 256
+
+// decide asks package seat for the next membership change and proposes it. Only the leader does so,
+// one change at a time. The new seat table travels in the context of raft's configuration change
+// [M6].
+func (l *loop) decide() {
+	if l.leaderTerm == nil || l.rn == nil || l.leaderTerm.paused || l.table == nil {
+		return
+	}
+	if l.recoveryPending {
+		l.commitRecovery()
+		return
+	}
+	l.serveAlone()
+	self := l.n.self.get()
+	view := seat.View{
+		Self:     seat.Peer{ID: self.ID, Seat: l.n.cfg.Seat, Address: l.n.address, Replicas: l.n.cfg.Replicas},
+		Peers:    l.seatPeers(),
+		Replicas: l.n.cfg.Replicas,
+		Names:    l.n.cfg.Names,
+		Learners: l.conf.GetLearners(),
+		Hold:     l.hold,
+		Chosen:   l.chosen && l.served,
+		Ordered:  l.releasedSeats(),
+		Gone:     l.downtime,
+		Surplus:  l.n.cfg.Limits.Surplus,
+		Changing: len(l.conf.GetVotersOutgoing()) > 0 || l.confProposed > l.commit,
+	}
+	if view.Changing {
+		return
+	}
+	l.sendRefusals(seat.Refusals(l.table, view))
+	a := seat.Decide(l.table, view)
+	l.noteResize(a)
+	if a.Kind == seat.None || a.Kind == seat.Wait || a.Kind == seat.Refuse {
+		return
+	}
+	t, changes := applyAction(l.table, a)
+	if err := t.Check(); err != nil {
+		l.n.log.Warn("Cannot change the cluster membership", "change", a.Kind.String(), "error", err)
+		return
+	}
+	l.n.log.Info("Changing the cluster membership", "change", a.Kind.String(), "seat", a.Seat, "peer", idText(ID(cmp.Or(a.Peer.ID, a.Old))), "reason", a.Why)
+	l.reconfigure(t, changes...)
+}
+
+// Order marks the named member, which is down, for replacement by the next spare node. The mark
+// lasts until the member reconnects or this node loses leadership.
+func (n *Node) Order(seat string) error {
+	return n.do(func(l *loop) error {
+		if l.leaderTerm == nil {
+			return ErrNotLeader
+		}
+		l.released = append(l.released, seat)
+		return nil
+	})
+}
+
+// releasedSeats returns the seats that an operator has released. It first removes the seats whose
+// members have reconnected.
+func (l *loop) releasedSeats() []string {
+	l.released = slices.DeleteFunc(l.released, func(name string) bool {
+		s := l.table.Named(name)
+		return s == nil || l.downtime(s.ID) == 0
+	})
+	return l.released
+}
+
+// noteResize records why the number of voters differs from the configuration, and logs the reason
+// when it changes.
+func (l *loop) noteResize(a seat.Action) {
+	reason := ""
+	switch {
+	case a.Kind == seat.Wait, a.Kind == seat.AddNewcomer, a.Kind == seat.Refuse && l.table.Replicas != l.n.cfg.Replicas:
+		reason = a.Why
+	case a.Kind != seat.None && a.Kind != seat.Refuse:
+		return // the next call records the reason
+	}
+	if reason != "" && reason != l.resizeReason {
+		l.n.log.Info("The number of members differs from the configured replicas", "seats", l.table.Replicas, "replicas", l.n.cfg.Replicas, "reason", reason)
+	}
+	l.resizeReason, l.held = reason, a.Held
+}
+
+// applyAction returns the seat table after an action, and the matching changes to raft's
+// configuration.
+func applyAction(old *seat.Table, a seat.Action) (*seat.Table, []*pb.ConfChangeSingle) {
+	t := nextTable(old)
+	s := t.Named(a.Seat)
+	switch a.Kind {
+	case seat.AddLearner:
+		s.Learner = a.Peer.ID
+		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddLearnerNode, a.Peer.ID)}
+	case seat.Swap:
+		*s = seat.Member{Name: seatName(s, a.Peer), ID: a.Peer.ID, Address: a.Peer.Address, Incarnation: a.Peer.Incarnation}
+		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddNode, a.Peer.ID), change(pb.ConfChangeRemoveNode, a.Old)}
+	case seat.DropLearner:
+		s.Learner = 0
+		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeRemoveNode, a.Old)}
+	case seat.AddNewcomer:
+		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddLearnerNode, a.Peer.ID)}
+	case seat.DropNewcomer:
+		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeRemoveNode, a.Old)}
+	case seat.Rename:
+		t.Seats = a.Seats
+		return t, []*pb.ConfChangeSingle{change(pb.ConfChangeAddNode, a.Old)} // already a voter, but the new table needs a log entry
+	}
+	t.Seats, t.Replicas = a.Seats, len(a.Seats)
+	var changes []*pb.ConfChangeSingle
+	for _, s := range t.Seats {
+		if old.Member(s.ID) == nil {
+			changes = append(changes, change(pb.ConfChangeAddNode, s.ID))
+		}
+	}
+	for _, s := range old.Seats {
+		if t.Member(s.ID) == nil {
+			changes = append(changes, change(pb.ConfChangeRemoveNode, s.ID))
+		}
+	}
+	return t, changes
+}
+
+// seatName returns the name that seat s gets when p takes it: p's own name, if p has one.
+func seatName(s *seat.Member, p seat.Peer) string {
+	if p.Seat == "" {
+		return s.Name
+	}
+	return p.Seat
+}
+
+// seatPeers lists the connected nodes and whether each has caught up.
+func (l *loop) seatPeers() []seat.Peer {
+	near := make(map[ID]bool)
+	last := l.n.wal.LastIndex()
+	l.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		near[ID(id)] = pr.State == tracker.StateReplicate && wal.Index(pr.Match)+maxPromotionLag >= last
+	})
+	l.n.mu.Lock()
+	defer l.n.mu.Unlock()
+	var out []seat.Peer
+	for id, q := range l.n.mu.peers {
+		if !q.up || q.reportedAt < q.since {
+			continue // no report since it connected
+		}
+		out = append(out, seat.Peer{
+			ID:          uint64(id),
+			Seat:        q.hello.Seat,
+			Address:     q.hello.Address,
+			Incarnation: q.hello.Incarnation,
+			Member:      q.report.Founded,
+			Empty:       q.hello.Empty,
+			Replicas:    q.hello.Replicas,
+			CaughtUp:    near[id],
+		})
+	}
+	return out
+}
+
+// downtime returns how long a node has been disconnected from this node, or 0 if it is connected.
+// If neither this node nor a peer has ever seen the node, the downtime counts from this node's
+// election.
+func (l *loop) downtime(id uint64) time.Duration {
+	if ID(id) == l.id {
+		return 0
+	}
+	l.n.mu.Lock()
+	defer l.n.mu.Unlock()
+	if l.vacant(id) {
+		return math.MaxInt64
+	}
+	if downtime, known := l.n.downtimeLocked(ID(id)); known {
+		return downtime
+	}
+	return max(link.Now()-l.electedAt, 1)
+}
+
+func (l *loop) vacant(id uint64) bool {
+	s := l.table.Member(id)
+	return s != nil && s.Vacant && s.ID == id
+}

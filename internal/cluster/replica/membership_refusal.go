@@ -1,0 +1,94 @@
+package replica
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/cluster/replica/link"
+	"github.com/quorate/quorate/internal/cluster/replica/seat"
+)
+
+// refusalTTL is how long a master's refusal stays valid unless it is repeated, and how long a node
+// of another cluster counts as present after its last contact.
+const refusalTTL = 5 * time.Second
+
+// A Stranger is a node whose store belongs to another cluster. This node does not replicate with
+// it.
+type Stranger struct {
+	ID      ID
+	Seat    string
+	Address string
+	Kin     bool // its store and this node's store descend from the same cluster
+	Waiting bool // it was also restored or recovered, and has not served yet
+}
+
+// refusals records rejected peers, and the master's rejection of this node.
+type refusals struct {
+	foreign map[ID]refusal // nodes of other clusters that this node dialed or was dialed by
+	own     refusal        // why the master does not add this node
+}
+
+type refusal struct {
+	peer   link.Hello
+	reason string
+	at     time.Duration // link.Now()
+}
+
+func (r *refusal) current() bool { return r.at != 0 && link.Now()-r.at < refusalTTL }
+
+// noteForeign records a node of another cluster. The caller must not hold n.mu.
+func (n *Node) noteForeign(p link.Hello) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	old := n.mu.refusals.foreign[p.ID]
+	if n.mu.refusals.foreign == nil {
+		n.mu.refusals.foreign = make(map[ID]refusal)
+	}
+	n.mu.refusals.foreign[p.ID] = refusal{peer: p, at: link.Now()}
+	if !old.current() {
+		n.notifyLocked()
+	}
+}
+
+func (r *refusals) list(own [16]byte) []Stranger {
+	var out []Stranger
+	for id, s := range r.foreign {
+		if s.current() {
+			out = append(out, Stranger{ID: id, Seat: s.peer.Seat, Address: s.peer.Address, Kin: seat.Related(s.peer.Cluster, own), Waiting: s.peer.Empty})
+		} else {
+			delete(r.foreign, id)
+		}
+	}
+	slices.SortFunc(out, func(a, b Stranger) int { return cmp.Or(cmp.Compare(a.Seat, b.Seat), cmp.Compare(a.ID, b.ID)) })
+	return out
+}
+
+// sendRefusals sends each rejected node the reason why it gets no seat, so that the node can log
+// it. This node logs each reason once. Earlier versions ignore the payload.
+func (l *loop) sendRefusals(all []seat.Action) {
+	reasons := make(map[uint64]string, len(all))
+	for _, a := range all {
+		reasons[a.Peer.ID] = a.Why
+		if l.refused[a.Peer.ID] != a.Why {
+			l.n.log.Warn("Not adding a node to the cluster", "seat", a.Peer.Seat, "peer", idText(ID(a.Peer.ID)), "reason", a.Why)
+		}
+		l.n.mesh.Send(ID(a.Peer.ID), link.Urgent, append([]byte{kindRefusal}, a.Why...))
+	}
+	l.refused = reasons
+}
+
+// handleRefusal records why a master does not add this node to the cluster.
+func (n *Node) handleRefusal(master ID, reason string) {
+	n.mu.Lock()
+	prev := n.mu.refusals.own
+	n.mu.refusals.own = refusal{reason: reason, at: link.Now()}
+	changed := !prev.current() || prev.reason != reason
+	if changed {
+		n.notifyLocked()
+	}
+	n.mu.Unlock()
+	if changed && prev.reason != reason {
+		n.log.Warn("The master refuses to add this node to the cluster", "master", n.addressOf(master), "reason", reason)
+	}
+}

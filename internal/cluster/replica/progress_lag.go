@@ -1,0 +1,49 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/cluster/replica/link"
+	"github.com/quorate/quorate/internal/storage/wal"
+)
+
+// A reportedEnd is the leader's last index in one report.
+type reportedEnd struct {
+	index wal.Index
+	at    time.Duration // a link.Now() before the report was made, because it may wait long in the buffers of a slow link
+}
+
+func (e reportedEnd) outdated() bool {
+	return e.at == 0 || link.Now()-e.at > timing.Timeout(timing.MaxLag)
+}
+
+// echoFor returns the Echo of a report to a peer.
+func (n *Node) echoFor(id ID) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if q := n.mu.peers[id]; q != nil && q.reportedAt >= q.since && n.Leased() {
+		return q.report.Sent
+	}
+	return 0
+}
+
+func (n *Node) recordLeaderEnd(r *report) {
+	end := reportedEnd{r.LastIndex, r.Echo}
+	if r.Sent == 0 { // an earlier release echoes nothing
+		end.at = link.Now()
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mu.leaderEnds = append(slices.DeleteFunc(n.mu.leaderEnds, reportedEnd.outdated), end)
+}
+
+// Current reports whether this node has applied all entries that were confirmed more than a second ago.
+// Status.Behind cannot show that, because it covers only the first catch-up with each leader.
+func (n *Node) Current() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.mu.view.role == Leader && !n.LeaseLapsed() ||
+		slices.ContainsFunc(n.mu.leaderEnds, func(e reportedEnd) bool { return e.index <= n.mu.view.applied && !e.outdated() })
+}

@@ -1,0 +1,296 @@
+package replica
+
+import (
+	"crypto/rand"
+	"encoding/binary"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/cluster/replica/link"
+)
+
+const (
+	entryFormat  = 1
+	entryHeader  = 17      // format, nonce, first sequence
+	maxEntry     = 1 << 20 // maximum size of an entry's data in bytes [M10]
+	maxBatch     = maxEntry - entryHeader - binary.MaxVarintLen32
+	maxUnflushed = 4 // entries that may wait for a flush; all but the first must be full
+)
+
+type proposal struct {
+	batch []byte
+	done  func(any, error)
+}
+
+// An inflightEntry holds the proposals of an entry that is in the log but not yet applied.
+type inflightEntry struct {
+	proposals []proposal
+	since     time.Duration // link.Now() when the entry was built
+}
+
+// A leaderTerm holds the proposals of one term in which this node leads. Proposals are applied in
+// log order and complete in the order of their arrival. When the term ends, the proposals that are
+// in the log but not yet applied get ErrUnknown, and the rest get ErrRefused.
+type leaderTerm struct {
+	term  uint64
+	nonce uint64
+
+	// guarded by proposals.mu
+	waiting  []proposal      // not yet in the log
+	queued   int             // total size of the batches in waiting
+	refused  []proposal      // taken from waiting, but dropped by raft
+	inflight []inflightEntry // in the log but not applied, one element per entry
+	first    uint64          // sequence number of the first batch of inflight[0]
+	next     uint64          // sequence number of the next batch
+	bytes    int64           // total data size of the entries in flight
+
+	// owned by the loop
+	paused bool // a leadership transfer is in progress: append nothing
+	broken bool // raft dropped a proposal: append nothing more in this term
+}
+
+// proposals tracks the proposals of all leader terms. The applier goroutine calls their done
+// functions. The exception is a proposal that is refused while no earlier proposal is open: the
+// proposing goroutine calls its done function directly.
+type proposals struct {
+	node    *Node
+	mu      sync.Mutex
+	current *leaderTerm            // nil if not leading
+	last    *leaderTerm            // an ended term that still has open proposals
+	nonces  map[uint64]*leaderTerm // terms with open proposals, by nonce
+	buf     []byte                 // the entry being built; owned by the loop
+}
+
+func (p *proposals) init(n *Node) {
+	p.node = n
+	p.nonces = make(map[uint64]*leaderTerm)
+}
+
+// Propose appends batch to the log, in one entry with other waiting batches. It never blocks. done
+// is called exactly once: either with the result of Machine.Apply, on the applier goroutine and in
+// proposal order, or with ErrRefused or ErrUnknown. The node owns batch until then. After one
+// proposal is refused, all later proposals of the same term are refused too.
+func (n *Node) Propose(batch []byte, done func(result any, err error)) {
+	n.ProposeIn(0, batch, done)
+}
+
+// ProposeIn is like Propose, but refuses the batch unless this node leads in the given term. Term 0
+// matches any term.
+//
+// A node can be re-elected before its callers notice that the previous term has ended. Without the
+// term check, a caller's later proposals would enter the log although its earlier proposals were
+// refused [M11].
+func (n *Node) ProposeIn(term uint64, batch []byte, done func(result any, err error)) {
+	if len(batch) > maxBatch {
+		done(nil, ErrTooLarge)
+		return
+	}
+	if !n.props.add(term, proposal{batch, done}) {
+		done(nil, ErrRefused)
+	}
+}
+
+// add queues q for the loop. If it returns false, the caller must refuse q itself.
+func (p *proposals) add(term uint64, q proposal) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := p.current
+	if r == nil || term != 0 && r.term != term {
+		r = p.last // q will be refused, but only after the earlier proposals have completed
+	}
+	if r == nil {
+		return false
+	}
+	r.waiting, r.queued = append(r.waiting, q), r.queued+len(q.batch)
+	if len(r.waiting) == 1 || r.queued >= maxBatch { // otherwise q waits for the same event as the first proposal
+		p.node.inbox.poke()
+	}
+	return true
+}
+
+func (p *proposals) begin(term uint64) *leaderTerm {
+	var b [8]byte
+	_, _ = rand.Read(b[:])
+	r := &leaderTerm{term: term, nonce: binary.LittleEndian.Uint64(b[:])}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.current = r
+	p.nonces[r.nonce] = r
+	return r
+}
+
+// end closes the term. The applier completes its proposals after the entries that are already
+// committed.
+func (p *proposals) end(r *leaderTerm) {
+	p.mu.Lock()
+	present := p.current == r
+	if present {
+		p.current, p.last = nil, r
+	}
+	p.mu.Unlock()
+	if present {
+		p.node.applier.push(applyTask{end: r})
+	}
+}
+
+// abort ends the current term, if any. It is safe for concurrent use.
+func (p *proposals) abort() {
+	p.mu.Lock()
+	r := p.current
+	p.mu.Unlock()
+	if r != nil {
+		p.end(r)
+	}
+}
+
+// due reports whether gather would build an entry.
+func (p *proposals) due(r *leaderTerm, least int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.dueLocked(r, least)
+}
+
+func (p *proposals) dueLocked(r *leaderTerm, least int) bool {
+	return p.current == r && len(r.waiting) > 0 && r.queued >= least && r.bytes < p.node.cfg.Limits.InFlightBytes
+}
+
+// gather builds the data of the next entry from the waiting proposals. It returns nil if there are
+// none, if they have fewer than least bytes, or if too many bytes are in flight. The result is valid
+// until the next call.
+func (p *proposals) gather(r *leaderTerm, least int) []byte {
+	p.mu.Lock()
+	if !p.dueLocked(r, least) {
+		p.mu.Unlock()
+		return nil
+	}
+	n, size := 0, entryHeader
+	for n < len(r.waiting) {
+		size += binary.MaxVarintLen32 + len(r.waiting[n].batch)
+		if size > maxEntry && n > 0 {
+			break
+		}
+		n++
+	}
+	taken := r.waiting[:n:n]
+	r.waiting = r.waiting[n:]
+	if len(r.waiting) == 0 {
+		r.waiting = make([]proposal, 0, n) // the next entry probably has as many
+	}
+	if len(r.inflight) == 0 {
+		r.first = r.next
+	}
+	first := r.next
+	r.next += uint64(n)
+	r.inflight = append(r.inflight, inflightEntry{taken, link.Now()})
+	for _, q := range taken {
+		r.bytes += int64(uvarintLen(uint64(len(q.batch))) + len(q.batch))
+		r.queued -= len(q.batch)
+	}
+	r.bytes += entryHeader
+	p.mu.Unlock()
+
+	p.buf = appendEntryHeader(p.buf[:0], r.nonce, first)
+	for _, q := range taken {
+		p.buf = binary.AppendUvarint(p.buf, uint64(len(q.batch)))
+		p.buf = append(p.buf, q.batch...)
+	}
+	return p.buf
+}
+
+// drop undoes the last gather after raft has dropped the entry.
+func (p *proposals) drop(r *leaderTerm, size int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	k := len(r.inflight) - 1
+	r.refused = append(r.refused, r.inflight[k].proposals...)
+	r.inflight = r.inflight[:k]
+	r.bytes -= int64(size)
+}
+
+// applied removes and returns the proposals of an entry that is being applied. It returns nil if
+// another process proposed the entry, or if the term's proposals have already completed.
+func (p *proposals) applied(nonce, first uint64, size int) []proposal {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := p.nonces[nonce]
+	if r == nil || len(r.inflight) == 0 || r.first != first {
+		return nil
+	}
+	f := r.inflight[0]
+	r.inflight[0] = inflightEntry{}
+	r.inflight = r.inflight[1:]
+	r.first += uint64(len(f.proposals))
+	r.bytes -= int64(size)
+	p.node.commits.Add(link.Now() - f.since)
+	return f.proposals
+}
+
+// inFlight returns the size of r's entries that have not been applied.
+func (p *proposals) inFlight(r *leaderTerm) int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return r.bytes
+}
+
+// conclude fails the remaining proposals of r: first those in the log with ErrUnknown, then the
+// rest with ErrRefused. It runs on the applier goroutine.
+func (p *proposals) conclude(r *leaderTerm) {
+	p.mu.Lock()
+	inflight, refused := r.inflight, r.refused
+	r.inflight, r.refused = nil, nil
+	delete(p.nonces, r.nonce)
+	p.mu.Unlock()
+	for _, f := range inflight {
+		endAll(f.proposals, ErrUnknown)
+	}
+	endAll(refused, ErrRefused)
+	for {
+		p.mu.Lock()
+		waiting := r.waiting
+		r.waiting, r.queued = nil, 0
+		if len(waiting) == 0 {
+			if p.last == r {
+				p.last = nil
+			}
+			p.mu.Unlock()
+			return
+		}
+		p.mu.Unlock()
+		endAll(waiting, ErrRefused)
+	}
+}
+
+// finish fails all remaining proposals after the node's goroutines have exited.
+func (p *proposals) finish() {
+	p.mu.Lock()
+	p.current = nil
+	var open []*leaderTerm
+	for _, r := range p.nonces {
+		open = append(open, r)
+	}
+	p.mu.Unlock()
+	for _, r := range open {
+		p.conclude(r)
+	}
+}
+
+func endAll(qs []proposal, err error) {
+	for _, q := range qs {
+		q.done(nil, err)
+	}
+}
+
+func appendEntryHeader(b []byte, nonce, first uint64) []byte {
+	b = append(b, entryFormat)
+	b = binary.LittleEndian.AppendUint64(b, nonce)
+	return binary.LittleEndian.AppendUint64(b, first)
+}
+
+func uvarintLen(v uint64) int {
+	n := 1
+	for v >= 0x80 {
+		v >>= 7
+		n++
+	}
+	return n
+}

@@ -1,0 +1,139 @@
+package config
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/security/sslcontext"
+)
+
+// trailingComment matches a comment after a property value. Java treats such text as part of the
+// value.
+var trailingComment = regexp.MustCompile(`\s[#!]\s`)
+
+// inDoubt reports whether an unread source of properties could give text another value.
+func (l *loader) inDoubt(text string) bool {
+	p := l.props
+	if p.unread+p.credentials == "" && !strings.Contains(text, "#{") { // an expression may read a further source
+		return false
+	}
+	_, err := l.expand(text)
+	return err == nil && p.doubtful && p.unread+p.credentials != ""
+}
+
+// needsUnread is inDoubt for a value that does not belong in the file for logins.
+func (l *loader) needsUnread(text string) bool { return l.inDoubt(text) && l.props.unread != "" }
+
+// portOrOption matches a placeholder for the port of a URI or for the value of an option.
+var portOrOption = regexp.MustCompile(`(:)\$\{[^{}:]*(?::\d+)?\}|(=)\$\{[^{}]*\}`)
+
+// checkDoubtfulURI refuses a URI whose scheme, host or set of options may be in an unread source.
+func (l *loader) checkDoubtfulURI(line int, what, uri string) {
+	if l.needsUnread(portOrOption.ReplaceAllString(uri, "${1}${2}0")) {
+		l.refuseDoubtful(line, what)
+	}
+}
+
+// placingKeys select the store and the cluster, or expose replication.
+var placingKeys = strings.Fields("broker.data store.directory store.replicas store.peers store.zkAddress store.zkPath store.bind store.plainLinks store.follow")
+
+// checkDoubtfulKeys refuses the values that may select another store or cluster, expose replication or
+// delete subscriptions. It runs after the flags and variables, which replace such values.
+func (l *loader) checkDoubtfulKeys() {
+	names := slices.Clone(placingKeys)
+	if l.target.cfg.Messaging.IdleDurables > 0 {
+		names = append(names, "messaging.offlineDurableSubscriberTimeout")
+	}
+	for _, name := range names {
+		if f := l.last(name); f != nil && f.doubtful {
+			l.amend(name, Refused, l.props.doubt())
+		}
+	}
+}
+
+// dependsOn records a property that Java itself reads, with its default, for checkJavaVariables.
+func (l *loader) dependsOn(name, fallback string) {
+	if l.props != nil {
+		l.props.lookupOr(name, fallback)
+	}
+}
+
+func (l *loader) refuseDoubtful(line int, what string) {
+	l.report.add(Finding{Line: line, What: what, Verdict: Refused, Reason: l.props.doubt()})
+}
+
+func (p *placeholders) doubt() string {
+	return "its value may be in " + cmp.Or(p.unread, p.credentials) + ", which is not read: write the value itself, or correct or remove that source"
+}
+
+var portDefinition = regexp.MustCompile(`^[^=]*(?i:port)=\d+$`)
+
+// harmlessDefinition matches the properties without which a node admits no further client: a port, the
+// widest address, its own certificate, and Java's public certificate authorities. It also matches the
+// TLS versions and cipher suites, whose defaults are secure.
+var harmlessDefinition = regexp.MustCompile(portDefinition.String() + `|^([^=]*=0\.0\.0\.0|jdk\.tls\..*|javax\.net\.ssl\.(keyStore.*|trustStorePassword=.*|trustStore=(.*[/\\])?cacerts))$`)
+
+// checkJavaVariables refuses a property that the configuration uses, if ActiveMQ would take its value
+// from one of Java's own variables or files of options. The variables are not applied, because they often serve other programs.
+// A harmless property is only reported.
+func (l *loader) checkJavaVariables() {
+	p := l.props
+	if p == nil {
+		return
+	}
+	for _, d := range l.unappliedDefinitions() {
+		if _, given := p.system[d.name]; given || !p.used[d.name] || p.builtin[d.name] != "" {
+			continue
+		}
+		java := *p
+		java.system = map[string]string{d.name: d.value}
+		ours, defined := p.find(d.name)
+		if theirs, _ := java.find(d.name); theirs == ours {
+			continue
+		}
+		f := Finding{What: "-D" + d.name, Verdict: Ignored,
+			Reason: "the configuration uses this property, but " + d.source + " is not applied: set the property in ACTIVEMQ_OPTS, or remove it"}
+		differs := func(u propertyUse) bool { return u.name == d.name && (defined || u.fallback != d.value) }
+		if slices.ContainsFunc(p.decisive, differs) && !harmlessDefinition.MatchString(d.name+"="+d.value) {
+			f.Verdict = Refused
+		}
+		l.report.add(f)
+	}
+}
+
+// checkDefinitions reports -D definitions that are not used, and property values that are empty or contain
+// quotes or a trailing comment.
+func (l *loader) checkDefinitions() {
+	used := map[string]bool{}
+	if l.props != nil {
+		used = l.props.used
+	}
+	l.unusedOptions(used)
+	names := slices.Sorted(maps.Keys(used))
+	for _, name := range slices.Sorted(maps.Keys(l.src.Define)) {
+		if used[name] || strings.HasPrefix(name, sslcontext.JavaPrefix) || strings.HasPrefix(name, zkPrefix) ||
+			name == "jdk.tls.client.protocols" || name == "jdk.tls.client.cipherSuites" {
+			continue
+		}
+		f := Finding{What: "-D" + name, Verdict: Ignored, Reason: "the configuration does not use this property"}
+		if n := nearest(name, names); n != "" {
+			f.Reason += "; did you mean " + n + "?"
+		}
+		l.report.add(f)
+	}
+	if l.props == nil {
+		return
+	}
+	for _, name := range names {
+		v, ok := l.props.files[name]
+		if _, quoted := unquoted(v); ok && (quoted || trailingComment.MatchString(v)) {
+			l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value has quotes or a trailing comment, which become part of the value, as in ActiveMQ"})
+		}
+	}
+	for _, name := range l.props.empty {
+		l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value is empty, so a setting that uses it may restrict nothing: give it a value, or remove that setting"})
+	}
+}

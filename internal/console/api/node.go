@@ -1,0 +1,126 @@
+package api
+
+import (
+	"time"
+
+	"github.com/quorate/quorate/internal/cluster/backup"
+	"github.com/quorate/quorate/internal/config"
+	"github.com/quorate/quorate/internal/console/audit"
+	"github.com/quorate/quorate/internal/console/model"
+)
+
+// A Configuration is a node's running configuration, with the result of `config check`. It contains
+// no secrets.
+type Configuration struct {
+	File     string          `json:"file,omitempty"`
+	Summary  []string        `json:"summary"`
+	Settings []ConfigSetting `json:"settings"` // the keys that exist once per node
+	Findings []ConfigFinding `json:"findings"` // every element, attribute, flag and variable
+	Files    []ConfigFile    `json:"files"`    // the files in the configuration directory
+}
+
+// A ConfigSetting is the value of a configuration key. See config.EffectiveSetting.
+type ConfigSetting struct {
+	Name    string `json:"name"`
+	Value   string `json:"value,omitempty"`
+	Default string `json:"default"`
+	From    string `json:"from,omitempty"`
+	Note    string `json:"note,omitempty"`
+}
+
+// A ConfigFinding is one line of the output of `config check`.
+type ConfigFinding struct {
+	At      string `json:"at,omitempty"` // FILE:LINE; empty for a flag or a variable
+	Setting string `json:"setting"`
+	Verdict string `json:"verdict"` // honoured, mapped or ignored
+	Warning bool   `json:"warning,omitempty"`
+	Reason  string `json:"reason,omitempty"`
+}
+
+// A ConfigFile is a file in the configuration directory.
+type ConfigFile struct {
+	Name   string `json:"name"`
+	Read   bool   `json:"read"`
+	Reason string `json:"reason,omitempty"` // why the node does not read the file
+}
+
+// Backups describes the backups and standby sites that read from one node.
+type Backups struct {
+	Node string    `json:"node"`
+	Now  time.Time `json:"now"` // the node's clock, for comparison with each reader's last contact
+	backup.Activity
+}
+
+// AuditRecords is one page of the audit log.
+type AuditRecords struct {
+	Items   []audit.Record `json:"items"`             // newest first
+	Next    string         `json:"next,omitempty"`    // position of the older records; may be set although Items is empty
+	Skipped int            `json:"skipped,omitempty"` // lines that are not valid records
+}
+
+// nodeRoutes describe the node that receives the request.
+var nodeRoutes = []route{
+	{"GET", "/bridges", "list the network bridges with their backlogs", model.Monitor, nil, nil, model.BridgeReport{}, func(c *call) (any, error) { return result(c.s.Bridges()) }},
+	{"GET", "/configuration", "show the running configuration and the result of its check, without secrets", model.Admin, nil, nil, Configuration{}, configuration},
+	{"GET", "/audit", "read this node's audit log, newest record first", model.Admin, []parameter{
+		{"search", "string", "Returns only records with a field that contains this text, ignoring case. Text with `*` is a pattern for the whole field."},
+		{"user", "string", "Returns only the records of this user."},
+		{"kind", "string", "`changes`, `logins` or `failures`. Omit the parameter for all records."},
+		{"before", "string", "Continues before this position. Pass the field `next` of the previous response. A long search may return `next` without any record."},
+		{"limit", "integer", "Maximum number of records. The default is 100 and the maximum is 1000."},
+	}, nil, AuditRecords{}, auditLog},
+	{"GET", "/backups", "show this node's latest backup, and the backups and standby sites that read its log", model.Monitor, nil, nil, Backups{}, func(c *call) (any, error) {
+		a, err := c.s.Backups()
+		return result(Backups{c.s.Status().Node, c.s.Now(), a}, err)
+	}},
+	{"PUT", "/backups/latest", "record that a backup of this node is complete", model.Admin, nil, backup.Receipt{}, nil, func(c *call) (any, error) {
+		var r backup.Receipt
+		if err := c.read(&r); err != nil {
+			return nil, err
+		}
+		return nil, c.s.RecordBackup(c.Context(), r)
+	}},
+}
+
+// result drops the value after an error, so that the error is not treated as a partial success.
+func result[T any](v T, err error) (any, error) {
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+func configuration(c *call) (any, error) {
+	cfg, report, err := c.s.Configuration()
+	if err != nil {
+		return nil, err
+	}
+	out := Configuration{File: cfg.File, Summary: append(cfg.Summary(), cfg.Store.Guarantee()), Findings: []ConfigFinding{}, Files: []ConfigFile{}}
+	for _, s := range report.Effective() {
+		out.Settings = append(out.Settings, ConfigSetting(s))
+	}
+	for _, f := range report.Findings {
+		out.Findings = append(out.Findings, findingOf(report, f))
+	}
+	for _, f := range report.ConfFiles() {
+		out.Files = append(out.Files, ConfigFile(f))
+	}
+	return out, nil
+}
+
+func findingOf(report *config.Report, f config.Finding) ConfigFinding {
+	out := ConfigFinding{Setting: f.What, Verdict: f.Verdict.String(), Warning: f.Warning, Reason: f.Reason}
+	if f.Line > 0 {
+		out.At = report.At(f.Line)
+	}
+	return out
+}
+
+func auditLog(c *call) (any, error) {
+	limit, err := c.number("limit", model.LongestPage)
+	if err != nil {
+		return nil, err
+	}
+	page, err := c.s.AuditLog(model.AuditSearch{Before: c.FormValue("before"), Limit: limit, Text: c.FormValue("search"), User: c.FormValue("user"), Kind: c.FormValue("kind")})
+	return result(AuditRecords{append([]audit.Record{}, page.Records...), page.Next, page.Skipped}, err)
+}

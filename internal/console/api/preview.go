@@ -1,0 +1,80 @@
+package api
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console/model"
+)
+
+// previewPrefix precedes the path of a route for its dry run. A query parameter would be unsafe,
+// because earlier versions would ignore it and carry out the request.
+const previewPrefix = "/preview"
+
+// reviewed lists the routes whose operations honour a broker.Review. The value says whether the
+// request can be forced.
+var reviewed = map[string]bool{
+	"POST /cluster/transfer":             true,
+	"POST /queues/{name}/purge":          true,
+	"POST /queues/{name}/remove":         true,
+	"POST /queues/{name}/move":           true,
+	"POST /queues/{name}/retry":          true,
+	"DELETE /queues/{name}":              true,
+	"DELETE /subscriptions":              true,
+	"DELETE /scheduled/{id}":             true,
+	"POST /queues/{name}/copy":           false,
+	"POST /bin/{id}/restore":             false,
+	"DELETE /bin/{id}":                   false,
+	"POST /transactions/{name}/commit":   false,
+	"POST /transactions/{name}/rollback": false,
+}
+
+var forceParameter = parameter{"force", "boolean", "If `true`, also changes an internal queue, and destroys messages that the bin or a transfer cannot keep."}
+
+// A Preview is what a request would do now.
+type Preview struct {
+	Expected  Change `json:"expected"`
+	Permanent bool   `json:"permanent"`       // the messages would be destroyed
+	Cause     string `json:"cause,omitempty"` // why messages would be left
+}
+
+// String describes the preview in one line.
+func (p Preview) String() string {
+	fate := "processed, and none destroyed"
+	if p.Permanent {
+		fate = "destroyed permanently"
+	}
+	return fmt.Sprintf("%d messages would be %s%s", p.Expected.Done, fate, model.Skipped(broker.Change(p.Expected), p.Cause))
+}
+
+func (c *call) forced() bool { return c.URL.Query().Get("force") == "true" }
+
+// withPreviews passes a broker.Review to each reviewed route, and adds the route's preview.
+func withPreviews(all []route) []route {
+	var previews []route
+	for i, r := range all {
+		forcible, listed := reviewed[r.method+" "+r.path]
+		if !listed {
+			continue
+		}
+		if forcible {
+			all[i].query = append(slices.Clip(r.query), forceParameter)
+		}
+		run := func(c *call, review *broker.Review) (any, error) {
+			review.Force = c.forced()
+			c.Request = c.WithContext(broker.WithReview(c.Context(), review))
+			return r.do(c)
+		}
+		all[i].do = func(c *call) (any, error) { return run(c, new(broker.Review)) }
+		previews = append(previews, route{r.method, previewPrefix + r.path, "preview: " + r.summary, r.role, all[i].query, r.in, Preview{}, func(c *call) (any, error) {
+			review := broker.Review{DryRun: true}
+			if _, err := run(c, &review); !errors.Is(err, broker.ErrDryRun) {
+				return nil, err
+			}
+			return Preview{Change(review.Expected), review.Permanent, review.Cause}, nil
+		}})
+	}
+	return append(all, previews...)
+}

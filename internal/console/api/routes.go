@@ -1,0 +1,437 @@
+package api
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/model"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+var (
+	listParameters   = []parameter{{"search", "string", "Returns only names that contain this text, ignoring case. Text with `*` is a pattern for the whole name."}, {"offset", "integer", "Number of items to skip."}, {"limit", "integer", "Maximum number of items. The default is 100 and the maximum is 1000."}}
+	sortParameter    = parameter{"sort", "string", "Column to sort by. The prefix `-` selects descending order."}
+	browseParameters = []parameter{{"after", "string", "Continues after this position. Pass the field `next` of the previous response."}, {"limit", "integer", "Maximum number of messages. The default is 100 and the maximum is 1000."},
+		{"selector", "string", "Includes only messages that match this JMS selector."}, {"text", "string", "Includes only messages whose body contains this text."}, correlationParameter}
+	countParameters = []parameter{browseParameters[0], {"limit", "integer", "Has no effect on the count."}, browseParameters[2], browseParameters[3], correlationParameter}
+)
+
+var routes []route
+
+func init() { // an init function avoids an initialization cycle
+	routes = []route{
+		{"GET", "/me", "show the current user and role", model.Monitor, nil, nil, Me{}, func(c *call) (any, error) {
+			return Me{c.s.User.Name, c.s.User.Role.String()}, nil
+		}},
+		{"GET", "/cluster", "show the cluster status", model.Monitor, nil, nil, console.Status{}, func(c *call) (any, error) { return c.s.Status(), nil }},
+		{"POST", "/cluster/transfer", "transfer leadership to another node", model.Admin, nil, Target{}, console.Status{}, transfer},
+		{"GET", "/overview", "show the broker's totals, usage and warnings", model.Monitor, nil, nil, Overview{}, overview},
+		{"GET", "/explain", "show the settings that apply to a destination and where they are configured", model.Monitor, []parameter{{"destination", "string", "`queue://NAME` or `topic://NAME`."}}, nil, console.Explanation{}, explain},
+
+		{"GET", "/destinations", "list all queues, topics and durable subscriptions without paging", model.Monitor, nil, nil, []console.Destination{}, func(c *call) (any, error) { return c.s.Everything() }},
+		{"GET", "/queues", "list queues", model.Monitor, append(listParameters[:3:3], sortParameter, parameter{"oldest", "boolean", "If `true`, includes the send time of each queue's first message."}), nil, List[Destination]{}, func(c *call) (any, error) { return c.list(message.Queue) }},
+		{"POST", "/queues", "create a queue", model.Admin, nil, Name{}, nil, func(c *call) (any, error) { return c.create(message.Queue) }},
+		{"GET", "/queues/{name}", "show a queue", model.Monitor, nil, nil, Destination{}, showDestination},
+		{"DELETE", "/queues/{name}", "delete a queue and its messages", model.Admin, nil, nil, nil, deleteDestination},
+		{"GET", "/queues/{name}/why", "diagnose why a queue is stalled", model.Monitor, nil, nil, []model.Reason{}, func(c *call) (any, error) { return c.s.Why(c.Context(), c.PathValue("name")) }},
+		{"GET", "/queues/{name}/groups", "list the message groups of a queue", model.Monitor, nil, nil, []console.Group{}, func(c *call) (any, error) { return c.s.Groups(c.Context(), c.PathValue("name")) }},
+		{"GET", "/queues/{name}/consumers", "list the consumers of a queue", model.Monitor, nil, nil, []Consumer{}, consumersOf},
+		{"DELETE", "/queues/{name}/groups", "release message groups from their consumers", model.Operator, []parameter{{"group", "string", "The group to release. Omit the parameter to release all groups."}}, nil, Groups{}, func(c *call) (any, error) {
+			if c.URL.Query().Has("group") && c.FormValue("group") == "" {
+				return nil, fmt.Errorf("%w: the group name is empty; omit the parameter to release all groups", model.ErrBad)
+			}
+			n, err := c.s.DropGroup(c.Context(), c.PathValue("name"), c.FormValue("group"))
+			return Groups{n}, err
+		}},
+		{"GET", "/queues/{name}/selectors", "list the cached selectors of a virtual topic's queue", model.Monitor, nil, nil, []string{}, cachedSelectors},
+		{"DELETE", "/queues/{name}/selectors", "delete cached selectors", model.Admin, []parameter{{"selector", "string", "The selector to delete. Omit the parameter to delete all selectors."}}, nil, DeletedSelectors{}, deleteCachedSelectors},
+		{"POST", "/queues/{name}/pause", "pause the deliveries of a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Pause(c.Context(), c.PathValue("name"), true) }},
+		{"POST", "/queues/{name}/resume", "resume the deliveries of a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Pause(c.Context(), c.PathValue("name"), false) }},
+		{"POST", "/queues/{name}/purge", "purge all messages from a queue", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Purge(c.Context(), c.PathValue("name")) }},
+
+		{"GET", "/queues/{name}/messages", "browse the messages of a queue", model.Monitor, browseParameters, nil, Messages{}, browse},
+		{"GET", "/queues/{name}/messages/{place}", "show a message", model.Monitor, nil, nil, Message{}, showMessage},
+		{"GET", "/queues/{name}/count", "count the matching messages of a queue", model.Monitor, countParameters, nil, Count{}, count},
+		{"POST", "/queues/{name}/messages", "send a message to a queue", model.Operator, nil, NewMessage{}, Sent{}, send},
+		{"POST", "/queues/{name}/remove", "remove messages from a queue", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(false, c.s.Remove) }},
+		{"POST", "/queues/{name}/retry", "move messages from a dead letter queue back to their original destinations", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(false, c.s.Retry) }},
+		{"POST", "/queues/{name}/move", "move messages to another destination", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(true, nil, c.s.Move) }},
+		{"POST", "/queues/{name}/copy", "copy messages to another destination", model.Operator, nil, Selection{}, Change{}, func(c *call) (any, error) { return c.runBulkOp(true, nil, c.s.Copy) }},
+
+		{"GET", "/topics", "list topics", model.Monitor, append(listParameters[:3:3], sortParameter), nil, List[Destination]{}, func(c *call) (any, error) { return c.list(message.Topic) }},
+		{"POST", "/topics", "create a topic", model.Admin, nil, Name{}, nil, func(c *call) (any, error) { return c.create(message.Topic) }},
+		{"GET", "/topics/{name}", "show a topic", model.Monitor, nil, nil, Destination{}, showDestination},
+		{"DELETE", "/topics/{name}", "delete a topic", model.Admin, nil, nil, nil, deleteDestination},
+		{"GET", "/topics/{name}/consumers", "list the connected subscribers of a topic", model.Monitor, nil, nil, []Consumer{}, consumersOf},
+		{"POST", "/topics/{name}/messages", "send a message to a topic", model.Operator, nil, NewMessage{}, Sent{}, send},
+
+		{"GET", "/subscriptions", "list durable subscriptions", model.Monitor, listParameters, nil, List[Subscription]{}, subscriptions},
+		{"POST", "/subscriptions", "create a durable subscription", model.Admin, nil, NewSubscription{}, nil, subscribe},
+		{"DELETE", "/subscriptions", "delete a durable subscription and its pending messages", model.Admin, subscriptionParameters, nil, nil,
+			func(c *call) (any, error) {
+				return nil, c.s.Unsubscribe(c.Context(), c.FormValue("client"), c.FormValue("name"))
+			}},
+		{"GET", "/consumers", "list all consumers", model.Monitor, listParameters, nil, List[Consumer]{}, consumers},
+		{"GET", "/connections", "list connections", model.Monitor, listParameters, nil, List[Connection]{}, connections},
+		{"DELETE", "/connections/{id}", "close a connection", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Disconnect(c.PathValue("id")) }},
+
+		{"GET", "/scheduled", "list scheduled messages", model.Monitor, []parameter{{"due", "integer", "The field `due` of the last item of the previous page, in milliseconds since 1970."}, {"id", "integer", "The field `id` of the last item of the previous page."}, {"limit", "integer", "Maximum number of items. The default is 100 and the maximum is 1000."}}, nil, []console.Job{}, scheduled},
+		{"PUT", "/scheduled/{id}", "change the due time of a scheduled message", model.Operator, nil, Time{}, nil, reschedule},
+		{"DELETE", "/scheduled/{id}", "remove a scheduled message", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.RemoveJob(c.Context(), c.PathValue("id")) }},
+
+		{"GET", "/bin", "list the entries of the bin, newest first", model.Monitor, listParameters, nil, List[Discard]{}, bin},
+		{"POST", "/bin/{id}/restore", "restore an entry of the bin", model.Operator, nil, nil, Change{}, func(c *call) (any, error) {
+			done, err := c.s.RestoreFromBin(c.Context(), c.PathValue("id"))
+			return Change(done), err
+		}},
+		{"DELETE", "/bin/{id}", "permanently delete an entry of the bin", model.Operator, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.Forget(c.Context(), c.PathValue("id")) }},
+
+		{"GET", "/transactions", "list prepared XA transactions", model.Monitor, nil, nil, []console.Transaction{}, func(c *call) (any, error) {
+			return c.s.Transactions()
+		}},
+		{"POST", "/transactions/{name}/commit", "commit a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
+		{"POST", "/transactions/{name}/rollback", "roll back a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
+	}
+	routes = slices.Concat(routes, historyRoutes, drainRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, traceRoutes, searchRoutes, backupRoutes, siteRoutes, reloadRoutes)
+	routes = withPreviews(routes)
+}
+
+func transfer(c *call) (any, error) {
+	var t Target
+	if err := c.read(&t); err != nil {
+		return nil, err
+	}
+	if err := c.s.HandOver(c.Context(), t.To); err != nil {
+		return nil, err
+	}
+	return c.s.Status(), nil
+}
+
+func overview(c *call) (any, error) {
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	t, u := model.Sum(b), b.Usage()
+	o := Overview{
+		Broker: c.s.Status().Broker, Version: c.s.Status().Version, Uptime: c.s.Uptime().Seconds(), Queues: t.Queues, Topics: t.Topics, Messages: t.Messages, InFlight: t.InFlight,
+		Scheduled: u.Jobs, Consumers: t.Consumers, Producers: t.Producers, Connections: t.Connections, Enqueued: t.Enqueued, Dequeued: t.Dequeued, Expired: t.Expired, Dead: t.Dead,
+		Memory: Limit{u.Memory, u.MemoryLimit}, Store: Limit{u.Store, u.StoreLimit}, Temp: Limit{u.Temp, u.TempLimit}, Bin: Limit{u.Bin, u.BinLimit},
+		Blocked: []Blocked{}, Warnings: append([]model.Warning{}, c.s.Warnings()...), Totals: model.BalanceOf(b.Totals()).ReasonCounts,
+	}
+	for _, w := range b.Blocked() {
+		o.Blocked = append(o.Blocked, Blocked{w.Conn, c.s.Client(w.Conn), w.Destination.String(), w.Since, w.Why})
+	}
+	return o, nil
+}
+
+func explain(c *call) (any, error) {
+	d, err := message.ParseDestination(c.FormValue("destination"))
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", model.ErrBad, err)
+	}
+	return c.s.Explain(d), nil
+}
+
+func (c *call) list(k message.Kind) (any, error) {
+	s, err := c.search()
+	if err != nil {
+		return nil, err
+	}
+	all, total, err := c.s.Destinations(s, k)
+	l := List[Destination]{Total: total, Items: make([]Destination, len(all))}
+	for i := range all {
+		l.Items[i] = destinationOf(&all[i])
+	}
+	if c.FormValue("oldest") == "true" {
+		c.addOldest(all, l.Items)
+	}
+	return l, err
+}
+
+// addOldest sets each item's Oldest field to the send time of the destination's first message.
+func (c *call) addOldest(all []broker.DestinationStats, items []Destination) {
+	var lookups sync.WaitGroup
+	for i := range all {
+		if all[i].Pending > 0 {
+			lookups.Go(func() {
+				items[i].Oldest = timeFromMillis(c.s.Oldest(c.Context(), all[i].Destination).UnixMilli())
+			})
+		}
+	}
+	lookups.Wait()
+}
+
+func (c *call) create(k message.Kind) (any, error) {
+	var n Name
+	if err := c.read(&n); err != nil {
+		return nil, err
+	}
+	return nil, c.s.Create(c.Context(), message.Destination{Kind: k, Name: n.Name})
+}
+
+func deleteDestination(c *call) (any, error) { return nil, c.s.Delete(c.Context(), c.destination()) }
+
+func showDestination(c *call) (any, error) {
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	d, exists := b.Destination(c.destination())
+	if !exists {
+		return nil, fmt.Errorf("%w: there is no %s", model.ErrMissing, c.destination())
+	}
+	o := destinationOf(&d)
+	o.Oldest = timeFromMillis(c.s.Oldest(c.Context(), d.Destination).UnixMilli())
+	return o, nil
+}
+
+func consumersOf(c *call) (any, error) {
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	out := []Consumer{}
+	for _, s := range b.ConsumersOf(c.destination()) {
+		consumer := consumerOf(&s)
+		if conn, err := b.Connection(s.Conn); err == nil { // otherwise the client has just disconnected
+			consumer.Client = cmp.Or(conn.ClientID, conn.Remote)
+		}
+		out = append(out, consumer)
+	}
+	return out, nil
+}
+
+// browseQuery parses the parameters of a browse or count request.
+func (c *call) browseQuery() (q broker.Question, err error) {
+	q.After, q.Selector = broker.Place(c.FormValue("after")), withCorrelationID(c.FormValue("selector"), c.FormValue("correlationId"))
+	if text := c.FormValue("text"); text != "" {
+		q.Match = func(m *message.Message) bool { return model.Contains(m, text) }
+	}
+	q.Most, err = c.number("limit", model.LongestPage)
+	return q, err
+}
+
+func browse(c *call) (any, error) {
+	q, err := c.browseQuery()
+	if err != nil {
+		return nil, err
+	}
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	out := Messages{Items: []Message{}}
+	err = c.w.Browse(b.Budget(), func() (int, error) {
+		page, err := c.page(b, q)
+		return out.fill(c.s, &page), err
+	})
+	return out, err
+}
+
+func showMessage(c *call) (any, error) {
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	place := broker.Place(c.PathValue("place"))
+	before, err := place.Before()
+	if err != nil {
+		return nil, err
+	}
+	var out any
+	err = c.w.Browse(b.Budget(), func() (kept int, err error) {
+		page, err := c.page(b, broker.Question{After: before, Most: 1})
+		if err != nil {
+			return 0, err
+		}
+		if len(page.Messages) == 0 || !strings.HasPrefix(string(page.Messages[0].Place)+".", string(place)+".") { // the suffix of a place is optional
+			return 0, fmt.Errorf("%w: the message at position %s is no longer in the queue", model.ErrMissing, place)
+		}
+		out, kept = wholeMessage(c.s, &page.Messages[0])
+		return kept, nil
+	})
+	return out, err
+}
+
+func count(c *call) (any, error) {
+	q, err := c.browseQuery()
+	if err != nil {
+		return nil, err
+	}
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	var out Count
+	scan := func() (int, error) {
+		n, page, err := b.Count(c.Context(), c.PathValue("name"), q)
+		out = Count{n, string(page.Next), string(page.UpTo)}
+		return 0, err
+	}
+	if q.Match == nil { // no body is read
+		_, err = scan()
+	} else {
+		err = c.w.Browse(b.Budget(), scan)
+	}
+	return out, err
+}
+
+func send(c *call) (any, error) {
+	var n NewMessage
+	if err := c.read(&n); err != nil {
+		return nil, err
+	}
+	m := &message.Message{Destination: c.destination(), CorrelationID: n.CorrelationID, Type: n.Type, GroupID: n.Group, Priority: 4, Persistent: true,
+		Timestamp: c.s.Now().UnixMilli(), Format: message.Text, Body: []byte(n.Text)}
+	if n.Base64 != "" {
+		raw, err := base64.StdEncoding.DecodeString(n.Base64)
+		if err != nil || n.Text != "" {
+			return nil, fmt.Errorf("%w: the field \"base64\" must be valid Base64, and cannot be combined with \"text\"", model.ErrBad)
+		}
+		m.Format, m.Body = message.Bytes, raw
+	}
+	if n.Persistent != nil {
+		m.Persistent = *n.Persistent
+	}
+	for name, v := range map[string]any{"JMSReplyTo": n.ReplyTo, "JMSTimeToLive": n.TimeToLive} {
+		if err := model.SetHeader(m, name, v); err != nil {
+			return nil, err
+		}
+	}
+	if n.Priority != nil {
+		if err := model.SetHeader(m, "JMSPriority", *n.Priority); err != nil {
+			return nil, err
+		}
+	}
+	for name, v := range n.Properties {
+		if err := model.SetHeader(m, name, javaNumber(v)); err != nil {
+			return nil, err
+		}
+	}
+	id, err := c.s.Send(c.Context(), m)
+	return Sent{id}, err
+}
+
+// javaNumber converts a JSON number to an int64 if it is an integer, and otherwise to a float64.
+// Scheduling delays and selectors need integers. Other values are returned unchanged.
+func javaNumber(v any) any {
+	n, ok := v.(json.Number)
+	if !ok {
+		return v
+	}
+	if whole, err := n.Int64(); err == nil {
+		return whole
+	}
+	f, _ := n.Float64() // an out-of-range number becomes infinity
+	return f
+}
+
+func scheduled(c *call) (any, error) {
+	due, err := c.number("due", 1<<53)
+	if err != nil {
+		return nil, err
+	}
+	id, err := c.number("id", 1<<62)
+	if err != nil {
+		return nil, err
+	}
+	limit, err := c.number("limit", model.LongestPage)
+	if err != nil {
+		return nil, err
+	}
+	if limit == 0 {
+		limit = model.StandardPage
+	}
+	return c.s.Jobs(console.JobPlace{Due: int64(due), ID: uint64(id)}, limit)
+}
+
+func reschedule(c *call) (any, error) {
+	var t Time
+	if err := c.read(&t); err != nil {
+		return nil, err
+	}
+	if t.At.IsZero() {
+		return nil, fmt.Errorf("%w: the field \"at\" is required", model.ErrBad)
+	}
+	return nil, c.s.Reschedule(c.Context(), c.PathValue("id"), t.At)
+}
+
+func subscriptions(c *call) (any, error) {
+	s, err := c.search()
+	if err != nil {
+		return nil, err
+	}
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	var all []broker.DestinationStats
+	for _, d := range b.Destinations() {
+		if d.Durable != nil {
+			all = append(all, d)
+		}
+	}
+	return listOf(all, s, subscriptionOf, func(d *broker.DestinationStats) []string {
+		return []string{d.Durable.Client, d.Durable.Name, d.Durable.Topic}
+	}), nil
+}
+
+func bin(c *call) (any, error) {
+	s, err := c.search()
+	if err != nil {
+		return nil, err
+	}
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	all := b.InBin()
+	slices.Reverse(all)
+	return listOf(all, s, discardOf, func(d *broker.Discard) []string {
+		shown := discardOf(d)
+		return slices.DeleteFunc([]string{d.Destination.Name, shown.Client, shown.Subscription, d.User}, func(text string) bool { return text == "" })
+	}), nil
+}
+
+func subscribe(c *call) (any, error) {
+	var n NewSubscription
+	if err := c.read(&n); err != nil {
+		return nil, err
+	}
+	return nil, c.s.Subscribe(c.Context(), store.Subscription{Client: n.Client, Name: n.Name, Topic: n.Topic, Selector: n.Selector})
+}
+
+func consumers(c *call) (any, error) {
+	s, err := c.search()
+	if err != nil {
+		return nil, err
+	}
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	return listOf(b.Consumers(), s, consumerOf, func(o *broker.ConsumerStats) []string { return []string{o.Conn, o.Spec.Destination.String()} }), nil
+}
+
+func connections(c *call) (any, error) {
+	s, err := c.search()
+	if err != nil {
+		return nil, err
+	}
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	return listOf(b.Connections(), s, connectionOf, func(o *broker.ConnStats) []string {
+		return []string{o.ID, o.ClientID, o.User, o.Remote, o.Node}
+	}), nil
+}

@@ -1,0 +1,136 @@
+package api
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console/model"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/selector"
+)
+
+// A page of a search ends after the queue at which it reaches one of these limits.
+const (
+	searchTime   = 500 * time.Millisecond
+	searchMemory = 4 << 20
+)
+
+var (
+	subscriptionParameters = []parameter{{"client", "string", "Client id of the subscription."}, {"name", "string", "Name of the subscription."}}
+	correlationParameter   = parameter{"correlationId", "string", "Includes only messages with this JMSCorrelationID."}
+)
+
+var searchRoutes = []route{
+	{"GET", "/messages", "search the messages of several queues, until a page has no next", model.Monitor,
+		slices.Concat([]parameter{{"queues", "string", "A pattern with ActiveMQ's wildcards, such as `orders.>`. The default selects all queues."}}, browseParameters), nil, Messages{}, searchMessages},
+	{"GET", "/subscription/messages", "browse the messages of a durable subscription", model.Monitor, slices.Concat(subscriptionParameters, browseParameters), nil, Messages{}, browse},
+	{"GET", "/subscription/messages/{place}", "show a message of a durable subscription", model.Monitor, subscriptionParameters, nil, Message{}, showMessage},
+}
+
+// withCorrelationID narrows a selector to a correlation id, which may be empty.
+func withCorrelationID(text, id string) string {
+	if id == "" {
+		return text
+	}
+	condition := "JMSCorrelationID = '" + strings.ReplaceAll(id, "'", "''") + "'"
+	if strings.TrimSpace(text) == "" {
+		return condition
+	}
+	if _, err := selector.Parse(text); err != nil {
+		return text // the broker reports the error in the user's own text
+	}
+	return "(" + text + "\n) AND " + condition
+}
+
+// page browses the queue or the durable subscription that the request names.
+func (c *call) page(b *broker.Broker, q broker.Question) (broker.Page, error) {
+	if queue := c.PathValue("name"); queue != "" {
+		return b.Browse(c.Context(), queue, q)
+	}
+	s, err := c.subscription(b)
+	if err != nil {
+		return broker.Page{}, err
+	}
+	return b.BrowseDurable(c.Context(), s.Durable.Client, s.Durable.Name, q)
+}
+
+func searchMessages(c *call) (any, error) {
+	q, err := c.browseQuery()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := selector.Parse(q.Selector); err != nil && strings.TrimSpace(q.Selector) != "" { // also if all queues are empty
+		return nil, fmt.Errorf("%w: invalid selector: %w", model.ErrBad, err)
+	}
+	first, place, err := parseSearchCursor(string(q.After))
+	if err != nil {
+		return nil, err
+	}
+	b, err := c.broker()
+	if err != nil {
+		return nil, err
+	}
+	pattern := cmp.Or(c.FormValue("queues"), ">")
+	found := b.Find(func(f *broker.Found) bool {
+		return f.Destination().Kind == message.Queue && broker.Match(pattern, f.Destination().Name)
+	})
+	if len(found) == 0 && first == "" && pattern != ">" {
+		return nil, fmt.Errorf("%w: no queue matches %q; * stands for one part of a name between dots, and > for the rest", model.ErrMissing, pattern)
+	}
+	var names []string
+	for _, f := range found {
+		if name := f.Destination().Name; name >= first && f.Stats().Pending > 0 {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	out, limit := Messages{Items: []Message{}}, cmp.Or(q.Most, model.StandardPage)
+	err = c.w.Browse(b.Budget(), func() (memory int, err error) {
+		began := time.Now()
+		for i, name := range names {
+			if q.Most = limit - len(out.Items); q.Most <= 0 || memory > searchMemory || i > 0 && time.Since(began) > timing.Timeout(searchTime) {
+				out.Next = searchCursor(name, "")
+				break
+			}
+			if q.After = ""; name == first {
+				q.After = place
+			}
+			page, err := b.Browse(c.Context(), name, q)
+			if _, exists := b.Destination(message.Destination{Kind: message.Queue, Name: name}); err != nil && (exists || broker.KindOf(err) == broker.KindNotMaster) {
+				return 0, err
+			}
+			var part Messages
+			memory += part.fill(c.s, &page)
+			for _, m := range part.Items {
+				m.Queue = name
+				out.Items = append(out.Items, m)
+			}
+			if part.Next != "" {
+				out.Next = searchCursor(name, part.Next)
+				break
+			}
+		}
+		return memory, nil
+	})
+	return result(out, err)
+}
+
+// searchCursor encodes the position of a search. A queue's name need not be valid UTF-8.
+func searchCursor(queue, place string) string {
+	return base64.RawURLEncoding.EncodeToString([]byte(queue)) + "." + place
+}
+
+func parseSearchCursor(cursor string) (queue string, place broker.Place, err error) {
+	encoded, rest, ok := strings.Cut(cursor, ".")
+	name, err := base64.RawURLEncoding.DecodeString(encoded)
+	if err != nil || !ok && cursor != "" {
+		return "", "", fmt.Errorf("%w: after=%.100q must be the field \"next\" of an earlier search", model.ErrBad, cursor)
+	}
+	return string(name), broker.Place(rest), nil
+}

@@ -1,0 +1,202 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/console/forward"
+	"github.com/quorate/quorate/internal/console/model"
+)
+
+// Each node keeps the events of its own terms as master. A term names its predecessor, so the master
+// can join the terms of all nodes and tell where one is missing.
+
+const (
+	historyTimeout  = 4 * time.Second // for each of the two rounds of requests
+	maxHistoryBytes = 32 << 20        // of one node's answer
+	maxTraceEvents  = 1000
+)
+
+// A HistoryQuery selects events in the memory of one node.
+type HistoryQuery struct {
+	IDs     []string      `json:"ids"`               // one or two names of a message, as for a trace
+	Term    uint64        `json:"term,omitempty"`    // selects one HistoryTerm
+	Pending []PendingCopy `json:"pending,omitempty"` // from the predecessor of that term
+}
+
+// A HistoryTerm holds the selected events of one term as master. See broker.TermEvents.
+type HistoryTerm struct {
+	ID           uint64         `json:"id"`
+	Previous     uint64         `json:"previous"`
+	Since        time.Time      `json:"since"`
+	Until        time.Time      `json:"until"`
+	Truncated    bool           `json:"truncated"`
+	Events       []TraceEvent   `json:"events"`
+	Omitted      int            `json:"omitted"`
+	Contexts     []TraceContext `json:"contexts"`
+	MoreContexts bool           `json:"moreContexts"`
+	Pending      []PendingCopy  `json:"pending"`
+	Node         string         `json:"node"`
+}
+
+// A PendingCopy is a stored copy that has not left by the end of a term.
+type PendingCopy struct {
+	Place     string `json:"place"`
+	Seq       uint64 `json:"seq"`
+	MessageID string `json:"messageId"`
+}
+
+func traceHistory(c *call) (any, error) {
+	var q HistoryQuery
+	if err := c.read(&q); err != nil {
+		return nil, err
+	}
+	if len(q.IDs) < 1 || len(q.IDs) > 2 || len(q.Pending) > maxTraceEvents {
+		return nil, fmt.Errorf("%w: \"ids\" must have one or two items, and \"pending\" at most %d", model.ErrBad, maxTraceEvents)
+	}
+	return c.ownHistory(q), nil
+}
+
+func (c *call) ownHistory(q HistoryQuery) []HistoryTerm {
+	var pending []broker.PendingCopy
+	for _, p := range q.Pending {
+		pending = append(pending, broker.PendingCopy(p))
+	}
+	terms, node := []HistoryTerm{}, c.s.Status().Node
+	for _, t := range c.s.Traces.Search(q.IDs, q.Term, pending) {
+		shown := traceOf("", &t.Trace)
+		term := HistoryTerm{t.ID, t.Previous, t.Since, t.Until, t.Truncated, shown.Events, t.Omitted, shown.Contexts, t.MoreContexts, []PendingCopy{}, node}
+		for _, p := range t.Pending {
+			term.Pending = append(term.Pending, PendingCopy(p))
+		}
+		terms = append(terms, term)
+	}
+	return terms
+}
+
+// historyOf asks a member, which may be this node. The master has admitted the trace, so it asks as a
+// node: the restrictions of a console port could forbid the caller this POST.
+func (c *call) historyOf(ctx context.Context, member string, q HistoryQuery) (terms []HistoryTerm, err error) {
+	stream, err := c.s.Reach(ctx, member)
+	if err != nil {
+		return nil, err
+	}
+	if stream == nil {
+		return c.ownHistory(q), nil
+	}
+	defer stream.Close()
+	body, _ := json.Marshal(q) // strings and numbers always encode
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, prefix+"/trace/history", bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	response, err := forward.Over(stream).RoundTrip(forward.WithCaller(request, forward.Caller{Name: c.s.User.Name, Source: c.s.User.Source, Port: forward.Socket}))
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("status %s", response.Status)
+	}
+	err = json.NewDecoder(io.LimitReader(response.Body, maxHistoryBytes)).Decode(&terms)
+	return terms, err
+}
+
+// gatherHistory returns the terms of all members in order, and a note for each member that did not answer.
+func (c *call) gatherHistory(ids []string) (terms []HistoryTerm, silent []string) {
+	ctx, cancel := context.WithTimeout(c.Context(), timing.Timeout(historyTimeout))
+	defer cancel()
+	var asking sync.WaitGroup
+	var mu sync.Mutex
+	for _, m := range c.s.Status().Members {
+		asking.Go(func() {
+			found, err := c.historyOf(ctx, m.Seat, HistoryQuery{IDs: ids})
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case err == nil:
+				terms = append(terms, found...)
+			case m.Vacant:
+			case !m.Up:
+				silent = append(silent, m.Seat+" is down or unreachable.")
+			case m.Version == "":
+				silent = append(silent, m.Seat+" runs an earlier version, which erases its history at a change of master.")
+			default:
+				silent = append(silent, fmt.Sprintf("%s did not provide its history: %v.", m.Seat, err))
+			}
+		})
+	}
+	asking.Wait()
+	slices.Sort(silent)
+	slices.SortFunc(terms, func(a, b HistoryTerm) int { return cmp.Compare(a.ID, b.ID) })
+	return terms, silent
+}
+
+// joinHistory replaces the events of out with those of all nodes, and returns the notes about missing parts.
+func (c *call) joinHistory(out *Trace, ids []string) (notes []string) {
+	terms, silent := c.gatherHistory(ids)
+	if len(terms) == 0 { // the history is disabled, or belongs to the broker
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(c.Context(), timing.Timeout(historyTimeout))
+	defer cancel()
+	moment := func(t time.Time) string { return t.UTC().Format(time.DateTime + " MST") }
+	var before HistoryTerm
+	disabled := out.Since == nil
+	out.Since, out.Events, out.Omitted = &terms[0].Since, []TraceEvent{}, 0
+	for _, t := range terms {
+		if t.Truncated || t.Previous != before.ID {
+			span, cause := "before", "the master of that time has restarted, keeps no history, or does not answer"
+			if before.ID != 0 {
+				span = "between " + moment(before.Until) + " and"
+			}
+			if t.Truncated {
+				cause = t.Node + " has reached usage.traceLimit"
+			}
+			notes = append(notes, fmt.Sprintf("The history %s %s is missing: %s.", span, moment(t.Since), cause))
+			out.HistoryLost = !t.Truncated // the limit would have discarded all earlier events too
+		} else if len(before.Pending) > 0 { // a purge or an expiry is recorded without the message id
+			if again, err := c.historyOf(ctx, t.Node, HistoryQuery{ids, t.ID, before.Pending}); err == nil && len(again) == 1 && !again[0].Truncated {
+				t = again[0]
+			} else {
+				notes = append(notes, fmt.Sprintf("A removal after %s may be missing: %s did not answer.", moment(t.Since), t.Node))
+			}
+		}
+		if t.MoreContexts {
+			notes = append(notes, fmt.Sprintf("The history after %s has more messages with this trace id than are shown.", moment(t.Since)))
+		}
+		out.add(&t)
+		before = t
+	}
+	if disabled {
+		out.HistoryLost = true
+		notes = append(notes, fmt.Sprintf("The history after %s is missing: usage.traceLimit is 0 on the master.", moment(before.Until)))
+	}
+	if out.HistoryMissing = len(notes) > 0; out.HistoryMissing {
+		notes = append(notes, silent...)
+	}
+	return notes
+}
+
+func (t *Trace) add(term *HistoryTerm) {
+	t.Events, t.Omitted = append(t.Events, term.Events...), t.Omitted+term.Omitted
+	if over := len(t.Events) - maxTraceEvents; over > 0 {
+		t.Events, t.Omitted = slices.Delete(t.Events, maxTraceEvents/2, maxTraceEvents/2+over), t.Omitted+over
+	}
+	for _, c := range term.Contexts {
+		if !slices.Contains(t.Contexts, c) {
+			t.Contexts = append(t.Contexts, c)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/quorate/quorate/internal/message"
+)
+
+// An Explanation lists the settings that apply to a destination, and the configuration lines that
+// set them. An empty From field means that the value is the default.
+type Explanation struct {
+	Destination string             `json:"destination"`
+	File        string             `json:"file,omitempty"` // the configuration file that was loaded
+	Policy      ExplainedEntry     `json:"policy"`
+	Others      []ExplainedEntry   `json:"otherPolicies,omitempty"` // entries that also match but do not apply
+	Redelivery  ExplainedEntry     `json:"redeliveryPolicy"`
+	Settings    []ExplainedSetting `json:"settings"`
+	Routing     []ExplainedWay     `json:"routing,omitempty"`
+	Limits      []ExplainedSetting `json:"limits"` // limits shared by all destinations
+}
+
+// An ExplainedEntry identifies an entry of a policy map. The zero value means that no entry
+// matches.
+type ExplainedEntry struct {
+	Pattern string `json:"pattern,omitempty"` // empty for the default entry
+	From    string `json:"from,omitempty"`
+}
+
+// An ExplainedSetting is one setting with its effective value, its default and its source.
+type ExplainedSetting struct {
+	Name    string `json:"name"`
+	Value   string `json:"value"`
+	Default string `json:"default"`
+	From    string `json:"from,omitempty"`
+}
+
+// An ExplainedWay is a route that carries messages to or from another destination.
+type ExplainedWay struct {
+	Verb  string `json:"verb"`
+	Other string `json:"other"`
+	When  string `json:"when,omitempty"` // the condition; empty if the route always applies
+	From  string `json:"from,omitempty"`
+}
+
+// Explain returns the settings and routes that apply to a destination.
+func (c *Client) Explain(ctx context.Context, d message.Destination) (Explanation, error) {
+	var x Explanation
+	_, err := c.call(ctx, http.MethodGet, "/explain?destination="+url.QueryEscape(d.String()), nil, &x)
+	return x, err
+}
+
+func (s *Server) explain(w http.ResponseWriter, r *http.Request) {
+	d, err := message.ParseDestination(r.URL.Query().Get("destination"))
+	if err != nil {
+		writeJSON(w, http.StatusBadRequest, errorResponse{err.Error()})
+		return
+	}
+	writeJSON(w, http.StatusOK, s.node.Explain(d))
+}

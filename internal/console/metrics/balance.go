@@ -1,0 +1,76 @@
+package metrics
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/quorate/quorate/internal/broker"
+)
+
+// totals writes the message counts of the whole broker, by reason. It includes reasons with a count
+// of 0, because Prometheus's increase() misses the first increment of a series that did not exist
+// before.
+func (p *page) totals(b *broker.Broker) {
+	totals := b.Totals()
+	var exits, others []broker.Reason
+	for r := range broker.Reasons() {
+		if r.IsExit() {
+			exits = append(exits, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+	sample := func(r *broker.Reason) (string, float64) {
+		return labels("reason", r.String()), float64(totals.Count(*r))
+	}
+	each(p, "activemq_broker_exits_total", "Messages that left a queue or subscription since this node became master, by reason.", exits, sample)
+	each(p, "activemq_broker_not_enqueued_total", "Messages that were confirmed and not enqueued since this node became master, by reason.", others, sample)
+}
+
+// limit returns the destinations that get their own series, and writes the number of omitted
+// destinations.
+func (p *page) limit(prefix string, list []*broker.DestinationStats, maxObjects int) []*broker.DestinationStats {
+	omitted := max(len(list)-maxObjects, 0)
+	if omitted > 0 {
+		slices.SortStableFunc(list, busiest)
+		list = list[:maxObjects]
+	}
+	p.single(prefix+"series_left_out", "Destinations that are omitted because there are more than max_objects.", float64(omitted))
+	return list
+}
+
+// A labelledBalance is the balance of one destination with the labels of its series.
+type labelledBalance struct {
+	labels string
+	*broker.Balance
+}
+
+// balances writes the balance of each destination.
+func (p *page) balances(prefix string, list []*broker.DestinationStats) {
+	all := make([]labelledBalance, len(list))
+	for i, d := range list {
+		all[i] = labelledBalance{labelsOf(d), &d.Balance}
+	}
+	each(p, prefix+"balance_enqueued_total", "Messages that were enqueued, including those that were pending when this node became master.", all,
+		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Enqueued) })
+	each(p, prefix+"balance_pending", "Messages that were enqueued and have not left.", all,
+		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Pending) })
+	each(p, prefix+"balance_unaccounted", "Enqueued messages minus pending messages and all exits. It is 0 while no message moves.", all,
+		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Unaccounted()) })
+	p.byReason(prefix+"exits_total", "Messages that left, by reason.", all, broker.Balance.Exits)
+	p.byReason(prefix+"not_enqueued_total", "Messages that were confirmed and not enqueued, by reason.", all, broker.Balance.NotEnqueued)
+}
+
+// byReason writes a series for each destination and each reason that has occurred there.
+func (p *page) byReason(name, help string, all []labelledBalance, counts func(broker.Balance) iter.Seq2[broker.Reason, uint64]) {
+	begun := false
+	for _, b := range all {
+		for reason, n := range counts(*b.Balance) {
+			if !begun {
+				p.begin(name, help)
+				begun = true
+			}
+			p.sample(name, p.label+","+b.labels+`,reason="`+reason.String()+`"`, float64(n))
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/quorate/quorate/internal/cluster/backup"
+)
+
+// keeper returns the node's backup source, or nil if the node cannot be backed up.
+func (m *Model) keeper() *backup.Keeper {
+	n, ok := m.Node.(Copied)
+	if !ok {
+		return nil
+	}
+	k, _ := n.Copies().(*backup.Keeper)
+	return k
+}
+
+// Backups returns this node's latest backup, and the backups and standby sites that read its log.
+func (m *Model) Backups() (backup.Activity, error) {
+	if k := m.keeper(); k != nil {
+		return k.Activity()
+	}
+	return backup.Activity{Readers: []backup.LogReader{}}, nil
+}
+
+// RecordBackup records that a backup of this node is complete.
+func (s *Session) RecordBackup(ctx context.Context, r backup.Receipt) error {
+	return s.change(Admin, "complete a backup", fmt.Sprintf("%.200s", r.Location), func() error {
+		k := s.keeper()
+		if k == nil {
+			return errors.New("this node is not a cluster member, so it has no backups")
+		}
+		err := k.Record(ctx, r)
+		if errors.Is(err, backup.ErrReceipt) {
+			err = fmt.Errorf("%w: %w", ErrBad, err)
+		}
+		return err
+	})
+}

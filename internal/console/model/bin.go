@@ -1,0 +1,64 @@
+package model
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/storage/store"
+)
+
+// withUser returns a context that carries the user's name, which the broker records in bin entries.
+func (s *Session) withUser(ctx context.Context) context.Context {
+	return broker.WithUser(ctx, s.User.Name)
+}
+
+// RestoreFromBin restores purged, removed or deleted messages from the bin. If the restore has to
+// recreate a queue or a subscription, the user needs the role admin.
+func (s *Session) RestoreFromBin(ctx context.Context, id string) (c broker.Change, err error) {
+	err = s.changeBinEntry("bring back", id, func(b *broker.Broker, n uint64) error {
+		restore := func(ctx context.Context, b *broker.Broker) (broker.Change, error) { return b.RestoreFromBin(ctx, n) }
+		c, err = bulkOp(restore).complete(ctx, b)
+		return err
+	})
+	return c, err
+}
+
+// Forget permanently deletes an entry of the bin.
+func (s *Session) Forget(ctx context.Context, id string) error {
+	return s.changeBinEntry("empty the bin", id, func(b *broker.Broker, n uint64) error { return b.Forget(s.withUser(ctx), n) })
+}
+
+func (s *Session) changeBinEntry(do, id string, fn func(*broker.Broker, uint64) error) error {
+	if err := s.May(Operator, do); err != nil {
+		return s.change(Operator, do, id, nil)
+	}
+	b, err := s.Serving()
+	if err != nil {
+		return s.Elsewhere(err)
+	}
+	n, parseErr := strconv.ParseUint(id, 10, 64)
+	d, exists := b.Discarded(n)
+	if parseErr != nil || !exists {
+		return fmt.Errorf("%w: the bin has no entry %q", ErrMissing, id)
+	}
+	required, subject := Operator, d.Destination.String()
+	if d.Durable != nil {
+		subject = "the subscription " + describeSubscription(d.Durable.Client, d.Durable.Name)
+	}
+	if d.How == store.HowDeleted || !originExists(b, &d) {
+		required = Admin
+	}
+	return s.change(required, do, fmt.Sprintf("%s: %d messages, %s", subject, d.Messages, d.How), func() error { return fn(b, d.ID) })
+}
+
+// originExists reports whether the queue or durable subscription of a bin entry exists.
+func originExists(b *broker.Broker, d *broker.Discard) bool {
+	if d.Durable == nil {
+		_, exists := b.Destination(d.Destination)
+		return exists
+	}
+	return slices.ContainsFunc(b.Destinations(), func(s broker.DestinationStats) bool { return s.Durable != nil && *s.Durable == *d.Durable })
+}

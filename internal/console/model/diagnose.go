@@ -1,0 +1,283 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/selector"
+)
+
+// A Reason is one cause of a stalled queue, with the evidence for it.
+type Reason struct {
+	Code     string   `json:"code"`
+	Text     string   `json:"text"`
+	Evidence []string `json:"evidence,omitempty"`
+	Remedy   string   `json:"remedy,omitempty"` // the suggested action
+
+	Connections []string `json:"connections,omitempty"` // ids of the connections that block the queue
+}
+
+// sampleSize is the number of messages at the head of the queue that a diagnosis examines.
+const sampleSize = 50
+
+// Why diagnoses a stalled queue. The reasons are ordered so that the one to fix first comes first.
+// If nothing blocks the queue, the only reason has the code "moving" or "empty".
+func (m *Model) Why(ctx context.Context, name string) ([]Reason, error) {
+	if st := m.Status(); !st.Ready {
+		return []Reason{{Code: "notReady", Text: "the cluster is not serving clients: " + st.Reason, Evidence: st.Notes}}, nil
+	}
+	b, err := m.Serving()
+	if err != nil {
+		return nil, m.Elsewhere(err)
+	}
+	d, exists := b.Destination(queue(name))
+	if !exists {
+		return nil, fmt.Errorf("%w: queue %q does not exist", ErrMissing, name)
+	}
+	if broker.IsMigrationQueue(d.Destination) {
+		return []Reason{{Code: "internal", Text: "the queue holds the records of quorate import or quorate migrate, and needs no consumer"}}, nil
+	}
+	q := diagnosis{m: m, b: b, name: name, d: d, consumers: b.ConsumersOf(d.Destination)}
+	return q.reasons(ctx)
+}
+
+// A diagnosis collects the reasons why one queue is stalled.
+type diagnosis struct {
+	m           *Model
+	b           *broker.Broker
+	name        string
+	d           broker.DestinationStats
+	consumers   []broker.ConsumerStats
+	undelivered []broker.Seen // sampled messages that no consumer holds
+	inFlight    []broker.Seen // sampled messages that a consumer holds
+	groups      []broker.GroupStats
+	found       []Reason
+}
+
+// setConnections attaches the blocking connections to the most recent reason.
+func (q *diagnosis) setConnections(connections []string) {
+	q.found[len(q.found)-1].Connections = connections
+}
+
+func (q *diagnosis) addReason(code, remedy string, evidence []string, format string, args ...any) {
+	q.found = append(q.found, Reason{Code: code, Text: fmt.Sprintf(format, args...), Evidence: evidence, Remedy: remedy})
+}
+
+func (q *diagnosis) reasons(ctx context.Context) ([]Reason, error) {
+	page, err := q.b.Browse(ctx, q.name, broker.Question{Most: sampleSize, Bare: true})
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range page.Messages {
+		if s.Consumer == nil {
+			q.undelivered = append(q.undelivered, s)
+		} else {
+			q.inFlight = append(q.inFlight, s)
+		}
+	}
+	if q.groups, err = q.b.Groups(ctx, q.name); err != nil {
+		return nil, err
+	}
+	q.checkBlockedProducers()
+	if q.d.Pending > 0 {
+		q.checkDispatch()
+		if err := q.checkPreparedTransactions(); err != nil {
+			return nil, err
+		}
+		q.checkFullConsumers()
+		q.checkOpenTransactions()
+		q.checkFirstMessages()
+	}
+	switch {
+	case len(q.found) > 0:
+	case q.d.Pending == 0:
+		q.addReason("empty", "", nil, "the queue has no pending messages")
+	default:
+		q.addReason("moving", "", nil, "nothing blocks the queue: %d consumers can receive more messages", len(q.consumers))
+	}
+	return q.found, nil
+}
+
+// checkBlockedProducers reports producers that are blocked by flow control.
+func (q *diagnosis) checkBlockedProducers() {
+	var evidence []string
+	cause := ""
+	for _, s := range q.b.Blocked() {
+		if s.Destination == q.d.Destination {
+			evidence, cause = append(evidence, fmt.Sprintf("%s has been blocked since %s", s.Conn, s.Since.Format(time.RFC3339))), s.Why
+		}
+	}
+	if evidence != nil {
+		q.addReason("blockedProducers", "consume or remove messages, or raise the limit", evidence, "%d producers are blocked by flow control: %s", len(evidence), cause)
+	}
+}
+
+// checkDispatch reports conditions that stop all deliveries: a pause, or too few consumers.
+func (q *diagnosis) checkDispatch() {
+	if q.d.Paused {
+		q.addReason("paused", "resume the queue", q.m.pausedBy(q.name), "the queue is paused")
+	}
+	if len(q.consumers) == 0 {
+		remedy := "start a consumer"
+		if q.d.DeadLetters {
+			remedy = "correct the cause of the dead letters and retry them, or remove them"
+		}
+		q.addReason("noConsumer", remedy, nil, "%d messages are pending, and the queue has no consumers", q.d.Pending)
+		return
+	}
+	if p := q.d.Policy; p.ConsumersBeforeDispatch > len(q.consumers) && q.d.Dispatched == 0 {
+		q.addReason("tooFewConsumers", "", nil, "the queue's policy delays dispatch until there are %d consumers, and there are only %d", p.ConsumersBeforeDispatch, len(q.consumers))
+	}
+}
+
+// checkFullConsumers reports consumers that have stopped reading or acknowledging.
+func (q *diagnosis) checkFullConsumers() {
+	var full, conns []string
+	for _, c := range q.consumers {
+		before := len(full)
+		switch {
+		case c.Unread:
+			full = append(full, fmt.Sprintf("%s is not reading from its connection and has %d unacknowledged messages", q.m.Client(c.Conn), c.Outstanding))
+		case c.Outstanding > 0 && c.Outstanding >= c.Prefetch, uint64(c.Outstanding) >= q.d.Pending && c.Outstanding > 0:
+			full = append(full, fmt.Sprintf("%s has %d unacknowledged messages (prefetch %d); the oldest was delivered at %s", q.m.Client(c.Conn), c.Outstanding, c.Prefetch, c.Oldest.Format(time.RFC3339)))
+		}
+		if len(full) > before {
+			conns = append(conns, c.Conn)
+		}
+	}
+	reasonCount := len(q.found)
+	defer func() {
+		if len(q.found) > reasonCount {
+			q.setConnections(slices.Compact(conns))
+		}
+	}()
+	switch {
+	case len(full) == 0:
+	case len(full) == len(q.consumers):
+		q.addReason("held", "check why these clients do not acknowledge messages, or close their connections", full, "all consumers hold unacknowledged messages")
+	case uint64(q.d.InFlight) >= q.d.Pending:
+		q.addReason("held", "check these clients, or reduce their prefetch", full, "all messages have been delivered and are not yet acknowledged")
+	}
+}
+
+// checkOpenTransactions reports consumers whose open transactions hold all remaining messages.
+func (q *diagnosis) checkOpenTransactions() {
+	var evidence, conns []string
+	staged := 0
+	for _, c := range q.consumers {
+		if c.Staged > 0 {
+			staged += c.Staged
+			evidence, conns = append(evidence, fmt.Sprintf("%s has acknowledged %d messages in an uncommitted transaction", q.m.Client(c.Conn), c.Staged)), append(conns, c.Conn)
+		}
+	}
+	if staged > 0 && uint64(staged+q.d.InFlight) >= q.d.Pending {
+		q.addReason("openTransaction", "make the clients commit, or close their connections to return the messages to the queue", evidence, "open transactions hold the messages")
+		q.setConnections(slices.Compact(conns))
+	}
+}
+
+// checkFirstMessages reports why the messages at the head of the queue are not delivered to any of
+// its consumers.
+func (q *diagnosis) checkFirstMessages() {
+	if len(q.consumers) == 0 || len(q.undelivered) == 0 {
+		return
+	}
+	first := q.undelivered[0]
+	if !first.Due.IsZero() {
+		q.addReason("delayed", "", []string{"message " + first.Message.JMSMessageID()}, "the first message is scheduled for redelivery at %s, after %d failed deliveries", first.Due.Format(time.RFC3339), first.Count)
+	}
+	if first.Parked {
+		evidence, conns := q.groupOwner(first.Message.GroupID)
+		q.addReason("group", "check the consumer that owns the group, or close its connection to reassign the group", evidence, "the first message belongs to the message group %q, whose consumer cannot receive it yet", first.Message.GroupID)
+		q.setConnections(conns)
+	}
+	if i := slices.IndexFunc(q.consumers, func(c broker.ConsumerStats) bool { return c.Spec.Exclusive }); i >= 0 && len(q.consumers) > 1 {
+		q.addReason("exclusive", "", []string{q.m.Client(q.consumers[i].Conn)}, "the queue has an exclusive consumer, so the other consumers receive no messages")
+	}
+	q.checkSelectors()
+}
+
+func (q *diagnosis) groupOwner(group string) (evidence, conns []string) {
+	for _, g := range q.groups {
+		if g.Name == group && g.Owner != nil {
+			id := g.Owner.Conn().ID()
+			return []string{fmt.Sprintf("%s owns the group and has not acknowledged %d of the group's messages", q.m.Client(id), g.Outstanding)}, []string{id}
+		}
+	}
+	for _, t := range q.inFlight { // the group is no longer assigned to a consumer, but its former owner still holds some of its messages
+		if t.Message.GroupID == group {
+			id := t.Consumer.Conn().ID()
+			return []string{fmt.Sprintf("%s still holds message %s of the group", q.m.Client(id), t.Message.JMSMessageID())}, []string{id}
+		}
+	}
+	return nil, nil
+}
+
+// checkSelectors reports a queue in which no consumer's selector matches any of the sampled
+// messages.
+func (q *diagnosis) checkSelectors() {
+	var all []string
+	for _, c := range q.consumers {
+		sel, err := selector.Parse(c.Spec.Selector)
+		if c.Spec.Selector == "" || err != nil || slices.ContainsFunc(q.undelivered, func(s broker.Seen) bool { return sel.Match(s.Identifier) }) {
+			return
+		}
+		all = append(all, fmt.Sprintf("%s has the selector %s", q.m.Client(c.Conn), c.Spec.Selector))
+	}
+	remedy := "start a consumer whose selector matches the messages, or move them"
+	forwarded := slices.ContainsFunc(q.undelivered, func(s broker.Seen) bool { return s.Identifier(message.BrokerPath) != nil })
+	if forwarded && slices.ContainsFunc(all, func(s string) bool { return strings.Contains(s, message.BrokerPath) }) {
+		remedy = "a bridge forwards no message back or beyond its messageTTL: raise that, set replayWhenNoConsumers, or consume the messages here"
+	}
+	q.addReason("selector", remedy, all, "no consumer's selector matches any of the first %d messages", len(q.undelivered))
+}
+
+// checkPreparedTransactions reports prepared XA transactions that lock messages of the queue.
+func (q *diagnosis) checkPreparedTransactions() error {
+	all, err := q.b.Holding(q.name)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	names := make([]string, len(all))
+	for i, t := range all {
+		names[i] = fmt.Sprintf("%s, prepared at %s", t.String(), time.UnixMilli(t.Wall).Format(time.RFC3339))
+	}
+	q.addReason("transaction", "commit or roll back the transactions", names, "prepared transactions hold messages of the queue")
+	return nil
+}
+
+// Client returns a readable description of a connection, or the id if the connection is unknown.
+func (m *Model) Client(id string) string {
+	b, err := m.Serving()
+	if err != nil {
+		return id
+	}
+	info, err := b.Connection(id)
+	switch {
+	case errors.Is(err, broker.ErrNoConnection):
+		return id
+	case info.ClientID != "":
+		return fmt.Sprintf("client %q at %s", info.ClientID, info.Remote)
+	}
+	return "the client at " + info.Remote
+}
+
+// Oldest returns the send time of the first message of a queue. It returns the zero time if the
+// queue is empty or the message has no timestamp.
+func (m *Model) Oldest(ctx context.Context, d message.Destination) time.Time {
+	b, err := m.Serving()
+	if err != nil || d.Kind.IsTopic() {
+		return time.Time{}
+	}
+	page, err := b.Browse(ctx, d.Name, broker.Question{Most: 1, Bare: true})
+	if err != nil || len(page.Messages) == 0 || page.Messages[0].Message.Timestamp <= 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(page.Messages[0].Message.Timestamp)
+}

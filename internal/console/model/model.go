@@ -1,0 +1,178 @@
+// Package model provides the management data and operations of a node. Every interface on the
+// console port is built on it: Jolokia, the JSON API, the metrics and the XML feeds. The interfaces
+// therefore agree with each other, and none can skip the role check or the audit log.
+//
+//	Jolokia   JSON API   metrics   feeds   messages over HTTP
+//	    └────────┴──────────┴────────┴─────────┘
+//	                     Session                 the user, role checks, the audit log
+//	                     Model                   destinations, clients, messages, health, diagnosis
+//	                       │
+//	              broker.Broker, Node            the master's broker; cluster and configuration
+//
+// Package broker defines the types for destinations, subscriptions, connections and producers.
+package model
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/config"
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/forward"
+	"github.com/quorate/quorate/internal/console/history"
+	"github.com/quorate/quorate/internal/message"
+)
+
+// A Node supplies the model's data.
+type Node interface {
+	console.Node
+	console.Witness
+
+	// Serving returns the broker, or console.ErrNotMaster.
+	Serving() (*broker.Broker, error)
+	Facts() Facts
+	Figures() Figures
+}
+
+// Facts holds the parts of a node's configuration and identity that the console shows.
+type Facts struct {
+	BrokerID string    // as printed in the log
+	Reign    time.Time // when this node became master; zero if it is not the master
+	DataDir  string
+	Memory   int64 // soft memory limit of the process, in bytes
+
+	Replicated bool // the cluster has more than one node
+	ZKAddress  string
+	ZKPath     string
+	ZKSession  time.Duration
+	Bind       string
+	Sync       string
+
+	Connectors []Connector
+	Networks   []config.Network // network connectors to other brokers
+}
+
+// A Connector is a transport connector, with the URL that clients connect to.
+type Connector struct {
+	Name, URL string
+	Protocols []string
+}
+
+// Model provides the management data of one node. It is safe for concurrent use.
+type Model struct {
+	Node
+	Dial   forward.Dial        // nil outside a cluster; must be set before the first request
+	Traces broker.TraceHistory // of this node's terms as master
+
+	requests requestIDs
+	now      func() time.Time
+	pauses   sync.Map // queue name to pauseRecord
+
+	history *history.History
+}
+
+// New returns the model of a node. now returns the wall-clock time.
+func New(n Node, now func() time.Time) *Model {
+	return &Model{Node: n, now: now, history: history.New()}
+}
+
+// Now returns the node's current time.
+func (m *Model) Now() time.Time { return m.now() }
+
+// Elsewhere adds the master's name to console.ErrNotMaster, or the reason why no master is known.
+// It returns other errors unchanged.
+func (m *Model) Elsewhere(err error) error {
+	if !errors.Is(err, console.ErrNotMaster) {
+		return err
+	}
+	st := m.Status()
+	if st.Master == "" {
+		return fmt.Errorf("%w, and no master is known: %s", err, st.Reason)
+	}
+	return fmt.Errorf("%w: the master is %s", err, st.Master)
+}
+
+// Totals are the sums over all destinations and clients of the master.
+type Totals struct {
+	Queues, Topics, TempQueues, TempTopics int
+	Messages                               uint64 // pending in queues and durable subscriptions
+	InFlight                               int
+	Enqueued, Dispatched, Dequeued         uint64
+	DequeueCount                           uint64 // see broker.DestinationStats.DequeueCount
+	Expired, Dead, Redelivered             uint64
+	Consumers, Producers, Connections      int
+	Away                                   int // durable subscriptions without a consumer
+	Sizes                                  broker.Spread
+	Usage                                  broker.UsageStats
+}
+
+// Totals returns the sums over all destinations. It fails on a slave.
+func (m *Model) Totals() (Totals, error) {
+	b, err := m.Serving()
+	if err != nil {
+		return Totals{}, m.Elsewhere(err)
+	}
+	return Sum(b), nil
+}
+
+// Sum returns the sums over all destinations of a broker.
+func Sum(b *broker.Broker) Totals {
+	t := Totals{Usage: b.Usage(), Connections: b.ConnectionCount()}
+	t.Messages = t.Usage.Stored
+	b.Walk(func(f *broker.Found) bool {
+		d := f.Counted()
+		t.add(&d)
+		return true
+	})
+	return t
+}
+
+func (t *Totals) add(d *broker.DestinationStats) {
+	t.Messages += d.Pending
+	t.InFlight += d.InFlight
+	t.DequeueCount += d.DequeueCount()
+	if d.Durable != nil { // the topic already counts the enqueued messages and the producers
+		t.Consumers += d.Consumers
+		if !d.Active {
+			t.Away++
+		}
+		t.Dequeued += d.Dequeued
+		t.Dispatched += d.Dispatched
+		t.Expired += d.Expired
+		t.Dead += d.Dead
+		t.Redelivered += d.Redelivered
+		return
+	}
+	switch d.Destination.Kind {
+	case message.Queue:
+		t.Queues++
+	case message.Topic:
+		t.Topics++
+	case message.TempQueue:
+		t.TempQueues++
+	case message.TempTopic:
+		t.TempTopics++
+	}
+	t.Enqueued += d.Enqueued
+	t.Dispatched += d.Dispatched
+	t.Dequeued += d.Dequeued
+	t.Expired += d.Expired
+	t.Dead += d.Dead
+	t.Redelivered += d.Redelivered
+	t.Consumers += d.Consumers
+	t.Producers += d.Producers
+	t.Sizes = t.Sizes.With(d.Sizes)
+}
+
+// Uptime returns the time since this node became master. On other nodes, it returns the time since
+// the process started.
+func (m *Model) Uptime() time.Duration {
+	since := m.Facts().Reign
+	if since.IsZero() {
+		since = m.Status().Started
+	}
+	return max(m.now().Sub(since), 0)
+}

@@ -1,0 +1,143 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/internal/cluster/replica"
+	"github.com/quorate/quorate/internal/storage/feature"
+)
+
+// The delay before an edge attaches again doubles with each failure. Any change in the cluster ends
+// the delay.
+const (
+	minAttachDelay = time.Millisecond
+	maxAttachDelay = 250 * time.Millisecond
+)
+
+// A leadership is one term of one leader.
+type leadership struct {
+	leader replica.ID
+	term   uint64
+}
+
+var (
+	errNoMaster   = errors.New("this node has no master")
+	errNodeFailed = errors.New("this node has failed")
+	errReplaced   = errors.New("a new master was elected")
+)
+
+// masterForEdge returns the leader to which the edge has to attach, or the reason why there is none.
+func (n *Node) masterForEdge(st *replica.Status) (leadership, error) {
+	accepts := func(p replica.PeerStatus) bool { return p.ID == st.Leader && (!p.Up || !lacks(p, feature.Edges)) }
+	switch {
+	case n.hasFailed(st):
+		return leadership{}, errNodeFailed
+	case st.Leader == 0:
+		return leadership{}, errNoMaster
+	case st.Leader != st.ID && !slices.ContainsFunc(st.Peers, accepts):
+		return leadership{}, olderMasterError{masterOf(st)}
+	}
+	return leadership{st.Leader, st.Term}, nil
+}
+
+// An olderMasterError reports a master that does not know edges.
+type olderMasterError struct{ member string }
+
+func (e olderMasterError) Error() string {
+	return fmt.Sprintf("the master %s runs an earlier version, which accepts clients only on its own ports", e.member)
+}
+
+// followMaster keeps the edge attached to the current master until ctx is done.
+func (e *edge) followMaster(ctx context.Context) {
+	n := e.n
+	delay := minAttachDelay
+	for ctx.Err() == nil {
+		changed := n.replica.Changed()
+		st := n.replica.Status()
+		var retry <-chan time.Time
+		if to, err := n.masterForEdge(&st); err == nil {
+			if e.attach(ctx, to, to.leader == st.ID) {
+				delay = minAttachDelay
+			}
+			retry, delay = time.After(delay), min(2*delay, maxAttachDelay)
+		}
+		select {
+		case <-changed:
+		case <-retry:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// attach serves one relay stream until it ends, or until raft has replaced its master. It reports
+// whether the master has admitted the edge.
+func (e *edge) attach(ctx context.Context, to leadership, local bool) (admitted bool) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	tasks.Go(func() { cancel(e.n.awaitReplacement(ctx, to)) })
+	stream, err := e.dial(ctx, to, local, &tasks)
+	if err == nil {
+		err = e.relay.Attach(ctx, stream, func() { e.setAdmitted(to, nil) })
+	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	e.n.log.Debug("Detached from the master", "term", to.term, "error", err)
+	return e.setAdmitted(leadership{}, err) == to
+}
+
+// dial opens a relay stream. For the node's own master, a goroutine in tasks serves the other end.
+func (e *edge) dial(ctx context.Context, to leadership, local bool, tasks *sync.WaitGroup) (net.Conn, error) {
+	n := e.n
+	if !local {
+		return n.replica.OpenStream(ctx, to.leader, streamRelay)
+	}
+	b, err := n.awaitRelayBroker(ctx)
+	if err != nil {
+		return nil, err
+	}
+	near, far := localPipe()
+	tasks.Go(func() {
+		err := b.ServeEdge(far, n.cfg.Store.MemberName())
+		n.log.Debug("Relay stream ended", "node", n.cfg.Store.MemberName(), "error", err)
+	})
+	return near, nil
+}
+
+// awaitReplacement returns an error once another leadership has replaced the given one, this node
+// has failed, or ctx is done. An election alone does not end the wait, because a master that
+// transfers leadership still answers the requests that it has executed.
+func (n *Node) awaitReplacement(ctx context.Context, of leadership) error {
+	for {
+		changed := n.replica.Changed()
+		switch st := n.replica.Status(); {
+		case n.hasFailed(&st):
+			return errNodeFailed
+		case st.Leader != 0 && leadership{st.Leader, st.Term} != of:
+			return errReplaced
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// setAdmitted records the master that has admitted the edge, or the error that has detached it. It
+// returns the previous master.
+func (e *edge) setAdmitted(by leadership, detached error) (previous leadership) {
+	defer e.signal()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	previous, e.mu.admittedBy, e.mu.detached = e.mu.admittedBy, by, detached
+	return previous
+}

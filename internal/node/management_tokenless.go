@@ -1,0 +1,105 @@
+package node
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/console/api"
+)
+
+// Without a securityToken, any host can pose as a member, and so read and write the log. Forwarded
+// requests must not also give it a node's configuration, files or paths.
+
+// tokenlessPaths begin the routes that concern only messages, clients and membership.
+var tokenlessPaths = strings.Fields(`/members /destinations /groups /jobs /operate
+	/api/v1/destinations /api/v1/queues /api/v1/topics /api/v1/subscriptions /api/v1/subscription /api/v1/messages
+	/api/v1/consumers /api/v1/connections /api/v1/scheduled /api/v1/bin /api/v1/transactions /api/v1/preview
+	/api/v1/trace /api/v1/reasons /api/v1/cluster/history /api/v1/copies /api/v1/log`)
+
+// tokenless restricts the handler for the requests of other nodes. self is this node's name.
+func tokenless(self func() string, h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch path := r.URL.Path; {
+		case path == "/transfer" || path == "/api/v1/cluster" || path == "/api/v1/cluster/transfer":
+			serveRedacted(w, r, h, redactStatus)
+		case path == "/api/v1/overview":
+			serveRedacted(w, r, h, redactOverview)
+		case slices.ContainsFunc(tokenlessPaths, func(p string) bool { return strings.HasPrefix(path+"/", p+"/") }):
+			h.ServeHTTP(w, r)
+		default:
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(http.StatusForbidden)
+			text := fmt.Sprintf("%.100q is forwarded only in a cluster with a securityToken: set one on all nodes, or use the console or the commands on the machine of %s", path, self())
+			_ = json.NewEncoder(w).Encode(api.Problem{Error: text}) // the other node reports a broken stream
+		}
+	})
+}
+
+// A heldResponse keeps the body of a response back.
+type heldResponse struct {
+	http.ResponseWriter
+	code int
+	body bytes.Buffer
+}
+
+func (w *heldResponse) WriteHeader(code int)        { w.code = code }
+func (w *heldResponse) Write(p []byte) (int, error) { return w.body.Write(p) }
+
+// serveRedacted passes the successful answer of h, which is a T in JSON, through redact.
+func serveRedacted[T any](w http.ResponseWriter, r *http.Request, h http.Handler, redact func(*T)) {
+	held := &heldResponse{ResponseWriter: w, code: http.StatusOK}
+	if h.ServeHTTP(held, r); held.code != http.StatusOK {
+		w.WriteHeader(held.code)
+		_, _ = held.body.WriteTo(w) // the other node reports a broken stream
+		return
+	}
+	var answer T
+	if err := json.Unmarshal(held.body.Bytes(), &answer); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	redact(&answer)
+	_ = json.NewEncoder(w).Encode(answer) // as above
+}
+
+func redactStatus(s *console.Status) {
+	s.PID, s.Store.Directory, s.Integrity.ScrubDamaged = 0, "", nil
+	hidePaths(&s.Reason)
+	hidePaths(&s.Damage.Problem)
+	for i := range s.Notes {
+		hidePaths(&s.Notes[i])
+	}
+	for i := range s.Bridges {
+		b := &s.Bridges[i]
+		if b.URL = hiddenText; b.Trouble != "" {
+			b.Trouble = hiddenText
+		}
+	}
+}
+
+func redactOverview(o *api.Overview) {
+	for i := range o.Warnings {
+		if w := &o.Warnings[i]; !strings.HasPrefix(w.Resource, "queue://") {
+			hidePaths(&w.Message)
+			hidePaths(&w.Resource)
+		}
+	}
+}
+
+const hiddenText = "[hidden: no securityToken]"
+
+// hidePaths replaces the paths and URLs in a diagnostic text.
+func hidePaths(text *string) {
+	words := strings.Split(*text, " ")
+	for i, word := range words {
+		if strings.ContainsAny(word, `/\`) {
+			words[i] = hiddenText
+		}
+	}
+	*text = strings.Join(words, " ")
+}

@@ -1,0 +1,53 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/internal/cluster/replica"
+	"github.com/quorate/quorate/internal/cluster/replica/seat"
+	"github.com/quorate/quorate/internal/config"
+	"github.com/quorate/quorate/internal/console"
+)
+
+// A spare node is refused too, but only other refused nodes need an operator.
+func TestSpareIsNoFault(t *testing.T) {
+	table := &seat.Table{Replicas: 1, Seats: []seat.Member{{Name: "a:1", ID: 1}}}
+	for _, c := range []struct {
+		replaceAfter    time.Duration
+		replaced, spare bool
+	}{{time.Minute, false, true}, {0, false, false}, {time.Minute, true, false}} {
+		extra := seat.Peer{ID: 2, Seat: "b:1", Empty: !c.replaced, Member: c.replaced}
+		v := seat.View{Self: seat.Peer{ID: 1, Seat: "a:1"}, Peers: []seat.Peer{extra}, Surplus: c.replaceAfter, Gone: func(uint64) time.Duration { return 0 }}
+		if all := seat.Refusals(table, v); len(all) != 1 || isSpare(all[0].Why) != c.spare {
+			t.Errorf("%+v: the refusals are %+v", c, all)
+		}
+	}
+}
+
+// A slave that has not caught up is not ready, and its status gives the reason.
+func TestSlaveBehind(t *testing.T) {
+	n := &Node{cfg: &config.Config{}}
+	st := replica.Status{ID: 1, Founded: true, Leader: 2, Behind: "not enough disk space for the snapshot"}
+	if r, ready, why := n.state(st, false, false, nil); r != console.Slave || ready || why != st.Behind {
+		t.Errorf("%s, ready %v: %q", r, ready, why)
+	}
+	st.Behind = ""
+	if r, ready, why := n.state(st, false, false, nil); r != console.Slave || !ready || why != "" {
+		t.Errorf("%s, ready %v: %q", r, ready, why)
+	}
+}
+
+// The master shows a slave as catching up until the slave has completed the last membership change.
+func TestOutdatedSlaveIsCatchingUp(t *testing.T) {
+	for _, outdated := range []bool{true, false} {
+		st := replica.Status{
+			ID: 1, Role: replica.Leader, Leader: 1,
+			Table: &seat.Table{Seats: []seat.Member{{Name: "a", ID: 1}, {Name: "b", ID: 2}}},
+			Peers: []replica.PeerStatus{{ID: 2, Up: true, Outdated: outdated}},
+		}
+		if got := members(st); got[0].Learning || got[1].Learning != outdated {
+			t.Errorf("outdated %v: members %+v", outdated, got)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package node
+
+import (
+	"crypto/tls"
+	"fmt"
+
+	"github.com/quorate/quorate/internal/cluster/replica"
+	"github.com/quorate/quorate/internal/security/sslcontext"
+)
+
+// replicationTLS returns the TLS configuration for replication connections, or nil if they are not
+// encrypted.
+func (n *Node) replicationTLS() *tls.Config {
+	if !n.cfg.Store.TLS {
+		return nil
+	}
+	return n.cfg.SSL.Mutual()
+}
+
+// certificates returns the TLS contexts that are reloaded when their files change.
+func (n *Node) certificates() (all []*sslcontext.Context) {
+	if n.cfg.SSL != nil {
+		all = append(all, n.cfg.SSL)
+	}
+	if zk := n.cfg.Store.ZK.SSL; zk != nil && zk != n.cfg.SSL {
+		all = append(all, zk)
+	}
+	return all
+}
+
+// expiryNotes returns status notes for certificates and revocation lists that have expired or
+// expire soon.
+func (n *Node) expiryNotes() (notes []string) {
+	for _, c := range n.certificates() {
+		for _, r := range c.Remarks(n.env.Now()) {
+			notes = append(notes, r.String())
+		}
+	}
+	return notes
+}
+
+// unencryptedPeerNotes returns status notes for replication connections that lack TLS although this
+// node is configured for it.
+func (n *Node) unencryptedPeerNotes(st *replica.Status) (notes []string) {
+	for _, p := range st.Peers {
+		if n.cfg.Store.TLS && p.Up && !p.Encrypted {
+			notes = append(notes, fmt.Sprintf("the replication connection to %s is not encrypted: see the log for the reason", p.Seat))
+		}
+	}
+	return notes
+}
+
+// zkTLS returns the TLS configuration for ZooKeeper connections, or nil if they are not encrypted.
+func zkTLS(c *sslcontext.Context, enabled sslcontext.Enabled) *tls.Config {
+	if c == nil {
+		return nil
+	}
+	cfg := c.Client()
+	_ = enabled.Apply(cfg) // the loader has checked the lists
+	return cfg
+}

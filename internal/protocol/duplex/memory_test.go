@@ -1,0 +1,100 @@
+package duplex_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/internal/base/budget"
+	"github.com/quorate/quorate/internal/broker"
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/testkit/solo"
+)
+
+func TestSenderThatStallsInALargeMessageLosesItsTurn(t *testing.T) {
+	for _, p := range protocols(t) {
+		if p.name == "AMQP" {
+			continue // its send encodes only one frame
+		}
+		synctest.Test(t, func(t *testing.T) {
+			b := budget.New(0)
+			n := solo.Start(t, broker.Config{Limits: broker.Limits{Budget: b}})
+			server, client := connect()
+			defer client.Close()
+			ended := make(chan error)
+			go func() { ended <- p.serve(t.Context(), server, n.Broker) }()
+			go io.Copy(io.Discard, client)
+			request := p.send(strings.Repeat("x", budget.FreeInput*5/4))
+			if _, err := client.Write(append(p.login, request[:len(request)-1]...)); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			if err := errors.Join(b.Hold(budget.Receive, nil).Resize(1), <-ended); !errors.Is(err, budget.ErrStalled) {
+				t.Errorf("%s: got %v, want %v", p.name, err, budget.ErrStalled)
+			}
+		})
+	}
+}
+
+func TestSenderThatWaitsForAFullQueueYieldsItsTurn(t *testing.T) {
+	for _, p := range protocols(t) {
+		if p.name != "STOMP" {
+			continue
+		}
+		synctest.Test(t, func(t *testing.T) {
+			b, policy := budget.New(0), broker.DefaultPolicy()
+			policy.QueueMessages = 1
+			n := solo.Start(t, broker.Config{Limits: broker.Limits{Budget: b, SendTimeout: time.Hour}, Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}})
+			server, client := connect()
+			defer client.Close()
+			ended := make(chan error, 1)
+			go func() { ended <- p.serve(t.Context(), server, n.Broker) }()
+			go io.Copy(io.Discard, client)
+			for _, input := range [][]byte{p.login, p.send("fills the queue"), p.send(strings.Repeat("x", budget.FreeInput*5/4))} {
+				if _, err := client.Write(input); err != nil {
+					t.Fatal(err)
+				}
+			}
+			synctest.Wait()
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			defer cancel()
+			began := time.Now()
+			if err := b.Hold(budget.Receive, ctx.Done()).Resize(1); err != nil || len(ended) > 0 || time.Since(began) == 0 {
+				t.Errorf("the next turn returned %v after %s, and %d connections have ended", err, time.Since(began), len(ended))
+			}
+		})
+	}
+}
+
+func TestBlockedSessionsTakeOneTurn(t *testing.T) {
+	all := protocols(t)
+	p := all[slices.IndexFunc(all, func(p protocol) bool { return p.name == "OpenWire" })]
+	synctest.Test(t, func(t *testing.T) {
+		const memory = 320 << 20
+		b, policy := budget.New(memory), broker.DefaultPolicy()
+		policy.QueueMessages = 1
+		n := solo.Start(t, broker.Config{Limits: broker.Limits{Budget: b, SendTimeout: time.Hour}, Policies: broker.Policies{Default: &broker.Entry{Policy: policy}}})
+		server, client := connect()
+		defer client.Close()
+		go func() { _ = p.serve(t.Context(), server, n.Broker) }()
+		go io.Copy(io.Discard, client)
+		const sessions, size = 8, 6 << 20 // their turns would exceed the pool
+		input := slices.Clone(p.login)
+		for session := range int64(sessions + 1) { // the first fills the queue
+			from := &wire.ProducerID{ConnectionID: "c", SessionID: session, Value: 1}
+			input = append(input, encodeOpenWire(t, &wire.Message{Kind: wire.TypeBytesMessage, ProducerID: from, MessageID: &wire.MessageID{ProducerID: from, ProducerSequenceID: 1},
+				Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Content: make([]byte, size)})...)
+		}
+		go client.Write(input)
+		time.Sleep(time.Second)
+		began := time.Now()
+		if err := b.Hold(budget.Receive, nil).Resize(2 * size); err != nil || time.Since(began) > 0 || len(n.Broker.Blocked()) != sessions {
+			t.Errorf("the next turn returned %v after %s, and %d sends are blocked", err, time.Since(began), len(n.Broker.Blocked()))
+		}
+	})
+}

@@ -1,0 +1,169 @@
+package openwire
+
+import (
+	"cmp"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/selector"
+)
+
+// An ActiveMQ broker with a networkConnector connects as a client and identifies itself with a
+// BrokerInfo. It subscribes to this broker's consumer advisories, and forwards the messages of a
+// queue while that queue has a consumer here. It always forwards the messages of
+// staticallyIncludedDestinations. It keeps a message until the response arrives, and resends the
+// message after a lost connection.
+//
+// This package does not accept the commands that normally only a broker sends to a client. A duplex
+// bridge from ActiveMQ therefore forwards messages to this broker but receives none. The bridges of
+// package bridge connect in the same way as ActiveMQ's, but they both send and receive messages.
+
+// handleBrokerInfo records the identity of a remote broker. A BrokerInfo from an ordinary client
+// has no effect. After the login, a BrokerInfo only requests the list of durable subscriptions
+// again, or the readable parts of a topic pattern.
+func (c *connection) handleBrokerInfo(info *wire.BrokerInfo) {
+	if !info.NetworkConnection {
+		return
+	}
+	if c.bc != nil {
+		if pattern, ok := strings.CutPrefix(info.NetworkProperties, "quorateReadable="); ok {
+			c.sendReadable(pattern)
+		} else {
+			c.sendDurables(maxRefreshes)
+		}
+		return
+	}
+	c.bridge, c.duplex = cmp.Or(info.BrokerName, "?"), info.DuplexConnection
+	if info.BrokerID != nil {
+		c.remoteBrokerPath = formatPath([]*wire.BrokerID{info.BrokerID})
+	}
+	c.networkProperties = info.NetworkProperties
+	duplex := c.duplex
+	for line := range strings.Lines(info.NetworkProperties) { // package bridge sets these properties
+		switch name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "="); {
+		case name == "quorateDuplex":
+			duplex = true
+		case name == "quorateCluster":
+			c.remoteCluster = value
+		case name == "quorateRelays":
+			c.remoteRelays = true
+		case name == "quorateMessageTTL":
+			c.remoteTTL, _ = strconv.Atoi(value) // 0 means unknown
+		case name == "quorateQueues":
+			c.queueFilter, _ = url.QueryUnescape(value) // without a filter, the bridge returns the messages
+		}
+	}
+	if duplex {
+		c.duplexName, c.duplexURL = c.bridge, info.BrokerURL
+	}
+}
+
+// logBridgeConnected logs that a remote broker has logged in.
+func (c *connection) logBridgeConnected() {
+	if c.bridge == "" || c.opt.Inner {
+		return
+	}
+	c.opt.Logger.Info("A remote broker has connected through a network bridge", "broker", c.bridge, "client", c.clientID, "remote", c.remote)
+	if c.duplex {
+		c.opt.Logger.Warn("A remote broker requested a duplex bridge, but will receive no messages over it: add a <networkConnector duplex=\"true\"> to this broker, or connect the consumers to this broker", "broker", c.bridge, "remote", c.remote)
+	}
+}
+
+// formatPath formats a list of brokers as ActiveMQ presents it to selectors.
+func formatPath(path []*wire.BrokerID) string {
+	var ids []string
+	for _, id := range path {
+		if id != nil {
+			ids = append(ids, id.Value)
+		}
+	}
+	return message.FormatBrokerPath(ids...)
+}
+
+// parsePath is the inverse of formatPath.
+func parsePath(path string) (all []*wire.BrokerID) {
+	for _, id := range message.ParseBrokerPath(path) {
+		all = append(all, &wire.BrokerID{Value: id})
+	}
+	return all
+}
+
+// brokerPath is the selector identifier for the list of brokers that a message has passed through.
+const brokerPath = "JMSActiveMQBrokerPath"
+
+// bridgeSelector returns the selector for the messages that a bridge may forward. It excludes
+// messages that have reached the hop limit, and messages that have already visited the broker at
+// the other end of the bridge. The broker's withoutHopFilters must recognize each form.
+func bridgeSelector(f *wire.NetworkBridgeFilter) string {
+	switch {
+	case f.MessageTTL == 0:
+		return "FALSE"
+	case f.MessageTTL == 1:
+		return brokerPath + " IS NULL"
+	}
+	var limits []string
+	if f.NetworkBrokerID != nil {
+		limits = append(limits, "NOT ("+visitedSelector(f.NetworkBrokerID)+")")
+	}
+	if f.MessageTTL > 0 && f.MessageTTL <= maxHops {
+		limits = append(limits, brokerPath+" NOT LIKE '"+strings.Repeat("%,", int(f.MessageTTL)-1)+"%'")
+	}
+	if limits == nil {
+		return "TRUE"
+	}
+	return brokerPath + " IS NULL OR " + strings.Join(limits, " AND ")
+}
+
+// visitedSelector returns a selector that matches messages which have passed through the given
+// broker.
+func visitedSelector(id *wire.BrokerID) string {
+	name := strings.NewReplacer(`'`, `''`, `\`, `\\`, `%`, `\%`, `_`, `\_`).Replace(message.EscapeBrokerID(id.Value))
+	var conditions []string
+	for _, pattern := range []string{"%[#]%", "%[#,%", "%, #,%", "%, #]%"} {
+		conditions = append(conditions, brokerPath+" LIKE '"+strings.Replace(pattern, "#", name, 1)+`' ESCAPE '\'`)
+	}
+	return strings.Join(conditions, " OR ")
+}
+
+// maxHops is the highest hop limit that is enforced. No real network has that many brokers.
+const maxHops = 100
+
+var conversionPrefixes = regexp.MustCompile(`^(\s*(no_)?convert_string_expressions:)*`)
+
+// andSelectors returns the conjunction of two selectors. a may be blank. If a is invalid, so is the result.
+func andSelectors(a, b string) string {
+	if own, err := selector.Parse(a); err != nil {
+		return a
+	} else if own == nil {
+		return b
+	}
+	if _, err := selector.Parse(a + ")"); err == nil { // a ends with a comment, which would hide b
+		a += "\n"
+	}
+	// The prefixes that control string conversion are valid only at the start of a selector.
+	prefixes := conversionPrefixes.FindString(a)
+	return prefixes + "(" + a[len(prefixes):] + ") AND (" + b + ")"
+}
+
+// consumerSelector returns the selector of the consumer behind a bridge's subscription. Without conduitSubscriptions, each
+// broker on the route has added its bridgeSelector, which would reject a returning message.
+func consumerSelector(info *wire.ConsumerInfo) string {
+	const local = brokerPath + " IS NULL"
+	text := info.Selector
+	for range min(len(info.BrokerPath), maxHops) - 1 {
+		prefixes := conversionPrefixes.FindString(text)
+		if i := strings.LastIndex(text, ") AND ("+local); i > len(prefixes) {
+			text = prefixes + text[len(prefixes)+1:i]
+		} else if strings.HasPrefix(text, local) {
+			return ""
+		}
+	}
+	if _, err := selector.Parse(text); err != nil { // the removed part was not a bridgeSelector
+		return info.Selector
+	}
+	return text
+}

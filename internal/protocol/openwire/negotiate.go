@@ -1,0 +1,102 @@
+package openwire
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	wire "github.com/quorate/quorate/internal/codec/openwire"
+)
+
+// offer sends the broker's preferred wire format. Nothing else may be sent until the client's offer
+// has arrived.
+func (c *connection) offer() error {
+	info, err := c.offered().Info()
+	if err != nil {
+		return err
+	}
+	c.send(info)
+	return nil
+}
+
+func (c *connection) offered() wire.Options {
+	return wire.Options{
+		Version: int32(c.opt.Newest), Tight: !c.opt.Loose, Cache: !c.opt.NoCache, CacheSize: 1024, StackTrace: true, TCPNoDelay: true, MaxFrameSize: int64(c.opt.MaxFrame),
+		MaxInactivityDuration: max(c.opt.Inactivity, 0).Milliseconds(), MaxInactivityDurationInitialDelay: c.opt.InitialDelay.Milliseconds(),
+		ProviderName: "Quorate", ProviderVersion: c.opt.Version, PlatformDetails: "Go",
+	}
+}
+
+// negotiate handles the client's WireFormatInfo. From then on, the connection uses the options that
+// both sides enable.
+func (c *connection) negotiate(info *wire.WireFormatInfo) error {
+	if c.agreed.Version != 0 {
+		return fmt.Errorf("received a second WireFormatInfo")
+	}
+	remote, err := info.Options()
+	if err != nil {
+		return err
+	}
+	if remote.Version < int32(c.opt.Oldest) {
+		return fmt.Errorf("the client uses OpenWire version %d, but the minimum is %d (minmumWireFormatVersion)", remote.Version, c.opt.Oldest)
+	}
+	c.agreed = wire.Agree(c.offered(), remote)
+	c.out.outgoing.quorateClient = remote.ProviderName == c.offered().ProviderName
+	c.wireCache.quorateClient = c.out.outgoing.quorateClient
+	c.out.outgoing.java = remote.ProviderName == "ActiveMQ"
+	c.branchEnds.clientReports = reportsEveryRollback(remote)
+	c.out.outgoing.noTextView = c.agreed.Version < textViewVersion
+	c.reader.Use(c.agreed)
+	if n, ok := c.conn.(interface{ Negotiated() }); ok {
+		n.Negotiated() // end the login deadline, because the Java client logs in only when the application first uses the connection
+	}
+	c.Push(item{use: &c.agreed}) // applies from the next command
+	// Before 5.14, ActiveMQ sent no ProviderName. The .NET and C++ clients send no MaxFrameSize.
+	c.replaysAcks = remote.ProviderName == "" && remote.MaxFrameSize == 0
+	if java := c.out.outgoing.java || remote.ProviderName == "" && remote.MaxFrameSize != 0; java && c.opt.ResourceID != "" {
+		time.AfterFunc(loginWait, func() { c.identifyFirst(true) })
+	} else {
+		c.identifyFirst(false)
+	}
+	if idle := time.Duration(c.agreed.MaxInactivityDuration) * time.Millisecond; idle > 0 {
+		// ActiveMQ checks once per interval whether data has arrived since the previous check, so
+		// it tolerates up to two intervals of inactivity.
+		c.Silence = 2 * idle
+		e := wire.NewEncoder()
+		e.Use(c.agreed)
+		keepAlive, err := e.Append(nil, &wire.KeepAliveInfo{})
+		if err != nil {
+			return err
+		}
+		c.Beat(idle/3, keepAlive)
+	}
+	return nil
+}
+
+// loginWait delays the first BrokerInfo for a Java peer that has not logged in. An application that reconnects logs in
+// at once, and must not see the ID for bridges even briefly: its transaction manager would take two connections of one
+// branch for different brokers, and leave one of them in that branch forever.
+const loginWait = time.Second
+
+// identifyFirst is identify, unless the client already has an ID. Any goroutine may call it.
+func (c *connection) identifyFirst(mayBeBridge bool) {
+	c.identified.Do(func() { c.identify(mayBeBridge) })
+}
+
+// identify sends a BrokerInfo, unless the client already has the right ID. A bridge needs
+// Options.BrokerID, and an application needs Options.ResourceID. ActiveMQ's bridge reveals itself
+// only after the first BrokerInfo, so a Java application that logs in after loginWait gets a second one.
+func (c *connection) identify(mayBeBridge bool) {
+	id := c.opt.ResourceID
+	if id == "" || mayBeBridge || c.out.outgoing.quorateClient {
+		id = c.opt.BrokerID
+	}
+	if id != c.sentBrokerID {
+		c.sentBrokerID = id
+		info := &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: id}, BrokerName: c.opt.BrokerName, BrokerURL: cmp.Or(c.opt.URL, "tcp://"+c.conn.LocalAddr().String())}
+		if c.out.outgoing.quorateClient && (c.opt.ResourceID != "" || c.opt.Inner) { // for bridges
+			info.NetworkProperties = fmt.Sprintf("quorateCluster=%s\nquorateRecovery=%s\n", c.opt.ResourceID, c.opt.Recovery)
+		}
+		c.send(info)
+	}
+}

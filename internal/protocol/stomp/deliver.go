@@ -1,0 +1,192 @@
+package stomp
+
+import (
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/codec/payload"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
+	"github.com/quorate/quorate/internal/message"
+	"github.com/quorate/quorate/internal/message/selector"
+)
+
+// Deliver queues a message for the writer, and records the delivery if the client must acknowledge
+// it. It does not block.
+func (s *session) Deliver(d *broker.Delivery) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.Broken {
+		return
+	}
+	sub := d.Sub.Value().(*subscription)
+	if sub.closed.Load() {
+		d.Written() // the message will never be written; release it from the connection's delivery budget
+		return
+	}
+	if sub.mode != ackAuto && !d.End {
+		u := unacked{d: d}
+		if s.version < frame.V12 {
+			s.mu.delivered++
+			u.messageID, u.order = s.echoedID(d.Message.JMSMessageID()), s.mu.delivered
+		}
+		sub.unacked = append(sub.unacked, u)
+	}
+	if r := sub.receipt; r != nil && !r.sent {
+		r.followers = append(r.followers, item{delivery: d, sub: sub})
+		return
+	}
+	s.Add(item{delivery: d, sub: sub})
+}
+
+// echoedID returns a message id as an ACK names it before STOMP 1.2: trimmed, and with a space for each character
+// that has no escape.
+func (s *session) echoedID(id string) string {
+	if s.version < frame.V11 {
+		id = strings.ReplaceAll(id, "\n", " ")
+	}
+	return strings.TrimSpace(strings.ReplaceAll(strings.ReplaceAll(id, "\r", " "), "\x00", " "))
+}
+
+// deliveredBody returns the body of a MESSAGE frame: text as UTF-8, and bytes unchanged. A body in
+// another protocol's encoding that cannot be converted is omitted, as in ActiveMQ.
+func deliveredBody(d *broker.Delivery) []byte {
+	if d.End || d.Message.Encoding != message.Canonical {
+		return nil
+	}
+	return d.Message.Body
+}
+
+// appendMessage appends a MESSAGE frame up to its last header.
+func (s *session) appendMessage(b []byte, sub *subscription, d *broker.Delivery) []byte {
+	v := s.version
+	b = append(b, "MESSAGE\n"...)
+	if sub.hasID {
+		b = v.AppendHeader(b, "subscription", sub.id)
+	}
+	if d.End {
+		return s.appendBrowserEnd(b, sub)
+	}
+	m := d.Message
+	b = v.AppendHeader(b, "message-id", m.JMSMessageID())
+	to, _ := d.Addresses()
+	b = s.appendDestination(b, "destination", to)
+	if sub.mode != ackAuto && v >= frame.V12 {
+		b = s.appendAckID(b, sub, d)
+	}
+	body := deliveredBody(d)
+	if m.Format == message.Bytes || needsLength(body) {
+		b = v.AppendInt(b, "content-length", int64(len(body)))
+	}
+	b = strconv.AppendInt(append(b, "expires:"...), m.Expiration, 10)
+	b = strconv.AppendInt(append(b, "\npriority:"...), int64(m.Priority), 10)
+	b = append(strconv.AppendInt(append(b, "\ntimestamp:"...), m.Timestamp, 10), '\n')
+	// With jms-byte, the header distinguishes a message without a body from one whose body STOMP omits.
+	bodiless := sub.transformation == "jms-byte" && m.Format == message.Plain && !omitsBody(m)
+	if _, converted := m.Property("transformation"); sub.transformation != "" && (m.Format == message.Text || bodiless) && !converted {
+		b = v.AppendHeader(b, "transformation", sub.transformation)
+	}
+	if m.Persistent {
+		b = append(b, "persistent:true\n"...)
+	}
+	if d.Redelivered {
+		b = append(b, "redelivered:true\n"...)
+	}
+	if d.Count > 0 {
+		b = v.AppendInt(b, "JMSXDeliveryCount", int64(d.Count)+1)
+	}
+	return s.appendOptional(b, d)
+}
+
+// appendOptional appends the optional headers and the properties of a message.
+func (s *session) appendOptional(b []byte, d *broker.Delivery) []byte {
+	v, m := s.version, d.Message
+	for _, h := range [...]struct{ name, value string }{
+		{"correlation-id", m.CorrelationID}, {"type", m.Type}, {"JMSXGroupID", m.GroupID}, {"JMSXUserID", m.UserID},
+	} {
+		if h.value != "" {
+			b = v.AppendHeader(b, h.name, h.value)
+		}
+	}
+	if d.First {
+		b = append(b, "JMSXGroupFirstForConsumer:true\n"...)
+	}
+	if m.GroupSeq != 0 {
+		b = v.AppendInt(b, "JMSXGroupSeq", int64(m.GroupSeq))
+	}
+	if !m.ReplyTo.IsZero() {
+		b = s.appendDestination(b, "reply-to", m.ReplyTo)
+	}
+	if _, o := d.Addresses(); !o.IsZero() {
+		b = s.appendDestination(b, "original-destination", o)
+	}
+	for _, p := range payload.Properties(m) {
+		if !becomesHeader(m, p) {
+			continue
+		}
+		if text, ok := propertyText(p.Value); ok {
+			b = v.AppendHeader(b, p.Name, text)
+		}
+	}
+	return b
+}
+
+// becomesHeader reports whether a property of m is delivered. It must not pass for one of the broker's headers,
+// although clients trim names and a character without an escape becomes a space.
+func becomesHeader(m *message.Message, p message.Property) bool {
+	name := strings.TrimFunc(p.Name, func(r rune) bool { return r <= ' ' || r == ':' || unicode.IsSpace(r) })
+	switch name {
+	case "type":
+		return m.Type == ""
+	case "correlation-id":
+		return m.CorrelationID == ""
+	case "reply-to":
+		return m.ReplyTo.IsZero()
+	case "transformation":
+		return p.Value != "jms-byte" || !omitsBody(m)
+	case frame.HeaderDuplicate: // a client that sends a dead letter back with its headers would lose it
+		_, dead := m.Property("dlqDeliveryFailureCause")
+		return !dead
+	}
+	return p.Name != "" && name != message.BrokerPath && !isStandardHeader(name)
+}
+
+// omitsBody reports whether m has content that is not in the body of its frame.
+func omitsBody(m *message.Message) bool {
+	_, blob := m.Property(payload.PropBlobURL)
+	return blob && m.Format == message.Plain || m.Encoding != message.Canonical && len(m.Body) > 0
+}
+
+// appendBrowserEnd appends the headers of the frame that marks the end of a queue browse.
+func (s *session) appendBrowserEnd(b []byte, sub *subscription) []byte {
+	b = s.appendDestination(b, "destination", sub.destination)
+	b = s.version.AppendHeader(b, "message-id", s.id+":-1:0:"+strconv.FormatUint(sub.number, 10))
+	return append(b, "browser:end\n"...)
+}
+
+// propertyText formats a property value like Java's toString. It reports false for values that do
+// not fit a header, such as maps and lists.
+func propertyText(v any) (string, bool) {
+	switch v := v.(type) {
+	case string:
+		return v, true
+	case bool:
+		return strconv.FormatBool(v), true
+	case int8:
+		return strconv.FormatInt(int64(v), 10), true
+	case int16:
+		return strconv.FormatInt(int64(v), 10), true
+	case int32:
+		return strconv.FormatInt(int64(v), 10), true
+	case int64:
+		return strconv.FormatInt(v, 10), true
+	case message.Char:
+		return string(rune(v)), true
+	case float32:
+		return selector.FormatFloat(float64(v), 32), true
+	case float64:
+		return selector.FormatFloat(v, 64), true
+	}
+	return "", false
+}

@@ -1,0 +1,36 @@
+package stomp
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/codec/payload"
+	frame "github.com/quorate/quorate/internal/codec/stomp"
+	"github.com/quorate/quorate/internal/message"
+)
+
+func TestHeadersFromOtherProtocols(t *testing.T) {
+	text := &message.Message{Format: message.Text, Body: []byte("body")}
+	for name, c := range map[string]struct {
+		m            *message.Message
+		header, want string
+	}{
+		"type property":        {text.With("type", "order"), "type", "order"},
+		"correlation property": {text.With("correlation-id", "7"), "correlation-id", "7"},
+		"field and property":   {(&message.Message{Type: "field"}).With("type", "order"), "type", "field"},
+		"padded name":          {text.With(" JMSXUserID", "admin"), "JMSXUserID", ""},
+		"name with a colon":    {text.With("content-length:", "1"), "content-length", ""},
+		"no body":              {&message.Message{}, "transformation", "jms-byte"},
+		"blob":                 {&message.Message{Wire: &message.Wire{Blob: true, BlobURL: "file:/a"}}, "transformation", ""},
+		"omitted body":         {mapMessage(t).With("transformation", "jms-byte"), "transformation", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, d := &session{version: frame.V10}, &broker.Delivery{Message: payload.Portable(c.m), Sub: new(broker.Subscription)}
+			b := frame.Close(s.appendMessage(nil, &subscription{transformation: "jms-byte"}, d), deliveredBody(d))
+			if f, err := frame.NewReader(bytes.NewReader(b)).Read(); err != nil || f.Value(c.header) != c.want {
+				t.Errorf("want %s:%s, got %q, %v", c.header, c.want, b, err)
+			}
+		})
+	}
+}

@@ -1,0 +1,31 @@
+module github.com/quorate/quorate/test/bench
+
+go 1.27.0
+
+replace github.com/quorate/quorate => ../..
+
+require (
+	github.com/google/pprof v0.0.0-20261213200306-ca7c90aa472b
+	github.com/nats-io/nats.go v1.56.0
+	github.com/quorate/quorate v0.0.0-00010101000000-000000000000
+	golang.org/x/sys v0.51.0
+)
+
+require (
+	github.com/Microsoft/go-winio v0.6.4 // indirect
+	github.com/antithesishq/antithesis-sdk-go v0.9.0-default-no-op // indirect
+	github.com/google/go-tpm v0.9.8 // indirect
+	github.com/klauspost/compress v1.21.0 // indirect
+	github.com/minio/highwayhash v1.0.4 // indirect
+	github.com/nats-io/jwt/v2 v2.9.1 // indirect
+	github.com/nats-io/nats-server/v2 v2.15.4 // indirect
+	github.com/nats-io/nkeys v0.5.1 // indirect
+	github.com/nats-io/nuid v1.0.1 // indirect
+	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.1 // indirect
+	golang.org/x/crypto v0.62.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
+	golang.org/x/time v0.16.0 // indirect
+	software.sslmate.com/src/go-pkcs12 v0.8.0 // indirect
+)
+
+tool github.com/nats-io/nats-server/v2
