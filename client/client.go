@@ -92,7 +92,7 @@ type Options struct {
 	// are reduced to 2,000.
 	Window int
 	// DialTimeout limits the time to connect to one address, and then the time to log in. The
-	// default is 1 s. Host name resolution has a separate limit, tcp.LookupTime.
+	// default is 1 s. Host name resolution has a separate limit of 15 s.
 	DialTimeout time.Duration
 	// TLS is the base configuration for ssl:// and stomp+ssl:// connections. Key stores and trust
 	// stores in the URL are applied on top of it. If TLS is nil, the client trusts the system's

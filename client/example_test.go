@@ -4,17 +4,14 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"slices"
-	"testing"
+	"os"
 	"time"
 
 	"github.com/quorate/quorate/client"
-	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 func Example() {
-	url, stop := startBroker() // for example failover:(tcp://mq1:61616,tcp://mq2:61616,tcp://mq3:61616)
-	defer stop()
+	url := os.Getenv("BROKER_URL") // for example failover:(tcp://mq1:61616,tcp://mq2:61616,tcp://mq3:61616)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	c, err := client.Dial(ctx, url, client.Options{Login: "app", Passcode: "secret"})
@@ -26,7 +23,7 @@ func Example() {
 	// Send returns when a majority of the nodes has stored the message.
 	err = c.Send(ctx, &client.Message{
 		Destination: "/queue/orders", Persistent: true, Text: true, Body: []byte("three apples"),
-		Headers: []frame.Header{{Name: "customer", Value: "7"}},
+		Headers: []client.Header{{Name: "customer", Value: "7"}},
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -58,32 +55,4 @@ func Example() {
 		log.Fatal(err)
 	}
 	fmt.Println("invoiced")
-
-	// Output:
-	// three apples for customer 7
-	// invoiced
-}
-
-// startBroker starts a broker in memory.
-func startBroker() (url string, stop func()) {
-	t := new(fakeTB)
-	h := open(t)
-	return "failover:(" + h.urls["tcp"] + ")", t.stop
-}
-
-// fakeTB is the minimal testing.TB that the example needs to start and stop a broker.
-type fakeTB struct {
-	testing.TB
-	all []func()
-}
-
-func (t *fakeTB) Helper()           {}
-func (t *fakeTB) Cleanup(f func())  { t.all = append(t.all, f) }
-func (t *fakeTB) Fatal(args ...any) { log.Panic(args...) }
-func (t *fakeTB) Error(args ...any) { log.Print(args...) }
-
-func (t *fakeTB) stop() {
-	for _, f := range slices.Backward(t.all) {
-		f()
-	}
 }

@@ -3,15 +3,13 @@ package client
 import (
 	"context"
 	"time"
-
-	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // A Message is a message to send.
 type Message struct {
 	Destination string // for example "/queue/orders"
 	Persistent  bool
-	Headers     []frame.Header // standard headers and message properties
+	Headers     []Header // standard headers and message properties
 	Body        []byte
 	Text        bool // Body is UTF-8 text instead of bytes
 }

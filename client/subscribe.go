@@ -20,11 +20,11 @@ type Spec struct {
 	// Cumulative makes Ack also acknowledge all earlier deliveries of the subscription. A further Ack or
 	// Nack of those deliveries has no effect, and may return a [*ServerError].
 	Cumulative bool
-	Prefetch   int            // maximum number of unacknowledged deliveries; 0 selects the default
-	Selector   string         // JMS message selector; empty matches all messages
-	Durable    string         // name of a durable subscription; requires Options.ClientID
-	Browse     bool           // read a queue's messages without removing them
-	Headers    []frame.Header // other options, such as activemq.exclusive
+	Prefetch   int      // maximum number of unacknowledged deliveries; 0 selects the default
+	Selector   string   // JMS message selector; empty matches all messages
+	Durable    string   // name of a durable subscription; requires Options.ClientID
+	Browse     bool     // read a queue's messages without removing them
+	Headers    []Header // other options, such as activemq.exclusive
 }
 
 // A Subscription receives messages from a destination. The client restores it after each reconnect.
@@ -50,7 +50,7 @@ type Subscription struct {
 
 // A Delivery is a received message. Its headers and body belong to the caller.
 type Delivery struct {
-	Headers []frame.Header
+	Headers []Header
 	Body    []byte
 	// End marks the end of a queue browse. Such a delivery has no message and needs no
 	// acknowledgement.
@@ -279,7 +279,7 @@ func (s *Subscription) Unsubscribe(ctx context.Context) error {
 }
 
 // Delete ends the subscription and deletes its queue. The queue name must begin with
-// [frame.DrillQueues]. For any other name, or if the queue has other consumers, Delete returns a
+// "quorate.drill.". For any other name, or if the queue has other consumers, Delete returns a
 // [*ServerError], and the client may lose its connection. Over STOMP, the queue must also be empty.
 // After [ErrUnknown] the queue may or may not exist.
 //

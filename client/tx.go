@@ -25,7 +25,7 @@ type Tx struct {
 	number     receipt
 	bound      bool            // it has work on conn
 	began      *connection     // the lost connection from which bind has moved it, or nil
-	ended      bool            // release 0.3 would confirm a further commit, even after a rollback
+	ended      bool            // it was committed or aborted, so no further request is sent
 	cumulative *cumulativeAcks // a pointer, so that Tx stays comparable
 }
 

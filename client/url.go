@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/brokerurl"
-	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
 // A Target is a parsed broker URL: the addresses, the protocol, and the reconnect settings.
@@ -35,9 +34,9 @@ type Target struct {
 	Inactivity time.Duration
 	// Stores holds the TLS key store and trust store that the URL names. If the addresses of a
 	// failover URL have different options, each address uses its own.
-	Stores sslcontext.Client
+	Stores TLSSettings
 
-	ownStores map[string]sslcontext.Client // by address, if they differ from Stores
+	ownStores map[string]TLSSettings // by address, if they differ from Stores
 }
 
 // Order returns the addresses in the order for one round of connection attempts.
@@ -131,7 +130,7 @@ func ParseURL(s string) (Target, error) {
 // separateStores records the TLS options of each address of a failover URL.
 func (t *Target) separateStores(addresses []string, query string) error {
 	for i, address := range addresses {
-		one := Target{Stores: sslcontext.Client{TrustStore: t.Stores.TrustStore, KeyStore: t.Stores.KeyStore}}
+		one := Target{Stores: TLSSettings{TrustStore: t.Stores.TrustStore, KeyStore: t.Stores.KeyStore}}
 		if err := cmp.Or(one.add(address, "…"), one.setOptions(query)); err != nil {
 			return err
 		}
@@ -139,7 +138,7 @@ func (t *Target) separateStores(addresses []string, query string) error {
 			continue
 		}
 		if t.ownStores == nil {
-			t.ownStores = map[string]sslcontext.Client{}
+			t.ownStores = map[string]TLSSettings{}
 		}
 		t.ownStores[t.Addresses[i]] = one.Stores
 	}
@@ -147,7 +146,7 @@ func (t *Target) separateStores(addresses []string, query string) error {
 }
 
 // storesOf returns the TLS options of an address.
-func (t *Target) storesOf(address string) *sslcontext.Client {
+func (t *Target) storesOf(address string) *TLSSettings {
 	if own, ok := t.ownStores[address]; ok {
 		return &own
 	}
@@ -215,13 +214,13 @@ func redact(s string) string {
 }
 
 // tlsOptions are the TLS options of an address.
-var tlsOptions = map[string]func(*sslcontext.Client) *string{
-	"socket.trustStore":          func(c *sslcontext.Client) *string { return &c.TrustStore.Path },
-	"socket.trustStorePassword":  func(c *sslcontext.Client) *string { return &c.TrustStore.Password },
-	"socket.keyStore":            func(c *sslcontext.Client) *string { return &c.KeyStore.Path },
-	"socket.keyStorePassword":    func(c *sslcontext.Client) *string { return &c.KeyStore.Password },
-	"socket.enabledProtocols":    func(c *sslcontext.Client) *string { return &c.Enabled.Protocols },
-	"socket.enabledCipherSuites": func(c *sslcontext.Client) *string { return &c.Enabled.Ciphers },
+var tlsOptions = map[string]func(*TLSSettings) *string{
+	"socket.trustStore":          func(c *TLSSettings) *string { return &c.TrustStore.Path },
+	"socket.trustStorePassword":  func(c *TLSSettings) *string { return &c.TrustStore.Password },
+	"socket.keyStore":            func(c *TLSSettings) *string { return &c.KeyStore.Path },
+	"socket.keyStorePassword":    func(c *TLSSettings) *string { return &c.KeyStore.Password },
+	"socket.enabledProtocols":    func(c *TLSSettings) *string { return &c.Enabled.Protocols },
+	"socket.enabledCipherSuites": func(c *TLSSettings) *string { return &c.Enabled.Ciphers },
 	"socket.verifyHostName":      nil,
 }
 

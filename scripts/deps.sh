@@ -26,6 +26,9 @@ command -v cc >/dev/null 2>&1 || missing="$missing gcc libc6-dev"
 # shellcheck disable=SC2086
 ./scripts/debian.sh $missing || unavailable "some Debian packages"
 
+# A test tidies a module that imports package client. That needs modules which no build fetches.
+go mod tidy -diff >/dev/null || echo "deps: go.mod is not tidy, or some Go modules cannot be fetched"
+
 node=test/clients/node
 if [ ! -e $node/node_modules ] || [ $node/package-lock.json -nt $node/node_modules ]; then
 	(cd $node && npm ci --silent --no-audit --no-fund --fetch-retries=5) || {

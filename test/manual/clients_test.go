@@ -32,13 +32,7 @@ func exampleCommands(t *testing.T, c *proc.Cluster) map[string][]string {
 	url := "failover:(tcp://" + strings.Join(c.OpenWire(), ",tcp://") + ")"
 	stomp := strings.Join(c.Addrs(), ",")
 
-	binary := filepath.Join(t.TempDir(), "orders")
-	build := exec.Command("go", "build", "-trimpath", "-o", binary, filepath.Join(root, examples["go"]))
-	build.Env = append(os.Environ(), "CGO_ENABLED=0") // shares the build cache with proc.Binary
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %v\n%s", build, err, out)
-	}
-	commands := map[string][]string{"go": {binary, url}}
+	commands := map[string][]string{"go": {buildGoExample(t), url}}
 
 	installed := foreign.Clients(t)
 	if argv := installed["stomp.py"]; argv != nil {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/broker"
-	frame "github.com/quorate/quorate/internal/codec/stomp"
 )
 
 // TestTransactions runs more transactions on one connection than may be open at once, and rolls
@@ -104,7 +103,7 @@ func TestRefusedCommitKeepsAnOpenWireConnection(t *testing.T) {
 	tx, err := u.Begin(u.ctx)
 	u.must(err)
 	u.must(tx.Ack(d))
-	u.must(tx.Send(&client.Message{Destination: "/queue/out", Headers: []frame.Header{{Name: "AMQ_SCHEDULED_CRON", Value: "never"}}}))
+	u.must(tx.Send(&client.Message{Destination: "/queue/out", Headers: []client.Header{{Name: "AMQ_SCHEDULED_CRON", Value: "never"}}}))
 	if tx.Commit(u.ctx) == nil {
 		t.Fatal("the commit has succeeded")
 	}
@@ -230,7 +229,7 @@ func TestCumulativeAckBehindACommitIsExact(t *testing.T) {
 	h := open(t)
 	u := h.dial(t, "tcp", client.Options{})
 	u.send("/queue/in", "a", "b", "c", "d")
-	u.must(u.Send(u.ctx, &client.Message{Destination: "/queue/in", Persistent: true, Body: []byte("e"), Headers: []frame.Header{{Name: "priority", Value: "9"}}}))
+	u.must(u.Send(u.ctx, &client.Message{Destination: "/queue/in", Persistent: true, Body: []byte("e"), Headers: []client.Header{{Name: "priority", Value: "9"}}}))
 	s := u.subscribe(client.Spec{Destination: "/queue/in", Cumulative: true})
 	all := u.receive(s, "a", "b", "c", "d", "e")
 	first, aborted, second := u.begin(), u.begin(), u.begin()

@@ -208,7 +208,7 @@ func TestBrowserDoesNotStartAgain(t *testing.T) {
 func TestTemporaryQueueIsCreatedAgainAtTheLogin(t *testing.T) {
 	h := open(t)
 	u, server := h.dial(t, "tcp", client.Options{}), h.dial(t, "tcp", client.Options{})
-	u.must(u.Send(u.ctx, &client.Message{Destination: "/queue/requests", Persistent: true, Headers: []frame.Header{{Name: "reply-to", Value: "/temp-queue/answers"}}}))
+	u.must(u.Send(u.ctx, &client.Message{Destination: "/queue/requests", Persistent: true, Headers: []client.Header{{Name: "reply-to", Value: "/temp-queue/answers"}}}))
 	h.Cut()
 	u.send("/queue/other", "the client is connected again")
 	server.send(server.receive(server.subscribe(client.Spec{Destination: "/queue/requests"}), "?")[0].Header("reply-to"), "!")
@@ -223,7 +223,7 @@ func TestDurableSubscription(t *testing.T) {
 		u.must(u.subscribe(spec).Unsubscribe(u.ctx))
 		for n, text := range []string{"a", "b", "c"} {
 			u.must(u.Send(u.ctx, &client.Message{Destination: "/topic/t", Persistent: true, Text: true, Body: []byte(text),
-				Headers: []frame.Header{{Name: "n", Value: fmt.Sprint(n)}}}))
+				Headers: []client.Header{{Name: "n", Value: fmt.Sprint(n)}}}))
 		}
 		u.receive(u.subscribe(spec), "c")
 	})
@@ -238,7 +238,7 @@ func TestTemporaryDestination(t *testing.T) {
 		answers := u.subscribe(client.Spec{Destination: "/temp-queue/answers"})
 		for range 2 {
 			u.must(u.Send(u.ctx, &client.Message{Destination: "/queue/requests", Text: true, Body: []byte("how much"),
-				Headers: []frame.Header{{Name: "reply-to", Value: "/temp-queue/answers"}}}))
+				Headers: []client.Header{{Name: "reply-to", Value: "/temp-queue/answers"}}}))
 			d := server.receive(requests, "how much")[0]
 			u.must(d.Ack(u.ctx))
 			server.send(d.Header("reply-to"), "!")
@@ -288,7 +288,7 @@ func TestForbiddenTemporaryDestination(t *testing.T) {
 	if _, err := u.Subscribe(connected, client.Spec{Destination: "/temp-queue/a"}); !errors.As(err, &refused) {
 		t.Errorf("subscribe: %v", err)
 	}
-	u.must(u.Send(connected, &client.Message{Destination: "/queue/q", Headers: []frame.Header{{Name: "reply-to", Value: "/temp-queue/b"}}}))
+	u.must(u.Send(connected, &client.Message{Destination: "/queue/q", Headers: []client.Header{{Name: "reply-to", Value: "/temp-queue/b"}}}))
 }
 
 // TestRefusals checks that the client keeps working after the broker refuses a request.
@@ -327,7 +327,7 @@ func TestHeadersAreTheSameWithBothProtocols(t *testing.T) {
 	h := open(t)
 	for _, from := range []string{"stomp", "tcp"} {
 		for _, text := range []bool{true, false} {
-			m := &client.Message{Destination: "/topic/t", Persistent: true, Text: text, Body: []byte("a\u00e9\U0001f600"), Headers: []frame.Header{
+			m := &client.Message{Destination: "/topic/t", Persistent: true, Text: text, Body: []byte("a\u00e9\U0001f600"), Headers: []client.Header{
 				{Name: "priority", Value: "7"}, {Name: "expires", Value: "99999999999999"}, {Name: "correlation-id", Value: "c"},
 				{Name: "type", Value: "T"}, {Name: "JMSXGroupID", Value: "g"}, {Name: "JMSXGroupSeq", Value: "3"},
 				{Name: "reply-to", Value: "/topic/answers"}, {Name: "colour", Value: "r\u00f6d: yes"}, {Name: "ack", Value: "forged"},
@@ -404,21 +404,21 @@ func TestEndedSubscriptionHoldsNoMessages(t *testing.T) {
 // A header that protects messages has the same spellings with both protocols.
 func TestHeaderSpellings(t *testing.T) {
 	forEachProtocol(t, func(t *testing.T, h *testBroker, u *user) {
-		send := func(h frame.Header) error {
-			return u.Send(u.ctx, &client.Message{Destination: "/queue/q", Headers: []frame.Header{h}, Body: []byte("a")})
+		send := func(h client.Header) error {
+			return u.Send(u.ctx, &client.Message{Destination: "/queue/q", Headers: []client.Header{h}, Body: []byte("a")})
 		}
 		s := u.subscribe(client.Spec{Destination: "/queue/q"})
-		for _, h := range []frame.Header{{Name: "persistent", Value: "True"}, {Name: "persistent", Value: "1"}, {Name: "JMSDeliveryMode", Value: "PERSISTENT"}} {
+		for _, h := range []client.Header{{Name: "persistent", Value: "True"}, {Name: "persistent", Value: "1"}, {Name: "JMSDeliveryMode", Value: "PERSISTENT"}} {
 			if u.must(send(h)); u.receive(s, "a")[0].Header("persistent") != "true" {
 				t.Errorf("a message with %v is not persistent", h)
 			}
 		}
-		if send(frame.Header{Name: "persistent", Value: "always"}) == nil {
+		if send(client.Header{Name: "persistent", Value: "always"}) == nil {
 			t.Error("an invalid value was accepted")
 		}
 		for _, spec := range []client.Spec{
-			{Destination: "/queue/browsed", Headers: []frame.Header{{Name: "browser", Value: "True"}}},
-			{Destination: "/topic/t", Headers: []frame.Header{{Name: "durable-subscription-name", Value: "d"}}},
+			{Destination: "/queue/browsed", Headers: []client.Header{{Name: "browser", Value: "True"}}},
+			{Destination: "/topic/t", Headers: []client.Header{{Name: "durable-subscription-name", Value: "d"}}},
 		} {
 			u.must(u.subscribe(spec).Unsubscribe(u.ctx))
 			u.send(spec.Destination, "kept")
@@ -433,9 +433,9 @@ func TestHeaderSpellings(t *testing.T) {
 
 func TestLargeHeadersArriveOverSTOMP(t *testing.T) {
 	h := open(t)
-	m := &client.Message{Destination: "/queue/q", Body: []byte("a"), Headers: []frame.Header{{Name: "trace", Value: strings.Repeat(":", 60_000)}}}
+	m := &client.Message{Destination: "/queue/q", Body: []byte("a"), Headers: []client.Header{{Name: "trace", Value: strings.Repeat(":", 60_000)}}}
 	for i := range 1000 {
-		m.Headers = append(m.Headers, frame.Header{Name: fmt.Sprint("p", i), Value: "v"})
+		m.Headers = append(m.Headers, client.Header{Name: fmt.Sprint("p", i), Value: "v"})
 	}
 	u := h.dial(t, "tcp", client.Options{})
 	u.must(u.Send(u.ctx, m))
