@@ -1,6 +1,7 @@
 package layers
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path"
@@ -34,25 +35,115 @@ func TestStageSummary(t *testing.T) {
 	}
 }
 
-// The Makefile tests some packages without the race detector, because they start no goroutine.
+// output runs a command at the top of the repository.
+func output(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), name, args...)
+	cmd.Dir, cmd.Stderr = "../..", &stderr
+	cmd.Env = append(os.Environ(), "MAKEFLAGS=", "PACKAGES=") // of the make that runs this test
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s", cmd, err, &stderr)
+	}
+	return string(out)
+}
+
+// Every package with tests runs once in make test. This test also fails if a pattern of
+// scripts/packages.sh selects nothing, because make then fails.
+func TestEachPackageRunsOnce(t *testing.T) {
+	runs := map[string]int{}
+	binaries := map[string]string{}
+	commands := output(t, "make", "--dry-run", "-o", "build", "e2e", "unit", "simulation")
+	for _, command := range regexp.MustCompile(`gotest\.sh([^|&\n]*)`).FindAllStringSubmatch(commands, -1) {
+		args := strings.Fields(command[1])
+		keep := slices.Index(args, "-o")
+		for _, arg := range args {
+			if !strings.HasPrefix(arg, "./") {
+				continue
+			}
+			runs[arg]++
+			if keep < 0 {
+				continue
+			}
+			binary := args[keep+1] + path.Base(arg) + ".test"
+			if other, taken := binaries[binary]; taken {
+				t.Errorf("%s and %s both write %s: rename one, or move it to another group", other, arg, binary)
+			}
+			binaries[binary] = arg
+		}
+	}
+	tested := output(t, "go", "list", "-f", "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}", "./...")
+	for name := range strings.FieldsSeq(tested) {
+		dir := strings.Replace(name, "github.com/quorate/quorate", ".", 1)
+		if runs[dir] != 1 {
+			t.Errorf("make test runs %s %d times, want once", dir, runs[dir])
+		}
+	}
+}
+
+// make test runs some packages without the race detector, because they start no goroutine.
 func TestSequentialPackages(t *testing.T) {
-	makefile, err := os.ReadFile("../../Makefile")
+	sequential := strings.Fields(output(t, "scripts/packages.sh", "sequential"))
+	for file := range strings.FieldsSeq(output(t, "git", "grep", "-lE", `^\s*go [a-zA-Z]|\.Go\(`, "--", "*.go", ":!*_test.go")) {
+		if slices.Contains(sequential, "./"+path.Dir(file)) {
+			t.Errorf("%s starts a goroutine: remove its package from the group sequential in scripts/packages.sh", file)
+		}
+	}
+}
+
+// The packages and scripts that a row of test/suites.txt names must exist, because few rows run often.
+func TestSuitePaths(t *testing.T) {
+	table, err := os.ReadFile("../suites.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	list := regexp.MustCompile(`sequential_packages = \$\(foreach p,([^,]+),`).FindSubmatch(makefile)
-	if list == nil {
-		t.Fatal("the Makefile has no sequential_packages")
+	for _, name := range regexp.MustCompile(`(?:\./(?:test|internal)|scripts/)[\w/-]*(?:\.sh)?`).FindAllString(string(table), -1) {
+		if _, err := os.Stat(path.Join("../..", name)); err != nil {
+			t.Errorf("test/suites.txt: %v", err)
+		}
 	}
-	sequential := strings.Fields(strings.ReplaceAll(string(list[1]), `\`, ""))
-	out, err := exec.CommandContext(t.Context(), "git", "-C", "../..", "grep", "-lE", `^\s*go [a-zA-Z]|\.Go\(`, "--", "*.go", ":!*_test.go", ":!internal/testkit/wire").Output()
-	if err != nil {
+}
+
+// A row gets its default variables unless the command line overrides them, and stops at its first failure.
+func TestSuiteRunner(t *testing.T) {
+	const table = `suite greet | | SIZE=3 ARGS='a b' | SIZE=1 | print the arguments
+	echo "size $SIZE, $# arguments, first $1"
+suite fail | | | never | fail
+	false
+	echo continued
+bench greet | | | | another kind
+	echo benchmark
+`
+	root := t.TempDir()
+	if err := errors.Join(
+		os.CopyFS(root+"/scripts", os.DirFS("../../scripts")),
+		os.Mkdir(root+"/test", 0o755),
+		os.WriteFile(root+"/test/suites.txt", []byte(table), 0o644),
+		os.WriteFile(root+"/Makefile", []byte("deps build:\n"), 0o644),
+	); err != nil {
 		t.Fatal(err)
 	}
-	for file := range strings.FieldsSeq(string(out)) {
-		dir := "/" + path.Dir(file)
-		if slices.ContainsFunc(sequential, func(p string) bool { return strings.HasSuffix(dir, "/"+p) }) {
-			t.Errorf("%s starts a goroutine: remove its package from sequential_packages in the Makefile", file)
+	for _, c := range []struct {
+		command string
+		ok      bool
+		output  string
+	}{
+		{`scripts/suite.sh suite greet`, true, `^size 3, 2 arguments, first a\n$`},
+		{`SIZE=7 ARGS="'c; d'" scripts/suite.sh suite greet`, true, `^size 7, 1 arguments, first c; d\n$`},
+		{`scripts/suite.sh bench greet`, true, `^benchmark\n$`},
+		{`scripts/suite.sh suite fail`, false, `^$`},
+		{`scripts/suite.sh suite`, false, `greet +print the arguments \(SIZE=3 ARGS='a b'\)\n +fail +fail\n$`},
+		{`scripts/suite.sh bench fail`, false, `:\n +greet +another kind\n$`},
+		{`scripts/suite.sh bench list`, true, `greet +another kind`},
+		{`scripts/suite.sh all && cat .cache/test-all/greet.log`, true, `(?s)3 passed, 0 failed.*\nsize 1, 2 arguments`},
+		{`scripts/suite.sh all fail greet`, false, `(?s)fail +FAILED.*greet +passed`},
+		{`scripts/suite.sh all greet other`, false, `^make suite NAME`},
+	} {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", c.command)
+		cmd.Dir, cmd.Env = root, []string{"PATH=" + os.Getenv("PATH")}
+		if out, err := cmd.Output(); (err == nil) != c.ok || !regexp.MustCompile(c.output).Match(out) {
+			t.Errorf("%s: error %v, want success = %v and the output %q:\n%s", c.command, err, c.ok, c.output, out)
 		}
 	}
 }

@@ -184,16 +184,47 @@ func TestCheckCommand(t *testing.T) {
 	}
 }
 
+// checkMake returns an error if args name a target that the Makefile lacks, or a row that the table
+// of suites lacks.
+func checkMake(makefile, suites string, args []string) error {
+	target := ""
+	for _, arg := range args {
+		if lowerCaseWord.MatchString(arg) {
+			target = arg
+			if !regexp.MustCompile(`(?m)^(manual_suites := (.* )?` + arg + `( |$)|` + arg + `:)`).MatchString(makefile) {
+				return fmt.Errorf("the Makefile has no target %s", arg)
+			}
+		}
+		name, isName := strings.CutPrefix(arg, "NAME=")
+		isRow := isName && name != "list" && lowerCaseWord.MatchString(name)
+		if isRow && !strings.Contains(suites, "\n"+target+" "+name+" |") {
+			return fmt.Errorf("test/suites.txt has no %s %s", target, name)
+		}
+	}
+	return nil
+}
+
 func TestMakeTargets(t *testing.T) {
-	makefile := read("Makefile")
+	makefile, suites := read("Makefile"), read("test/suites.txt")
 	for _, name := range currentPages(t) {
 		for _, l := range parseFile(name).code() {
 			for _, args := range invocations(makeCommand, l.text) {
-				for _, arg := range args {
-					if lowerCaseWord.MatchString(arg) && !strings.Contains(makefile, "\n"+arg+":") {
-						t.Errorf("%s: the Makefile has no target %s", l.where, arg)
-					}
+				if err := checkMake(makefile, suites, args); err != nil {
+					t.Errorf("%s: %v", l.where, err)
 				}
+			}
+		}
+	}
+}
+
+// Comments and the messages of skipped tests name the rows that run those tests.
+func TestMakeTargetsInSources(t *testing.T) {
+	makefile, suites := read("Makefile"), read("test/suites.txt")
+	mention := regexp.MustCompile(`\bmake ((?:suite|bench|record) NAME=[a-z0-9-]+|(?:test|bench|record|torture)-[a-z0-9-]+)`)
+	for _, name := range append(tracked(t, "*.go"), tracked(t, "*.sh")...) {
+		for _, m := range mention.FindAllStringSubmatch(read(name), -1) {
+			if err := checkMake(makefile, suites, strings.Fields(m[1])); err != nil {
+				t.Errorf("%s: %v", name, err)
 			}
 		}
 	}

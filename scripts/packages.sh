@@ -1,0 +1,50 @@
+#!/bin/bash
+# Prints the packages with tests that belong to some groups, in the order in which they should start.
+# The script fails if a pattern selects no package.
+#
+#   scripts/packages.sh GROUP...
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# A package belongs to the first row that matches it. As in Go, "/..." stands for a folder tree.
+# Slow packages come first in their group. Within a tree, those are the packages with the most test files.
+#
+#   simulation  runs simulated clusters
+#   e2e         runs real processes, without the race detector. ZooKeeper's client library has a data
+#               race when it restores its watches after a reconnect (conn.go, lastZxid).
+#   sequential  starts no goroutine, so the race detector would only make it five times slower
+#   virtual     runs in virtual time, with the race detector
+#   realtime    holds all other packages, and runs with the race detector
+table='
+simulation  test/sim/...
+realtime    internal/node test/client
+e2e         test internal/cluster/election/zookeeper test/combinations/... test/...
+sequential  internal/migrate internal/config/... internal/broker/queue internal/cluster/recovery internal/console/history
+sequential  internal/codec/amqp internal/codec/mqtt internal/codec/openwire internal/codec/payload internal/codec/stomp
+sequential  internal/message/selector internal/migrate/amqstore internal/protocol/amqp/mapping internal/security/keystore
+virtual     internal/broker/... internal/storage/store internal/protocol/mqtt internal/protocol/amqp internal/storage/wal
+realtime    ...
+'
+
+module=$(go list -m)
+listed=$(go list -f '{{.ImportPath}} {{len .TestGoFiles}} {{len .XTestGoFiles}}' ./...)
+tested=$(awk '$2 + $3 { print $2 + $3, $1 }' <<<"${listed//$module\//}" | sort -s -rn | cut -d' ' -f2)
+
+# matches PACKAGE PATTERN
+matches() { [[ $1 == "$2" || $1/ == ${2/%.../*} ]]; }
+
+declare -A taken=()
+wanted=()
+while read -r group patterns; do
+	for pattern in $patterns; do
+		before=${#taken[@]}
+		for package in $tested; do
+			if [ -z "${taken[$package]:-}" ] && matches "$package" "$pattern"; then
+				taken[$package]=yes
+				[[ " $* " != *" $group "* ]] || wanted+=("./$package")
+			fi
+		done
+		[ ${#taken[@]} != "$before" ] || { echo "$0: the pattern $pattern selects no package with tests" >&2; exit 1; }
+	done
+done <<<"$table"
+echo "${wanted[@]}"
