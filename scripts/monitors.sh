@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the programs of make test-monitoring, and prints their directory: Prometheus from conda-forge,
+# Installs the programs of make suite NAME=monitoring, and prints their directory: Prometheus from conda-forge,
 # promtool as a Go module, Jolokia's client for Java from Maven, Datadog's check library from PyPI.
 set -eu
 cd "$(dirname "$0")/.."
@@ -7,7 +7,7 @@ promtool=v0.317.0 jolokia=2.6.5
 
 bin=$PWD/.cache/monitors/bin
 if [ ! -x "$bin/prometheus" ]; then
-	command -v micromamba >/dev/null || { echo "make test-monitoring installs Prometheus with micromamba, which is not there" >&2; exit 1; }
+	command -v micromamba >/dev/null || { echo "make suite NAME=monitoring installs Prometheus with micromamba, which is not there" >&2; exit 1; }
 	micromamba create -y -q -p "$PWD/.cache/monitors" -c conda-forge prometheus >&2
 fi
 for jar in client-jmx-adapter client-java core json; do # with which Java asks Jolokia

@@ -17,13 +17,14 @@ cd "$(dirname "$0")/.."
 #   realtime    holds all other packages, and runs with the race detector
 table='
 simulation  test/sim/...
-realtime    internal/node test/client
-e2e         test internal/cluster/election/zookeeper test/combinations/... test/...
 sequential  internal/migrate internal/config/... internal/broker/queue internal/cluster/recovery internal/console/history
 sequential  internal/codec/amqp internal/codec/mqtt internal/codec/openwire internal/codec/payload internal/codec/stomp
 sequential  internal/message/selector internal/migrate/amqstore internal/protocol/amqp/mapping internal/security/keystore
+sequential  internal/testkit/model
 virtual     internal/broker/... internal/storage/store internal/protocol/mqtt internal/protocol/amqp internal/storage/wal
-realtime    ...
+virtual     test/client
+e2e         test internal/cluster/election/zookeeper test/combinations/... test/...
+realtime    internal/node ...
 '
 
 module=$(go list -m)
@@ -31,6 +32,7 @@ listed=$(go list -f '{{.ImportPath}} {{len .TestGoFiles}} {{len .XTestGoFiles}}'
 tested=$(awk '$2 + $3 { print $2 + $3, $1 }' <<<"${listed//$module\//}" | sort -s -rn | cut -d' ' -f2)
 
 # matches PACKAGE PATTERN
+# shellcheck disable=SC2053 # the dots become a glob
 matches() { [[ $1 == "$2" || $1/ == ${2/%.../*} ]]; }
 
 declare -A taken=()

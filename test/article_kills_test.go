@@ -35,7 +35,7 @@ var smallJVM = append([]string{"-Xmx512m"}, quickJVM...)
 func TestArticleAccounting(t *testing.T) {
 	kills, err := strconv.Atoi(os.Getenv("QUORATE_ARTICLE"))
 	if err != nil {
-		t.Skip("make test-article runs this")
+		t.Skip("make suite NAME=article runs this")
 	}
 	ctx := timeout(t, time.Duration(5+kills)*time.Minute)
 	classes := activemq(t)

@@ -33,7 +33,7 @@ import (
 func TestBackupUnderLoad(t *testing.T) {
 	n, size := envInt("QUORATE_BACKUP", 0), envInt("QUORATE_BACKUP_SIZE", 500)
 	if n == 0 {
-		t.Skip("QUORATE_BACKUP is not set: see make test-backup")
+		t.Skip("QUORATE_BACKUP is not set: see make suite NAME=backup")
 	}
 	ctx := timeout(t, 10*time.Minute+time.Duration(n)*time.Second/1000)
 	c := proc.New(t, proc.Setup{Nodes: 3, Extra: `logLimit="4 gb"`}) // on a busy machine, the backup falls behind the log

@@ -71,7 +71,7 @@ func (n *network) startNeighbour() {
 // between them each fail.
 func TestNetwork(t *testing.T) {
 	if os.Getenv("QUORATE_NETWORK") == "" {
-		t.Skip("make test-network runs this: the result also depends on how ActiveMQ recovers from a kill")
+		t.Skip("make suite NAME=network runs this: the result also depends on how ActiveMQ recovers from a kill")
 	}
 	n := startNetwork(timeout(t, 10*time.Minute), t, 1)
 	streams := n.streams(1, 500)
@@ -87,7 +87,7 @@ func TestNetwork(t *testing.T) {
 // from. The messages must be forwarded back to ActiveMQ.
 func TestNetworkReplay(t *testing.T) {
 	if os.Getenv("QUORATE_NETWORK") == "" {
-		t.Skip("make test-network runs this")
+		t.Skip("make suite NAME=network runs this")
 	}
 	n := startNetwork(timeout(t, 5*time.Minute), t, 1)
 	clients := [2]*quorateclient.Client{n.dial(0), n.dial(1)}
@@ -124,7 +124,7 @@ func TestNetworkReplay(t *testing.T) {
 func TestLongNetwork(t *testing.T) {
 	d, err := time.ParseDuration(os.Getenv("QUORATE_NETWORK"))
 	if err != nil {
-		t.Skip("set QUORATE_NETWORK to a duration (make test-network)")
+		t.Skip("set QUORATE_NETWORK to a duration (make suite NAME=network)")
 	}
 	random := rand.New(rand.NewPCG(seed.Of(t), 0))
 	nodes, err := strconv.Atoi(os.Getenv("QUORATE_NETWORK_NODES"))

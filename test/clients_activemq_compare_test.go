@@ -23,7 +23,7 @@ import (
 // sections to run.
 func TestBesideActiveMQ(t *testing.T) {
 	if os.Getenv("QUORATE_COMPAT") == "" {
-		t.Skip("make test-compat runs this")
+		t.Skip("make suite NAME=compat runs this")
 	}
 	ctx := timeout(t, 20*time.Minute)
 	path, err := exec.Command("../scripts/compare.sh").Output()

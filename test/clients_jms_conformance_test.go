@@ -16,14 +16,14 @@ import (
 // jmsClients are the tested versions of ActiveMQ's Java client, one per release line.
 var jmsClients = []string{"5.15.3", "5.19.13", "6.4.1"}
 
-// compatVersions returns the client versions that make test-compat selects. In other runs it skips
+// compatVersions returns the client versions that make suite NAME=compat selects. In other runs it skips
 // the test.
 func compatVersions(t *testing.T) []string {
 	t.Helper()
 	which := os.Getenv("QUORATE_COMPAT")
 	switch which {
 	case "":
-		t.Skip("make test-compat runs this")
+		t.Skip("make suite NAME=compat runs this")
 	case "all":
 		return jmsClients
 	}
@@ -85,7 +85,7 @@ func testContexts(t *testing.T, classes string) {
 }
 
 // TestJMSCompatibility tests all client versions and all versions and encodings of OpenWire, and
-// prints the results as a table. It takes minutes and is run by make test-compat.
+// prints the results as a table. It takes minutes and is run by make suite NAME=compat.
 func TestJMSCompatibility(t *testing.T) {
 	clients := compatVersions(t)
 	var table strings.Builder

@@ -16,11 +16,11 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// failoverRounds returns the number in an environment variable that make test-failover sets.
+// failoverRounds returns the number in an environment variable that make suite NAME=failover sets.
 func failoverRounds(t *testing.T, variable string) int {
 	value := os.Getenv(variable)
 	if value == "" {
-		t.Skip("make test-failover runs this")
+		t.Skip("make suite NAME=failover runs this")
 	}
 	n, err := strconv.Atoi(value)
 	if err != nil || n < 1 {

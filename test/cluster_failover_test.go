@@ -26,7 +26,7 @@ func forEachDriver(t *testing.T, f func(t *testing.T, setup proc.Setup)) {
 	})
 }
 
-// shortOrLong returns long in make test-e2e-long, and short otherwise.
+// shortOrLong returns long in make suite NAME=e2e-long, and short otherwise.
 func shortOrLong(short, long int) int {
 	if proc.Long {
 		return long

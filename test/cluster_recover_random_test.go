@@ -22,11 +22,11 @@ import (
 // TestRecoveries repeatedly removes the stores of a majority of the nodes while clients send. After
 // each recovery, the remaining messages must match the report of cluster recover and have no gaps.
 // The removed stores reappear, in the same or a later round, and must have no effect. make
-// torture-recovery runs this test.
+// suite NAME=torture-recovery runs this test.
 func TestRecoveries(t *testing.T) {
 	rounds, _ := strconv.Atoi(os.Getenv("QUORATE_RECOVERIES"))
 	if rounds == 0 {
-		t.Skip("make torture-recovery runs this")
+		t.Skip("make suite NAME=torture-recovery runs this")
 	}
 	rng := rand.New(rand.NewPCG(seed.Of(t), 0))
 	for done := 0; done < rounds; done += 5 {

@@ -156,7 +156,7 @@ func TestOperationsRoutes(t *testing.T) {
 // a policy, in both themes and at both widths.
 func TestPagesForOperations(t *testing.T) {
 	if os.Getenv("QUORATE_PAGES") == "" {
-		t.Skip("set QUORATE_PAGES=1 or run make test-compat")
+		t.Skip("set QUORATE_PAGES=1 or run make suite NAME=compat")
 	}
 	ctx := timeout(t, 15*time.Minute)
 	e := startEstate(ctx, t)

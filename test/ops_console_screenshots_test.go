@@ -25,7 +25,7 @@ import (
 func TestScreenshots(t *testing.T) {
 	dir := os.Getenv("QUORATE_SCREENSHOTS")
 	if dir == "" {
-		t.Skip("make record-screenshots runs this")
+		t.Skip("make record NAME=screenshots runs this")
 	}
 	c, consoles := withConsoles(t, proc.Setup{LongTimeouts: true})
 	ctx := timeout(t, 15*time.Minute)

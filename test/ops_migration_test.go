@@ -35,7 +35,7 @@ type migration struct {
 func startMigration(ctx context.Context, t *testing.T, nodes int) *migration {
 	t.Helper()
 	if os.Getenv("QUORATE_MIGRATION") == "" {
-		t.Skip("make test-migration runs this")
+		t.Skip("make suite NAME=migration runs this")
 	}
 	m := &migration{t: t, classes: activemq(t), dir: t.TempDir()}
 	ports, err := proc.Ports(1)
@@ -131,7 +131,7 @@ func TestMigration(t *testing.T) {
 func TestMigrationUnderLoad(t *testing.T) {
 	messages, err := strconv.Atoi(os.Getenv("QUORATE_MIGRATION"))
 	if err != nil {
-		t.Skip("make test-migration runs this")
+		t.Skip("make suite NAME=migration runs this")
 	}
 	ctx := timeout(t, 40*time.Minute)
 	m := startMigration(ctx, t, 3)
@@ -301,7 +301,7 @@ func TestMigrationPage(t *testing.T) {
 // ActiveMQ installation, and those that revert to ActiveMQ.
 func TestInPlace(t *testing.T) {
 	if os.Getenv("QUORATE_MIGRATION") == "" {
-		t.Skip("make test-migration runs this")
+		t.Skip("make suite NAME=migration runs this")
 	}
 	page, err := os.ReadFile("../docs/importing.md")
 	if err != nil {

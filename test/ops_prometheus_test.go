@@ -25,7 +25,7 @@ func monitoringTools(t *testing.T) string {
 	t.Helper()
 	dir := os.Getenv("QUORATE_MONITORS")
 	if dir == "" {
-		t.Skip("make test-monitoring runs this: it needs tools that make deps does not install")
+		t.Skip("make suite NAME=monitoring runs this: it needs tools that make deps does not install")
 	}
 	return dir
 }

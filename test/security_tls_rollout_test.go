@@ -17,7 +17,7 @@ import (
 )
 
 // TestProtectedWhileItServes enables authentication and TLS on all ports of an unsecured cluster,
-// one node at a time, while failover clients keep running. make test-tls-rollout runs it with many
+// one node at a time, while failover clients keep running. make suite NAME=tls-rollout runs it with many
 // kinds of traffic.
 func TestProtectedWhileItServes(t *testing.T) {
 	t.Parallel()

@@ -12,13 +12,13 @@ import (
 )
 
 // TestSiteUnderLoad measures the replication lag of a standby site. The primary site has
-// QUORATE_SITE_NODES nodes and runs at full load for QUORATE_SITE_TIME. make bench-standby runs
+// QUORATE_SITE_NODES nodes and runs at full load for QUORATE_SITE_TIME. make bench NAME=standby runs
 // this test.
 func TestSiteUnderLoad(t *testing.T) {
 	const size = 200
 	nodes := envInt("QUORATE_SITE_NODES", 0)
 	if nodes == 0 {
-		t.Skip("make bench-standby runs this")
+		t.Skip("make bench NAME=standby runs this")
 	}
 	d, err := time.ParseDuration(os.Getenv("QUORATE_SITE_TIME"))
 	if err != nil {

@@ -20,11 +20,11 @@ import (
 // TestBrokenLine cuts the network between the primary and the standby site for QUORATE_LINE, under
 // all kinds of traffic, and kills a master meanwhile. The standby site then catches up and is
 // promoted, and finally the first site takes over again. Each site has three nodes. The stores must
-// be equal at each switch, and clients must lose no message. make test-standby runs this test.
+// be equal at each switch, and clients must lose no message. make suite NAME=standby runs this test.
 func TestBrokenLine(t *testing.T) {
 	broken, err := time.ParseDuration(os.Getenv("QUORATE_LINE"))
 	if err != nil {
-		t.Skip("make test-standby runs this")
+		t.Skip("make suite NAME=standby runs this")
 	}
 	net := hosts.New(t, 6)
 	ctx := timeout(t, broken+30*time.Minute)

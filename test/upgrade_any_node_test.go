@@ -17,7 +17,7 @@ import (
 func TestUpgradeToAllClients(t *testing.T) {
 	earlier := os.Getenv("QUORATE_RELEASED")
 	if earlier == "" || !releasedBefore03() {
-		t.Skip("make test-upgrade runs this for versions before 0.3")
+		t.Skip("make suite NAME=upgrade runs this for versions before 0.3")
 	}
 	ctx := timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, Extra: `securityToken="test"`})

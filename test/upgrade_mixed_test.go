@@ -19,7 +19,7 @@ func startMixed(ctx context.Context, t *testing.T, setup proc.Setup) (c *proc.Cl
 	t.Helper()
 	earlier := os.Getenv("QUORATE_RELEASED")
 	if earlier == "" || releasedBefore03() {
-		t.Skip("make test-upgrade runs this for version 0.3 and later")
+		t.Skip("make suite NAME=upgrade runs this for version 0.3 and later")
 	}
 	c = proc.New(t, setup)
 	c.Nodes[0].Binary = earlier

@@ -21,7 +21,7 @@ import (
 func TestUpgradePayloads(t *testing.T) {
 	earlier := os.Getenv("QUORATE_RELEASED")
 	if earlier == "" || os.Getenv("QUORATE_RELEASED_COMMIT") != secondRelease {
-		t.Skip("make test-upgrade runs this for version 0.2")
+		t.Skip("make suite NAME=upgrade runs this for version 0.2")
 	}
 	current, err := proc.Binary()
 	if err != nil {

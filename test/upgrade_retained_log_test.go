@@ -21,7 +21,7 @@ import (
 func TestUpgradeRetainedLog(t *testing.T) {
 	earlier := os.Getenv("QUORATE_RELEASED")
 	if earlier == "" || !releasedBefore03() {
-		t.Skip("make test-upgrade runs this for versions before 0.3")
+		t.Skip("make suite NAME=upgrade runs this for versions before 0.3")
 	}
 	current, err := proc.LabBinary()
 	if err != nil {

@@ -16,11 +16,11 @@ import (
 
 // TestUpgrade does a rolling upgrade from an earlier release to the current version and a rolling
 // downgrade, with a populated store and under load. It needs the binary of the earlier release,
-// which make test-upgrade builds.
+// which make suite NAME=upgrade builds.
 func TestUpgrade(t *testing.T) {
 	earlier := os.Getenv("QUORATE_RELEASED")
 	if earlier == "" {
-		t.Skip("make test-upgrade runs this")
+		t.Skip("make suite NAME=upgrade runs this")
 	}
 	current, err := proc.Binary()
 	if err != nil {

@@ -104,7 +104,7 @@ func clientConnections(n *reloadedNode) (all []string) {
 }
 
 // Reloads under load, with failovers between them, lose no message and close no connection.
-// QUORATE_RELOADS sets the number of reloads; see "make test-reload".
+// QUORATE_RELOADS sets the number of reloads; see "make suite NAME=reload".
 func TestReloadsUnderLoad(t *testing.T) {
 	t.Parallel()
 	reloads := 4

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 func classes(t *testing.T) string {
 	t.Helper()
 	if os.Getenv("QUORATE_BESIDE") == "" {
-		t.Skip("make test-activemq runs this test against a real ActiveMQ")
+		t.Skip("make suite NAME=activemq runs this test against a real ActiveMQ")
 	}
 	root, err := proc.Root()
 	if err != nil {

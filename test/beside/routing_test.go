@@ -85,7 +85,7 @@ func TestRoutingCases(t *testing.T) {
 func TestRoutingSeeds(t *testing.T) {
 	count, err := strconv.ParseUint(os.Getenv("QUORATE_ROUTING"), 10, 64)
 	if err != nil {
-		t.Skip("make test-routing runs this test against a real ActiveMQ")
+		t.Skip("make suite NAME=routing runs this test against a real ActiveMQ")
 	}
 	harness := readFile(t, "Routing.java") + readFile(t, "routing_clients_test.go") + routingXML
 	cached := func(script string) string {

@@ -135,7 +135,7 @@ func serve(t *testing.T, home string, ready probe, program string, args ...strin
 func TestStockFiles(t *testing.T) {
 	root := os.Getenv("QUORATE_CONSOLES")
 	if root == "" {
-		t.Skip("make test-consoles downloads ActiveMQ and runs this test")
+		t.Skip("make suite NAME=consoles downloads ActiveMQ and runs this test")
 	}
 	homes, err := filepath.Glob(filepath.Join(root, "[0-9]*"))
 	if err != nil || len(homes) == 0 {

@@ -38,7 +38,7 @@ var requested = regexp.MustCompile(`Slave requested: (?:log/([0-9a-f]{16})-([0-9
 // Defect 22: a failover took a session timeout, a journal replay and the attachment of a slave. A
 // node that rejoined was sent up to 100 MB and the whole index. In this scenario a node with a
 // large store misses ten small messages. It fails if the node is sent data that it already has. The
-// failover time is only logged here; make bench-availability checks it on a quiet machine.
+// failover time is only logged here; make bench NAME=availability checks it on a quiet machine.
 func rejoinTransfersOnlyMissedEntries(s *fixture) {
 	c, m := s.trio()
 	s.connect(m).sendBatch("/queue/22", slices.Repeat([]string{strings.Repeat("x", mib)}, 12)...)

@@ -70,7 +70,7 @@ func usage(s *os.ProcessState) (cpu time.Duration, megabytes int64) {
 // TestSpeed imports messages of 1 KiB that ActiveMQ 5.15.3 has stored.
 func TestSpeed(t *testing.T) {
 	if *messages == 0 {
-		t.Skip("make bench-import runs this")
+		t.Skip("make bench NAME=import runs this")
 	}
 	for _, format := range []string{"leveldb", "kahadb"} {
 		t.Run(format, func(t *testing.T) {
@@ -100,7 +100,7 @@ func TestSpeed(t *testing.T) {
 // TestKilledImport kills the command each time the queue has grown, until a run completes.
 func TestKilledImport(t *testing.T) {
 	if !*withActiveMQ {
-		t.Skip("make test-import runs this")
+		t.Skip("make suite NAME=import runs this")
 	}
 	const total = 20_000
 	dir := filepath.Join(t.TempDir(), "data")

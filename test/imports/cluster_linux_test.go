@@ -159,7 +159,7 @@ func (c *cluster) master() (master *machine) {
 // consumed and killed. One slave is killed early, so its replica is outdated.
 func TestReplicatedCluster(t *testing.T) {
 	if !*withActiveMQ {
-		t.Skip("make test-import runs this")
+		t.Skip("make suite NAME=import runs this")
 	}
 	c := newCluster(t)
 	for _, m := range c.machines {

@@ -1,3 +1,3 @@
 // Package imports tests quorate import against real ActiveMQ brokers. The tests need Java and Maven, and run
-// with `make test-import` and `make bench-import`.
+// with `make suite NAME=import` and `make bench NAME=import`.
 package imports

@@ -124,7 +124,7 @@ var storeCases = []storeCase{
 // the messages that the same ActiveMQ version delivers from a copy of the store.
 func TestStores(t *testing.T) {
 	if !*withActiveMQ {
-		t.Skip("make test-import runs this")
+		t.Skip("make suite NAME=import runs this")
 	}
 	for _, c := range storeCases {
 		if name := c.format + "-" + c.version + "-" + c.end; c.recorded || !*record {

@@ -25,7 +25,7 @@ var sessions = flag.Int("sessions", 100_000, "number of offline sessions in Test
 // master is killed during the first two. Every session must receive each message once, in order.
 func TestWideFanOut(t *testing.T) {
 	if os.Getenv("QUORATE_LIMITS") == "" {
-		t.Skip("run by `make test-limits`")
+		t.Skip("run by `make suite NAME=limits`")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()

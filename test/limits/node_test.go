@@ -39,7 +39,7 @@ type node struct {
 func start(t *testing.T) *node {
 	binary := os.Getenv("QUORATE_LIMITS")
 	if binary == "" {
-		t.Skip("run by `make test-limits`")
+		t.Skip("run by `make suite NAME=limits`")
 	}
 	dir := t.TempDir()
 	ports, err := proc.Ports(2)

@@ -19,7 +19,7 @@ import (
 func TestMutants(t *testing.T) {
 	limit, err := time.ParseDuration(os.Getenv("QUORATE_MUTANTS"))
 	if err != nil {
-		t.Skip("make test-mutants runs this test")
+		t.Skip("make suite NAME=mutants runs this test")
 	}
 	root, err := proc.Root()
 	if err != nil {

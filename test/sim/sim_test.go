@@ -109,7 +109,7 @@ func TestFailedSeeds(t *testing.T) {
 func checkOutcome(t *testing.T, o *Outcome) {
 	t.Helper()
 	if !o.OK() {
-		t.Errorf("%v\n%s\nrun it again with make test-sim SEED=%d", o, o.Last(60), o.Seed)
+		t.Errorf("%v\n%s\nrun it again with make suite NAME=sim-trace QUORATE_SEED=%d", o, o.Last(60), o.Seed)
 	}
 }
 

@@ -1,4 +1,4 @@
 // Package translation sends messages in one protocol and receives them in all protocols. testdata
-// holds the messages that a real ActiveMQ delivers ("make record-translation" records them), and
+// holds the messages that a real ActiveMQ delivers ("make record NAME=translation" records them), and
 // TestRecorded expects the same from Quorate.
 package translation

@@ -111,7 +111,7 @@ func proportion(n, memory int64) int64 { return n * (min(memory, 1<<50) >> 20) /
 const ReserveDivisor = 16
 
 // The memory of one object without its names and selectors, in bytes. The figures come from heap
-// profiles of `make test-limits`.
+// profiles of `make suite NAME=limits`.
 const (
 	ConnectionBytes    = 16 << 10
 	RelayedBytes       = 4 << 10 // the master's part of a connection whose socket an edge holds

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// recordings returns captured traffic between AMQP clients and a real ActiveMQ (make record-translation),
+// recordings returns captured traffic between AMQP clients and a real ActiveMQ (make record NAME=translation),
 // keyed by file name. A file name consists of the client, the operation, and the side that sent the
 // bytes.
 func recordings(t testing.TB) map[string][]byte {

@@ -16,7 +16,7 @@ import (
 // supports the loose encoding and the fields of versions 3 to 9.
 func TestWireshark(t *testing.T) {
 	if _, err := exec.LookPath("tshark"); err != nil {
-		t.Skip("no tshark: make test-compat installs it")
+		t.Skip("no tshark: make suite NAME=compat installs it")
 	}
 	var file bytes.Buffer
 	// Write the pcap file header for raw IP packets.

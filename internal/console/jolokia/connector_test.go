@@ -9,7 +9,7 @@ import (
 )
 
 // connectorRequest formats a request with the options that Jolokia's JMX connector sends. make
-// test-monitoring runs the connector itself.
+// suite NAME=monitoring runs the connector itself.
 func connectorRequest(fields string) string {
 	return `{` + fields + `,"config":{"listCache":"true","maxDepth":"10","ignoreErrors":"true"}}`
 }

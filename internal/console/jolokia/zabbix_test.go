@@ -51,7 +51,7 @@ func zabbixTemplate(t *testing.T) (text, request string) {
 }
 
 // TestZabbixTemplate makes the template's request as a monitor, and looks for each attribute that
-// an item reads. make test-monitoring runs a real Zabbix.
+// an item reads. make suite NAME=monitoring runs a real Zabbix.
 func TestZabbixTemplate(t *testing.T) {
 	text, request := zabbixTemplate(t)
 	s := station.New(t, broker.Config{Name: "localhost"})

@@ -70,7 +70,7 @@ const firstRateIsUnknown = `import(new URL("spark.js", document.querySelector("s
 // charts in both themes at desktop and phone width.
 func TestPagesShowHistory(t *testing.T) {
 	if os.Getenv("QUORATE_PAGES") == "" {
-		t.Skip("set QUORATE_PAGES=1 or run make test-compat")
+		t.Skip("set QUORATE_PAGES=1 or run make suite NAME=compat")
 	}
 	s := open(t, false)
 	page, address := window.Open(t.Context(), t), strings.TrimPrefix(s.url, "http://")

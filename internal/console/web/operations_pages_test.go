@@ -18,7 +18,7 @@ import (
 
 func openBrowser(t *testing.T) *window.Window {
 	if os.Getenv("QUORATE_PAGES") == "" {
-		t.Skip("set QUORATE_PAGES=1 or run make test-compat")
+		t.Skip("set QUORATE_PAGES=1 or run make suite NAME=compat")
 	}
 	return window.Open(t.Context(), t)
 }

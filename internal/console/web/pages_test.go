@@ -21,7 +21,7 @@ import (
 // page.
 func TestPages(t *testing.T) {
 	if os.Getenv("QUORATE_PAGES") == "" {
-		t.Skip("set QUORATE_PAGES=1 or run make test-compat")
+		t.Skip("set QUORATE_PAGES=1 or run make suite NAME=compat")
 	}
 	s := open(t, false)
 	address := strings.TrimPrefix(s.url, "http://")
@@ -55,7 +55,7 @@ func TestPages(t *testing.T) {
 // must not then apply to all other messages.
 func TestPagesKeepToTheSelection(t *testing.T) {
 	if os.Getenv("QUORATE_PAGES") == "" {
-		t.Skip("set QUORATE_PAGES=1 or run make test-compat")
+		t.Skip("set QUORATE_PAGES=1 or run make suite NAME=compat")
 	}
 	s := open(t, false)
 	page := window.Open(t.Context(), t)

@@ -13,7 +13,7 @@ import (
 // message to its trace.
 func TestPagesAccountForMessages(t *testing.T) {
 	if os.Getenv("QUORATE_PAGES") == "" {
-		t.Skip("set QUORATE_PAGES=1 or run make test-compat")
+		t.Skip("set QUORATE_PAGES=1 or run make suite NAME=compat")
 	}
 	s := open(t, false)
 	page, address := window.Open(t.Context(), t), strings.TrimPrefix(s.url, "http://")

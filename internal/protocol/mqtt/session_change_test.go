@@ -411,7 +411,7 @@ func TestCleanTakeoverDuringSubscribe(t *testing.T) {
 // The subscriptions and exchanges of a session can outnumber the operations of one log entry.
 func TestCleanStartEndsAHugeSession(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		n, address := serve(t, broker.Config{}, Options{})

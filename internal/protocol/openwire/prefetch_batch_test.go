@@ -25,7 +25,7 @@ func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 	} {
 		solo.Run(t, name, func(t *testing.T) {
 			if c.batch > 1000 && !seed.Long() {
-				t.Skip("make test-store runs this large test")
+				t.Skip("make suite NAME=store runs this large test")
 			}
 			_, address := servePrefetch(t, 2)
 			p, sender := loginAs(t, address, "c", "ActiveMQ"), login(t, address, "sender")
@@ -47,7 +47,7 @@ func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 
 func TestProbeOfATopicSubscriberIsLimitedInBytes(t *testing.T) {
 	if !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	solo.Test(t, func(t *testing.T) {
 		_, address := servePrefetch(t, 2)

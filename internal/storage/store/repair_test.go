@@ -74,7 +74,7 @@ const memberMessages = 60
 // eachLayout runs f with all layouts in the long suite, and otherwise with the first ones.
 func eachLayout(t *testing.T, first int, f func(*testing.T, layout)) {
 	if first == 0 && !seed.Long() {
-		t.Skip("make test-store runs this large test")
+		t.Skip("make suite NAME=store runs this large test")
 	}
 	for _, l := range layouts[:large(first, len(layouts))] {
 		t.Run(l.name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { f(t, l) }) })

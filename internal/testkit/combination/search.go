@@ -139,7 +139,7 @@ func (f Failure) String() string {
 	if proc.ThroughSlave {
 		options = "QUORATE_EDGE=1 "
 	}
-	fmt.Fprintf(&b, "  make test-combinations %sSCENARIO='%v'\n", options, f.Scenario)
+	fmt.Fprintf(&b, "  make suite NAME=combinations %sARGS=\"-scenario '%v'\"\n", options, f.Scenario)
 	for _, finding := range f.Result.Findings {
 		fmt.Fprintf(&b, "  %v\n", finding)
 	}

@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// The recorded stores. `make test-import RECORD=1` writes them with real brokers.
+// The recorded stores. `make record NAME=import` writes them with real brokers.
 //
 //go:embed testdata
 var recorded embed.FS

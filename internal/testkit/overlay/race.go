@@ -1,7 +1,7 @@
 package overlay
 
 // Race builds Pebble as the product does. With the race detector, Pebble would otherwise check its assertions,
-// record a stack trace for each iterator, and need the C linker. make test-store checks the assertions.
+// record a stack trace for each iterator, and need the C linker. make suite NAME=store checks the assertions.
 var Race = []Patch{
 	{pebble + "internal/buildtags/race_on.go", "Race = true", "Race = false"},
 	{pebble + "internal/buildtags/cgo_on.go", "Cgo = true", "Cgo = false"},

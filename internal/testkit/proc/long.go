@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// Long is true in make test-e2e-long.
+// Long is true in make suite NAME=e2e-long.
 var Long = os.Getenv("QUORATE_E2E") == "long"
 
-// OnlyIfLong skips a test outside make test-e2e-long, so that make test stays within its time.
+// OnlyIfLong skips a test outside make suite NAME=e2e-long, so that make test stays within its time.
 func OnlyIfLong(t testing.TB) {
 	t.Helper()
 	if !Long {
-		t.Skip("see make test-e2e-long")
+		t.Skip("see make suite NAME=e2e-long")
 	}
 }

@@ -12,6 +12,6 @@ import (
 var control world.Control
 
 func run(uint64, func()) {
-	fmt.Fprintln(os.Stderr, "this program needs the deterministic runtime: use make test-sim")
+	fmt.Fprintln(os.Stderr, "this program needs the deterministic runtime: use make suite NAME=sim")
 	os.Exit(2)
 }
