@@ -35,7 +35,7 @@ func TestNamesThatActiveMQMisreads(t *testing.T) {
 		d := &wire.Destination{Kind: wire.TypeTempQueue, Name: name}
 		f.mu.Lock()
 		f.mirrorTemp(&wire.DestinationInfo{Destination: d})
-		f.mu.demands.foreign = false // the consumer is at Quorate
+		f.mu.demands.foreignTarget = false // the consumer is at Quorate
 		f.mu.demands.add(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{}, Destination: d})
 		if temps, demands := len(f.mu.temps), len(f.mu.demands.byName); temps != want || demands != want {
 			t.Errorf("%q has %d mirrors and %d subscriptions, want %d", name, temps, demands, want)

@@ -244,14 +244,14 @@ func (b *Bridge) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		var broken *brokenError
-		if errors.As(err, &broken) {
+		_, broken := errors.AsType[*brokenError](err)
+		if broken {
 			lastLogged = ""
 		} else if text := digits.ReplaceAllString(err.Error(), ""); text != lastLogged { // ignore the local port, which differs on every attempt
 			lastLogged = text
 			logging.BridgeUnreachable.Log(b.near.Logger, b.far.URL, err)
 		}
-		if attempts++; broken != nil && time.Since(began) >= b.terms.MinConnectTime {
+		if attempts++; broken && time.Since(began) >= b.terms.MinConnectTime {
 			delay, attempts = b.terms.InitialDelay, 0
 		}
 		if b.terms.MaxAttempts > 0 && attempts >= b.terms.MaxAttempts {

@@ -135,14 +135,14 @@ func TestDemand(t *testing.T) {
 		}, want: "queue://a.>"},
 		"static wildcard serves ordinary queues": {terms: func(t *Terms) { t.Static = []message.Destination{queue("a.>")} }, steps: func(s *scenario) {
 			s.table.ordinary = func(name string) bool { return name == "a.ordinary" }
-			s.table.static(0, queue("a.>"))
+			s.table.addStatic(0, queue("a.>"))
 			for i, name := range []string{"a.ordinary", "a.replayed", "a.*"} {
 				s.addConsumer(int64(i), "queue://"+name)
 			}
 		}, want: "queue://a.*, queue://a.>, queue://a.replayed"},
 		"reload ends an ordinary queue": {terms: func(t *Terms) { t.Static = []message.Destination{queue("a.>")} }, steps: func(s *scenario) {
 			s.table.ordinary = func(string) bool { return true }
-			s.table.static(0, queue("a.>"))
+			s.table.addStatic(0, queue("a.>"))
 			s.addConsumer(1, "queue://a.b")
 			s.table.ordinary = nil
 			s.table.rejoin()
@@ -150,13 +150,13 @@ func TestDemand(t *testing.T) {
 		"static demand serves no bridge": {terms: func(t *Terms) {
 			t.ConsumerTTL, t.ConduitQueue, t.Static = 2, true, []message.Destination{queue("a")}
 		}, steps: func(s *scenario) {
-			s.table.static(0, queue("a"))
+			s.table.addStatic(0, queue("a"))
 			s.addConsumer(1, "queue://a", "third")
 		}, want: "queue://a, queue://a"},
 		"narrower is not shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
 			want: "queue://a.*, queue://a.>"},
 		"composite": {steps: func(s *scenario) {
-			s.table.foreign = true
+			s.table.foreignTarget = true
 			s.addConsumer(1, "queue://a,topic://b,queue://c?consumer.priority=2")
 		}, want: "queue://a, queue://c, topic://b"},
 		"question mark at Quorate": {steps: func(s *scenario) { s.addConsumer(1, "queue://secret?.*") }, want: "queue://secret?.*"},
@@ -211,7 +211,7 @@ func TestDemand(t *testing.T) {
 // and topic.
 func TestPruneAnonymousSubscribers(t *testing.T) {
 	s := newScenario(nil)
-	s.table.foreign = true
+	s.table.foreignTarget = true
 	announce := func(client, topic string) *wire.ConsumerInfo {
 		return &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: topic}, ClientID: client, SubscriptionName: "s", Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topic}}
 	}
@@ -228,7 +228,7 @@ func TestPruneAnonymousSubscribers(t *testing.T) {
 func TestSubscriberBehindActiveMQsCompositeTopicLastsUntilItsDeletion(t *testing.T) {
 	var log strings.Builder
 	f, s := fakeActiveMQ(t, func(wire.Data) {}), newScenario(nil)
-	f.to, f.near.Logger, s.table.foreign = f.from, slog.New(slog.NewTextHandler(&log, nil)), true
+	f.to, f.near.Logger, s.table.foreignTarget = f.from, slog.New(slog.NewTextHandler(&log, nil)), true
 	on := func(topic string) *wire.ConsumerInfo {
 		return &wire.ConsumerInfo{ConsumerID: new(wire.ConsumerID), ClientID: "ann", SubscriptionName: "s", Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topic}}
 	}
@@ -248,7 +248,7 @@ func TestSubscriberBehindActiveMQsCompositeTopicLastsUntilItsDeletion(t *testing
 // Two STOMP clients of ActiveMQ can choose the same subscription name, and their advisories have no client ID.
 func TestAnonymousSubscribersOutliveAWiderOne(t *testing.T) {
 	s := newScenario(nil)
-	s.table.foreign = true
+	s.table.foreignTarget = true
 	s.addConsumer(1, "topic://t.>/=wide")
 	for _, topic := range topics("t.a", "t.b") {
 		s.table.add(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: topic.Name}, SubscriptionName: "s", Destination: new(protocolDestination(topic))})
@@ -322,7 +322,7 @@ func TestPredecessor(t *testing.T) {
 // The entry of staticallyIncludedDestinations is no subscriber, so it does not end the wait for one.
 func TestStaticBacklogAwaitsASubscriber(t *testing.T) {
 	s := newScenario(func(t *Terms) { t.Static, t.ForceDurable = topics("t"), topics("t") })
-	s.table.static(0, s.terms.Static[0])
+	s.table.addStatic(0, s.terms.Static[0])
 	d := s.table.changed[0]
 	if d.awaiting = true; d.reads() {
 		t.Error("the backlog is read without a subscriber")

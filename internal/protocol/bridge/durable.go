@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"iter"
 	"slices"
 	"strings"
 
@@ -56,19 +55,12 @@ var listedID = wire.ConsumerID{ConnectionID: staticID, SessionID: -1}
 // can choose it.
 const staticID = ""
 
-// unknownBroker is an element of a broker path whose identifier is unknown or differs between consumers.
-var unknownBroker = &wire.BrokerID{Value: "?"}
-
 // isDurable reports whether a consumer is a durable subscriber. ActiveMQ ignores the subscription name of a queue's consumer.
 func isDurable(info *wire.ConsumerInfo) bool {
 	return (info.SubscriptionName != "" || info.BlankSubscription) && (info.Destination == nil || isTopic(*info.Destination))
 }
 
 func isListed(info *wire.ConsumerInfo) bool { return *info.ConsumerID == listedID }
-
-func isBridgeSubscription(subscription string) bool {
-	return strings.HasPrefix(subscription, durablePrefix)
-}
 
 func subscriberOf(info *wire.ConsumerInfo) subscriber {
 	return subscriber{info.ClientID, info.SubscriptionName}
@@ -205,18 +197,19 @@ func (t *table) markComplete() {
 	}
 }
 
-// record stores the latest description of a durable subscriber. If info comes from the broker's
-// subscription list and an advisory has already described the subscriber, record keeps the
-// advisory's description and returns false.
-func (t *table) record(info *wire.ConsumerInfo) bool {
-	if t.foreign && info.ClientID == "" && !isListed(info) { // several clients can use one subscription name
+// isAnnounced reports whether an advisory, and not just a list, has described a durable subscriber.
+func (t *table) isAnnounced(s subscriber) bool {
+	info := t.subscribers[s]
+	return info != nil && !isListed(info)
+}
+
+// record stores the latest description of a durable subscriber.
+func (t *table) record(info *wire.ConsumerInfo) {
+	if t.foreignTarget && info.ClientID == "" && !isListed(info) { // several clients can use one subscription name
 		info.ClientID = unknownClient + info.Destination.Name
 	}
 	s := subscriberOf(info)
 	old := t.subscribers[s]
-	if old != nil && !isListed(old) && isListed(info) {
-		return false
-	}
 	if old != nil && (!t.ambiguous(s) || isListed(old)) {
 		t.removeSubscriber(s) // its topic or its path may have changed
 	}
@@ -228,7 +221,6 @@ func (t *table) record(info *wire.ConsumerInfo) bool {
 		t.recount(old.Destination.Name, true)
 	}
 	t.subscribers[s] = info
-	return true
 }
 
 // onDeleted removes a durable subscriber whose subscription was deleted. A list has no broker paths, so the
@@ -254,13 +246,6 @@ func (t *table) removeSubscriber(s subscriber) {
 			}
 		}
 	}
-}
-
-// invalidate marks a demand for review because its consumers or the existence of its subscription
-// have changed.
-func (t *table) invalidate(d *demand) {
-	d.stale = true
-	t.touch(d)
 }
 
 // review decides whether a durable subscription is needed. The result does not depend on the order in which
@@ -378,45 +363,4 @@ func (t *table) awaitsSuccessor(d *demand) bool {
 	return t.findOverlapping(*d.info.Destination, func(s *demand) bool {
 		return s.wanted() && !s.exists && s.phase != open && (!s.refused || d.includes(*s.info.Destination))
 	}) != nil
-}
-
-// allMembers returns the consumers and the durable subscribers of a demand.
-func (d *demand) allMembers() iter.Seq[member] {
-	return func(yield func(member) bool) {
-		for _, p := range d.durables {
-			if !yield(p) {
-				return
-			}
-		}
-		for _, p := range d.members {
-			if !yield(p) {
-				return
-			}
-		}
-	}
-}
-
-// mergePaths returns one broker path for several consumers. It has the length of the shortest path, and names only the brokers
-// that are on every path. A broker further upstream therefore ignores the subscription only if it would ignore each consumer.
-func mergePaths(paths [][]*wire.BrokerID) []*wire.BrokerID {
-	merged := slices.Clone(slices.MinFunc(paths, comparePaths))
-	for i, id := range merged {
-		if id == nil || slices.ContainsFunc(paths, func(p []*wire.BrokerID) bool { return !contains(p, id.Value) }) {
-			merged[i] = unknownBroker
-		}
-	}
-	return merged
-}
-
-// comparePaths orders broker paths by length, and then by their identifiers.
-func comparePaths(a, b []*wire.BrokerID) int {
-	if len(a) != len(b) {
-		return len(a) - len(b)
-	}
-	return slices.CompareFunc(a, b, func(x, y *wire.BrokerID) int {
-		if x == nil || y == nil {
-			return 0
-		}
-		return strings.Compare(x.Value, y.Value)
-	})
 }

@@ -211,10 +211,6 @@ func (d *demand) hasConsumerOf(topic string) bool {
 	return false
 }
 
-// vanished is in the broker path of a subscription that its bridge is about to delete without having seen an unsubscribe.
-// The brokers upstream would take the deletion alone for an unsubscribe, and drop their backlog.
-var vanished = &wire.BrokerID{Value: "?vanished"}
-
 // recount makes the subscriptions that overlap some topics rely only on their remaining consumers.
 func (t *table) recount(topics string, onlyRestored bool) {
 	for d := range t.each() {

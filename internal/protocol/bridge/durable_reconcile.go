@@ -25,7 +25,7 @@ func (f *flow) reconcile() {
 	f.forgetDeleted(source)
 	for i, d := range f.terms.Static {
 		if !f.drains {
-			t.static(i, d)
+			t.addStatic(i, d)
 		}
 	}
 	for d := range t.each() {

@@ -25,7 +25,7 @@ const virtualClient = unknownClient + "\x00"
 
 // ambiguous reports whether a durable subscriber from an advisory may have another client id at the target broker.
 func (t *table) ambiguous(s subscriber) bool {
-	return t.foreign && (strings.HasPrefix(s.client, unknownClient) || isBridgeSubscription(s.name))
+	return t.foreignTarget && (strings.HasPrefix(s.client, unknownClient) || isBridgeSubscription(s.name))
 }
 
 // markUnverified handles the deletion of a durable subscription with the given name. It marks each
@@ -33,7 +33,7 @@ func (t *table) ambiguous(s subscriber) bool {
 // verifySubscribers. mu is held.
 func (f *flow) markUnverified(name string) {
 	t := &f.mu.demands
-	if !t.foreign || f.mu.lists == 0 {
+	if !t.foreignTarget || f.mu.lists == 0 {
 		return
 	}
 	mark := func(s subscriber, info *wire.ConsumerInfo) {

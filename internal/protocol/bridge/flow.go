@@ -114,7 +114,7 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string, target mark)
 	// Each broker has sent its ID. The ID of this broker is its name.
 	f.fromID, f.toID = f.from.Broker().BrokerID, f.to.Broker().BrokerID
 	f.mu.demands = newTable(f.terms, f.near.Name, f.fromID.Value, f.serves)
-	f.mu.demands.foreign, f.mu.demands.ordinary, f.mu.demands.target = !isQuorate(f.to), f.near.Ordinary, target
+	f.mu.demands.foreignTarget, f.mu.demands.ordinary, f.mu.demands.target = !isQuorate(f.to), f.near.Ordinary, target
 	f.mu.demands.scoped, f.mu.demands.passive, f.mu.demands.source = !f.inward || target.cluster != "", f.passive(), f.fromCluster
 	f.mu.demands.foreignSource, f.mu.demands.allExclusive = !isQuorate(f.from), f.near.Exclusive
 	f.dedup = f.near.dedups.join(f)

@@ -22,7 +22,7 @@ func (f *flow) noteVirtual(info *wire.ConsumerInfo) {
 		return
 	}
 	t := &f.mu.demands
-	if t.isVirtual(info) && !t.foreign { // the path of another bridge's subscription may have changed
+	if t.isVirtual(info) && !t.foreignTarget { // the path of another bridge's subscription may have changed
 		if t.remove(*info.ConsumerID); contains(info.BrokerPath, vanished.Value) {
 			t.recount(info.Destination.Name, false)
 		}

@@ -337,7 +337,7 @@ func TestRestoredSubscriptionOutlastsALongReplay(t *testing.T) {
 func TestActiveMQsVirtualConsumerLeavesTheRealOneUnchanged(t *testing.T) {
 	f := newFlow(&Near{}, &Terms{ConsumerTTL: 1}, false)
 	f.mu.demands = newTable(f.terms, "near", "near", func(*wire.ConsumerInfo, message.Destination) bool { return true })
-	f.mu.demands.foreign = true
+	f.mu.demands.foreignTarget = true
 	id, target := &wire.ConsumerID{ConnectionID: "shared"}, protocolDestination(queue("q"))
 	virtual := &wire.ConsumerInfo{ConsumerID: id, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "in"}}
 	f.noteVirtual(virtual)
