@@ -68,8 +68,8 @@ func TestOwedPartOfAWildcardIsDeadLettered(t *testing.T) {
 	}
 }
 
-// The subscription of release 0.3 has no scope. An upgrade must not dead-letter the topics that were always excluded.
-func TestOwedScopeStartsAtTheUpgrade(t *testing.T) {
+// A stored subscription may have no scope. Its replacement must not dead-letter the topics that were always excluded.
+func TestOwedScopeStartsAtTheReplacement(t *testing.T) {
 	t.Parallel()
 	a, b := start(t, "a"), start(t, "b")
 	b.asActiveMQ()
@@ -270,15 +270,15 @@ func (s *testBroker) anyDemand(test func(*demand) bool) bool {
 	return slices.ContainsFunc(slices.Collect(f.mu.demands.each()), test)
 }
 
-// A master of release 0.3 would delete the subscription with its prepared sends.
-func TestScopeSurvivesAnEarlierMaster(t *testing.T) {
+// A source that names no cluster, like ActiveMQ, would delete the subscription with its prepared sends.
+func TestScopeSurvivesASourceWithoutCluster(t *testing.T) {
 	t.Parallel()
 	l := link{start(t, "source"), start(t, "target"), true}
 	sub, oneLevel := l.target.resume("ann", "t.>"), func(t *Terms) { t.Included = topics("t.*") }
 	l.up(oneLevel)
 	l.source.awaitBridgeTopics("t.>")
 	l.down()
-	l.source.cluster.Store(new("")) // as in 0.3
+	l.source.cluster.Store(new(""))
 	l.source.sendNames("t.never.listed", "t.a")
 	l.up(oneLevel)
 	l.target.receive(sub, "t.a")
@@ -382,7 +382,7 @@ func TestObservedUnsubscribeLeavesNoDeadLetters(t *testing.T) {
 func TestUnrecordedOmissionsAreLogged(t *testing.T) {
 	t.Parallel()
 	l := link{start(t, "source"), start(t, "target"), true}
-	l.source.cluster.Store(new("")) // as in 0.3
+	l.source.cluster.Store(new("")) // like ActiveMQ
 	sub := l.target.resume("ann", "t.>")
 	l.target.resume("bob", "u")
 	l.up()

@@ -506,8 +506,8 @@ func TestCopyWithItsOwnBridgeIsNotReported(t *testing.T) {
 	hub.await("the end of the report", func() bool { return hub.network.Bridges()[0].Trouble == "" })
 }
 
-// The subscriptions of release 0.3 and ActiveMQ name no cluster.
-func TestNamesakeTakesNoBacklogOfAnEarlierRelease(t *testing.T) {
+// A stored subscription may name no cluster, for example if ActiveMQ has created it.
+func TestNamesakeTakesNoUnmarkedBacklog(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		client := "NC_target_inbound"
 		if !l.fetched {

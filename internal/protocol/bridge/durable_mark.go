@@ -89,7 +89,7 @@ func (t *table) reviewWitness(w *demand) {
 	}
 }
 
-// markFor returns the mark of a flow's target. The subscriptions of a bridge to ActiveMQ or release 0.3 have none: without
+// markFor returns the mark of a flow's target. The subscriptions of a bridge to ActiveMQ have none: without
 // a list, a flow finds its backlog only by the usual name.
 func (b *Bridge) markFor(remote *wire.BrokerInfo, inward bool) mark {
 	cluster := clusterOf(remote)

@@ -17,12 +17,12 @@ const nextClient, nextName = "NC_last_inbound_target", "NC-DS_target_t"
 // The subscriber remains, but the later bridge no longer collects all its topics.
 func TestOrphansOfANarrowedLaterBridge(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"forwarded", "fetched", "to 0.3"} {
+	for _, name := range []string{"forwarded", "fetched", "unmarked"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			l := link{start(t, "source"), start(t, "target"), name == "fetched"}
 			later := link{l.target, start(t, "last"), l.fetched}
-			if name == "to 0.3" {
+			if name == "unmarked" {
 				later.target.cluster.Store(new(""))
 			}
 			sub := later.target.resume("ann", "t.>")

@@ -140,9 +140,8 @@ func TestBacklogWithOptions(t *testing.T) {
 	})
 }
 
-// A bridge subscription that an earlier version created may have noLocal set. Its backlog is still
-// forwarded.
-func TestBacklogOfEarlierVersion(t *testing.T) {
+// A stored subscription of a bridge may have noLocal set. Its backlog is still forwarded.
+func TestBacklogWithNoLocal(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		id := "NC_target_inbound_source"
 		if l.fetched {

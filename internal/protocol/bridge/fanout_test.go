@@ -116,7 +116,7 @@ func TestSendToWildcardIsForwardedOnce(t *testing.T) {
 	}
 }
 
-// A target may accept a topic and refuse a wildcard, because of its permissions, rules or release.
+// A target may accept a topic and refuse a wildcard, because of its permissions or rules.
 func TestRefusedWildcardDoesNotBlockItsTopics(t *testing.T) {
 	t.Parallel()
 	invalid := broker.Composite{Destination: topics("w.b")[0], Forward: []broker.Forward{{Destination: queue(",")}}}
@@ -178,7 +178,7 @@ func TestWideConsumerDoesNotPassExclusions(t *testing.T) {
 	}
 }
 
-// ActiveMQ and earlier releases do not apply the lists to a bridge's subscription.
+// ActiveMQ does not apply the lists to a bridge's subscription.
 func TestRestrict(t *testing.T) {
 	terms := Terms{Excluded: append(topics("w.b"), queue("w.b")), Included: append(topics("w.*"), queue("w.*"))}
 	for _, c := range []struct {
