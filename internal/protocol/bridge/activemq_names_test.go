@@ -18,7 +18,8 @@ func TestNamesThatActiveMQCannotDecode(t *testing.T) {
 		bad := &wire.Destination{Kind: wire.TypeTopic, Name: name}
 		about := &wire.DestinationInfo{Destination: bad}
 		m := f.outgoing(&wire.MessageDispatch{Destination: bad, Message: &wire.Message{ReplyTo: bad, OriginalDestination: bad, DataStructure: about}})
-		if m.Destination.Undecodable() || m.ReplyTo != nil || m.OriginalDestination.Undecodable() || about.Destination.Undecodable() {
+		undecodable := m.Destination.Undecodable() || m.OriginalDestination.Undecodable() || about.Destination.Undecodable()
+		if undecodable || m.ReplyTo != nil {
 			t.Errorf("a message mentions %q: %+v", name, m)
 		}
 	}

@@ -10,7 +10,7 @@
 //	source ── subscription ──▶ message ──▶ target ─┤
 //	  ▲────── acknowledgement ◀── response ◀───────┘
 //
-// The consumers at the target create demand (demand.go). The flow subscribes to the demanded
+// The consumers at the target create demand (demand*.go). The flow subscribes to the demanded
 // destinations at the source (subscription.go) and forwards the messages (forward.go). It
 // acknowledges a message at the source only after the target has confirmed it, so no failure loses
 // a message. A message that was in flight during a failure is resent with the same identifier,

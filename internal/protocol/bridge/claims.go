@@ -87,10 +87,13 @@ func (c *claims) release(f *flow, match func(*wire.ConsumerInfo) bool) (next []c
 // original consumer.
 func claimOf(info *wire.ConsumerInfo, dest message.Destination, from, to string) claim {
 	k := claim{dest: dest, from: from, home: to}
-	switch path := info.NetworkConsumerPath; {
+	path := info.NetworkConsumerPath
+	namesConsumer := len(path) > 0 && path[0] != nil
+	namesHome := len(info.BrokerPath) > 0 && info.BrokerPath[0] != nil
+	switch {
 	case isDurable(info):
 		k.durable = subscriberOf(info)
-	case len(path) > 0 && path[0] != nil && len(info.BrokerPath) > 0 && info.BrokerPath[0] != nil:
+	case namesConsumer && namesHome:
 		k.consumer, k.home = *path[0], info.BrokerPath[0].Value
 	default:
 		k.consumer = *info.ConsumerID
@@ -102,7 +105,11 @@ func claimOf(info *wire.ConsumerInfo, dest message.Destination, from, to string)
 // has a durable subscription for d always serves the durable subscribers of d, so that its backlog
 // is forwarded. If another flow serves them too, the duplicate messages are detected. mu is held.
 func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
-	if once := f.terms.OnceQueues; !once && !d.Kind.IsTopic() || !f.terms.OnceTopics && d.Kind.IsTopic() {
+	once := f.terms.OnceQueues
+	if d.Kind.IsTopic() {
+		once = f.terms.OnceTopics
+	}
+	if !once {
 		return true
 	}
 	dest, k := protocolDestination(d), claimOf(info, d, f.fromID.Value, f.toID.Value)

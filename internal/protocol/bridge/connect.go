@@ -228,7 +228,7 @@ func (t *Terms) clusterProperties(cluster string) string {
 	return text
 }
 
-// clusterOf returns the ID of a broker's cluster, or "" for ActiveMQ and release 0.3.
+// clusterOf returns the ID of a broker's cluster, or "" for ActiveMQ.
 func clusterOf(broker *wire.BrokerInfo) string { return networkProperty(broker, "quorateCluster=") }
 
 func networkProperty(broker *wire.BrokerInfo, prefix string) string {
@@ -278,10 +278,11 @@ func (r *registry) occupy(b *Bridge, remote *wire.BrokerInfo) error {
 		// A broker without a cluster may be the slave that has replaced the other.
 		theirs, ours := clusterOf(other.BrokerInfo), clusterOf(remote)
 		twoClusters := theirs != ours && theirs != "" && ours != ""
+		sharesID := twoClusters && *other.BrokerID == *remote.BrokerID
 		switch {
 		case sameClient && other.BrokerName != remote.BrokerName:
 			return fmt.Errorf("this bridge would have the same client id as the bridge of the connector %s to the broker %q: rename one of the connectors", o.terms.Name, other.BrokerName)
-		case sameClient && !other.vacated, twoClusters && *other.BrokerID == *remote.BrokerID:
+		case sameClient && !other.vacated, sharesID:
 			return fmt.Errorf("the broker at %s has the brokerName %q too: give the broker of this bridge its own name", o.far.URL, remote.BrokerName)
 		}
 	}

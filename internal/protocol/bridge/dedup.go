@@ -142,9 +142,7 @@ func (c *dedup) send(via *peer.Peer, p *transfer, in *wire.MessageDispatch) erro
 		other.duplicates = append(other.duplicates, p) // settled together with the first copy
 		return nil
 	}
-	// Only the target knows whether a subscriber still needs a resend. A copy from after p.opened is an overlap.
-	resend := in.RedeliveryCounter > 0 && p.demand.durable() && p.undelivered == nil && isQuorate(p.f.to)
-	if n, ok := c.recent.numbers[k]; ok && (!resend || n > p.opened) || p.undelivered != nil && c.rejected.numbers[k] != 0 {
+	if c.isRepetition(k, p, in) {
 		return errDuplicate
 	}
 	err := c.oldest().transmit(via, p, in)
@@ -152,6 +150,17 @@ func (c *dedup) send(via *peer.Peer, p *transfer, in *wire.MessageDispatch) erro
 		c.inFlight[k], p.registered = p, true
 	}
 	return err
+}
+
+// isRepetition reports whether the target has confirmed a copy of a message and needs no other. mu is held.
+func (c *dedup) isRepetition(k dedupKey, p *transfer, in *wire.MessageDispatch) bool {
+	n, confirmed := c.recent.numbers[k]
+	if p.undelivered != nil {
+		return confirmed || c.rejected.numbers[k] != 0
+	}
+	// Only the target knows whether a subscriber still needs a resend. A copy from after p.opened is an overlap.
+	resend := in.RedeliveryCounter > 0 && p.demand.durable() && isQuorate(p.f.to)
+	return confirmed && (!resend || n > p.opened)
 }
 
 // errDuplicate is returned for a message of which the target has already confirmed a copy.

@@ -57,7 +57,8 @@ const staticID = ""
 
 // isDurable reports whether a consumer is a durable subscriber. ActiveMQ ignores the subscription name of a queue's consumer.
 func isDurable(info *wire.ConsumerInfo) bool {
-	return (info.SubscriptionName != "" || info.BlankSubscription) && (info.Destination == nil || isTopic(*info.Destination))
+	hasName := info.SubscriptionName != "" || info.BlankSubscription
+	return hasName && (info.Destination == nil || isTopic(*info.Destination))
 }
 
 func isListed(info *wire.ConsumerInfo) bool { return *info.ConsumerID == listedID }
@@ -122,7 +123,9 @@ func (t *table) restore(s *wire.ConsumerInfo, witnessed ...scope) *demand {
 	d.scopes, d.adopted = append([]scope{stored.scope}, witnessed...), current.otherCluster(stored)
 	// Without the mark of its cluster, a subscription would serve any broker of that name.
 	// With outdated addresses, it would not serve a cluster that replaces its own.
-	d.superseded = current.cluster != "" && (stored.cluster != current.cluster || stored.place != current.place) || t.scoped && d.anyScope(func(s scope) bool { return s != current.scope })
+	outdatedMark := current.cluster != "" && (stored.cluster != current.cluster || stored.place != current.place)
+	outdatedScope := t.scoped && d.anyScope(func(s scope) bool { return s != current.scope })
+	d.superseded = outdatedMark || outdatedScope
 	d.relisted = t.scoped && d.anyScope(func(s scope) bool { return s != scope{} && s.lists != current.lists })
 	d.unscoped = !t.scoped || stored.scope == scope{} && hasWildcardChar(s.Destination.Name)
 	d.replaced = d.misnamed
@@ -158,18 +161,27 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 // served until an advisory shows its path, because unwanted topic messages are harmless.
 func (t *table) forwardsTo(s *wire.ConsumerInfo, broker string) bool {
 	connector, owner, ok := strings.Cut(s.ClientID, "_"+broker+inbound)
+	if !ok {
+		return false
+	}
 	m := markOf(s.SubscriptionName, s.Destination.Name)
-	if ok && owner == "" { // the subscription is named after the broker that fetches its messages
+	if owner == "" { // the subscription is named after the broker that fetches its messages
 		return s.SubscriptionName == durablePrefix+broker+m.String()+"_"+s.Destination.Name
 	}
-	return ok && (!strings.Contains(connector, "_") || connector == t.terms.Name && owner == "_"+t.name || m.cluster != "" && m.cluster == t.source)
+	unambiguous := !strings.Contains(connector, "_")
+	own := connector == t.terms.Name && owner == "_"+t.name
+	markedForSource := m.cluster != "" && m.cluster == t.source
+	return unambiguous || own || markedForSource
 }
 
 // obsolete reports whether info describes a durable subscriber that has since been removed or described again. ActiveMQ
 // announces no deletion when a subscriber changes its topic.
 func (t *table) obsolete(info *wire.ConsumerInfo) bool {
 	s := subscriberOf(info)
-	return isDurable(info) && t.subscribers[s] != info && (isListed(info) || !t.ambiguous(s))
+	if !isDurable(info) || t.subscribers[s] == info {
+		return false
+	}
+	return isListed(info) || !t.ambiguous(s)
 }
 
 // joinTopics merges the entries of a broker's subscription list, which has one entry for each topic
@@ -227,7 +239,12 @@ func (t *table) record(info *wire.ConsumerInfo) {
 // subscription of a bridge may have been marked as vanished.
 func (t *table) onDeleted(s subscriber) {
 	info := t.subscribers[s]
-	if t.removeSubscriber(s); info != nil && isListed(info) && isBridgeSubscription(s.name) && t.reachable(info.BrokerPath) {
+	if info == nil {
+		return
+	}
+	t.removeSubscriber(s)
+	mayHaveVanished := isListed(info) && isBridgeSubscription(s.name)
+	if mayHaveVanished && t.reachable(info.BrokerPath) {
 		t.recount(info.Destination.Name, false)
 	}
 }
@@ -260,8 +277,10 @@ func (t *table) review(d *demand) {
 	exact, connected := false, false
 	var paths [][]*wire.BrokerID
 	for p := range d.allMembers() {
-		exact, connected = exact || p.exact && p.durable, connected || !isListed(p.info)
-		if paths = append(paths, p.info.BrokerPath); exact && connected && len(p.info.BrokerPath) == 0 {
+		exact = exact || p.exact && p.durable
+		connected = connected || !isListed(p.info)
+		paths = append(paths, p.info.BrokerPath)
+		if exact && connected && len(p.info.BrokerPath) == 0 {
 			break // further consumers change nothing
 		}
 	}
@@ -269,9 +288,11 @@ func (t *table) review(d *demand) {
 		d.path = mergePaths(paths)
 	}
 	d.stale = false
-	d.needed = exact && !d.superseded && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
-	d.dormant = t.lacksReader(d, connected) && d.needed && d.exists ||
-		d.adopted && !t.passive && !d.unlisted && !d.replaced && !d.wanted() && !t.covered(d)
+	requested := exact && !d.superseded && !t.covered(d)
+	d.needed = requested || t.mayHaveUnknownSubscriber(d)
+	t.noteConnected(d, connected)
+	awaitsReader := d.needed && d.exists && t.lacksReader(d)
+	d.dormant = awaitsReader || t.awaitsFirstSubscriber(d)
 	if d.needed {
 		d.probing, d.idle, d.replaced, d.drained = false, false, false, false
 	}
@@ -286,21 +307,42 @@ func (t *table) review(d *demand) {
 	}
 }
 
-// lacksReader records whether a demand has a connected subscriber, and reports whether dynamicOnly leaves its subscription
-// unread. The subscriber of an overlapping pattern counts, because the backlog can be older than that pattern's subscription.
-// A restored pattern is no exception, since the bridge may have reconnected before it had forwarded that backlog.
-func (t *table) lacksReader(d *demand, connected bool) bool {
-	if !t.terms.DynamicOnly {
+// mayHaveUnknownSubscriber reports whether a restored subscription is kept because the target has not listed its subscribers.
+func (t *table) mayHaveUnknownSubscriber(d *demand) bool {
+	usable := !d.excluded && !d.misnamed
+	return d.restored && usable && !t.complete
+}
+
+// awaitsFirstSubscriber reports whether the backlog of the target's predecessor stays unread until the new cluster has a subscriber.
+func (t *table) awaitsFirstSubscriber(d *demand) bool {
+	if !d.adopted || t.passive {
 		return false
 	}
-	changed, read := d.connected != connected, connected
+	retiring := d.unlisted || d.replaced
+	return !retiring && !d.wanted() && !t.covered(d)
+}
+
+// noteConnected records for dynamicOnly whether a demand has a connected subscriber. That also concerns the overlapping demands.
+func (t *table) noteConnected(d *demand, connected bool) {
+	if !t.terms.DynamicOnly || d.connected == connected {
+		return
+	}
 	d.connected = connected
 	for _, o := range t.overlapping(*d.info.Destination) {
-		if read = read || o.connected; changed && o != d && o.durable() {
+		if o != d && o.durable() {
 			t.invalidate(o)
 		}
 	}
-	return !read
+}
+
+// lacksReader reports whether dynamicOnly leaves the subscription of a demand unread, because no subscriber is connected.
+// The subscriber of an overlapping pattern counts, because the backlog can be older than that pattern's subscription.
+// A restored pattern is no exception, since the bridge may have reconnected before it had forwarded that backlog.
+func (t *table) lacksReader(d *demand) bool {
+	if !t.terms.DynamicOnly || d.connected {
+		return false
+	}
+	return t.findOverlapping(*d.info.Destination, func(o *demand) bool { return o.connected }) == nil
 }
 
 // addStoredParts lets the subscribers of a refused pattern join the stored subscriptions that overlap it. d is
@@ -357,10 +399,14 @@ func (t *table) evict(d *demand) {
 	}
 }
 
+// lacksSubscription reports whether the source neither stores the subscription of a demand nor has it open.
+func (d *demand) lacksSubscription() bool { return !d.exists && d.phase != open }
+
 // awaitsSuccessor reports whether a consumer may still depend on d, because its own demand has no subscription yet. A refused
 // demand has only consumers of its whole destination; see split and addStoredParts.
 func (t *table) awaitsSuccessor(d *demand) bool {
 	return t.findOverlapping(*d.info.Destination, func(s *demand) bool {
-		return s.wanted() && !s.exists && s.phase != open && (!s.refused || d.includes(*s.info.Destination))
+		mayBeSuccessor := !s.refused || d.includes(*s.info.Destination)
+		return s.wanted() && s.lacksSubscription() && mayBeSuccessor
 	}) != nil
 }

@@ -145,20 +145,34 @@ func (f *flow) checkSubscriber(p *transfer, topic string) error {
 	if !f.orphaned(p.demand, topic) {
 		return nil
 	}
-	// The list of this broker is always complete, but only the advisories show the consumers of a forceDurable or virtual topic.
-	needsAdvisories := !f.passive() && (!f.inward || f.terms.VirtualDemand || f.mu.demands.forced(wire.Destination{Kind: wire.TypeTopic, Name: topic}))
-	if !f.inward && f.mu.lists == 0 || needsAdvisories && !f.mu.informed || f.mu.replay.running {
+	if !f.knowsSubscribers(topic) {
 		return errUninformed
 	}
 	p.undelivered = errNoSubscriber
 	return nil
 }
 
+// knowsSubscribers reports whether the flow would know of every subscriber of a topic at the target. mu is held.
+func (f *flow) knowsSubscribers(topic string) bool {
+	switch {
+	case f.mu.replay.running:
+		return false
+	case !f.inward && f.mu.lists == 0: // the remote broker has not listed its subscribers
+		return false
+	case f.passive(), f.mu.informed:
+		return true
+	}
+	// The list of this broker is always complete, but only the advisories show the consumers of a forceDurable or virtual topic.
+	needsAdvisories := f.terms.VirtualDemand || f.mu.demands.forced(wire.Destination{Kind: wire.TypeTopic, Name: topic})
+	return f.inward && !needsAdvisories
+}
+
 // orphaned reports whether a durable subscription has no subscriber for one of the listed topics, although no bridge has
 // seen an unsubscribe. The target confirms a message even if nothing stores it. mu is held.
 func (f *flow) orphaned(d *demand, topics string) bool {
 	t := &f.mu.demands
-	if !d.durable() || d.accountedFor() || !f.inward && t.target.cluster == "" { // the list of a remote ActiveMQ or 0.3 can be incomplete
+	listMayBeIncomplete := !f.inward && t.target.cluster == "" // it is that of a remote ActiveMQ
+	if !d.durable() || d.accountedFor() || listMayBeIncomplete {
 		return false
 	}
 	return slices.ContainsFunc(strings.Split(topics, ","), func(topic string) bool { return !t.hasSubscriber(d, topic) })
@@ -214,7 +228,10 @@ func (d *demand) hasConsumerOf(topic string) bool {
 // recount makes the subscriptions that overlap some topics rely only on their remaining consumers.
 func (t *table) recount(topics string, onlyRestored bool) {
 	for d := range t.each() {
-		if d.durable() && (d.restored || !onlyRestored) && overlapsList(d.info.Destination.Name, topics) {
+		if onlyRestored && !d.restored {
+			continue
+		}
+		if d.durable() && overlapsList(d.info.Destination.Name, topics) {
 			d.subscribed = ""
 			for p := range d.allMembers() {
 				d.account(p)
@@ -227,8 +244,10 @@ func overlapsList(name, list string) bool {
 	return slices.ContainsFunc(strings.Split(list, ","), func(one string) bool { return wildcard.Overlap(name, one) })
 }
 
+// account records that all topics of a subscription have had a subscriber, if a member proves it.
 func (d *demand) account(p member) {
-	if p.named && (isDurable(p.info) || p.durable && !d.adopted) {
+	countsAsSubscriber := isDurable(p.info) || p.durable && !d.adopted
+	if p.named && countsAsSubscriber {
 		d.subscribed = d.info.Destination.Name
 	}
 }

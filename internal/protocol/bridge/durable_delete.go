@@ -36,7 +36,7 @@ func (f *flow) stepDurable(d *demand) {
 		}
 	case d.drained:
 		f.delete(d)
-	case read, d.awaiting && !d.paused && (!d.exists || d.superseded && d.number == 0): // it must collect during the wait, with the current TTL
+	case read, d.opensWhileAwaiting():
 		d.info.BrokerPath, d.round, d.idle = d.path, 0, false
 		f.subscribe(d)
 		d.mustClose = !read
@@ -45,7 +45,23 @@ func (f *flow) stepDurable(d *demand) {
 
 // reads reports whether the durable subscription of a reviewed demand should be open.
 func (d *demand) reads() bool {
-	return !d.paused && !d.dormant && !d.drained && (!d.awaiting || d.accountedFor() && len(d.durables)+len(d.consumers()) > 0)
+	if d.paused || d.dormant || d.drained {
+		return false
+	}
+	if !d.awaiting {
+		return true
+	}
+	return d.accountedFor() && len(d.durables)+len(d.consumers()) > 0 // see awaitConsumers
+}
+
+// opensWhileAwaiting reports whether a subscription that awaits its consumers is opened once without being read. It
+// must collect messages during the wait, with the current TTL.
+func (d *demand) opensWhileAwaiting() bool {
+	if !d.awaiting || d.paused {
+		return false
+	}
+	mayHaveOldTTL := d.superseded && d.number == 0
+	return !d.exists || mayHaveOldTTL
 }
 
 // later calls update after a delay.
@@ -70,12 +86,23 @@ func (f *flow) update(d *demand, change func()) {
 func (f *flow) awaitConsumers(d *demand) {
 	d.awaiting = true
 	f.later(consumerWait, d, func() {
-		t, topic := &f.mu.demands, d.info.Destination.Name
-		if d.awaiting = false; t.forcesPartOf(*d.info.Destination) && len(d.consumers()) == 0 && !t.hasUnserved(topic) && !t.subscribesToPartOf(topic) && !f.orphaned(d, topic) {
+		d.awaiting = false
+		if f.forwardsWithoutSubscriber(d) {
 			f.near.Logger.Warn("A bridge knows no subscriber of a forceDurable topic: it forwards any backlog now, and later subscribers miss it",
-				"connector", f.terms.Name, "broker", f.to.Broker().BrokerName, "topic", topic)
+				"connector", f.terms.Name, "broker", f.to.Broker().BrokerName, "topic", d.info.Destination.Name)
 		}
 	})
+}
+
+// forwardsWithoutSubscriber reports whether the backlog of a forceDurable topic goes to a target that has no known
+// subscriber, and is not dead-lettered either. mu is held.
+func (f *flow) forwardsWithoutSubscriber(d *demand) bool {
+	t, topic := &f.mu.demands, d.info.Destination.Name
+	if !t.forcesPartOf(*d.info.Destination) {
+		return false
+	}
+	subscribed := len(d.consumers()) > 0 || t.hasUnserved(topic) || t.subscribesToPartOf(topic)
+	return !subscribed && !f.orphaned(d, topic)
 }
 
 // scheduleProbe starts the timer of the next probe. mu is held.
@@ -94,11 +121,23 @@ func (f *flow) scheduleProbe(d *demand) {
 				f.mu.problem = ""
 			}
 			d.scheduled, d.held = false, held
-			if d.phase == open && !d.needed && !held && (f.isInformed() || f.drains && d.excluded) && !f.mu.ending && !f.mu.demands.awaitsSuccessor(d) {
+			if f.mayProbe(d) {
 				f.probe(d)
 			}
 		})
 	})
+}
+
+// mayProbe reports whether the deletion of a subscription may take its next step. mu is held.
+func (f *flow) mayProbe(d *demand) bool {
+	switch {
+	case d.phase != open, f.mu.ending:
+		return false
+	case d.needed, d.held:
+		return false
+	}
+	needsNoConsumers := f.drains && d.excluded // none of its messages is forwarded
+	return (f.isInformed() || needsNoConsumers) && !f.mu.demands.awaitsSuccessor(d)
 }
 
 const heldProblem = "the bridge collects the topics that it no longer lists until the other connectors have subscribed, because one of those may forward them to the same broker"
@@ -123,7 +162,10 @@ func (f *flow) onEmpty(id *wire.ConsumerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d := f.demandOf(id)
-	if d == nil || !d.probing || d.phase != open || d.mustClose {
+	if d == nil || !d.probing {
+		return
+	}
+	if d.phase != open || d.mustClose { // the flow may have skipped a message, which returns at the close
 		return
 	}
 	// A successor would overtake the messages in flight if the target refused them. A busy topic always has some, so it
@@ -135,12 +177,21 @@ func (f *flow) onEmpty(id *wire.ConsumerID) {
 	}
 	// ActiveMQ also gives this answer if another of its threads serves the pull, so a second probe must agree.
 	d.drained, d.idle = !d.wanted() && (d.idle || f.mu.demands.scoped), !d.wanted()
-	if d.drained && (d.unlisted || !d.accountedFor()) && !isWitness(&d.info) && f.mu.demands.scoped && !contains(d.path, vanished.Value) {
+	if d.drained && f.mu.demands.mustAnnounceVanishing(d) {
 		// The new path reopens the subscription, which collects the messages in flight upstream until the next probe.
 		d.drained, d.path = false, append(slices.Clone(d.path), vanished)
 	}
 	f.mu.demands.evict(d)
 	f.applyChanges()
+}
+
+// mustAnnounceVanishing reports whether a subscription must be reopened with vanished in its path before it is deleted.
+func (t *table) mustAnnounceVanishing(d *demand) bool {
+	if !t.scoped || isWitness(&d.info) {
+		return false
+	}
+	endsWithoutUnsubscribe := d.unlisted || !d.accountedFor()
+	return endsWithoutUnsubscribe && !contains(d.path, vanished.Value)
 }
 
 // delete deletes a durable subscription that is drained and closed. No other function deletes a

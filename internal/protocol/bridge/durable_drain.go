@@ -165,7 +165,10 @@ func (f *flow) unreadBacklog(l leftover, stored []message.Destination) (topic st
 func (d *drainer) answeringHalf() string {
 	id := d.b.terms.Name + "_" + d.b.near.Name + inbound + "_" + d.flows[0].remote.Broker().BrokerName
 	replaced := func(s *wire.ConsumerInfo) bool {
-		return s != nil && s.ClientID == id && s.Destination != nil && d.b.terms.forwards(destination(s.Destination), true)
+		if s == nil || s.Destination == nil {
+			return false
+		}
+		return s.ClientID == id && d.b.terms.forwards(destination(s.Destination), true)
 	}
 	if slices.ContainsFunc(d.remote, replaced) {
 		return id
@@ -236,19 +239,32 @@ func (b *Bridge) collects(inward bool, topics []message.Destination) bool {
 		return slices.ContainsFunc(topics, func(d message.Destination) bool { return wildcard.Overlap(d.Name, name) })
 	}
 	for s := range t.each() {
-		if s.durable() && (s.wanted() || s.refused) && !s.exists && s.phase != open && overlaps(s.info.Destination.Name) {
+		requested := s.durable() && (s.wanted() || s.refused)
+		if requested && s.lacksSubscription() && overlaps(s.info.Destination.Name) {
 			return false
 		}
 	}
-	for s, info := range t.subscribers { // with dynamicOnly, an offline subscriber gets no new subscription
+	if f.terms.DynamicOnly && !t.passive && t.neglectsOfflineSubscriber(overlaps) {
+		return false
+	}
+	return f.isInformed() && t.complete
+}
+
+// neglectsOfflineSubscriber reports whether an offline subscriber has no subscription for a topic that matches. With
+// dynamicOnly, such a subscriber gets no new one.
+func (t *table) neglectsOfflineSubscriber(matches func(topic string) bool) bool {
+	for s, info := range t.subscribers {
+		if !isListed(info) || !t.reachable(info.BrokerPath) {
+			continue
+		}
 		for dest := range t.destinations(info) {
 			served := slices.ContainsFunc(t.covering(dest), func(d *demand) bool { return d.durables[s].info != nil })
-			if f.terms.DynamicOnly && !t.passive && isListed(info) && !served && t.reachable(info.BrokerPath) && overlaps(dest.Name) {
-				return false
+			if !served && matches(dest.Name) {
+				return true
 			}
 		}
 	}
-	return f.isInformed() && t.complete
+	return false
 }
 
 // runDrain runs the flow of a drain. It returns nil when all its subscriptions are deleted.

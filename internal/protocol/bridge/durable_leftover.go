@@ -204,14 +204,18 @@ func (r *registry) heirs(l leftover, topics []message.Destination) []*Bridge {
 	return all
 }
 
+// hasFlow reports whether the connector forwards messages in a direction.
+func (t *Terms) hasFlow(inward bool) bool { return t.Duplex || !inward }
+
 // forwards reports whether the connector would subscribe to a topic in one direction.
 func (t *Terms) forwards(d message.Destination, inward bool) bool {
-	return (t.Duplex || !inward) && t.permits(d) && (!t.StaticOnly || firstMatch(t.Static, d) >= 0)
+	mayHaveDemand := !t.StaticOnly || firstMatch(t.Static, d) >= 0
+	return t.hasFlow(inward) && t.permits(d) && mayHaveDemand
 }
 
 // forwardsPartOf is like forwards, for any match of a wildcard.
 func (t *Terms) forwardsPartOf(d message.Destination, inward bool) bool {
-	return t.forwards(d, inward) || (t.Duplex || !inward) && slices.ContainsFunc(slices.Concat(t.Included, t.Static), func(entry message.Destination) bool {
+	return t.forwards(d, inward) || t.hasFlow(inward) && slices.ContainsFunc(slices.Concat(t.Included, t.Static), func(entry message.Destination) bool {
 		return entry.Kind == d.Kind && wildcard.Overlap(entry.Name, d.Name)
 	})
 }
@@ -251,8 +255,9 @@ func (b *Bridge) inherits(l leftover, topics []message.Destination, known bool) 
 	forwards := func(d message.Destination) bool { return b.terms.forwards(d, l.inward) }
 	// A wildcard subscription may hold topics that the old connector excluded, and its exclusions are unknown.
 	tooWide := func(d message.Destination) bool { return hasWildcardChar(d.Name) && !forwards(d) }
+	undecided := slices.ContainsFunc(heirs, unconnected) && (mine || len(heirs) == 1)
 	switch i := slices.IndexFunc(heirs, differs); {
-	case !known, slices.ContainsFunc(heirs, unconnected) && (mine || len(heirs) == 1):
+	case !known, undecided:
 		return false, "they wait until the other connectors have connected, because one of those may lead to the same broker"
 	case mine && (!slices.ContainsFunc(topics, forwards) || slices.ContainsFunc(topics, tooWide)):
 		return false, "no connector forwards all their topics: restore the old connector, or delete them"

@@ -29,7 +29,8 @@ func (f *flow) reconcile() {
 		}
 	}
 	for d := range t.each() {
-		if !f.mu.restored && d.durable() && d.number == 0 && !d.awaiting { // without a list, any static topic may have a backlog
+		mayHaveBacklog := d.durable() && !f.mu.restored // without a list, any static topic may have one
+		if mayHaveBacklog && d.number == 0 && !d.awaiting {
 			f.awaitConsumers(d)
 		}
 	}

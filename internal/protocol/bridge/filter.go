@@ -24,7 +24,8 @@ func (t *Terms) filter(kind message.Kind, inclusions bool) string {
 		}
 	}
 	add("-", t.Excluded)
-	if inclusions && (len(t.Included) > 0 || t.StaticOnly && len(t.Static) > 0) {
+	onlyListed := len(t.Included) > 0 || t.StaticOnly && len(t.Static) > 0
+	if inclusions && onlyListed {
 		entries = append(entries, "+") // the lists may have only the other kind
 		add("+", t.Included)
 		add("+", t.Static)
@@ -41,7 +42,11 @@ func (t *Terms) omissions(d message.Destination) string {
 	entries := strings.Split(t.filter(d.Kind, true), ",")
 	whole := slices.ContainsFunc(entries, func(e string) bool { return strings.HasPrefix(e, "+") && wildcard.Includes(e[1:], d.Name) })
 	return strings.Join(slices.DeleteFunc(entries, func(e string) bool {
-		return len(e) < 2 || whole && e[0] == '+' || !wildcard.Overlap(e[1:], d.Name)
+		if len(e) < 2 {
+			return true // the entry has no name
+		}
+		redundant := whole && e[0] == '+'
+		return redundant || !wildcard.Overlap(e[1:], d.Name)
 	}), ",")
 }
 
@@ -90,7 +95,9 @@ var (
 // subscription's name. It removes the unlisted topics from the delivery's destination.
 func (t *Terms) restrict(in *wire.MessageDispatch, subscribed wire.Destination) error {
 	d := destination(in.Destination)
-	if d.Kind.IsTemp() || *in.Destination == subscribed && !strings.ContainsAny(d.Name, "*>,") || len(t.Excluded)+len(t.Included)+len(t.Static) == 0 {
+	checkedAtSubscribe := *in.Destination == subscribed && !strings.ContainsAny(d.Name, "*>,")
+	hasLists := len(t.Excluded)+len(t.Included)+len(t.Static) > 0
+	if d.Kind.IsTemp() || checkedAtSubscribe || !hasLists {
 		return nil
 	}
 	// For a subscription that is not included, flow.removeUnlisted has applied the inclusions of all connectors.
@@ -119,7 +126,8 @@ func (t *Terms) restrict(in *wire.MessageDispatch, subscribed wire.Destination) 
 // as in Consumer.A.VirtualTopic.>.
 func isCollected(in *wire.MessageDispatch, subscribed wire.Destination) bool {
 	sent := cmp.Or(in.Message.OriginalDestination, in.Message.Destination)
-	return !isTopic(subscribed) && *in.Destination == subscribed && sent != nil && isTopic(*sent)
+	sentToTopic := sent != nil && isTopic(*sent)
+	return sentToTopic && !isTopic(subscribed) && *in.Destination == subscribed
 }
 
 // sentToWildcard reports whether a delivery has wildcards in its destination, and may share its

@@ -229,7 +229,8 @@ func (f *flow) handleTarget(c wire.Data) {
 			return isDurable(info) && info.SubscriptionName == data.SubscriptionName && info.ClientID == data.ClientID
 		})
 	case *wire.DestinationInfo:
-		if f.reverse != nil && f.toActiveMQ() && data.Destination != nil && data.OperationType == wire.RemoveDestination {
+		deleted := data.Destination != nil && data.OperationType == wire.RemoveDestination
+		if deleted && f.reverse != nil && f.toActiveMQ() {
 			f.reverse.restoreMirror(data.Destination)
 		}
 	}

@@ -148,7 +148,8 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 	if d == nil {
 		return nil, false
 	}
-	if f.mu.ending || d.phase > open || d.mustClose || f.belongsToSource(d.info.Destination) {
+	isClosing := f.mu.ending || d.phase > open || d.mustClose
+	if isClosing || f.belongsToSource(d.info.Destination) {
 		if d.mustClose = true; !f.mu.ending {
 			f.holdBack(*in.Destination)
 			f.applyChanges()
@@ -174,7 +175,8 @@ func (f *flow) track(in *wire.MessageDispatch, shared bool) (p *transfer, copied
 			f.warnOnce("A bridge from ActiveMQ can miss messages", riskList, "subscription", d.info.Destination.Name)
 		}
 		routed := *in.Destination != *sent || in.Message.OriginalDestination != nil // a rule can forward its target to itself
-		if toList || routed && (shared || f.mayMeetOtherParts(d, *in.Destination)) {
+		mayBeDuplicate := routed && (shared || f.mayMeetOtherParts(d, *in.Destination))
+		if toList || mayBeDuplicate {
 			in.RedeliveryCounter = max(in.RedeliveryCounter, 1)
 		}
 	} else if isTopic(*sent) && len(f.mu.demands.covering(*sent)) > 0 && !deadLetterProperty.Match(in.Message.Properties) {
@@ -192,7 +194,8 @@ var deadLetterProperty = regexp.MustCompile("dlqDeliveryFailureCause|originalExp
 // mayMeetOtherParts reports whether a subscriber of d may get a message that a rule has routed from another subscription or
 // route too. Like a part of a list, that copy has another destination, so no broker detects the duplicate. mu is held.
 func (f *flow) mayMeetOtherParts(d *demand, delivered wire.Destination) bool {
-	return d.partial || f.passive() || f.terms.MessageTTL != 1 || len(f.mu.demands.covering(delivered)) > 1
+	knowsAllSubscribers := !f.passive() && f.terms.MessageTTL == 1
+	return d.partial || !knowsAllSubscribers || len(f.mu.demands.covering(delivered)) > 1
 }
 
 // namesSeveralTopics reports whether a message to d reaches the subscriptions of several topics.
@@ -377,12 +380,14 @@ var refusedSchedule = regexp.MustCompile(`^send: propert(y|ies) AMQ_SCHEDULED_`)
 // OpenWire version cannot encode it, its temporary destination has refused it, or the connector or target
 // forbids the wildcard in its name. A pause for such a wildcard would block the names that are allowed.
 func (p *transfer) isPermanent(err error) bool {
-	var refused *peer.Refused
-	if errors.Is(err, wire.ErrTooBig) || errors.Is(err, wire.ErrVersion) || errors.Is(err, errRequest) || errors.Is(err, errTooWide) {
+	unencodable := errors.Is(err, wire.ErrTooBig) || errors.Is(err, wire.ErrVersion)
+	forbidden := errors.Is(err, errRequest) || errors.Is(err, errTooWide)
+	if unencodable || forbidden {
 		return true
 	}
+	refused, ok := errors.AsType[*peer.Refused](err)
 	switch {
-	case !errors.As(err, &refused):
+	case !ok:
 		return false
 	case strings.Contains(refused.Message, store.ErrTooLarge.Error()+": message header is "), refusedSchedule.MatchString(refused.Message):
 		return true

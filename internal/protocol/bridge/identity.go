@@ -57,7 +57,7 @@ func (f *flow) returns(m *wire.Message) bool { return contains(m.BrokerPath, f.t
 // target still drops its copy from another route.
 func (f *flow) recoveredSender(m *wire.Message, to wire.Destination) string {
 	sender, recovery := m.Sender(), networkProperty(f.from.Broker(), "quorateRecovery=")
-	if recovery == "" || isTopic(to) && len(m.BrokerPath) > 0 && m.RedeliveryCounter == 0 && !deferredProperty.Match(m.Properties) {
+	if recovery == "" || isTopic(to) && isNewlyRelayed(m) {
 		return sender
 	}
 	sender, orphaned := strings.CutSuffix(sender, message.OrphanMark)
@@ -65,6 +65,11 @@ func (f *flow) recoveredSender(m *wire.Message, to wire.Destination) string {
 		sender += message.OrphanMark
 	}
 	return sender
+}
+
+// isNewlyRelayed reports whether the source has got a message from another broker, and delivers it for the first time.
+func isNewlyRelayed(m *wire.Message) bool {
+	return len(m.BrokerPath) > 0 && m.RedeliveryCounter == 0 && !deferredProperty.Match(m.Properties)
 }
 
 // deferredProperty matches the encoded properties of a dead letter or a scheduled message, which a restored broker creates again.

@@ -299,7 +299,8 @@ func (m *model) bridge(owner, to *testBroker, terms *Terms) {
 func (m *model) subscribe() {
 	r := &reader{id: fmt.Sprint("r", len(m.sent), "-", len(m.readers)), patterns: m.patterns(1, 1+m.rand.IntN(2)), served: map[string]bool{}, excused: map[int]bool{}}
 	r.at, r.spec.Destination = []*testBroker{m.target, m.last}[m.rand.IntN(2)], topics(strings.Join(r.patterns, ","))[0]
-	if m.terms.VirtualDemand && m.virtual != "" && r.at == m.target && m.oneIn(2) {
+	mayBeVirtual := m.terms.VirtualDemand && m.virtual != "" && r.at == m.target
+	if mayBeVirtual && m.oneIn(2) {
 		r.patterns, r.spec.Destination, m.virtual = []string{m.virtual}, queue("q"), ""
 	} else if m.oneIn(2) {
 		r.spec.DurableName = r.id
@@ -408,11 +409,9 @@ func (m *model) settle() {
 	for _, r := range m.readers {
 		for _, topic := range modelTopics {
 			collected := slices.ContainsFunc(m.source.durables(), func(d Durable) bool { return d.Selector == "" && anyCovers([]string{d.Topic}, topic) })
-			readable := slices.ContainsFunc(r.patterns, func(p string) bool {
-				return anyCovers([]string{p}, topic) && anyCovers(m.granted, p) && !m.terms.StaticOnly
-			}) ||
-				anyCovers(m.granted, topic) && (m.terms.ConsumerTTL > 1 || m.terms.VirtualDemand) || m.granted[0] == ">"
-			if m.entitled(r, topic) && (collected || readable && m.limit == 0 && (r.conn != nil || !m.terms.DynamicOnly)) {
+			hasDemand := r.conn != nil || !m.terms.DynamicOnly
+			collectable := m.readable(r, topic) && m.limit == 0 && hasDemand
+			if m.entitled(r, topic) && (collected || collectable) {
 				r.served[topic] = true
 			}
 			if r.served[topic] && !collected {
@@ -426,6 +425,15 @@ func (m *model) settle() {
 	if m.limit == 0 && m.granted[0] == ">" {
 		m.checkLive()
 	}
+}
+
+// readable reports whether the bridge's permissions let it subscribe to a topic for a subscriber.
+func (m *model) readable(r *reader, topic string) bool {
+	ownPattern := slices.ContainsFunc(r.patterns, func(p string) bool {
+		return anyCovers([]string{p}, topic) && anyCovers(m.granted, p) && !m.terms.StaticOnly
+	})
+	asPart := anyCovers(m.granted, topic) && (m.terms.ConsumerTTL > 1 || m.terms.VirtualDemand)
+	return ownPattern || asPart || m.granted[0] == ">"
 }
 
 // checkLive checks that each connected subscriber gets new messages, even if it is owed none during an outage.
@@ -445,7 +453,9 @@ func (m *model) checkLive() {
 func (m *model) forwards(r *reader, topic string) bool {
 	c := &m.terms
 	has := func(list []message.Destination) bool { return anyCovers(topicNames(list), topic) }
-	return anyCovers(r.patterns, topic) && !has(c.Excluded) && (has(c.Static) || !c.StaticOnly && (len(c.Included) == 0 || has(c.Included)))
+	dynamic := !c.StaticOnly && (len(c.Included) == 0 || has(c.Included))
+	included := has(c.Static) || dynamic
+	return anyCovers(r.patterns, topic) && included && !has(c.Excluded)
 }
 
 // entitled reports whether docs/networks.md promises a subscriber the messages of a topic during an outage.
@@ -454,7 +464,8 @@ func (m *model) entitled(r *reader, topic string) bool {
 	listed := slices.Concat(c.Included, c.Static)
 	first := slices.IndexFunc(listed, func(d message.Destination) bool { return anyCovers([]string{d.Name}, topic) })
 	forced := first >= 0 && slices.Contains(c.ForceDurable, listed[first])
-	return m.forwards(r, topic) && (forced || !c.StaticOnly && (r.spec.DurableName != "" || r.spec.Destination.Kind == message.Queue))
+	durableDemand := !c.StaticOnly && (r.spec.DurableName != "" || r.spec.Destination.Kind == message.Queue)
+	return m.forwards(r, topic) && (forced || durableDemand)
 }
 
 func (m *model) check(r *reader) {

@@ -39,7 +39,11 @@ func (f *flow) warnIfNarrowed(d *demand) {
 	dropped := d.unlisted || !f.terms.coversOutages(d.info.Destination.Name)
 	if d.anyScope(func(s scope) bool {
 		ttl := s.messageTTL()
-		return !reachesAsFar(1, ttl) && (!reachesAsFar(f.terms.MessageTTL, ttl) || dropped || lists != "" && lists != s.lists)
+		relayed := !reachesAsFar(1, ttl)
+		lowerTTL := !reachesAsFar(f.terms.MessageTTL, ttl)
+		otherLists := lists != "" && lists != s.lists
+		narrowed := lowerTTL || dropped || otherLists
+		return relayed && narrowed
 	}) {
 		f.warnOnce("A bridge has other lists or a lower messageTTL than before, or has become static, so it can drop the backlog of an earlier broker",
 			"the connector has changed, or differs between the nodes", "topic", d.info.Destination.Name)
@@ -49,7 +53,9 @@ func (f *flow) warnIfNarrowed(d *demand) {
 // warnIfAbandoned reports a relay that ends without an unsubscribe. An earlier broker dead-letters nothing while the
 // source has another subscriber of the topic. mu is held.
 func (f *flow) warnIfAbandoned(d *demand) {
-	if topic := d.info.Destination.Name; d.restored && !isWitness(&d.info) && !reachesAsFar(1, f.terms.MessageTTL) && !f.mu.demands.hasSubscriber(d, topic) {
+	topic := d.info.Destination.Name
+	relayed := d.restored && !isWitness(&d.info) && !reachesAsFar(1, f.terms.MessageTTL)
+	if relayed && !f.mu.demands.hasSubscriber(d, topic) {
 		f.warnOnce("A bridge stops relaying a topic, so its former subscribers miss any backlog of an earlier broker",
 			"consumerTTL is lower, a cluster was restored, or the subscribers left during an outage", "topic", topic)
 	}
@@ -57,7 +63,8 @@ func (f *flow) warnIfAbandoned(d *demand) {
 
 // warnIfOutOfReach reports a subscription of the target's own bridge that will skip the messages of this flow. mu is held.
 func (f *flow) warnIfOutOfReach(info *wire.ConsumerInfo) {
-	if !info.NetworkSubscription || info.Destination == nil || !isBridgeSubscription(info.SubscriptionName) || isWitness(info) {
+	collectsForBridge := info.NetworkSubscription && isBridgeSubscription(info.SubscriptionName) && !isWitness(info)
+	if !collectsForBridge || info.Destination == nil {
 		return
 	}
 	m := markOf(info.SubscriptionName, info.Destination.Name)
@@ -70,7 +77,7 @@ func (f *flow) warnIfOutOfReach(info *wire.ConsumerInfo) {
 // successors returns the connectors that lead to a broker. A name proves nothing, because it can pass to another broker.
 func successors(far Far, inward bool, next []Connector) (heirs []*Terms) {
 	for _, n := range next {
-		if n.leadsTo(far) && (n.Terms.Duplex || !inward) {
+		if n.leadsTo(far) && n.Terms.hasFlow(inward) {
 			heirs = append(heirs, n.Terms)
 		}
 	}
@@ -130,18 +137,35 @@ func (t *Terms) includesAll(topic string) bool {
 
 // keeps reports whether t forwards all the messages of a topic that old has forwarded.
 func (t *Terms) keeps(old *Terms, topic string) bool {
-	return t.reachesLike(old) && t.includesAll(topic) && t.keepsDemand(old, topic) && (t.coversOutages(topic) || !old.coversOutages(topic)) &&
-		!slices.ContainsFunc(topicNames(t.Excluded), func(pattern string) bool {
-			return wildcard.Overlap(pattern, topic) && !slices.Contains(topicNames(old.Excluded), pattern) &&
-				!old.excludes(message.Destination{Kind: message.Topic, Name: wildcard.Intersect(topic, pattern)})
-		})
+	switch {
+	case !t.reachesLike(old):
+		return false
+	case !t.includesAll(topic), t.excludesMore(old, topic):
+		return false
+	case old.coversOutages(topic) && !t.coversOutages(topic):
+		return false
+	}
+	return t.keepsDemand(old, topic)
+}
+
+// excludesMore reports whether t excludes a part of a topic that old has not excluded.
+func (t *Terms) excludesMore(old *Terms, topic string) bool {
+	return slices.ContainsFunc(topicNames(t.Excluded), func(pattern string) bool {
+		return wildcard.Overlap(pattern, topic) && !slices.Contains(topicNames(old.Excluded), pattern) &&
+			!old.excludes(message.Destination{Kind: message.Topic, Name: wildcard.Intersect(topic, pattern)})
+	})
 }
 
 // keepsDemand reports whether t collects a topic wherever old did so without a durable subscriber of that topic.
 func (t *Terms) keepsDemand(old *Terms, topic string) bool {
+	if t.alwaysCollects(topic) {
+		return true
+	}
+	if old.VirtualDemand && !t.VirtualDemand {
+		return false
+	}
 	lost := func(part string) bool { return old.alwaysCollects(part) && !t.alwaysCollects(part) }
-	return t.alwaysCollects(topic) ||
-		(t.VirtualDemand || !old.VirtualDemand) && !slices.ContainsFunc(withIntersections([]string{topic}, topicNames(old.Static)), lost)
+	return !slices.ContainsFunc(withIntersections([]string{topic}, topicNames(old.Static)), lost)
 }
 
 // alwaysCollects reports whether the connector has a durable subscription to a topic even without a consumer.

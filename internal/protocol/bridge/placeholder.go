@@ -9,22 +9,27 @@ import (
 // A placeholder is a consumer with a prefetch of 0 that represents a demand while its subscription is closed.
 // A selector-aware virtual topic, and a bridge with useVirtualDestSubs, feed only destinations that have a consumer.
 
-// placeholderPriority keeps a placeholder behind the other consumers if a policy of ActiveMQ or 0.3 makes them all exclusive.
+// placeholderPriority keeps a placeholder behind the other consumers if a policy of ActiveMQ makes them all exclusive.
 const placeholderPriority = math.MinInt8
 
 // isPlaceholder reports whether a consumer is the placeholder of another bridge.
 func isPlaceholder(info *wire.ConsumerInfo) bool {
-	return info.NetworkSubscription && info.PrefetchSize == 0 && info.Priority == placeholderPriority && !isDurable(info)
+	takesNothing := info.PrefetchSize == 0 && info.Priority == placeholderPriority
+	return info.NetworkSubscription && takesNothing && !isDurable(info)
 }
 
 // relaysPlaceholder reports whether d comes from a placeholder. Such a demand never subscribes, because
 // no consumer would take its messages.
 func (d *demand) relaysPlaceholder() bool { return isPlaceholder(&d.info) }
 
-// needsPlaceholder reports whether a demand is wanted and has no opening or open subscription. A dormant demand
-// must not appear as a consumer, and the source would refuse the placeholder of a refused one.
+// needsPlaceholder reports whether a demand is wanted and has no opening or open subscription.
 func (f *flow) needsPlaceholder(d *demand) bool {
-	if !d.wanted() || d.phase == opening || d.phase == open || d.dormant || d.refused {
+	switch {
+	case !d.wanted(), d.phase == opening, d.phase == open:
+		return false
+	case d.dormant: // it must not appear as a consumer
+		return false
+	case d.refused: // the source would refuse the placeholder too
 		return false
 	}
 	kind := d.info.Destination.Kind
@@ -49,7 +54,7 @@ func (f *flow) replaceConsumers(changed []*demand) {
 	}
 }
 
-// renewPlaceholder replaces the placeholder with the given ID, if there is one. ActiveMQ and 0.3 can close it as a
+// renewPlaceholder replaces the placeholder with the given ID, if there is one. ActiveMQ can close it as a
 // slow consumer. mu is held.
 func (f *flow) renewPlaceholder(id wire.ConsumerID) {
 	for d := range f.mu.demands.each() {

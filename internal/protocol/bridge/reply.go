@@ -55,9 +55,14 @@ func (f *flow) canAnswer(d wire.Destination) bool {
 func (f *flow) fetchesReplies(d wire.Destination) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	_, deleted := f.mu.deletedTemps[d]
+	if _, deleted := f.mu.deletedTemps[d]; deleted {
+		return false
+	}
 	accepted, asked := f.mu.mirrored[d]
-	return !deleted && (accepted || asked && isTopic(d)) && (!isTopic(d) || f.mu.answerable[d])
+	if isTopic(d) {
+		return asked && f.mu.answerable[d]
+	}
+	return accepted
 }
 
 // restoreMirror creates a mirror again that ActiveMQ has deleted. ActiveMQ accepts the mirrors of several connectors, but
@@ -96,11 +101,11 @@ func (f *flow) awaitMirror(d *wire.Destination) {
 	if !destination(d).Kind.IsTemp() || f.canAnswer(*d) || f.lacksAdvisories() {
 		return
 	}
-	next := &f.nextWait
-	switch back := f.reverse; {
-	case back == nil && (f.inward || f.passive() || !f.terms.Temporary), back != nil && back.lacksAdvisories():
+	if !f.seesMirrors() {
 		return
-	case back != nil && back.toActiveMQ() && !back.fetchesReplies(*d):
+	}
+	next := &f.nextWait
+	if back := f.reverse; back != nil && back.toActiveMQ() && !back.fetchesReplies(*d) {
 		next = &f.nextLag // the requests of departed clients must not end the waits for requested mirrors
 	}
 	if began := time.Now(); !began.Before(*next) && !f.mirrorArrives(*d) {
@@ -109,11 +114,20 @@ func (f *flow) awaitMirror(d *wire.Destination) {
 	}
 }
 
+// seesMirrors reports whether a bridge can mirror reply addresses at the target, and the flow would learn of it.
+func (f *flow) seesMirrors() bool {
+	if f.reverse != nil {
+		return !f.reverse.lacksAdvisories()
+	}
+	return !f.inward && !f.passive() && f.terms.Temporary // the target's own connector may create the mirror
+}
+
 // lacksAdvisories reports whether the target is an ActiveMQ that has sent no advisory, and may have them turned off.
 func (f *flow) lacksAdvisories() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return !f.mu.advisedOnce && f.toActiveMQ() && !f.mu.watchAnswered.IsZero() && time.Since(f.mu.watchAnswered) > mirrorWait
+	overdue := !f.mu.watchAnswered.IsZero() && time.Since(f.mu.watchAnswered) > mirrorWait
+	return !f.mu.advisedOnce && f.toActiveMQ() && overdue
 }
 
 // mirrorArrives waits for the mirror of d while it may still come. It waits only for the readers of target

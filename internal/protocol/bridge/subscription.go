@@ -128,7 +128,8 @@ func (f *flow) step(d *demand) {
 		f.stepDurable(d)
 		return
 	}
-	wanted := d.wanted() && !d.paused && !d.tooWide() && !f.belongsToSource(d.info.Destination)
+	mayRead := !d.paused && !f.belongsToSource(d.info.Destination)
+	wanted := d.wanted() && !d.tooWide() && mayRead
 	switch {
 	case d.phase != closed:
 		f.stepOpen(d, wanted)
@@ -324,10 +325,12 @@ func (f *flow) onSubscribed(d *demand, err error) {
 			f.applyChanges()
 			return
 		}
-		if d.durable() && !d.exists && !isWitness(&d.info) && f.mu.restored && isQuorate(f.from) && f.mu.demands.rename(d) {
-			f.mu.demands.touch(d)
-			f.applyChanges()
-			return
+		if f.nameMayBeTaken(d) {
+			if isRandom := f.mu.demands.rename(d); isRandom {
+				f.mu.demands.touch(d)
+				f.applyChanges()
+				return
+			}
 		}
 		if isWitness(&d.info) && !d.exists {
 			err = fmt.Errorf("the wider list or messageTTL is not recorded yet, so undoing it drops the added messages: %w", err)
@@ -349,6 +352,13 @@ func (f *flow) onSubscribed(d *demand, err error) {
 	f.applyChanges()
 }
 
+// nameMayBeTaken reports whether the source may have refused a new durable subscription because another user holds its
+// name. A flow can use another name only if it would find that name again in the source's list. mu is held.
+func (f *flow) nameMayBeTaken(d *demand) bool {
+	isNew := d.durable() && !d.exists && !isWitness(&d.info)
+	return isNew && f.mu.restored && isQuorate(f.from)
+}
+
 // rejectsDurables compares the whole text of a refusal, because other refusals quote names that clients choose.
 func rejectsDurables(err error) bool {
 	refused, ok := errors.AsType[*peer.Refused](err)
@@ -358,8 +368,7 @@ func rejectsDurables(err error) bool {
 // readableProperty precedes a topic pattern in a request, and the pattern, a comma and one readable part in each reply.
 const readableProperty = "quorateReadable="
 
-// askReadable asks the source which parts of a refused topic pattern the flow may read. Release 0.3 takes that for a
-// request for its durable subscriptions. mu is held.
+// askReadable asks the source which parts of a refused topic pattern the flow may read. mu is held.
 func (f *flow) askReadable(d *demand) {
 	if dest := d.info.Destination; dest.Kind == wire.TypeTopic && wildcard.IsPattern(dest.Name) && isQuorate(f.from) {
 		_ = f.from.Send(&wire.BrokerInfo{NetworkConnection: true, NetworkProperties: readableProperty + dest.Name}, nil) // Bridge.watch notices a closed connection

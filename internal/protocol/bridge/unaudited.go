@@ -86,9 +86,15 @@ func (u *unaudited) close() {
 // message, or a higher one, for the same producer. Such a message must use the unaudited
 // connection.
 func (f *flow) outOfSequence(m *wire.Message) bool {
+	if f.returns(m) {
+		return true
+	}
 	id := m.MessageID
-	return f.returns(m) || id.TextView != "" &&
-		(id.Untagged() != id || id.IsCopy() || strings.HasPrefix(id.Identity(), message.CopyPrefix))
+	if id.TextView == "" {
+		return false
+	}
+	tagged := id.Untagged() != id
+	return tagged || id.IsCopy() || strings.HasPrefix(id.Identity(), message.CopyPrefix)
 }
 
 // prepare sets the identifier that a message has at the target broker. It returns the connection on

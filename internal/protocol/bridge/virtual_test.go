@@ -367,7 +367,9 @@ func TestRefusedRuleJoinsStoredSubscriptions(t *testing.T) {
 	table.review(refused)
 	later := stored("later.x")
 	for _, d := range []*demand{wide, shared, excluded, outdated, later} {
-		if table.review(d); d.needed != (d == shared || d == later) || d.has(rule) == (d == excluded) || len(d.path) != 0 || table.awaitsSuccessor(d) {
+		table.review(d)
+		wrongRole := d.needed != (d == shared || d == later) || d.has(rule) == (d == excluded)
+		if wrongRole || len(d.path) != 0 || table.awaitsSuccessor(d) {
 			t.Errorf("%s: needed %v, serves the rule %v, path %v, waits %v", d.info.Destination.Name, d.needed, d.has(rule), d.path, table.awaitsSuccessor(d))
 		}
 	}
