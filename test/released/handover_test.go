@@ -19,7 +19,7 @@ const inHandover = "handover"
 // recordHandover kills a master after it has written its handover record, and before a successor
 // can import the record. The release then turns the master's store into that of a single node.
 func recordHandover(t *testing.T, release, binary, dir string) {
-	n, ctx := newCluster(t, release, binary, 3), deadline(t)
+	n, ctx := newCluster(t, release, binary, setupFor(release, binary, 3)), deadline(t)
 	n.cluster.Start()
 	n.Node = n.cluster.Master(ctx)
 	slaves := n.cluster.Others(n.Node)
@@ -80,7 +80,13 @@ func writeHandover(s *scene) {
 	owner.send(&wire.Message{Kind: wire.TypeBytesMessage, Destination: topic, Content: []byte("published")})
 }
 
-func checkHandover(s *scene) {
+func checkHandover(t *testing.T, r recording) {
+	r.checkStoreAndBackup(t, func(t *testing.T, n *node) {
+		t.Run("import", func(t *testing.T) { checkImport(n.scene(t, inHandover)) })
+	})
+}
+
+func checkImport(s *scene) {
 	must(s.node.Log.Wait(s.ctx, 0, "Received the non-persistent messages of the previous master"))(s)
 	owner, temporary, _ := resumable(s, true)
 	s.equal("message of the subscription", string(owner.next().Message.Content), "published")

@@ -36,14 +36,16 @@ type node struct {
 	release      string
 	observations observations
 	restored     bool          // its store comes from a backup
+	damaged      bool          // its store has lost messages, so it logs errors
 	clock        time.Duration // the offset of the node's clock from the real time
 }
 
-func newNode(t *testing.T, release, binary string) *node { return newCluster(t, release, binary, 1) }
+func newNode(t *testing.T, release, binary string) *node {
+	return newCluster(t, release, binary, setupFor(release, binary, 1))
+}
 
-// newCluster returns the first node of a new cluster.
-func newCluster(t *testing.T, release, binary string, size int) *node {
-	t.Helper()
+// setupFor returns the configuration that the features of a release need.
+func setupFor(release, binary string, size int) proc.Setup {
 	setup := proc.Setup{Nodes: size, OpenWire: true, Elements: policies, Lab: binary == "", LongTimeouts: binary == ""}
 	if has(release, version02) {
 		setup.AMQP, setup.MQTT = true, true
@@ -51,6 +53,12 @@ func newCluster(t *testing.T, release, binary string, size int) *node {
 	if has(release, version03) {
 		setup.Elements += selectorCache
 	}
+	return setup
+}
+
+// newCluster returns the first node of a new cluster.
+func newCluster(t *testing.T, release, binary string, setup proc.Setup) *node {
+	t.Helper()
 	c := proc.New(t, setup)
 	for _, n := range c.Nodes {
 		n.Binary = binary
@@ -85,22 +93,49 @@ func (n *node) start(t *testing.T) {
 func (n *node) stop(t *testing.T) {
 	t.Helper()
 	ok(t, n.Stop(deadline(t)))
-	if line := n.Log.Find(0, "| ERROR |"); line != "" {
+	if line := n.Log.Find(0, "| ERROR |"); line != "" && !n.damaged {
 		t.Errorf("the node logged an error: %s", line)
 	}
+}
+
+// run starts the node, calls check, stops the node and verifies its store.
+func (n *node) run(t *testing.T, check func(*testing.T, *node)) {
+	n.start(t)
+	check(t, n)
+	n.stop(t)
+	n.command(t, "store", "verify", n.store())
+}
+
+// dumpIndex returns the records of the stopped node's index as text.
+func (n *node) dumpIndex(t *testing.T) string {
+	t.Helper()
+	return n.command(t, "store", "dump", "--index", n.store())
 }
 
 // command runs a command of the node's binary and returns its standard output.
 func (n *node) command(t *testing.T, args ...string) string {
 	t.Helper()
+	return must(n.try(t, args...))(t)
+}
+
+// wantRefusal runs a command, which must fail and print the text.
+func (n *node) wantRefusal(t *testing.T, text string, args ...string) {
+	t.Helper()
+	if _, err := n.try(t, args...); err == nil || !strings.Contains(err.Error(), text) {
+		t.Fatalf("quorate %s must fail with %q, got: %v", strings.Join(args, " "), text, err)
+	}
+}
+
+// try is like command, but returns an error with the output if the command fails.
+func (n *node) try(t *testing.T, args ...string) (string, error) {
 	var stderr strings.Builder
 	cmd := exec.CommandContext(deadline(t), cmp.Or(n.Binary, must(proc.Binary())(t)), args...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("quorate %s: %v\n%s%s", strings.Join(args, " "), err, out, &stderr)
+		return "", fmt.Errorf("quorate %s: %w\n%s%s", strings.Join(args, " "), err, out, &stderr)
 	}
-	return string(out)
+	return string(out), nil
 }
 
 // each runs a subtest for every feature of the node's release.

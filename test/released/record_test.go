@@ -38,11 +38,6 @@ func TestRecord(t *testing.T) {
 		t.Fatalf("-record must be one of %v, and -binary must name its binary", releases)
 	}
 	n, dir := newNode(t, release, *recordBinary), t.TempDir()
-	backup := func(args ...string) {
-		if hasBackups(release) {
-			n.command(t, append([]string{"backup", filepath.Join(dir, "backup"), "--data", n.Dir}, args...)...)
-		}
-	}
 	write := func(f feature, s *scene) { f.write(s) }
 
 	n.start(t)
@@ -57,22 +52,29 @@ func TestRecord(t *testing.T) {
 	}
 	n.stop(t) // writes the index
 	n.start(t)
-	backup()
+	n.backUp(t, dir)
 	n.each(t, inLog, write)
-	backup("--log")
+	n.backUp(t, dir, "--log")
 	ok(t, n.Kill())
 	if t.Failed() {
 		return
 	}
 
 	n.save(t, dir)
-	index := n.command(t, "store", "dump", "--index", n.store())
+	index := n.dumpIndex(t)
 	if !strings.Contains(index, inIndex+".queue") || strings.Contains(index, inLog+".queue") {
 		t.Fatalf("the index must hold the first copy only; record again on an idle machine:\n%s", index)
 	}
 	if has(release, version03) {
 		wantRetainedSegments(t, os.DirFS(dir))
-		recordHandover(t, release, *recordBinary, filepath.Join(dir, inHandover))
+	}
+	for _, s := range specialStores {
+		if has(release, s.since) {
+			s.record(t, release, *recordBinary, filepath.Join(dir, s.dir))
+		}
+	}
+	if t.Failed() {
+		return
 	}
 
 	var packed bytes.Buffer
@@ -85,11 +87,29 @@ func TestRecord(t *testing.T) {
 	}
 }
 
+// writeIndex makes the running node write its index. A stop does so only after a longer log.
+func (n *node) writeIndex(t *testing.T) {
+	t.Helper()
+	n.command(t, "cluster", "verify", "--data", n.Dir)
+}
+
+// backUp adds a backup of the running node to dir, if the node's release has backups.
+func (n *node) backUp(t *testing.T, dir string, flags ...string) {
+	t.Helper()
+	if hasBackups(n.release) {
+		n.command(t, append([]string{"backup", filepath.Join(dir, "backup"), "--data", n.Dir}, flags...)...)
+	}
+}
+
 // save copies the store of the stopped node and the observations to dir.
 func (n *node) save(t *testing.T, dir string) {
-	n.observations.Time = time.Now()
 	ok(t, os.CopyFS(filepath.Join(dir, "store"), os.DirFS(n.store())))
 	ok(t, os.RemoveAll(filepath.Join(dir, "store", "BALLAST"))) // reserved disk space, which a node allocates again
+	n.saveObservations(t, dir)
+}
+
+func (n *node) saveObservations(t *testing.T, dir string) {
+	n.observations.Time = time.Now()
 	ok(t, os.WriteFile(filepath.Join(dir, observationsFile), must(json.MarshalIndent(n.observations, "", " "))(t), 0o644))
 }
 

@@ -1,7 +1,8 @@
 // Package released tests that the current binary opens the stores and backups that earlier releases
 // wrote. The archives in testdata come from TestRecord (make record-release). Each feature is
 // written twice. The first copy is in the store's index. The second copy is only in the log,
-// because the node was killed. Retained log segments and the handover record exist once.
+// because the node was killed. Retained log segments exist once. Some kinds of state have a store
+// of their own; see specialStores.
 package released
 
 import (
@@ -19,10 +20,11 @@ const (
 	version01 = "fa9011f"
 	version02 = "5d22405"
 	version03 = "82c30656"
+	version04 = "de15b04e"
 )
 
 // releases lists the commits that have an archive, oldest first.
-var releases = []string{version01, version02, version03}
+var releases = []string{version01, version02, version03, version04}
 
 // The names of destinations and clients begin with one of these prefixes, which show whether their
 // data is in the store's index or only in the log.
@@ -61,6 +63,22 @@ var features = []feature{
 	{"blob message", version03, writeBlob, checkBlob},
 }
 
+// A specialStore is state that cannot share a store with the features. Its record function writes a
+// recording to the directory dir of the archive.
+type specialStore struct {
+	dir    string
+	since  string // the first release that has the state
+	record func(t *testing.T, release, binary, dir string)
+	check  func(*testing.T, recording)
+}
+
+var specialStores = []specialStore{
+	{inHandover, version03, recordHandover, checkHandover},
+	{"wide", version04, recordWideFanOut, checkWideFanOut},
+	{"repaired", version04, recordRepairs, checkRepairs},
+	{"encrypted", version04, recordEncryptedBackup, checkEncryptedBackup},
+}
+
 // has reports whether release is the same as or later than the release since.
 func has(release, since string) bool {
 	return slices.Index(releases, release) >= slices.Index(releases, since)
@@ -81,7 +99,8 @@ func TestReleasedData(t *testing.T) {
 func checkArchive(t *testing.T, release, binary string) {
 	archive := must(zip.OpenReader(archivePath(release)))(t)
 	defer archive.Close()
-	checkData(t, release, binary, archive, func(t *testing.T, n *node) {
+	r := recording{release, binary, archive}
+	r.checkStoreAndBackup(t, func(t *testing.T, n *node) {
 		if has(release, version03) { // first, because the node releases the segments after a minute
 			t.Run("retained segments", func(t *testing.T) { checkBurst(n.scene(t, inIndex)) })
 		}
@@ -91,42 +110,61 @@ func checkArchive(t *testing.T, release, binary string) {
 	})
 	if has(release, version03) {
 		wantRetainedSegments(t, archive)
-		t.Run(inHandover, func(t *testing.T) {
-			checkData(t, release, binary, must(fs.Sub(archive, inHandover))(t), func(t *testing.T, n *node) {
-				t.Run("import", func(t *testing.T) { checkHandover(n.scene(t, inHandover)) })
-			})
-		})
+	}
+	if has(release, version04) {
+		t.Run("watermark", func(t *testing.T) { checkWatermark(t, r) })
+	}
+	for _, s := range specialStores {
+		if has(release, s.since) {
+			t.Run(s.dir, func(t *testing.T) { s.check(t, recording{release, binary, must(fs.Sub(archive, s.dir))(t)}) })
+		}
 	}
 }
 
-// checkData runs check against a node that has opened the store, and against a node that was
-// restored from the backup.
-func checkData(t *testing.T, release, binary string, archive fs.FS, check func(*testing.T, *node)) {
-	unpack := func(t *testing.T, name, to string) {
-		t.Helper()
-		ok(t, os.CopyFS(to, must(fs.Sub(archive, name))(t)))
-	}
-	checkAll := func(t *testing.T, n *node) {
-		ok(t, json.Unmarshal(must(fs.ReadFile(archive, observationsFile))(t), &n.observations))
-		n.start(t)
-		check(t, n)
-		n.stop(t)
-		n.command(t, "store", "verify", n.store())
-	}
-	t.Run("store", func(t *testing.T) {
-		n := newNode(t, release, binary)
-		unpack(t, "store", n.store())
-		checkAll(t, n)
-	})
-	if hasBackups(release) {
-		t.Run("backup", func(t *testing.T) {
-			n, backup := newNode(t, release, binary), t.TempDir()
-			unpack(t, "backup", backup)
-			n.command(t, "backup", "check", backup)
-			n.command(t, "restore", backup, "--config", n.Dir+".xml")
-			n.restored = true
-			checkAll(t, n)
-		})
+// A recording is a directory of an archive, with a store, its backup and the observations.
+type recording struct {
+	release string
+	binary  string // the program that opens the data; empty for the current one
+	files   fs.FS
+}
+
+// unpack copies a directory of the recording.
+func (r recording) unpack(t *testing.T, name, to string) {
+	t.Helper()
+	ok(t, os.CopyFS(to, must(fs.Sub(r.files, name))(t)))
+}
+
+// emptyNode returns a stopped node that has no store.
+func (r recording) emptyNode(t *testing.T) *node {
+	n := newNode(t, r.release, r.binary)
+	ok(t, json.Unmarshal(must(fs.ReadFile(r.files, observationsFile))(t), &n.observations))
+	return n
+}
+
+// storedNode returns a stopped node with the recorded store.
+func (r recording) storedNode(t *testing.T) *node {
+	n := r.emptyNode(t)
+	r.unpack(t, "store", n.store())
+	return n
+}
+
+// restoredNode returns a stopped node that was restored from the recorded backup. The commands that
+// read the backup get the flags.
+func (r recording) restoredNode(t *testing.T, flags ...string) *node {
+	n, backup := r.emptyNode(t), t.TempDir()
+	r.unpack(t, "backup", backup)
+	n.command(t, append([]string{"backup", "check", backup}, flags...)...)
+	n.command(t, append([]string{"restore", backup, "--config", n.Dir + ".xml"}, flags...)...)
+	n.restored = true
+	return n
+}
+
+// checkStoreAndBackup runs check against a node that has opened the store, and against a node that
+// was restored from the backup.
+func (r recording) checkStoreAndBackup(t *testing.T, check func(*testing.T, *node)) {
+	t.Run("store", func(t *testing.T) { r.storedNode(t).run(t, check) })
+	if hasBackups(r.release) {
+		t.Run("backup", func(t *testing.T) { r.restoredNode(t).run(t, check) })
 	}
 }
 
