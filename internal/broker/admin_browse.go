@@ -223,7 +223,7 @@ func placeOf(p queue.Place) Place { return Place(fmt.Sprintf("%d-%d-%d", p.Lane,
 func (b *mailbox) place(at queue.Place) Place {
 	p := fmt.Sprintf("%s.%d", placeOf(at), b.shard.r.queueNumber(b.id))
 	if at.Sub > 0 {
-		p += fmt.Sprintf("-%d-%d", b.shard.r.cfg.Store.ReignIndex(), b.released.Load())
+		p += fmt.Sprintf("-%d-%d", b.shard.r.cfg.Store.TermIndex(), b.released.Load())
 	}
 	return Place(p)
 }
@@ -235,7 +235,7 @@ func (b *mailbox) keepPlaces() (end func()) {
 }
 
 // checkPlaces refuses the places of another numbering, which may belong to newer messages now.
-// Those of release 0.3 have no suffix.
+// A place without a suffix names no numbering, and is accepted.
 func (s *Selection) checkPlaces(op string, box *mailbox) error {
 	for _, p := range append(slices.Clip(s.Places), s.UpTo) {
 		if at, err := p.parse(op); err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -128,7 +127,7 @@ func (c *localConn) Delete(d message.Destination, done func(error)) {
 // deleteQueue deletes a queue for a client. The messages may be meant for other clients, so the
 // request is refused if the bin cannot keep them. A queue with a name such as
 // Consumer.CLIENT:QOS.VirtualTopic.X is the subscription of a stored session, which its own client
-// can always end. An edge of 0.3 does that with this request.
+// can always end.
 func (c *localConn) deleteQueue(op string, box *mailbox) error {
 	own := c.usesSessions() && session.IsQueue(box.name)
 	return c.r.discardQueue(c.reviewed(own), op, exit{box: box, reason: ReasonDeleted, actor: c.label})
@@ -239,11 +238,6 @@ func (r *master) discardVia(ctx context.Context, op string, v volume, copied int
 	if err := review.proceed(v.messages, !toBin); err != nil {
 		return err
 	}
-	if toBin {
-		if err := r.activate(ctx, op, feature.Bin); err != nil {
-			return err
-		}
-	}
 	return remove(toBin)
 }
 
@@ -253,9 +247,6 @@ const binGrace = time.Hour
 // checkBin returns the reason why the bin cannot take further bytes, of which copied bytes need new disk
 // space. Running requests add arriving bytes.
 func (r *master) checkBin(bytes, copied, arriving int64) error {
-	if err := r.checkFeature(feature.Bin); err != nil {
-		return fmt.Errorf("its first use needs all nodes, but %w", err)
-	}
 	if r.diskNeedsBinSpace(0) {
 		return errors.New("the disk is full")
 	}
@@ -276,7 +267,7 @@ func (r *master) checkBin(bytes, copied, arriving int64) error {
 
 // discardAll takes all messages out of a mailbox, by a purge or a deletion. propose logs the exit.
 //
-// An empty mailbox does not need the bin, whose first use rules out a downgrade. Its exit has onlyEmpty
+// An empty mailbox does not need the bin, and leaves no entry there. Its exit has onlyEmpty
 // set, and is repeated with the bin if propose returns errNotEmpty.
 func (r *master) discardAll(ctx context.Context, op string, x exit, propose func(*exit) error) error {
 	box, review := x.box, ReviewOf(ctx)

@@ -235,12 +235,6 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 	}})
 }
 
-// Retry sends all dead letters of a queue back, as SendBack does, and returns how many it moved.
-func (b *Broker) Retry(ctx context.Context, name string) (int, error) {
-	c, err := b.SendBack(ctx, name, Selection{})
-	return c.Done, err
-}
-
 // A forwarder routes a message that is being moved. It returns nil if the message stays in its
 // queue. It may block.
 type forwarder func(context.Context, *message.Message) (*outgoing, error)

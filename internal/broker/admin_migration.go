@@ -10,19 +10,10 @@ import (
 // relies on the records of an earlier run, it browses their queue with intactSelector, which a damaged store refuses.
 const intactSelector = "QuorateIntact = TRUE"
 
-// A damageReporter is a Store that knows its damage.
-type damageReporter interface {
-	Damage() store.Damage
-	CountHoles() (int, error)
-}
-
 // isDamaged reports whether a stored message may be unreadable. It counts the holes, because Damage omits them
 // just after a start.
 func (r *master) isDamaged() bool {
-	st, ok := r.cfg.Store.(damageReporter)
-	if !ok {
-		return false
-	}
+	st := r.cfg.Store
 	if st.Damage().Files > 0 { // first, because a repair turns a file into holes
 		return true
 	}

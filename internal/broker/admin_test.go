@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -71,7 +70,6 @@ func TestRequestsUseTheBinOrAreRefused(t *testing.T) {
 	}
 	bins := map[string]func(*Config){
 		"available": func(*Config) {},
-		"node down": func(c *Config) { c.Older = func() error { return errors.New("node3 is unreachable") } },
 		"too small": func(c *Config) { c.Bin.Bytes = 5 },
 		"disk full": func(c *Config) {
 			c.Room = func() FreeSpace { return FreeSpace{Store: binMinFreeSpace - 1, Temp: 1 << 30} }
@@ -108,9 +106,6 @@ func TestRequestsUseTheBinOrAreRefused(t *testing.T) {
 				r.must(request(WithReview(t.Context(), &Review{Force: force}), r.b))
 				wantStored(2)
 				if force {
-					if r.st.Level() >= store.BatchVersion {
-						t.Error("the format version was raised")
-					}
 					return
 				}
 				r.failover()

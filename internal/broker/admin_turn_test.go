@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -120,7 +119,6 @@ func TestDeletionWithholdsNoMessageWhileItWaitsForMemory(t *testing.T) {
 		r, _ := spillRig(t, 1, withBin)
 		c, q := r.connect(""), queueNamed("q")
 		c.sendVolatile(q, "1")
-		r.must(r.b.current().activate(t.Context(), "delete", feature.Bin))
 		defer r.occupy().Release()
 		resume := r.log.pause()
 		ended := inBackground(func() error { return r.b.Delete(t.Context(), "q") })

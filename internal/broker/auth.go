@@ -352,10 +352,6 @@ func (c *localConn) MaySend(d message.Destination) error {
 	return c.maySendOrRequest(c.r.dotted(d))
 }
 
-func (c *localConn) MayCreate(d message.Destination) error {
-	return c.mayCreateAll(c.r.dotted(d))
-}
-
 // mayCreate checks that the user may create a destination, unless the destination exists. Advisory
 // topics need no permission, because the broker creates them.
 func (c *localConn) mayCreate(d message.Destination) error {

@@ -239,10 +239,8 @@ func (r *master) onBehalfOf(record string) *localConn {
 	return c
 }
 
-func (c *localConn) SendDeferred(ctx context.Context, m *message.Message) error {
-	return c.r.sendDeferred(ctx, c.userRecord(), c.info.ClientID, m)
-}
-
+// sendDeferred sends a message with the current permissions of the user with that record, and returns
+// when the message is confirmed. The message must have an ID.
 func (r *master) sendDeferred(ctx context.Context, record, clientID string, m *message.Message) error {
 	if r.ctx.Err() != nil {
 		return &Error{Kind: KindNotMaster, Op: "send", Detail: "this node is not the master"}
@@ -255,8 +253,7 @@ func (r *master) sendDeferred(ctx context.Context, record, clientID string, m *m
 }
 
 // ownerPrefix starts the note that names the user who owns a persistent (MQTT) session. The owner
-// is stored as a note of the session's client id, because notes are replicated and earlier versions
-// of the broker ignore this one.
+// is stored as a note of the session's client id, because notes are replicated.
 const ownerPrefix = "owner "
 
 // IsOwnerNote reports whether a note names the owner of a session.
@@ -306,8 +303,7 @@ func (r *master) ownerNotes(client string) (all []string, err error) {
 }
 
 // ownerPrincipal returns the current permissions of the owner of a persistent session. It returns
-// nil if the session has no owner, which is the case if an earlier version or a broker without
-// logins stored the session.
+// nil if the session has no owner, which is the case if it was stored without a login.
 func (r *master) ownerPrincipal(client string) (*principal, error) {
 	notes, err := r.ownerNotes(client)
 	if len(notes) == 0 {

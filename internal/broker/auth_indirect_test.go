@@ -247,9 +247,9 @@ func TestTakeoverNeedsTheSameUser(t *testing.T) {
 	}
 }
 
-// A scheduled message that an earlier version stored has at most the name of its sender. The broker
+// A stored scheduled message can lack the record or even the name of its sender. The broker
 // checks the permissions of that user name, and delivers a message without a name unchecked.
-func TestJobOfEarlierVersion(t *testing.T) {
+func TestJobWithoutUserRecord(t *testing.T) {
 	for _, ldap := range []bool{false, true} {
 		r := newRig(t, withPermissions)
 		r.must(r.b.Create(t.Context(), queueNamed("t.q")))
@@ -706,7 +706,7 @@ func TestRemovedUserDoesNotBecomeItsNamesake(t *testing.T) {
 	if got := owner.OwnerNote(); got != note {
 		t.Errorf("got the note %s, want %s", got, note)
 	}
-	wantKind(t, owner.SendDeferred(t.Context(), persistent(queueNamed("hidden.q"), "x")), KindSecurity)
+	wantKind(t, owner.r.sendDeferred(t.Context(), owner.userRecord(), "device", persistent(queueNamed("hidden.q"), "x")), KindSecurity)
 }
 
 func TestTopicsOfADurableListAreParsedOnce(t *testing.T) {

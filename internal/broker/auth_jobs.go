@@ -14,13 +14,13 @@ import (
 
 // propOwner is the property that names the user who scheduled a message. Consumers do not see it. A
 // scheduled message has the property twice: first with the user's name, which is empty for a guest,
-// and then with the user's record (access.Identity.Record). This form is compatible with earlier
-// versions of the broker, which read the first value and remove both values before a delivery.
+// and then with the user's record (access.Identity.Record). A stored message can lack the record, or
+// the whole property.
 //
 // If the sender has not logged in at the broker, the property appears once, as bytes that begin with
-// one of the prefixes below. Earlier versions treat that as no owner.
+// one of the prefixes below.
 //
-// markImported inserts an int64 as the second value. Earlier versions ignore it, because they take the record from the last value.
+// markImported inserts an int64 as the second value. The record is always the last value.
 const propOwner = "quorate-scheduled-by"
 
 const (

@@ -55,8 +55,10 @@ func TestBlockedRequestAfterARevocation(t *testing.T) {
 		return wait(r.t, tx.Commit)
 	}
 	for name, request := range map[string]func(*rig, *client, *Tx) error{
-		"send":   func(_ *rig, c *client, _ *Tx) error { return c.trySend(persistent(q, "2"), nil) },
-		"will":   func(r *rig, c *client, _ *Tx) error { return c.c.SendDeferred(r.t.Context(), persistent(q, "2")) },
+		"send": func(_ *rig, c *client, _ *Tx) error { return c.trySend(persistent(q, "2"), nil) },
+		"will": func(r *rig, c *client, _ *Tx) error {
+			return c.c.r.sendDeferred(r.t.Context(), c.c.userRecord(), "", persistent(q, "2"))
+		},
 		"commit": commit,
 		"acknowledgement": func(r *rig, c *client, tx *Tx) error {
 			s := c.subscribe(Spec{Destination: in})

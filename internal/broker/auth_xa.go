@@ -60,7 +60,7 @@ func (c *localConn) refuseBranch(x store.Xid) error {
 }
 
 // mayRollBack adds a check to mayEnd: a rollback destroys the prepared messages, so the user must have sent them, or
-// be permitted to remove them. Messages from release 0.3 or from a time without logins count as another user's.
+// be permitted to remove them. Messages without a recorded sender count as another user's.
 func (c *localConn) mayRollBack(b *branch) error {
 	tx, _ := c.r.branches.get(b)
 	if !c.authEnabled() || tx != nil && tx.c.Sender() == c.Sender() {
@@ -110,7 +110,7 @@ func (c *localConn) mayUseRecorded(x store.Xid) (recorded bool, err error) {
 	return record != "", nil
 }
 
-// mayForget checks that the user may see and forget a branch that an operator has ended. An earlier release has recorded only
+// mayForget checks that the user may see and forget a branch that an operator has ended. A stored branch can record only
 // its queues. A permission for one of them is then enough, because the others may be the targets of a composite destination.
 func (c *localConn) mayForget(x store.Xid) error {
 	if !c.authEnabled() {

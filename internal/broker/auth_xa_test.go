@@ -343,7 +343,7 @@ func TestRefusedJoinFailsTheBranch(t *testing.T) {
 	}
 }
 
-// A node of release 0.3 records no sender.
+// A stored branch can lack its sender.
 func TestWriterRollsBackOnlyItsOwnPreparedMessages(t *testing.T) {
 	for name, recorded := range map[string]bool{"own sender": true, "no sender": false} {
 		simulate(t, name, func(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -97,7 +96,7 @@ func (s *shownCounts) checkGrowth(op, user string, id, messages uint64) error {
 }
 
 func (r *master) binEntries() (all []Discard) {
-	limit, newer := r.configuredBinLimit(), int64(0)
+	limit, newer := r.binLimit(), int64(0)
 	entries := r.cfg.Store.InBin()
 	if len(entries) < maxBinEntries/10 { // frequent listings must not push old entries out of the bin
 		r.removalBins.closeAll()
@@ -455,23 +454,6 @@ func (r *master) restoreJobs(ctx context.Context, op string, from *store.QueueIn
 	return c, nil
 }
 
-// finishJobRestore schedules the removed jobs that release 0.3 has restored to the queue removedJobs. It reports
-// whether it has succeeded.
-func (r *master) finishJobRestore() bool {
-	for _, q := range r.cfg.Store.Queues() {
-		if q.Kind != store.KindQueue || q.Name != removedJobs || q.Depth == 0 {
-			continue
-		}
-		if _, err := r.restoreJobs(r.ctx, "restore from the bin", &q); err != nil {
-			if r.usage.shouldLog("restored jobs") {
-				r.logFailure(err, "Cannot schedule the messages that release 0.3 has restored yet")
-			}
-			return false
-		}
-	}
-	return true
-}
-
 // binnedJob is the inverse of binJob. The duplicate id keeps concurrent restores from doubling the job.
 func (r *master) binnedJob(bin store.QueueID, st *store.Stored) (job store.Schedule, err error) {
 	m, err := message.DecodeHeader(st.Header)
@@ -521,7 +503,6 @@ func (r *master) disksStayFull(since *time.Time) bool {
 // binExpiryLoop deletes bin entries that have expired or whose space is needed, until the node
 // stops being master.
 func (r *master) binExpiryLoop() {
-	jobsRestored := r.finishJobRestore()
 	var fullSince time.Time
 	t := time.NewTimer(binPeriod)
 	defer t.Stop()
@@ -530,7 +511,6 @@ func (r *master) binExpiryLoop() {
 		case <-r.ctx.Done():
 			return
 		case <-t.C:
-			jobsRestored = jobsRestored || r.finishJobRestore()
 			began := time.Now()
 			batch := r.binExpiry(r.cfg.Store.InBin(), r.disksStayFull(&fullSince))
 			r.retained.selectors.prune()
@@ -562,15 +542,8 @@ func (r *master) binExpiry(all []store.QueueInfo, disksFull bool) *store.Batch {
 	return batch
 }
 
-// binLimit returns the size limit of the bin in bytes, or 0 if the bin is disabled or unavailable.
+// binLimit returns the size limit of the bin in bytes, or 0 if the bin is disabled.
 func (r *master) binLimit() int64 {
-	if r.checkFeature(feature.Bin) != nil {
-		return 0
-	}
-	return r.configuredBinLimit()
-}
-
-func (r *master) configuredBinLimit() int64 {
 	switch n := r.cfg.Bin.Bytes; {
 	case r.cfg.Bin.Keep <= 0:
 		return 0
@@ -587,7 +560,7 @@ func (r *master) configuredBinLimit() int64 {
 // Messages can arrive after a request has checked the limit. The entries of the last binGrace may
 // therefore exceed the limit, by at most the size of the store.
 func (r *master) expiredBinEntries(all []store.QueueInfo, disksFull bool) (ids []store.QueueID) {
-	limit := r.configuredBinLimit()
+	limit := r.binLimit()
 	total, sum, early := int64(0), int64(0), uint64(0)
 	for i := range all {
 		total += int64(all[i].Bytes)

@@ -202,7 +202,7 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 			continue
 		}
 		failed := st.Count
-		if b.mayRepeat || st.Index < b.r.cfg.Store.ReignIndex() || st.Pos.Seq > b.from.Last {
+		if b.mayRepeat || st.Index < b.r.cfg.Store.TermIndex() || st.Pos.Seq > b.from.Last {
 			failed = max(failed, 1) // a consumer may have seen the message or a copy, or its count is still on its way
 		}
 		m, header := b.r.storedAsCopy(m, st.Header, b.to)

@@ -6,12 +6,10 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -35,18 +33,14 @@ func (r *rig) restoreAll(want Change) {
 	}
 }
 
-// A disabled or unavailable bin reports a limit of 0, so that operators can be warned before a
+// A disabled bin reports a limit of 0, so that operators can be warned before a
 // purge.
 func TestBinLimit(t *testing.T) {
-	older := func(c *Config) {
-		withBin(c)
-		c.Older = func() error { return errors.New("node3 runs an earlier version") }
-	}
 	for _, c := range []struct {
 		name  string
 		with  func(*Config)
 		keeps bool
-	}{{"on", withBin, true}, {"off", nil, false}, {"an earlier version", older, false}} {
+	}{{"on", withBin, true}, {"off", nil, false}} {
 		t.Run(c.name, func(t *testing.T) {
 			if n := newRig(t, c.with).b.Usage().BinLimit; n > 0 != c.keeps {
 				t.Errorf("the bin limit is %d bytes", n)
@@ -91,7 +85,6 @@ func TestPreparedAndPurged(t *testing.T) {
 				t.Fatal(out, err)
 			}
 		}
-		do(func(b *store.Batch) { b.Level(store.BatchVersion) })
 		do(func(b *store.Batch) { b.Remove(box.id, store.Pos{Seq: 2}); b.Prepare(x, 1) })
 		if err := r.b.Purge(t.Context(), "q"); err != nil {
 			t.Fatal(err)
@@ -115,9 +108,6 @@ func TestRemoveWithoutQuorum(t *testing.T) {
 	c := r.connect("")
 	for _, name := range []string{"a", "b"} {
 		c.sends(queueNamed(name), 1, 1)
-	}
-	if _, err := r.b.Remove(t.Context(), "b", Selection{ID: "ID:none"}); err != nil { // raises the format version
-		t.Fatal(err)
 	}
 	resume := r.log.pause()
 	asked, ended := make(chan struct{}), make(chan error, 2)
@@ -173,39 +163,34 @@ func TestManyRemovals(t *testing.T) {
 
 // Without the bin, a client destroys a backlog only if it explicitly ends its own subscription.
 func TestClientRequestsWithoutTheBin(t *testing.T) {
-	for name, change := range map[string]func(*Config){
-		"node down": func(c *Config) { c.Older = func() error { return errors.New("node3 is unreachable") } },
-		"too small": func(c *Config) { c.Bin.Bytes = 5 },
-	} {
-		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, func(c *Config) { withBin(c); change(c) })
-			r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "t"}))
-			c := r.connectAs(ConnInfo{ClientID: "c", Protocol: "mqtt+5"})
-			c.sends(queueNamed("q"), 1, 1)
-			c.sends(topicNamed("t"), 1, 1)
-			replacement := Spec{Destination: topicNamed("other"), DurableName: "s"}
-			wantKind(t, c.trySubscribe(replacement), KindResourceLimit)
-			old := c.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
-			c.expect("1")
-			r.must(wait(t, old.Close))
-			synctest.Wait()
-			r.must(wait(t, func(done func(error)) { c.c.RemoveDurable("c", "s", done) }))
-			r.must(c.trySubscribe(replacement))
-			own := queueNamed("Consumer.c:AT_LEAST_ONCE.VirtualTopic.t")
-			c.sends(own, 1, 1)
-			wantKind(t, wait(t, func(done func(error)) { r.connect("other").c.Delete(own, done) }), KindResourceLimit)
-			r.must(wait(t, func(done func(error)) { c.c.Delete(own, done) }))
-			err := wait(t, func(done func(error)) { c.c.Delete(queueNamed("q"), done) })
-			wantKind(t, err, KindResourceLimit)
-			if strings.Contains(err.Error(), "force") {
-				t.Errorf("a client cannot force a request, but got: %v", err)
-			}
-			if err := r.b.Delete(t.Context(), "q"); err == nil || !strings.Contains(err.Error(), "--force") {
-				t.Errorf("an operator can force a request, but got: %v", err)
-			}
-			r.wantBodies("q", "1")
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { withBin(c); c.Bin.Bytes = 5 })
+		r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "t"}))
+		c := r.connectAs(ConnInfo{ClientID: "c", Protocol: "mqtt+5"})
+		c.sends(queueNamed("q"), 1, 1)
+		c.sends(topicNamed("t"), 1, 1)
+		replacement := Spec{Destination: topicNamed("other"), DurableName: "s"}
+		wantKind(t, c.trySubscribe(replacement), KindResourceLimit)
+		old := c.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
+		c.expect("1")
+		r.must(wait(t, old.Close))
+		synctest.Wait()
+		r.must(wait(t, func(done func(error)) { c.c.RemoveDurable("c", "s", done) }))
+		r.must(c.trySubscribe(replacement))
+		own := queueNamed("Consumer.c:AT_LEAST_ONCE.VirtualTopic.t")
+		c.sends(own, 1, 1)
+		wantKind(t, wait(t, func(done func(error)) { r.connect("other").c.Delete(own, done) }), KindResourceLimit)
+		r.must(wait(t, func(done func(error)) { c.c.Delete(own, done) }))
+		err := wait(t, func(done func(error)) { c.c.Delete(queueNamed("q"), done) })
+		wantKind(t, err, KindResourceLimit)
+		if strings.Contains(err.Error(), "force") {
+			t.Errorf("a client cannot force a request, but got: %v", err)
+		}
+		if err := r.b.Delete(t.Context(), "q"); err == nil || !strings.Contains(err.Error(), "--force") {
+			t.Errorf("an operator can force a request, but got: %v", err)
+		}
+		r.wantBodies("q", "1")
+	})
 }
 
 func TestArrivalsDoNotPushAnEntryOutOfTheBin(t *testing.T) {
@@ -296,65 +281,6 @@ func TestLowerLimitAtAStartOverflowsTheDLQIntoTheBin(t *testing.T) {
 	})
 }
 
-func TestLowerLimitAtAStartWaitsForTheBin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var available atomic.Bool
-		r, q := newRig(t, withBin), queueNamed("q")
-		r.connect("").sends(q, 1, 5)
-		r.cfg.Older = func() error {
-			if available.Load() {
-				return nil
-			}
-			return errors.New("a node is down")
-		}
-		r.cfg.Policies = Policies{Default: &Entry{Policy: policyWith(func(p *Policy) {
-			p.QueueMessages, p.Overflow, p.DeadLetter.Kind = 2, OverflowDropOldest, DeadLetterDiscard
-		})}}
-		r.failover()
-		c := r.connect("")
-		c.sends(q, 6, 6) // displaces one message, as configured
-		time.Sleep(2 * holdTime)
-		r.wantBodies("q", "2", "3", "4", "5", "6")
-		available.Store(true)
-		c.sends(q, 7, 7)
-		time.Sleep(time.Second)
-		r.wantBodies("q", "6", "7")
-		r.cfg.Policies = Policies{}
-		r.failover()
-		r.restoreAll(Change{Done: 3})
-	})
-}
-
-func TestOnlyANewClusterActivatesTheBinEarly(t *testing.T) {
-	for _, name := range []string{"new", "upgraded", "mixed"} {
-		simulate(t, name, func(t *testing.T) {
-			var complete atomic.Bool
-			r := newRig(t, func(c *Config) {
-				withBin(c)
-				c.EarlyBin = func() bool { return name != "mixed" || complete.Load() }
-				c.Older = func() error {
-					if complete.Load() {
-						return nil
-					}
-					return errors.New("node3 is unreachable")
-				}
-			})
-			if name == "upgraded" {
-				r.failover()
-			}
-			r.connect("").sends(queueNamed("q"), 1, 1)
-			wantKind(t, r.b.Purge(t.Context(), "q"), KindResourceLimit)
-			synctest.Wait()
-			complete.Store(true)
-			time.Sleep(2 * binPeriod)
-			complete.Store(false)
-			if err := r.b.Purge(t.Context(), "q"); (err == nil) != (name == "new") {
-				t.Errorf("purge with a node down: %v", err)
-			}
-		})
-	}
-}
-
 // A prepared send would reach neither the bin nor the restored subscription.
 func TestDeleteSubscriptionWithAPreparedSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -427,27 +353,6 @@ func TestReplaceSubscriptionWithAPreparedSendAndNoBin(t *testing.T) {
 	})
 }
 
-func TestOlderNodeDoesNotEmptyTheBin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var older atomic.Bool
-		r := newRig(t, func(c *Config) {
-			c.Bin.Keep = 24 * time.Hour
-			c.CheckVersion = func(uint64, bool) error {
-				if older.Load() {
-					return errors.New("node3 runs an earlier version")
-				}
-				return nil
-			}
-		})
-		r.connect("").sends(queueNamed("q"), 1, 3)
-		r.must(r.b.Purge(t.Context(), "q"))
-		older.Store(true)
-		if time.Sleep(2 * binGrace); len(r.b.InBin()) != 1 {
-			t.Error("the bin is empty")
-		}
-	})
-}
-
 func TestBinReportsAnEarlyExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const keep = 24 * time.Hour
@@ -459,7 +364,6 @@ func TestBinReportsAnEarlyExpiry(t *testing.T) {
 			_, box, err := r.b.lookupQueue("purge", "q")
 			r.must(err)
 			x := exit{box: box, reason: ReasonPurged, toBin: true} // Purge would refuse to exceed the limit
-			r.must(r.b.current().activate(t.Context(), "purge", feature.Bin))
 			r.must(errorOf(r.b.current().proposeAndWait(t.Context(), "purge", x.batch(), func(out store.Outcome, _ error) { x.applied(&out) })))
 		}
 		all := r.b.InBin()

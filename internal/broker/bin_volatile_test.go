@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 )
 
 func TestReturnedNonPersistentMessagesFollowThePurge(t *testing.T) {
@@ -67,7 +66,6 @@ func TestNonPersistentMessageArrivesDuringARequest(t *testing.T) {
 				request = r.b.Delete
 			}
 			c.sends(q, 1, 1)
-			r.must(r.b.current().activate(t.Context(), name, feature.Bin))
 			resume, ended := r.log.pause(), make(chan error, 1)
 			go func() { ended <- request(t.Context(), "q") }()
 			synctest.Wait()
@@ -91,7 +89,6 @@ func TestPurgeLeavesLaterNonPersistentMessages(t *testing.T) {
 		c, q := r.connect(""), queueNamed("q")
 		c.sends(q, 1, 1)
 		c.sendVolatile(q, "2", "3")
-		r.must(r.b.current().activate(t.Context(), "purge", feature.Bin))
 		resume, ended := r.log.pause(), make(chan error, 1)
 		go func() { ended <- r.b.Purge(t.Context(), "q") }()
 		r.log.step() // creates the bin entry
@@ -235,7 +232,6 @@ func TestNonPersistentMessageArrivesDuringASlowRequest(t *testing.T) {
 			if canceled {
 				c.sends(q, 1, 1)
 			}
-			r.must(r.b.current().activate(t.Context(), name, feature.Bin))
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			resume, ended := r.log.pause(), make(chan error, 1)
@@ -269,7 +265,6 @@ func TestWithheldMessageDoesNotRecreateAConsumerQueue(t *testing.T) {
 			if name == "backlog" {
 				c.sends(topic, 1, 1)
 			}
-			r.must(r.b.current().activate(t.Context(), name, feature.Bin))
 			resume, ended := r.log.pause(), make(chan error, 1)
 			go func() { ended <- r.b.Delete(t.Context(), q.Name) }()
 			synctest.Wait()
@@ -413,7 +408,6 @@ func TestMoveIntoAQueueThatWithholdsMessages(t *testing.T) {
 		c, q := r.connect(""), queueNamed("q")
 		c.sendVolatile(queueNamed("from"), "moved")
 		c.sendVolatile(q, "1")
-		r.must(r.b.current().activate(t.Context(), "delete", feature.Bin))
 		resume, ended := r.log.pause(), make(chan error, 1)
 		go func() { ended <- r.b.Delete(t.Context(), "q") }()
 		r.log.step() // creates the bin entry
@@ -478,9 +472,6 @@ func TestRejectedMessageLeavesTheBinWithTheFlag(t *testing.T) {
 	simulate(t, "rejected", func(t *testing.T) {
 		r, q := newRig(t, withBin), queueNamed("q")
 		c := r.connect("c")
-		c.send(persistent(q, "0"), nil)
-		r.must(r.b.Purge(t.Context(), "q")) // activates the bin
-		r.must(r.b.Forget(t.Context(), r.b.InBin()[0].ID))
 		c.send(persistent(q, "1"), nil)
 		s := c.subscribe(Spec{Destination: q})
 		d, resume, purged := c.expect("1")[0], r.log.pause(), make(chan error, 1)

@@ -16,6 +16,23 @@
 // A Broker serves clients only while its node is master: call Start on promotion and Stop on
 // demotion. Stop discards all state in memory, including dispatch state, non-persistent messages
 // and temporary destinations, unless HandOver has passed them on. DESIGN.md describes the design.
+//
+// # Implementing a protocol
+//
+// A protocol connection implements [Outlet]. [Broker.Connect] authenticates it and returns a [Conn].
+//
+//   - If a request returns no error, it is accepted. done is called exactly once, in the order of
+//     the request queue. Respond to the client in done.
+//   - Every error has a [Kind]; see [KindOf]. The protocol maps kinds to its codes in one table.
+//     After [ErrUnknown] and [ErrNotMaster], close the socket without a response. The client then
+//     retries on the next master.
+//   - Outlet.Deliver receives the messages and must not block. Delivery.Sub.Value() returns
+//     Spec.Value, so the protocol needs no map of subscriptions. After writing a message, call
+//     Delivery.Written and set Delivery.Message to nil.
+//   - [Subscription.Settle] handles the acknowledgements of all protocols.
+//   - Call [Tx.Fail] if a request in a transaction was refused and the client gets no response to it.
+//   - Check [Broker.Leased] immediately before each write to the socket, for both messages and
+//     responses.
 package broker
 
 import (
@@ -44,14 +61,11 @@ type Config struct {
 	Store    Store
 	Spill    Spill            // disk storage for non-persistent backlogs; if nil, they stay in memory within Limits.Memory
 	Room     func() FreeSpace // returns the free disk space; if nil, only Limits apply
-	Older    func() error     // returns an error while a node may be unable to read the newest log format; may be nil
 	Leased   func() bool      // reports whether this node may deliver and confirm now; nil means always
 	Now      func() time.Time // wall time, for expiry; nil: time.Now
 	Logger   *slog.Logger
 	Shards   int         // number of event loops; default 4
 	Observe  func(Event) // receives every Event; must not block
-
-	EarlyBin func() bool // reports whether the first master of a store should activate the bin before its use; may be nil
 
 	// LoggedIn is called once for each login, with its final outcome. refused is nil for an
 	// accepted login. LoggedIn must not block, and may be nil.
@@ -82,15 +96,6 @@ type Config struct {
 	RecoveryID   string        // identifies the cluster's last restore, recovery or promotion; empty: there was none
 	Stamp        Stamp
 	Force        Persistence
-
-	// CheckVersion returns an error if a node may be unable to read a format version. logged is true once
-	// the log has recorded that version. If CheckVersion is nil, Older and OlderPayloads apply.
-	CheckVersion func(version uint64, logged bool) error
-
-	// OlderPayloads returns an error if a node may be unable to deliver compressed bodies and blob
-	// messages. raised is true once the log records that all nodes supported them. A nil function
-	// means that all nodes run this version.
-	OlderPayloads func(raised bool) error
 
 	// MasterID identifies one Start to the edges, and must be in its term record; see MarkTerm. With
 	// 0, ServeEdge refuses all edges. With Gated, the broker serves only after AwaitEdges.
@@ -157,9 +162,9 @@ func New(cfg Config) *Broker {
 	return &Broker{cfg: cfg}
 }
 
-// Start begins a term as master. It reads the list of queues from the store and starts the event
-// loops, which run until Stop is called or ctx ends. The leader's term record must have been
-// applied.
+// Start begins a term as master. It raises the format level if necessary, reads the list of queues from
+// the store, and starts the event loops, which run until Stop is called or ctx ends. The leader's term
+// record must have been applied.
 func (b *Broker) Start(ctx context.Context) error {
 	if b.cfg.Store == nil {
 		return errors.New("start broker: Config.Store is nil")
@@ -335,7 +340,6 @@ type Directory interface {
 type Reader interface {
 	Load(q store.QueueID, after store.Pos, n, maxBytes int) ([]store.Stored, error)
 	Body(q store.QueueID, st *store.Stored) ([]byte, error)
-	ReignIndex() wal.Index // see store.Store.TermIndex
 }
 
 // A JobReader reads scheduled messages in the order of their due times.
@@ -343,23 +347,43 @@ type JobReader interface {
 	Jobs(after store.JobPos, n, maxBytes int) ([]store.Job, error)
 	Job(id store.JobID) (store.Job, error)
 	JobBody(j *store.Job) ([]byte, error)
+	LastJob() store.JobID
 }
 
-// A Ledger reports the stored XA branches and the cluster's format version.
+// A Ledger reports the stored XA branches.
 type Ledger interface {
 	Branch(store.Xid) store.Branch
 	Branches() []store.Branch
 	Touches(store.Xid) []store.Touch
 	Uses(store.Xid) []store.Use
+	PreparedBody(*store.Touch) ([]byte, error)
+}
+
+// A KeyReader looks up the stored keys for duplicate detection.
+type KeyReader interface {
+	HasSequence(producer string, sequence uint64) (known, seen bool)
+	HasSentID(id string) bool
+	HasVariant(producer string, sequence uint64, id string) bool
+}
+
+// A LogState reports the last applied entry, the last two term records and the format level of the log.
+type LogState interface {
+	Applied() (index wal.Index, term uint64, membership []byte)
+	TermIndex() wal.Index
+	PreviousTermIndex() wal.Index
 	Level() uint64
 }
 
-// Store is the broker's interface to the durable state.
+// Store is the broker's interface to the durable state. store.Store documents the methods.
 type Store interface {
 	Writer
 	Directory
 	Reader
 	JobReader
 	Ledger
+	KeyReader
+	LogState
 	Usage() store.Usage
+	Damage() store.Damage
+	CountHoles() (int, error)
 }

@@ -510,12 +510,6 @@ func TestLimitsExplainThemselves(t *testing.T) {
 	if want := "send: Persistent store is Full, 1000% of 1. Stopping producer (test r) to prevent flooding queue://q: 10 bytes are used"; err.Error() != want {
 		t.Fatalf("got  %v\nwant %v", err, want)
 	}
-	if a.c.Ready(1, true) == nil {
-		t.Fatal("Ready allows a persistent message")
-	}
-	if a.c.Ready(1, false) != nil {
-		t.Fatal("Ready blocks a non-persistent message")
-	}
 	m := volatileMessage(queueNamed("q"), "x")
 	m.Body = make([]byte, 900)
 	tx, _ := a.c.Begin()
@@ -544,7 +538,7 @@ func TestAdmissionBlocksTheSenderAlone(t *testing.T) {
 			}
 		}
 	}()
-	r.until("the sender is blocked", func() bool { return r.b.Usage().InFlight != 0 || b.c.Ready(1000, true) != nil })
+	r.until("the sender is blocked", func() bool { return r.b.Usage().InFlight != 0 })
 	s.Ack(d, false, nil, func(err error) { res <- err }) // while the sender is blocked
 	resume()
 	for range 51 {

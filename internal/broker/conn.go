@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -33,7 +32,6 @@ type connImpl interface {
 	After(done func(error))
 	Close()
 	Leave()
-	ReleaseClientID()
 	SyncBranches() error
 	TakenOver() bool
 	ExpectReconnect()
@@ -44,10 +42,8 @@ type connImpl interface {
 	MayProduce(to message.Destination) error
 	AddProducer(id string, to message.Destination)
 	RemoveProducer(id string)
-	Ready(n int, persistent bool) <-chan struct{}
 	SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)) error
 	SendTo(to *Subscription, m *message.Message, failed uint32, tx *Tx, done func(error)) error
-	SendDeferred(ctx context.Context, m *message.Message) error
 	CountRefused(m *message.Message)
 
 	// Consumers.
@@ -63,7 +59,6 @@ type connImpl interface {
 	VirtualTopicDemand() (consumers []Spec)
 
 	// Destinations.
-	MayCreate(d message.Destination) error
 	Create(d message.Destination) error
 	CreateForProducer(to message.Destination) error
 	Delete(d message.Destination, done func(error))
@@ -155,11 +150,6 @@ func (c *connBase) OwnsSession(notes []string) bool {
 // Budget is Broker.Budget for the node that the client is connected to.
 func (c *connBase) Budget() *budget.Budget { return c.r.cfg.Limits.Budget }
 
-// HasOlderNodes reports whether a connected node runs a version that cannot convert a stored message on delivery.
-func (c *connBase) HasOlderNodes() bool {
-	return c.r.cfg.checkVersion(feature.Payloads, true) != nil
-}
-
 // fail ends the connection from the broker's side. Only the first call has an effect.
 func (c *connBase) fail(err error) {
 	if c.ended.Load() {
@@ -229,9 +219,6 @@ func (c *Conn) Close() { c.impl.Close() }
 // afterwards.
 func (c *Conn) Leave() { c.impl.Leave() }
 
-// ReleaseClientID lets another connection use the client id. The caller has closed its subscriptions.
-func (c *Conn) ReleaseClientID() { c.impl.ReleaseClientID() }
-
 // SyncBranches waits until the master knows the connection's work in XA branches, including failures and
 // withdrawals. Another connection may then prepare or commit them.
 func (c *Conn) SyncBranches() error { return c.impl.SyncBranches() }
@@ -268,14 +255,8 @@ func (c *Conn) AddProducer(id string, to message.Destination) { c.impl.AddProduc
 // RemoveProducer unregisters a producer.
 func (c *Conn) RemoveProducer(id string) { c.impl.RemoveProducer(id) }
 
-// Ready returns nil if a message of n bytes would be accepted at once. Otherwise it returns a
-// channel that is closed when the caller should try again. A protocol that calls Ready before Send
-// can keep reading a limited number of frames, and process the acknowledgements among them [S4].
-func (c *Conn) Ready(n int, persistent bool) <-chan struct{} { return c.impl.Ready(n, persistent) }
-
 // Send sends a message, which must not be modified afterwards. Send blocks while too many bytes are
-// in flight, and for up to Limits.SendTimeout while the disk is full. Ready reports in advance
-// whether it would block.
+// in flight, and for up to Limits.SendTimeout while the disk is full.
 //
 // If Send returns an error, the message was refused and done is not called. Otherwise done, which
 // may be nil, is called in request order. A nil error in done means that a majority has stored the
@@ -296,12 +277,6 @@ func (c *Conn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)
 // and timestamp correction do not apply. failed is the number of failed deliveries at that broker.
 func (c *Conn) SendTo(to *Subscription, m *message.Message, failed uint32, tx *Tx, done func(error)) error {
 	return c.impl.SendTo(to, m, failed, tx, done)
-}
-
-// SendDeferred sends a message with the current permissions of the connection's user, and returns
-// when the message is confirmed. The connection may be closed. The message must have an ID.
-func (c *Conn) SendDeferred(ctx context.Context, m *message.Message) error {
-	return c.impl.SendDeferred(ctx, m)
 }
 
 // CountRefused records a message that the protocol confirms although the broker has not accepted
@@ -357,10 +332,6 @@ func (c *Conn) TopicDemand() (durables []store.Subscription, consumers []Spec) {
 // VirtualTopicDemand returns the consumers that TopicDemand omits: those that advisories announce
 // for virtual topics and composite topics. Each Spec has only an ID, a Destination and a Via.
 func (c *Conn) VirtualTopicDemand() (consumers []Spec) { return c.impl.VirtualTopicDemand() }
-
-// MayCreate returns the permission error that creating d would get. It is for clients that create a
-// destination before they use it.
-func (c *Conn) MayCreate(d message.Destination) error { return c.impl.MayCreate(d) }
 
 // Create creates the queues and topics that a client names, unless they exist. A name with wildcards
 // creates nothing. Create may block until the log has a new queue.
@@ -514,7 +485,7 @@ func (c *Conn) Notes(owner string) ([]string, error) { return c.impl.Notes(owner
 
 // ChangeSession changes the stored session of the connection's client id in one log entry. It fails if the
 // connection has lost the client id. If refused is not nil, it has an error or nil for each target, and
-// nothing has changed. A master of release 0.3 answers with [errors.ErrUnsupported].
+// nothing has changed.
 func (c *Conn) ChangeSession(change session.Change, done func(refused []error, err error)) {
 	c.impl.ChangeSession(change, done)
 }

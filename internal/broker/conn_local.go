@@ -147,7 +147,7 @@ func (c *localConn) Leave() {
 	}
 	c.left.Store(true)
 	c.endSubscriptions()
-	c.ReleaseClientID() // last, so that the next connection with this client id finds the durable subscriptions inactive
+	c.releaseClientID() // last, so that the next connection with this client id finds the durable subscriptions inactive
 }
 
 // interrupted reports whether the broker, and not the client, is ending the connection. The end of each of its consumers
@@ -170,7 +170,7 @@ func (c *localConn) endSubscriptions() {
 	}
 }
 
-func (c *localConn) ReleaseClientID() {
+func (c *localConn) releaseClientID() {
 	r := c.r
 	r.conns.Lock()
 	defer r.conns.Unlock()

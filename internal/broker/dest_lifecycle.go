@@ -14,7 +14,7 @@ import (
 
 func (c *localConn) Create(d message.Destination) error {
 	const op = "create"
-	if err := c.MayCreate(d); err != nil {
+	if err := c.mayCreateAll(c.r.dotted(d)); err != nil {
 		return err
 	}
 	if c.migrates() {

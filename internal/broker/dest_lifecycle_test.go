@@ -545,7 +545,7 @@ func TestFailedCollectionKeepsAConsumerQueue(t *testing.T) {
 		}))
 		o, q, topic := r.connect(""), queueNamed("Consumer.A.VirtualTopic.X"), topicNamed("VirtualTopic.X")
 		r.must(o.c.Create(q))
-		o.send(persistent(queueNamed("other"), "activates XA"), o.begin(branchName))
+		o.send(persistent(queueNamed("other"), "committed"), o.begin(branchName))
 		r.must(errorOf(o.prepare(branchName)))
 		o.mustCommit()
 		x := store.Xid{Format: 1, Global: "second"}

@@ -20,7 +20,7 @@ func (c *localConn) countTemps() int {
 	return len(c.mu.temps)
 }
 
-// A tempRequest asks for a temporary destination. Earlier releases relay a message.Destination in its place.
+// A tempRequest asks for a temporary destination.
 type tempRequest struct {
 	Kind message.Kind
 	Name string
@@ -460,11 +460,7 @@ func (r *master) reserveTemp(dest message.Destination) {
 // inTempGrace reports whether clients may still create the temporary destinations of an earlier
 // master again. The first master of a cluster has no such period.
 func (r *master) inTempGrace() bool {
-	if r.edgeGate.openFor(time.Now()) >= r.cfg.TempGrace {
-		return false
-	}
-	terms, ok := r.cfg.Store.(termHistory)
-	return !ok || terms.PreviousReignIndex() != 0
+	return r.edgeGate.openFor(time.Now()) < r.cfg.TempGrace && r.cfg.Store.PreviousTermIndex() != 0
 }
 
 // noteDeletedLocked records that this master has deleted a temporary destination, so that

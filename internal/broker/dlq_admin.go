@@ -290,7 +290,7 @@ func (r *master) canRetry(m *message.Message) bool {
 }
 
 // isTarget reports whether d holds messages itself, unlike a list or a queue that only forwards.
-// Those are the origin of a scheduled message that an earlier release could not route.
+// A stored dead letter can name those as its origin, if it was a scheduled message that could not be routed.
 func (r *master) isTarget(d message.Destination) bool {
 	rt, err := r.plannedRoute(d)
 	diverted := slices.ContainsFunc(r.rules().Virtual.Composites, func(c Composite) bool { // not only a part of a wildcard

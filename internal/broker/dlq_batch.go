@@ -7,7 +7,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -178,7 +177,7 @@ func (g *dlqMoves) addRouted(s *shard, b dlqMove) {
 			s.keepInMailbox(&b, "the header is too long for the store")
 			return
 		}
-		if err := s.r.checkStored("move", new(b.send())); err != nil {
+		if err := s.r.checkCopies("move", new(b.send()).copyBytes()); err != nil {
 			s.keepInMailbox(&b, err.Error())
 			return
 		}
@@ -260,10 +259,8 @@ func (s *shard) moveToBin(b dlqMove) {
 	r.wg.Go(func() {
 		var err error
 		if r.cfg.Bin.Keep > 0 {
-			if err = r.activate(r.ctx, createDLQOp, feature.Bin); err == nil { // fails while a node may run a version without the bin
-				b.bin, err = r.removalBins.find(r.ctx, r, b.box)
-				r.removalBins.release(b.bin) // a stored message stays in its mailbox if the entry is gone
-			}
+			b.bin, err = r.removalBins.find(r.ctx, r, b.box)
+			r.removalBins.release(b.bin) // a stored message stays in its mailbox if the entry is gone
 		}
 		s.inbox.post(event{kind: evFunc, box: b.box, call: func() {
 			all := s.moves.binning[b.box]

@@ -1,11 +1,9 @@
 package broker
 
 import (
-	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/internal/message"
@@ -235,34 +233,6 @@ func TestRefusedDeadLetterIsReportedOnce(t *testing.T) {
 			want(1)
 		})
 	}
-}
-
-func TestDeadLetterThatWaitsForTheBinIsPublishedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var available atomic.Bool
-		r, q := newRig(t, func(c *Config) {
-			withPolicy(func(p *Policy) {
-				deadLetterTopics(p)
-				p.Recovery = RecoverCount
-			})(c)
-			c.Older = func() error {
-				if available.Load() {
-					return nil
-				}
-				return errors.New("a node is down")
-			}
-		}), queueNamed("q")
-		c, m := r.connect(""), persistent(q, "expired")
-		m.Expiration = 2
-		c.send(m, nil)
-		advance(3 * holdTime)
-		available.Store(true)
-		advance(3 * holdTime)
-		r.wantInBin(1)
-		c.subscribe(Spec{Destination: topicNamed("ActiveMQ.DLQ.Queue.q"), Retroactive: true})
-		c.expect("expired")
-		c.nothing(r)
-	})
 }
 
 // The spill returns expired messages with their bodies, so they must leave it no faster than they are logged.

@@ -39,8 +39,6 @@ type Edge struct {
 	stream     net.Conn                // the current relay stream, or nil
 	out        *relaywire.StreamWriter // nil while requests are held
 	storesAll  bool                    // the master may store non-persistent messages, or has not answered a ping yet
-	sessions   bool                    // see relaywire.Hello.Sessions
-	exposes    bool                    // see relaywire.Hello.Exposes; it describes lastMaster
 	conns      map[uint64]*edgeConn
 	requests   map[uint64]*edgeRequest // those without an answer
 	taken      ackSet                  // reused by edgeSub.take
@@ -52,7 +50,7 @@ type Edge struct {
 }
 
 // NewEdge returns the edge of the named node. It uses the fields Name, Access, LoggedIn, Limits,
-// CheckVersion, NoScheduler, Statistics, Virtual, Logger and Now of cfg.
+// NoScheduler, Statistics, Virtual, Logger and Now of cfg.
 func NewEdge(cfg Config, node string) *Edge {
 	e := &Edge{node: node, born: time.Now(), session: newSession(), conns: map[uint64]*edgeConn{}, requests: map[uint64]*edgeRequest{}}
 	cfg.Leased = func() bool { return time.Since(e.born) < time.Duration(e.leaseEnd.Load()) }
@@ -98,7 +96,7 @@ func (e *Edge) Attach(ctx context.Context, stream net.Conn, attached func()) err
 		_ = out.Run(stream, nil) // the reader reports the failure of the stream
 		cancel()
 	})
-	e.resume(hello, stream, out)
+	e.resume(hello.MasterID, stream, out)
 	defer e.detach(stream)
 	work.Go(func() { e.keepAlive(ctx, out) })
 	for {
@@ -383,7 +381,6 @@ func (e *Edge) register(q *edgeRequest) {
 		}
 	} else if e.out != nil {
 		q.sent = true
-		q.writeNote()
 		q.AddTo(e.out)
 	}
 }

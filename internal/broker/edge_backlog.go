@@ -70,7 +70,7 @@ func (e *Edge) countLostSend(q *edgeRequest, err error) {
 }
 
 // Discarded returns the number of messages in temporary queues and non-durable subscriptions that planned disconnects
-// have discarded since ResetDiscarded. A master of release 0.3 reports none. The number includes the sends that
+// have discarded since ResetDiscarded. The number includes the sends that
 // were lost with their connection, if their client expected no reply.
 func (e *Edge) Discarded() int64 { return max(e.discarded.Load(), 0) }
 
@@ -78,7 +78,7 @@ func (e *Edge) Discarded() int64 { return max(e.discarded.Load(), 0) }
 func (e *Edge) ResetDiscarded() { e.discarded.Store(0) }
 
 // Backlog returns the number of undelivered messages that a planned disconnect of all clients would discard. It first
-// gives the consumers the time wait to take them. It fails with a master of release 0.3.
+// gives the consumers the time wait to take them.
 func (e *Edge) Backlog(ctx context.Context, wait time.Duration) (int64, error) {
 	e.mu.Lock()
 	carrier := e.newConn(ConnInfo{}, nil, discardOutlet{})

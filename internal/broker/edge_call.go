@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"iter"
 	"math"
 
@@ -46,16 +45,6 @@ func (c *edgeLine) Durables() []store.Subscription { return callDurables.query(c
 func (c *edgeLine) OwnDurables() []store.Subscription { return callOwnDurables.query(c, none{}) }
 
 func (c *edgeLine) RemoveDurable(client, name string, done func(error)) {
-	e := c.ec.e
-	e.mu.Lock()
-	earlier := !e.sessions
-	e.mu.Unlock()
-	if earlier && c.info.Via != "" { // a bridge relies on checkDrained, which a master of 0.3 lacks
-		q := callRemoveDurable.request(c, [2]string{client, name})
-		q.done = done
-		e.finish(q, &answer{flags: relaywire.AnswerRefused, err: errorf(KindInUse, "unsubscribe", "the subscription of a bridge stays until the master runs this version")})
-		return
-	}
 	callRemoveDurable.run(c, [2]string{client, name}, done)
 }
 
@@ -72,8 +61,6 @@ func (c *edgeLine) TopicDemand() (durables []store.Subscription, consumers []Spe
 func (c *edgeLine) VirtualTopicDemand() (consumers []Spec) {
 	return callVirtualTopicDemand.query(c, none{})
 }
-
-func (c *edgeLine) MayCreate(d message.Destination) error { return callMayCreate.check(c, d) }
 
 func (c *edgeLine) Create(d message.Destination) error { return callCreate.check(c, d) }
 
@@ -120,24 +107,6 @@ func (c *edgeLine) Forget(owner string, names []string, done func(error)) {
 }
 
 func (c *edgeLine) DelayedWill() (message.Destination, error) { return callDelayedWill.ask(c, none{}) }
-
-// SendDeferred uses a connection number of its own, because c may be closed.
-func (c *edgeLine) SendDeferred(ctx context.Context, m *message.Message) error {
-	e, outcome := c.ec.e, make(chan error, 1)
-	e.mu.Lock()
-	login := c.ec.login
-	carrier := e.newConn(ConnInfo{}, nil, discardOutlet{})
-	q := callSendDeferred.request(carrier, deferredSend{login, relaywire.NewMessage(m)})
-	q.done = func(err error) { outcome <- err }
-	q.update = func(*answer) { delete(e.conns, carrier.ec.number) }
-	e.submit(q)
-	select {
-	case err := <-outcome:
-		return err
-	case <-ctx.Done():
-		return &Error{Kind: KindUnknown, Op: "send", Err: ctx.Err()}
-	}
-}
 
 // retainedPageNames is the highest number of topics whose retained messages one call requests.
 const retainedPageNames = 256

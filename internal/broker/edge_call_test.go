@@ -36,7 +36,7 @@ func (s *subject) receivers() []any { return []any{s.client.Conn, s.delivery.Sub
 func (s *subject) argument(typ reflect.Type) reflect.Value {
 	for _, v := range append(s.receivers(),
 		q, stored(q, "argument"), broker.Spec{Destination: q}, &broker.Spec{Destination: q}, message.TempQueue, store.Xid{Format: 1, Global: "g"}, "name", []string{"name"}, 1, uint64(1),
-		func() {}, func() int { return 1 }, s.results.done, func(_ []error, err error) { s.results <- err }, func(_ bool, err error) { s.results <- err }, context.Background(), broker.ErrClosed,
+		func() {}, func() int { return 1 }, s.results.done, func(_ []error, err error) { s.results <- err }, func(_ bool, err error) { s.results <- err }, context.Background(), &broker.Error{Kind: broker.KindNotFound},
 	) {
 		if value := reflect.ValueOf(v); value.Type().AssignableTo(typ) {
 			if typ.Kind() == reflect.Func && typ.NumIn() > 0 {

@@ -273,12 +273,6 @@ func (c *edgeLine) ExpectReconnect() {
 	callExpectReconnect.report(c.ec, 0, none{})
 }
 
-func (c *edgeLine) ReleaseClientID() {
-	q := callReleaseClientID.request(c, none{})
-	q.update = func(*answer) { c.ec.released = true }
-	q.roundTrip() // after an error, the connection ends and releases the client id
-}
-
 // The master holds the will of a relayed connection. The edge keeps a copy for the next master.
 
 // fromWireWill returns nil if w is nil.

@@ -214,33 +214,6 @@ func TestPreparedSendsReachVolatileTargetsAtALaterMaster(t *testing.T) {
 	}
 }
 
-func TestPreparedSendBesideAnEarlierVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		k := newCluster(t, broker.Config{CheckVersion: func(version uint64, _ bool) error {
-			if version > 6 {
-				return errors.New("node3 runs 0.3")
-			}
-			return nil
-		}})
-		sender, owner, subscriber, spared := k.connect(k.b, ""), k.connect(k.a, ""), k.connect(k.a, ""), k.connect(k.a, "")
-		temp, err := owner.TempDestination(message.TempQueue, "")
-		check(t, err)
-		subscriber.subscribe(broker.Spec{Destination: topic("t")})
-		spared.subscribe(broker.Spec{Destination: topic("other")})
-		sender.send(nil, stored(topic("other"), "1"))
-		sender.send(sender.branch(), stored(temp, "2"), stored(topic("t"), "3"), volatile(topic("other"), "4"))
-		check(t, finish(t, sender.prepare))
-		if _, complete := k.Broker.HandoverSize(); complete {
-			t.Error("the broker does not predict the loss")
-		}
-		k.Transfer()
-		owner.closedBecause("were lost")
-		subscriber.closedBecause("were lost")
-		synctest.Wait()
-		spared.alive()
-	})
-}
-
 // The consumer makes progress, but a message is waiting for it at every check.
 func TestMessagesInFlightAreNoBacklog(t *testing.T) {
 	for _, kind := range []string{"topic", "temporary queue"} {
@@ -339,7 +312,7 @@ func TestTransferReportsWhatItCannotPassOn(t *testing.T) {
 		check(t, err)
 		slow.consume("in")
 		slow.expect("held")
-		k.Broker.BeginHandover(t.Context())
+		k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{})
 		slow.ExpectReconnect()
 		slow.Conn.Close()
 		report, err := k.Broker.HandOver(t.Context())
@@ -497,7 +470,7 @@ func TestUnreadableHandoverCountsAsAFailover(t *testing.T) {
 		c, subscriber := k.connect(k.a, ""), k.connect(k.a, "")
 		subscriber.subscribe(broker.Spec{Destination: topic("t"), Pull: true})
 		c.send(nil, stored(topic("t"), "reported"), volatile(q, "lost"), stored(q, "kept"))
-		k.Broker.BeginHandover(t.Context())
+		k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{})
 		check(t, errorOf(k.Broker.HandOver(t.Context())))
 		var damage store.Batch
 		for _, q := range k.Store.Queues() {

@@ -160,16 +160,17 @@ func (e *Edge) KnownGroups() (n int) {
 // GroupBytes returns the memory that the master counts for message groups.
 func (b *Broker) GroupBytes() int64 { return b.current().registry.resources.groupBytes.Load() }
 
-// AssumeEarlierMaster makes the edge treat its current master as one of release 0.3.
-func (e *Edge) AssumeEarlierMaster() {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.sessions = false
-}
-
 // LimitBatches lowers maxBatchOps. The test must not run in parallel.
 func LimitBatches(ops int) (restore func()) {
 	before := maxBatchOps
 	maxBatchOps = ops
 	return func() { maxBatchOps = before }
+}
+
+// FitsWindow reports whether an edge would pass on a send of n bytes at once.
+func FitsWindow(c *Conn, n int) bool {
+	line := c.impl.(*edgeLine)
+	line.ec.e.mu.Lock()
+	defer line.ec.e.mu.Unlock()
+	return line.windowFull(n+sendOverhead) == nil
 }

@@ -34,10 +34,10 @@ func (e *Edge) InTransfer() bool {
 
 // resume sends the state of the edge to a new master, followed by the open transactions and the
 // unanswered requests. The node's log has that master's term record.
-func (e *Edge) resume(hello relaywire.Hello, stream net.Conn, out *relaywire.StreamWriter) {
+func (e *Edge) resume(masterID uint64, stream net.Conn, out *relaywire.StreamWriter) {
 	e.mu.Lock()
 	var finish []func()
-	if reason := e.whyNotResumable(hello.MasterID); reason != "" {
+	if reason := e.whyNotResumable(masterID); reason != "" {
 		e.reset()
 		finish = append(finish, e.removeConns(e.salvage(reason), reason))
 	}
@@ -50,17 +50,11 @@ func (e *Edge) resume(hello relaywire.Hello, stream net.Conn, out *relaywire.Str
 		byConn[q.ec] = append(byConn[q.ec], q)
 	}
 	conns := slices.DeleteFunc(slices.Collect(maps.Values(e.conns)), func(ec *edgeConn) bool { return !ec.established || ec.salvage != nil })
-	out.Add(relaywire.FrameJoin, nil, relaywire.Encode(relaywire.Join{Session: e.session, Conns: len(conns), SharesBodies: true}))
+	out.Add(relaywire.FrameJoin, nil, relaywire.Join{Session: e.session, Conns: len(conns)}.Encode())
 	for _, ec := range conns {
-		ec.exposed = ec.exposed || !e.exposes
 		out.Add(relaywire.FrameResume, nil, relaywire.Encode(ec.save(byConn[ec])))
-		if !hello.Assigns { // the copies would become outdated
-			for _, es := range ec.subs {
-				es.assignments = nil
-			}
-		}
 	}
-	e.stream, e.lastMaster, e.exposes, e.sessions = stream, hello.MasterID, hello.Exposes, hello.Sessions
+	e.stream, e.lastMaster = stream, masterID
 	e.out = out // no other frame may precede the saved connections
 	e.ping(out)
 	for _, ec := range conns {
@@ -169,7 +163,7 @@ func (q *edgeRequest) resolve(laterLogged, mayHaveLeft bool) (known bool) {
 }
 
 func (q *edgeRequest) releasesClientID() bool {
-	return q.Calls(callClose.name, callLeave.name, callReleaseClientID.name)
+	return q.Calls(callClose.name, callLeave.name)
 }
 
 // whyNotResumable returns the reason why the next master must execute no request of the connection,
@@ -203,7 +197,6 @@ func (q *edgeRequest) repeat(out *relaywire.StreamWriter) {
 		if q.Kind == relaywire.RequestSend || q.Kind == relaywire.RequestCommit && q.inTx.sendsAgain() {
 			q.Flags |= relaywire.FlagTracked // the new master may force persistence
 		}
-		q.writeNote()
 		q.AddTo(out)
 		return
 	}

@@ -136,12 +136,6 @@ func (c *edgeLine) windowFull(n int) <-chan struct{} {
 	return c.space
 }
 
-func (c *edgeLine) Ready(n int, _ bool) <-chan struct{} {
-	c.ec.e.mu.Lock()
-	defer c.ec.e.mu.Unlock()
-	return c.windowFull(n + sendOverhead)
-}
-
 // isRequest reports whether a message is a request to the broker itself. Its confirmation promises
 // its effect, even if the message is non-persistent.
 func (r *master) isRequest(m *message.Message) bool {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -141,7 +140,7 @@ func TestHandoverHoldsRelayedSends(t *testing.T) {
 		for range 3 {
 			c.subscribe(broker.Spec{Destination: m.Destination, Pull: true})
 		}
-		k.Broker.BeginHandover(t.Context())
+		k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{})
 		c.send(nil, volatile(m.Destination, "fits"))
 		sent := c.post(m, nil)
 		if synctest.Wait(); k.Broker.VolatileMessages() != 3 {
@@ -237,7 +236,7 @@ func TestBacklogOfADismissedConnectionPreventsATransfer(t *testing.T) {
 			if _, after := k.Broker.HandoverSize(); !before || after {
 				t.Errorf("the handover is complete: %v before, %v afterwards", before, after)
 			}
-			k.Broker.BeginHandover(t.Context())
+			k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{})
 			report, err := k.Broker.HandOver(t.Context())
 			if certain := name != "prepared acknowledgement"; err != nil || certain && (report.Discarded != 1 || report.Excess != 1) {
 				t.Errorf("a forced transfer reports %+v, %v", report, err)
@@ -300,7 +299,7 @@ func TestBlockedProducerHasAWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, c := withFullQueue(t)
 		n := 0
-		for ; c.Ready(largeBody+1000, true) == nil && n < 100; n++ {
+		for ; broker.FitsWindow(c.Conn, largeBody+1000) && n < 100; n++ {
 			c.post(large(n), nil)
 		}
 		if _, bytes := k.a.Unanswered(); bytes > broker.LineWindow || n < 2 {
@@ -314,7 +313,7 @@ func TestBlockedProducerHasAWindow(t *testing.T) {
 		for i := range n {
 			consumer.ack(nil, consumer.expect(numbered(i))...)
 		}
-		until(t, "the window is open", func() bool { return c.Ready(largeBody, true) == nil })
+		until(t, "the window is open", func() bool { return broker.FitsWindow(c.Conn, largeBody) })
 	})
 }
 
@@ -397,20 +396,6 @@ func TestEmptyPullOnAnEdge(t *testing.T) {
 	})
 }
 
-// A deferred send has no connection at the master, but the handover must end its wait too.
-func TestBlockedDeferredSendAtATransfer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		k, c := withFullQueue(t)
-		c.send(nil, volatile(queue("other"), "confirmed"))
-		go func() { _ = c.SendDeferred(t.Context(), stored(q, "deferred")) }()
-		synctest.Wait()
-		began := time.Now()
-		if k.Transfer(); k.pending("other") != 1 || time.Since(began) > time.Second {
-			t.Errorf("%d messages are left after %v", k.pending("other"), time.Since(began))
-		}
-	})
-}
-
 // The prepare first waits for the log to create a queue again. It blocks on the full queue only during the handover.
 func TestPrepareBlocksDuringATransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -439,7 +424,7 @@ func TestHandoverHoldsSendsToAnUnreadTemporaryQueue(t *testing.T) {
 		c, sent := k.connect(k.a, ""), make(chan error, 1)
 		temp, err := k.connect(k.b, "").TempDestination(message.TempQueue, "")
 		check(t, err)
-		k.Broker.BeginHandover(t.Context())
+		k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{})
 		go func() {
 			var err error
 			for i := range n {
@@ -466,7 +451,7 @@ func TestSendDuringASlowHandover(t *testing.T) {
 		busy, c := k.connect(k.a, ""), k.connect(k.a, "")
 		busy.send(nil, stored(queue("busy"), "first"))
 		c.send(nil, volatile(q, "before"))
-		k.Broker.BeginLosslessHandover(t.Context(), math.MaxInt64)
+		k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{Lossless: true})
 		k.Hold(true, false)
 		for i := range inFlight {
 			busy.post(stored(queue("busy"), numbered(i)), nil)
@@ -521,7 +506,7 @@ func TestNextMasterMayForcePersistence(t *testing.T) {
 			var sent outcome
 			tx := c.begin()
 			c.send(tx, volatile(q, "forced"))
-			k.Broker.BeginHandover(t.Context())
+			k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{})
 			_, err := k.Broker.HandOver(t.Context())
 			if check(t, err); when == "during the transfer" {
 				sent = c.post(volatile(q, "forced"), nil)
@@ -674,21 +659,6 @@ func TestMigrationLeavesNoBlockedSend(t *testing.T) {
 	})
 }
 
-// A master of 0.3 would delete the subscription with its prepared sends.
-func TestBridgeDeletesNothingAtAnEarlierMaster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		k := newCluster(t, broker.Config{})
-		for via, want := range map[string]broker.Kind{"": broker.KindNotFound, "other": broker.KindInUse} {
-			c, err := dial(t, k.a.Broker(), broker.ConnInfo{Via: via})
-			check(t, err)
-			k.a.AssumeEarlierMaster()
-			done := make(chan error, 1)
-			c.RemoveDurable("client", "name", func(err error) { done <- err })
-			wantKind(t, await(t, done), want)
-		}
-	})
-}
-
 func TestTransferWaitsForAConnectionWithABacklog(t *testing.T) {
 	withBacklog := func(t *testing.T) (*cluster, *client) {
 		k := newCluster(t, broker.Config{})
@@ -702,7 +672,7 @@ func TestTransferWaitsForAConnectionWithABacklog(t *testing.T) {
 		c.subscribe(broker.Spec{Destination: topic("in.flight")})
 		k.a.LoseAnswers()
 		k.connect(k.b, "").send(nil, stored(topic("in.flight"), "n"))
-		k.Broker.BeginHandover(t.Context())
+		k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{})
 		began := time.Now()
 		if report, err := k.Broker.HandOver(t.Context()); err != nil || report.Excess != 2 || time.Since(began) < 2*time.Second {
 			t.Errorf("after %v: %+v, %v", time.Since(began), report, err)
@@ -712,7 +682,7 @@ func TestTransferWaitsForAConnectionWithABacklog(t *testing.T) {
 		k, c := withBacklog(t)
 		browser := c.subscribe(broker.Spec{Destination: queue("q"), Browser: true, Pull: true})
 		defer time.AfterFunc(100*time.Millisecond, func() { browser.Close(nil) }).Stop()
-		k.Broker.BeginHandover(t.Context())
+		k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{})
 		if report, err := k.Broker.HandOver(t.Context()); err != nil || report.Messages != 1 || report.Discarded != 0 {
 			t.Errorf("%+v, %v", report, err)
 		}

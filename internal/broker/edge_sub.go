@@ -420,13 +420,6 @@ func (es *edgeSub) settle(op string, first, last uint64, how Outcome, tx *Tx, d 
 	<-started
 }
 
-// writeNote sends the Outcome.Note of a settlement as a call, if the master would ignore it. Edge.mu is held.
-func (q *edgeRequest) writeNote() {
-	if q.Kind == relaywire.RequestSettle && len(q.Value) > 0 && !q.ec.e.sessions {
-		callNote.report(q.ec, 0, [2]string{q.from.info.ClientID, string(q.Value)})
-	}
-}
-
 // take returns the deliveries that a settlement covers, and changes their state. Edge.mu is held.
 func (es *edgeSub) take(op string, first, last uint64, how Outcome, tx *Tx, d *Delivery) ([]*Delivery, error) {
 	s := es.sub

@@ -80,8 +80,6 @@ var (
 	ErrUnknown = &Error{Kind: KindUnknown}
 	// ErrNotMaster means that the request did not enter the log and never will.
 	ErrNotMaster = &Error{Kind: KindNotMaster}
-	// ErrClosed means that the connection, subscription or transaction has ended.
-	ErrClosed = &Error{Kind: KindNotFound}
 )
 
 // KindOf returns the kind of err, or KindInternal if err is not an Error.

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"bytes"
-	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -13,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,23 +23,24 @@ import (
 func TestOneExit(t *testing.T) {
 	removing := []string{"Remove", "Move", "Shift", "PurgeQueue", "DeleteQueue", "DeleteIdle", "Bin"}
 	allowed := map[string]string{
-		"bin.go find Bin":                            "creates an empty bin entry",
-		"bin.go findForJobs Bin":                     "creates an empty bin entry",
-		"handover_state.go importState DeleteQueue":  "deletes the record of a handover",
-		"bin.go findForJobs DeleteIdle":              "deletes the empty queue that names a bin entry",
-		"bin.go restoreJobs Remove":                  "restores a job from the bin",
-		"bin_restore.go step Shift":                  "restores a message from the bin",
-		"bin_restore.go RestoreFromBin DeleteIdle":   "deletes an empty bin entry",
-		"bin.go Forget DeleteQueue":                  "an operator deletes a bin entry",
-		"bin.go binExpiry DeleteQueue":               "a bin entry exceeds binTime or binLimit",
-		"bin.go binExpiry DeleteIdle":                "deletes an empty bin entry",
-		"topic_retained.go remove Remove":            "removes a replaced retained message or session state",
-		"sub_backfill.go flush DeleteQueue":          "deletes the empty marker of a backfill",
-		"sub_backfill.go unmark DeleteQueue":         "deletes the empty marker of a backfill",
-		"sub_backfill.go dropUnfinished DeleteQueue": "deletes the copies for a subscription that was never confirmed",
-		"session.go logForget Remove":                "removes session state",
-		"queue_state.go fill Remove":                 "removes a redelivery delay or a cached selector",
-		"send_skipped.go log Remove":                 "removes a record that only carried duplicate keys",
+		"bin.go find Bin":                              "creates an empty bin entry",
+		"bin.go findForJobs Bin":                       "creates an empty bin entry",
+		"handover_state.go importState DeleteQueue":    "deletes the record of a handover",
+		"bin.go findForJobs DeleteIdle":                "deletes the empty queue that names a bin entry",
+		"bin.go restoreJobs Remove":                    "restores a job from the bin",
+		"bin_restore.go step Shift":                    "restores a message from the bin",
+		"bin_restore.go RestoreFromBin DeleteIdle":     "deletes an empty bin entry",
+		"bin.go Forget DeleteQueue":                    "an operator deletes a bin entry",
+		"bin.go binExpiry DeleteQueue":                 "a bin entry exceeds binTime or binLimit",
+		"bin.go binExpiry DeleteIdle":                  "deletes an empty bin entry",
+		"topic_retained.go remove Remove":              "removes a replaced retained message or session state",
+		"sub_backfill.go flush DeleteQueue":            "deletes the empty marker of a backfill",
+		"sub_backfill.go unmark DeleteQueue":           "deletes the empty marker of a backfill",
+		"sub_backfill.go dropUnfinished DeleteQueue":   "deletes the copies for a subscription that was never confirmed",
+		"format_level.go raiseFormatLevel DeleteQueue": "deletes an outdated handover record or the empty marker of a backfill",
+		"session.go logForget Remove":                  "removes session state",
+		"queue_state.go fill Remove":                   "removes a redelivery delay or a cached selector",
+		"send_skipped.go log Remove":                   "removes a record that only carried duplicate keys",
 	}
 	files, err := filepath.Glob("*.go")
 	if err != nil {
@@ -252,8 +251,8 @@ func TestQueueThatAClientDeletesGoesToTheBin(t *testing.T) {
 	a := r.connect("")
 	r.must(r.b.Create(t.Context(), queueNamed("empty")))
 	r.must(wait(t, func(done func(error)) { a.c.Delete(queueNamed("empty"), done) }))
-	if level := r.st.Level(); level > 2 {
-		t.Errorf("deleting an empty queue raised the format level to %d", level)
+	if entries := r.st.InBin(); len(entries) > 0 {
+		t.Errorf("deleting an empty queue left %+v in the bin", entries)
 	}
 	a.sends(queueNamed("q"), 1, 2)
 	r.must(wait(t, func(done func(error)) { a.c.Delete(queueNamed("q"), done) }))
@@ -341,33 +340,6 @@ func TestDeadLetterTopicWithoutSubscriberUsesTheBin(t *testing.T) {
 	r.wantBalance(q, 1, 0, counted{ReasonDeadLetterTopic: 1})
 	r.restoreAll(Change{Done: 1})
 	a.expect("1")
-}
-
-// While the bin is not available, a message whose dead letter topic has no subscriber stays in its
-// original queue.
-func TestDeadLetterTopicWaitsForTheBin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var available atomic.Bool
-		r, q := newRig(t, func(c *Config) {
-			withPolicy(func(p *Policy) { p.DeadLetter.Kind, p.DeadLetter.TopicForQueues = DeadLetterIndividual, true })(c)
-			c.Older = func() error {
-				if available.Load() {
-					return nil
-				}
-				return errors.New("a node is down")
-			}
-		}), queueNamed("q")
-		a := r.connect("")
-		a.sends(q, 1, 1)
-		a.subscribe(Spec{Destination: q})
-		r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
-		synctest.Wait()
-		r.wantBalance(q, 1, 1, counted{})
-		available.Store(true)
-		r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
-		r.wantBalance(q, 1, 0, counted{ReasonDeadLetterTopic: 1})
-		r.wantInBin(1)
-	})
 }
 
 // logLines collects the lines of a logger.

@@ -17,7 +17,6 @@ type admission struct {
 	mu      sync.Mutex
 	used    int64
 	waiters []*waiter
-	changed chan struct{} // closed at the next release; nil unless a caller of ready is waiting
 }
 
 type waiter struct {
@@ -84,10 +83,6 @@ func (a *admission) release(n int64) {
 	defer a.mu.Unlock()
 	a.used -= n
 	a.serve()
-	if a.changed != nil {
-		close(a.changed)
-		a.changed = nil
-	}
 }
 
 func (a *admission) serve() {
@@ -97,20 +92,6 @@ func (a *admission) serve() {
 		a.used += w.n
 		close(w.grant)
 	}
-}
-
-// ready returns nil if n bytes would be admitted now. Otherwise it returns a channel that is closed
-// when the caller should try again.
-func (a *admission) ready(n int64) <-chan struct{} {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if len(a.waiters) == 0 && a.fits(n) {
-		return nil
-	}
-	if a.changed == nil {
-		a.changed = make(chan struct{})
-	}
-	return a.changed
 }
 
 func (a *admission) inFlight() int64 {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -106,32 +107,31 @@ func (s *Subscription) outlivesTransfer(box *mailbox) bool {
 	return s.conn.resumable()
 }
 
+// HandoverOptions are the options of BeginHandover.
+type HandoverOptions struct {
+	// Lossless means that the caller has checked HandoverSize. The messages that have arrived since the
+	// check are passed on even if they exceed the limit.
+	Lossless bool
+	// Size is the number of bytes below which the broker tries to keep the handover; 0: no such goal.
+	Size int64
+}
+
 // BeginHandover starts a planned transfer. The broker refuses new connections, and stops the
 // scheduler and the deliveries. BeginHandover then waits until the clients have acknowledged their
 // deliveries and ended their transactions. The wait ends early if the clients make no progress, if
 // producers build a backlog, or when ctx ends. The broker does not deliver again: the caller must call
 // Stop eventually.
-func (b *Broker) BeginHandover(ctx context.Context) {
-	if r := b.current(); r != nil {
+func (b *Broker) BeginHandover(ctx context.Context, o HandoverOptions) {
+	r := b.current()
+	if r == nil {
+		return
+	}
+	if !o.Lossless {
 		_ = r.countArrivals(ctx) // after an error, the handover may only pass on more
-		if r.volatileBytes() <= r.handoverLimit() {
-			r.expectGrowth(math.MaxInt64)
-		}
-		r.beginHandover(ctx)
 	}
-}
-
-// BeginLosslessHandover is BeginHandover for a caller that has checked HandoverSize. The messages that
-// have arrived since the check are passed on even if they exceed the limit. The broker tries to keep
-// the handover below size bytes.
-func (b *Broker) BeginLosslessHandover(ctx context.Context, size int64) {
-	if r := b.current(); r != nil {
-		r.expectGrowth(size)
-		r.beginHandover(ctx)
+	if o.Lossless || r.volatileBytes() <= r.handoverLimit() {
+		r.expectGrowth(cmp.Or(o.Size, math.MaxInt64))
 	}
-}
-
-func (r *master) beginHandover(ctx context.Context) {
 	r.stopping.Store(true)
 	r.handover.begun.Store(true)
 	if r.syncShards(ctx) != nil { // a dispatch may be in progress
@@ -337,7 +337,6 @@ func (b *Broker) WatchHandover() func() (size int64, complete bool) {
 		for e := range r.branches.preparedVolatileAcks() {
 			note(e, nil)
 		}
-		r.eachEndangeredSend(func(s *outgoing, _ *mailbox) { note(s, nil) })
 		for _, box := range r.volatileMailboxes() {
 			size += box.stats.volatileBytes.Load()
 			if r.losesBacklog(box, (*localConn).mayEndAtTransfer) {

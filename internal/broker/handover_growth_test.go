@@ -37,7 +37,7 @@ func TestHandoverPassesOnItsGrowth(t *testing.T) {
 		},
 		"sends between the check and the handover": func(r *rig, a *client, _ func()) {
 			sendAll(a, nil)
-			r.b.BeginLosslessHandover(context.Background(), math.MaxInt64)
+			r.b.BeginHandover(context.Background(), HandoverOptions{Lossless: true})
 		},
 		"sends in flight": func(r *rig, a *client, begin func()) {
 			resume := r.log.pause()
@@ -76,7 +76,7 @@ func TestHandoverPassesOnItsGrowth(t *testing.T) {
 				})
 				a := r.connect("")
 				a.send(persistent(q, "creates the queue"), nil)
-				run(r, a, func() { r.b.BeginHandover(t.Context()) })
+				run(r, a, func() { r.b.BeginHandover(t.Context(), HandoverOptions{}) })
 				synctest.Wait()
 				if report := r.transfer(); report.Messages != n || report.Discarded != 0 {
 					t.Errorf("got %+v, want %d messages", report, n)
@@ -100,7 +100,7 @@ func TestGrowingBacklogEndsTheWaitForAcknowledgements(t *testing.T) {
 			a.expect("never acknowledged")
 			began, waited := time.Now(), make(chan time.Duration)
 			go func() {
-				r.b.BeginLosslessHandover(t.Context(), c.size)
+				r.b.BeginHandover(t.Context(), HandoverOptions{Lossless: true, Size: c.size})
 				waited <- time.Since(began)
 			}()
 			synctest.Wait()
@@ -123,7 +123,7 @@ func TestDetachedSubscriptionsKeepTheGrowth(t *testing.T) {
 		for i := range n {
 			a.subscribe(Spec{ID: fmt.Sprint(i), Destination: m.Destination})
 		}
-		r.b.BeginLosslessHandover(t.Context(), math.MaxInt64)
+		r.b.BeginHandover(t.Context(), HandoverOptions{Lossless: true})
 		m.Body = make([]byte, 1<<20)
 		p.send(m, nil)
 		synctest.Wait()
@@ -142,7 +142,7 @@ func TestDetachedSubscriptionsKeepTheGrowth(t *testing.T) {
 func TestCopyDuringAHandover(t *testing.T) {
 	r := newRig(t, nil)
 	r.connect("").sends(queueNamed("q"), 1, 1)
-	r.b.BeginHandover(t.Context())
+	r.b.BeginHandover(t.Context(), HandoverOptions{})
 	_, err := r.b.Copy(t.Context(), "q", Selection{}, queueNamed("to"))
 	wantKind(t, err, KindNotMaster)
 }
@@ -186,7 +186,7 @@ func TestPrepareAfterTheCheckIsExcess(t *testing.T) {
 			t.Fatal("the check refuses the transfer")
 		}
 		r.must(errorOf(a.prepare(branchName)))
-		r.b.BeginLosslessHandover(t.Context(), math.MaxInt64)
+		r.b.BeginHandover(t.Context(), HandoverOptions{Lossless: true})
 		if report := r.export(); report.Discarded != 1 || report.Excess != 1 {
 			t.Errorf("got %+v, want one discarded message that is excess", report)
 		}
@@ -205,7 +205,7 @@ func TestHandoverWaitsForABranchWithAVolatileMessage(t *testing.T) {
 		a.c.Close()
 		begun := make(chan bool, 1)
 		go func() {
-			r.b.BeginLosslessHandover(t.Context(), math.MaxInt64)
+			r.b.BeginHandover(t.Context(), HandoverOptions{Lossless: true})
 			begun <- true
 		}()
 		if synctest.Wait(); len(begun) > 0 {
@@ -231,7 +231,7 @@ func TestCommitBeyondTheHandoverStaysPrepared(t *testing.T) {
 		m.Body = make([]byte, 100<<10)
 		a.send(m, a.begin(branchName))
 		r.must(errorOf(a.prepare(branchName)))
-		r.b.BeginLosslessHandover(t.Context(), math.MaxInt64)
+		r.b.BeginHandover(t.Context(), HandoverOptions{Lossless: true})
 		wantKind(t, wait(t, func(done func(error)) { a.c.CommitBranch(branchName, false, done) }), KindResourceLimit)
 		r.export()
 		r.failover()

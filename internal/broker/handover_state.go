@@ -3,20 +3,18 @@ package broker
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"slices"
 
 	"github.com/quorate/quorate/internal/broker/handover"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
-	"github.com/quorate/quorate/internal/storage/wal"
 )
 
 const (
-	handoverOp = "hand over"
+	handoverOp        = "hand over"
+	handoverDiscarded = "Discarding the non-persistent messages that an earlier master handed over"
 	// handoverInFlight is the number of parts of the record that are proposed and not yet applied.
 	handoverInFlight = 16
 )
@@ -63,13 +61,8 @@ func (r *master) exportState(ctx context.Context, wills []*handover.Will) (Hando
 		}
 	}
 	x := &export{r: r, limit: max(r.handoverLimit(), r.handover.growth.exportLimit.Load(), r.handover.imported.Load()), targets: map[*mailbox]*handover.Backlog{}}
-	x.record.TermIndex, x.record.Wills = uint64(r.cfg.Store.ReignIndex()), wills
+	x.record.TermIndex, x.record.Wills = uint64(r.cfg.Store.TermIndex()), wills
 	x.addClients()
-	r.eachEndangeredSend(func(s *outgoing, box *mailbox) {
-		if target := x.targets[box]; target != nil && s.msg.Persistent {
-			target.Partial = true // an edge then disconnects the client
-		}
-	})
 	boxes, err := x.snapshot(ctx)
 	if err != nil {
 		return HandoverReport{}, err
@@ -223,34 +216,6 @@ func (bs *branches) preparedVolatileAcks() map[*queue.Entry]bool {
 	return all
 }
 
-// eachEndangeredSend calls f for each temporary queue and non-durable subscription to which a prepared
-// branch sends, if the next master may run a version whose commit omits those targets.
-func (r *master) eachEndangeredSend(f func(*outgoing, *mailbox)) {
-	if r.cfg.checkVersion(feature.VolatileXA, true) == nil {
-		return
-	}
-	r.branches.mu.Lock()
-	defer r.branches.mu.Unlock()
-	for _, b := range r.branches.all {
-		if b.prepared == nil {
-			continue
-		}
-		for i := range b.prepared.sends {
-			s := &b.prepared.sends[i]
-			for _, box := range s.boxes[s.stored:] {
-				f(s, box)
-			}
-			for _, t := range s.topics {
-				if set := t.topic.recipients(); set != nil {
-					for l := range set.members() {
-						f(s, l.box)
-					}
-				}
-			}
-		}
-	}
-}
-
 // addMessages records the oldest messages of a mailbox, as far as the limit allows, and counts the
 // others as discarded.
 func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
@@ -348,8 +313,7 @@ func (snap *boxSnapshot) readOffloaded(ctx context.Context, list []queue.Carried
 // A keyPart has exported keys for duplicate detection.
 type keyPart struct{ forwarded, client string }
 
-// storeHandover writes an encoded record to the log. The keys follow in the
-// headers of empty parts, which earlier versions ignore.
+// storeHandover writes an encoded record to the log. The keys follow in the headers of empty parts.
 func (r *master) storeHandover(ctx context.Context, record []byte, keys ...keyPart) error {
 	var create store.Batch
 	sub := handoverSubscription
@@ -365,7 +329,6 @@ func (r *master) storeHandover(ctx context.Context, record []byte, keys ...keyPa
 	if err := created.wait(ctx); err != nil {
 		return err
 	}
-	// Each part is a valid message, so that a master of an earlier version can list and delete it.
 	m := &message.Message{Destination: message.Destination{Kind: message.Topic, Name: sub.Topic}, ID: "ID:handover", Persistent: true}
 	header := m.AppendHeader(nil)
 	var inFlight []pendingStep
@@ -394,9 +357,6 @@ func (r *master) storeHandover(ctx context.Context, record []byte, keys ...keyPa
 	return nil
 }
 
-// A termHistory is a Store that knows the term record before the current one.
-type termHistory interface{ PreviousReignIndex() wal.Index }
-
 // importState imports the volatile state that the previous master has handed over, if any. The
 // record is deleted from the log first, so that no later master can import it again. A record that
 // cannot be used is logged and dropped. An error means that the deletion has failed.
@@ -413,7 +373,7 @@ func (r *master) importState() error {
 		return err
 	}
 	if unusable != nil {
-		r.cfg.Logger.Warn("Discarding the non-persistent messages that an earlier master handed over", "error", unusable)
+		r.cfg.Logger.Warn(handoverDiscarded, "error", unusable)
 		return nil
 	}
 	im := importer{r: r}
@@ -441,8 +401,7 @@ func (r *master) restoreWithNotes(op string, restore func() error) error {
 	return err
 }
 
-// readHandover reads the record, and checks that no master has served since it was written. Only a release
-// without handovers serves without deleting it.
+// readHandover reads the record. No master has served since it was written, because each one deletes it first.
 func (r *master) readHandover(q *store.QueueInfo) (*handover.Record, error) {
 	st := r.cfg.Store
 	encoded := make([]byte, 0, q.Bytes)
@@ -468,15 +427,7 @@ func (r *master) readHandover(q *store.QueueInfo) (*handover.Record, error) {
 			encoded, after = append(encoded, body...), parts[i].Pos
 		}
 	}
-	record, err := handover.Decode(encoded)
-	if err != nil {
-		return nil, err
-	}
-	terms, ok := st.(termHistory)
-	if next := ok && uint64(terms.PreviousReignIndex()) == record.TermIndex; !next && !r.activated(feature.Handover) {
-		return nil, errors.New("another node was master in the meantime")
-	}
-	return record, nil
+	return handover.Decode(encoded)
 }
 
 // An importer restores the contents of a handover.Record.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/security/access"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
@@ -24,7 +23,7 @@ func (r *rig) export() HandoverReport {
 	r.t.Helper()
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
-	r.b.BeginHandover(ended)
+	r.b.BeginHandover(ended, HandoverOptions{})
 	for _, c := range r.b.current().connections() {
 		c.ExpectReconnect()
 		c.Close()
@@ -282,30 +281,11 @@ func TestHandoverWithPermissions(t *testing.T) {
 	}
 }
 
-func TestHandoverOfAnEarlierMasterIsNotImported(t *testing.T) {
-	r := newRig(t, nil)
-	r.connect("").sendVolatile(queueNamed("q"), "old")
-	r.export()
-	var term store.Batch // a master that does not know the record
-	term.BeginTerm(1, 2, 1000)
-	if err := r.b.current().proposeBatch(&term).wait(context.Background()); err != nil {
-		t.Fatal(err)
-	}
-	r.failover()
-	a := r.connect("")
-	a.subscribe(Spec{Destination: queueNamed("q")})
-	a.nothing(r)
-	if n := len(r.st.Queues()); n != 1 {
-		t.Errorf("the store has %d queues, want only q", n)
-	}
-}
-
 func TestHandoverOutlastsATermWithoutService(t *testing.T) {
 	r := newRig(t, nil)
 	r.connect("").sendVolatile(queueNamed("q"), "kept")
 	r.export()
 	var term store.Batch
-	term.Level(feature.Handover.Version)
 	term.BeginTerm(1, 2, 1000)
 	if err := r.b.current().proposeBatch(&term).wait(t.Context()); err != nil {
 		t.Fatal(err)
@@ -323,7 +303,7 @@ func TestBeginHandoverStopsDeliveriesAndLogins(t *testing.T) {
 		a.sends(q, 1, 2)
 		a.subscribe(Spec{Destination: q, Prefetch: 1})
 		d := a.expect("1")[0]
-		r.b.BeginHandover(context.Background()) // returns although the delivery is outstanding
+		r.b.BeginHandover(context.Background(), HandoverOptions{}) // returns although the delivery is outstanding
 		ack(t, d, false)
 		a.sendVolatile(q, "reply")
 		a.nothing(r)

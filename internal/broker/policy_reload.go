@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -576,31 +575,22 @@ func (p *Policy) destroysOverflow(d message.Destination) bool {
 	return dl.Kind == DeadLetterDiscard || !dl.ProcessFailed || dl.uses(message.Destination{Kind: message.Queue, Name: d.Name})
 }
 
-// droppable returns the part of an excess that OverflowDropOldest may drop now. The excess of the
-// start stays until the bin is available, and the queue does not grow meanwhile. Only the shard calls it.
+// droppable returns the part of an excess that OverflowDropOldest may drop now. Only the shard calls it.
 func (b *mailbox) droppable(excess volume) volume {
 	if paused := &b.intake.overflowPaused; paused.Load() && excess != (volume{}) {
 		return volume{}
 	} else if paused.Swap(false) {
 		b.gate.open()
 	}
-	start := &b.startExcess
-	if b.binReady || start.messages <= 0 && start.bytes <= 0 || b.shard.r.cfg.Bin.Keep <= 0 {
-		return excess
-	}
-	destroys := b.policy().destroysOverflow(b.dest) || b.stats.volatile.Load() > 0 && b.policy().DeadLetter.discards(true, queue.Overflow)
-	if b.binReady = b.shard.r.checkFeature(feature.Bin) == nil; b.binReady || !destroys {
-		return excess
-	}
-	*start = volume{min(start.messages, excess.messages), min(start.bytes, excess.bytes)}
-	return excess.minus(*start)
+	return excess
 }
 
 // binsOverflow reports whether a message that OverflowDropOldest discards goes to the bin. A node
 // can start with a lower limit that no operator has reviewed, so the bin keeps what exceeded the
 // limit at the start. Only the shard calls it.
 func (b *mailbox) binsOverflow(e *queue.Entry, m *message.Message) bool {
-	if b.id == 0 || !b.binReady || b.startExcess.messages <= 0 && b.startExcess.bytes <= 0 {
+	hasExcess := b.startExcess.messages > 0 || b.startExcess.bytes > 0
+	if b.id == 0 || b.shard.r.cfg.Bin.Keep <= 0 || !hasExcess {
 		return false
 	}
 	b.startExcess = b.startExcess.minus(pendingVolume(e, m))

@@ -34,10 +34,10 @@ type queueState struct {
 
 // stateOwner is the owner name of the notes that hold queue state. It contains a NUL, so it cannot
 // collide with the client id of an MQTT client [MQTT 3.1.1 §1.5.3]. It starts with sharedPrefix,
-// so earlier versions never expire its notes as an abandoned session.
+// so its notes never expire as an abandoned session.
 const stateOwner = sharedPrefix + "\x00queue"
 
-// brokerRecords is the queue id of the records that belong to no queue. Earlier releases delete them.
+// brokerRecords is the queue id of the records that belong to no queue.
 const brokerRecords = store.QueueID(math.MaxUint64)
 
 // The size of one batch of records.

@@ -41,8 +41,6 @@ type relay struct {
 	cancel  context.CancelFunc
 	saved   []savedConn // the state that the edge resumes; nil once it is restored
 
-	sharesBodies bool // see relaywire.Join.SharesBodies
-
 	resumed  atomic.Bool   // the edge has waited at the gate
 	frozen   atomic.Bool   // no further request is executed; see freezeEdges
 	silent   atomic.Bool   // the edge has not answered the freeze, so it may have failed
@@ -159,7 +157,7 @@ func (rl *relay) awaitLease() error {
 // admission.
 func (rl *relay) serve() (admitted bool, err error) {
 	in := relaywire.NewStreamReader(rl.stream, timing.Timeout(relaySilence))
-	rl.out.Add(relaywire.FrameHello, nil, relaywire.Encode(relaywire.Hello{Version: relaywire.Version, MasterID: rl.r.cfg.MasterID, Logins: rl.r.cfg.Access != nil, Exposes: true, Sessions: true, Assigns: true}))
+	rl.out.Add(relaywire.FrameHello, nil, relaywire.Hello{Version: relaywire.Version, MasterID: rl.r.cfg.MasterID, Logins: rl.r.cfg.Access != nil}.Encode())
 	join, err := relaywire.Read[relaywire.Join](in, relaywire.FrameJoin)
 	if err != nil {
 		return false, err
@@ -167,7 +165,6 @@ func (rl *relay) serve() (admitted bool, err error) {
 	if rl.session = join.Session; rl.session < firstSession || rl.session > store.MaxTagOwner {
 		return false, relaywire.ErrBadFrame
 	}
-	rl.sharesBodies = join.SharesBodies
 	for range join.Conns {
 		saved, err := relaywire.Read[savedConn](in, relaywire.FrameResume)
 		if err != nil {
@@ -297,7 +294,7 @@ func (rl *relay) receive(typ byte, payload []byte, keep func([]byte) []byte) err
 func (rl *relay) route(q *relayRequest) {
 	rl.mu.Lock()
 	rc := rl.conns[q.Conn]
-	if rc == nil && q.Calls(callConnect.name, callSendDeferred.name, callEdgeBacklog.name) {
+	if rc == nil && q.Calls(callConnect.name, callEdgeBacklog.name) {
 		rc = rl.newConn(q.Conn)
 	}
 	rl.mu.Unlock()

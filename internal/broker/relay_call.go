@@ -76,7 +76,7 @@ func declare[A, R any](name string, rule callRule, handle callHandler[A, R]) cal
 // call executes a call at the master.
 func (q *relayRequest) call() {
 	switch handle := callHandlers[q.Text]; {
-	case q.onLine == nil && !q.Calls(callConnect.name, callSendDeferred.name, callEdgeBacklog.name):
+	case q.onLine == nil && !q.Calls(callConnect.name, callEdgeBacklog.name):
 		q.refuse(errConnectionClosed)
 	case handle == nil:
 		q.refuse(errorf(KindInternal, q.Text, "the master does not support this request"))

@@ -18,7 +18,6 @@ var (
 	callConnect         = declare("Connect", repeatable, func(q *relayRequest, l relaywire.Login, done func(string, error)) { done(q.rc.connect(l)) })
 	callClose           = declare("Close", repeatable, (*relayRequest).close)
 	callLeave           = declare("Leave", repeatable, setter(func(c *localConn, end connEnd) { c.prepareEnd(end); c.Leave() }))
-	callReleaseClientID = declare("ReleaseClientID", repeatable, setter(func(c *localConn, _ none) { c.ReleaseClientID() }))
 	callTakenOver       = declare("Followed", repeatable, getter((*localConn).TakenOver))
 	callExpectReconnect = declare("ExpectReconnect", repeatable, setter(func(c *localConn, _ none) { c.ExpectReconnect() }))
 	callStopDeliveries  = declare("StopDeliveries", repeatable, withResult(func(c *localConn, _ none) (int64, error) {
@@ -41,7 +40,6 @@ var (
 	callMayProduce     = declare("MayProduce", repeatable, withError((*localConn).MayProduce))
 	callAddProducer    = declare("AddProducer", repeatable, setter(func(c *localConn, a pair[string, message.Destination]) { c.AddProducer(a.A, a.B) }))
 	callRemoveProducer = declare("RemoveProducer", repeatable, setter((*localConn).RemoveProducer))
-	callSendDeferred   = declare("SendDeferred", atMostOnce, func(q *relayRequest, a deferredSend, done func(none, error)) { done(none{}, q.rc.sendDeferred(a)) })
 	callCountRefused   = declare("CountRefused", repeatable, withError(func(c *localConn, w *relaywire.Message) error {
 		m, err := w.Decode()
 		if err == nil {
@@ -85,7 +83,6 @@ var (
 
 // Destinations.
 var (
-	callMayCreate         = declare("MayCreate", repeatable, withError((*localConn).MayCreate))
 	callCreate            = declare("Create", repeatable, withError((*localConn).Create))
 	callCreateForProducer = declare("CreateForProducer", repeatable, withError((*localConn).CreateForProducer))
 	callDelete            = declare("Delete", atMostOnce, withCallback((*localConn).Delete))
@@ -217,7 +214,7 @@ func (r *master) relayedPrincipal(l relaywire.Login, node string) (*principal, e
 		return nil, nil
 	}
 	guard := r.cfg.Access()
-	if l.Record == "" { // an edge of an earlier version ignores relaywire.Hello.Logins; its client must try another node
+	if l.Record == "" { // the edge has checked no login, so its client must try another node
 		return nil, &Error{Kind: KindInternal, Op: "connect", Err: ErrNeedsLogins}
 	}
 	if id := guard.Resume(l.Record); id != nil {
@@ -230,7 +227,7 @@ func (r *master) relayedPrincipal(l relaywire.Login, node string) (*principal, e
 	return nil, activeMQError(KindSecurity, "User name [%s] or password is invalid.", cmp.Or(clip(l.User), "null"))
 }
 
-// A connEnd is the argument of the calls Leave and Close. A master of 0.3 ignores it.
+// A connEnd is the argument of the calls Leave and Close.
 type connEnd struct {
 	Dropped bool `cbor:",omitempty"` // see connBase.dropped
 }
@@ -291,31 +288,6 @@ func (rc *relayConn) reportDrained(ended bool) {
 	case rc.drained <- ended:
 	default:
 	}
-}
-
-// A deferredSend is the argument of the call SendDeferred.
-type deferredSend struct {
-	Login   relaywire.Login
-	Message *relaywire.Message
-}
-
-// sendDeferred sends a message for a connection that may be closed. rc exists only for this call.
-func (rc *relayConn) sendDeferred(a deferredSend) error {
-	defer rc.forget()
-	r := rc.rl.r
-	m, err := a.Message.Decode()
-	if err != nil {
-		return err
-	}
-	if _, err := r.relayedPrincipal(a.Login, rc.rl.node); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(rc.rl.ctx)
-	defer cancel()
-	rc.mu.Lock()
-	rc.cancelDeferred = cancel
-	rc.mu.Unlock()
-	return r.sendDeferred(ctx, a.Login.Record, a.Login.ClientID, m)
 }
 
 // subscribed is the result of the call Subscribe.
@@ -442,7 +414,7 @@ type retainedTopics struct {
 type retainedRequest struct {
 	Names   []string
 	Last    store.Pos // see retainedTopics
-	MaxBody int       `cbor:",omitempty"` // the page ends before a larger body, and may then cover no name; release 0.3 ignores it
+	MaxBody int       `cbor:",omitempty"` // the page ends before a larger body, and may then cover no name
 }
 
 // retainedPage is the result of the call RetainedPage.

@@ -50,9 +50,8 @@ type relayConn struct {
 	subs    map[uint64]*relaySub
 	txs     map[uint64]*relayTx
 
-	lastBranch     uint64 // number of the last XA branch
-	unreserve      func() // ends a ReserveSubscriptions
-	cancelDeferred func() // ends a sendDeferred, which has no connection
+	lastBranch uint64 // number of the last XA branch
+	unreserve  func() // ends a ReserveSubscriptions
 }
 
 // A relayLine is one request queue of a relayed connection.
@@ -110,9 +109,6 @@ func (rc *relayConn) usesXA() bool {
 func (rc *relayConn) cancelBlocked() {
 	rc.mu.Lock()
 	blocked := rc.current != nil || rc.busy > 0
-	if rc.cancelDeferred != nil {
-		rc.cancelDeferred()
-	}
 	rc.mu.Unlock()
 	if c := rc.conn.Load(); c != nil && blocked {
 		c.cancel()
@@ -313,7 +309,7 @@ func (rc *relayConn) Deliver(d *Delivery) {
 	if !d.End {
 		body = d.Message.Body
 	}
-	rc.rl.out.Add(relaywire.FrameDelivery, func(b []byte) []byte { return appendDelivery(b, rc.number, s.number, d, o, rc.rl.sharesBodies) }, body)
+	rc.rl.out.Add(relaywire.FrameDelivery, func(b []byte) []byte { return appendDelivery(b, rc.number, s.number, d, o) }, body)
 	d.Message, d.size = nil, 0
 }
 

@@ -28,7 +28,7 @@ func TestSlowRestoreKeepsConnectionsAndBacklogs(t *testing.T) {
 		c := k.connect(k.a, "reader")
 		check(t, c.subscribe(broker.Spec{Destination: topic("t"), Pull: true}).Flow(100, -1, func() {}))
 		c.alive()
-		k.Broker.BeginHandover(t.Context())
+		k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{})
 		c.send(nil, stored(topic("t"), "1"), stored(topic("t"), "2"), stored(topic("t"), "3"))
 		k.resumeAfterHandover(t)
 		time.AfterFunc(20*time.Second, func() { k.Hold(false, false) })
@@ -45,7 +45,7 @@ func TestEdgeThatGivesUpAtTheGateLeavesTheBacklogs(t *testing.T) {
 		check(t, err)
 		c.subscribe(spec)
 		w := k.connect(k.b, "writer")
-		k.Broker.BeginHandover(t.Context())
+		k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{})
 		w.send(nil, stored(topic("t"), "1"))
 		k.resumeAfterHandover(t)
 		k.Hold(false, false)
@@ -74,7 +74,7 @@ func TestLongTransactionIsReplayedBehindASlowSend(t *testing.T) {
 			check(t, c.Send(volatile(topic("unread"), numbered(i)), tx, nil))
 		}
 		c.alive()
-		k.Broker.BeginHandover(t.Context())
+		k.Broker.BeginHandover(t.Context(), broker.HandoverOptions{})
 		k.resumeAfterHandover(t)
 		var opening sync.WaitGroup
 		opening.Go(k.OpenGate)

@@ -66,7 +66,7 @@ func TestUnreadableClaimClosesOnlyItsConnection(t *testing.T) {
 			c.expect(name)
 		}
 		other.sendVolatile(queueNamed("q"), "handed over")
-		bad := &badNotes{Store: r.cfg.Store, termHistory: r.st, id: r.queueBox("damaged").id}
+		bad := &badNotes{Store: r.cfg.Store, id: r.queueBox("damaged").id}
 		bad.failures.Store(1000)
 		r.cfg.Store = bad
 		if _, err := r.b.HandOver(t.Context()); err != nil {

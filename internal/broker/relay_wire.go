@@ -16,7 +16,7 @@ type (
 	savedSub  = relaywire.SavedSub[savedSpec]
 )
 
-// A savedSpec is a Spec with the current prefetch, which is all that release 0.3 sends and reads.
+// A savedSpec is a Spec with the current prefetch.
 type savedSpec struct {
 	Spec
 	InitialPrefetch *int `cbor:",omitempty"` // the subscription's own Spec.Prefetch, if it differs
@@ -56,7 +56,7 @@ type wireEvent struct {
 }
 
 // encodeEvent encodes the event of an advisory with the given body.
-func encodeEvent(e *Event, body []byte, sharesBodies bool) []byte {
+func encodeEvent(e *Event, body []byte) []byte {
 	w := wireEvent{Destination: e.Destination}
 	if e.Consumer != nil {
 		spec := e.Consumer.Spec()
@@ -64,7 +64,7 @@ func encodeEvent(e *Event, body []byte, sharesBodies bool) []byte {
 	}
 	if e.Message != nil {
 		w.Message = relaywire.NewMessage(e.Message)
-		if sharesBodies && len(body) > 0 && bytes.Equal(e.Message.Body, body) {
+		if len(body) > 0 && bytes.Equal(e.Message.Body, body) {
 			w.Message.Body, w.SameBody = nil, true
 		}
 	}
@@ -78,7 +78,7 @@ func decodeEvent(b, body []byte) (*Event, error) {
 		e.Consumer = newLocalSub(&Subscription{spec: *w.Consumer})
 	}
 	if w.Message != nil && err == nil {
-		if w.SameBody || len(body) > 0 && bytes.Equal(w.Message.Body, body) { // a master of 0.3 sends a copy
+		if w.SameBody {
 			w.Message.Body = body
 		}
 		e.Message, err = w.Message.Decode()
@@ -87,12 +87,12 @@ func decodeEvent(b, body []byte) (*Event, error) {
 }
 
 // appendDelivery appends the fields of a delivery frame. The body of the message follows them.
-func appendDelivery(b []byte, conn, sub uint64, d *Delivery, o relaywire.Origin, sharesBodies bool) []byte {
+func appendDelivery(b []byte, conn, sub uint64, d *Delivery, o relaywire.Origin) []byte {
 	o.Flags |= flagIf(d.asSent, relaywire.DeliveryAsSent)
 	w := relaywire.Delivery{Origin: o, Conn: conn, Sub: sub, ID: d.ID, Count: d.Count, Size: d.size, Destination: d.Destination, Message: d.Message}
 	if !d.End {
 		if event, _ := d.Message.Attached.(*Event); event != nil {
-			w.Event = encodeEvent(event, d.Message.Body, sharesBodies)
+			w.Event = encodeEvent(event, d.Message.Body)
 		}
 	}
 	return w.AppendFields(b)

@@ -80,7 +80,7 @@ func FuzzRelayDelivery(f *testing.F) {
 	advisory := volatileMessage(topicNamed("t"), "")
 	advisory.Attached = &Event{Consumer: &Subscription{}, Message: persistent(queueNamed("q"), "body")}
 	for _, d := range []*Delivery{{End: true}, {ID: 3, Message: persistent(queueNamed("q"), ""), Destination: queueNamed("other")}, {Message: advisory}} {
-		f.Add(appendDelivery(nil, 1, 2, d, originOf(d), true))
+		f.Add(appendDelivery(nil, 1, 2, d, originOf(d)))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		_, _, d, err := decodeDelivery(data, bytes.Clone)
@@ -173,33 +173,20 @@ func (b *Broker) hasQueuedRequests() (queued bool) {
 	return queued
 }
 
-// Release 0.3 sends and reads a plain Spec.
-func TestSavedSpecIsASpec(t *testing.T) {
-	old, err := relaywire.Decode[Spec](relaywire.Encode(savedSpec{Spec{Prefetch: 3}, new(int)}))
-	if err != nil || old.Prefetch != 3 {
-		t.Errorf("0.3 reads %+v, %v", old, err)
-	}
-	if got, err := relaywire.Decode[savedSpec](relaywire.Encode(old)); err != nil || got.Prefetch != 3 || got.InitialPrefetch != nil {
-		t.Errorf("read %+v, %v from 0.3", got, err)
-	}
-}
-
 func TestRelayedAdvisorySharesItsBodyWithItsEvent(t *testing.T) {
 	const body = "the included body"
 	about, advisory := persistent(queueNamed("q"), ""), volatileMessage(topicNamed("t"), "")
 	about.Body, advisory.Body, advisory.Attached = []byte(body), []byte(body), &Event{Message: about}
-	for sharesBodies, copies := range map[bool]int{true: 1, false: 2} {
-		d := &Delivery{Message: advisory}
-		frame := append(appendDelivery(nil, 1, 2, d, originOf(d), sharesBodies), body...)
-		if n := bytes.Count(frame, []byte(body)); n != copies {
-			t.Errorf("the frame has %d copies of the body, want %d", n, copies)
-		}
-		_, _, d, err := decodeDelivery(frame, bytes.Clone)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := d.Message.Attached.(*Event).Message.Body; string(got) != body || &got[0] != &d.Message.Body[0] {
-			t.Errorf("the event has its own body %q", got)
-		}
+	d := &Delivery{Message: advisory}
+	frame := append(appendDelivery(nil, 1, 2, d, originOf(d)), body...)
+	if n := bytes.Count(frame, []byte(body)); n != 1 {
+		t.Errorf("the frame has %d copies of the body, want 1", n)
+	}
+	_, _, d, err := decodeDelivery(frame, bytes.Clone)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := d.Message.Attached.(*Event).Message.Body; string(got) != body || &got[0] != &d.Message.Body[0] {
+		t.Errorf("the event has its own body %q", got)
 	}
 }

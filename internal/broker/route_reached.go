@@ -234,8 +234,8 @@ func (b *mailbox) importedTopics(m *message.Message, unrecorded bool) []string {
 	return b.topicsOf(withoutReached(m))
 }
 
-// reachedTopics returns the topics that a message has reached, possibly with repetitions. Without a record, as in a
-// message that release 0.3 has stored, the current rules decide.
+// reachedTopics returns the topics that a message has reached, possibly with repetitions. For a stored message
+// without a record, the current rules decide.
 func (r *master) reachedTopics(m *message.Message) (names []string) {
 	if reachedOnlyNamed(m) {
 		return namedTopics(m)

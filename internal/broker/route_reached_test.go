@@ -93,7 +93,7 @@ func TestForwardedDeadLetterKeepsItsTopic(t *testing.T) {
 	})
 }
 
-// storeWithoutRecord stores m in a durable subscription as release 0.3 does, and starts a new master.
+// storeWithoutRecord stores m in a durable subscription without the topics that it has reached, and starts a new master.
 func (r *rig) storeWithoutRecord(sub *Subscription, m *message.Message) {
 	box := sub.storedMailbox()
 	var b store.Batch

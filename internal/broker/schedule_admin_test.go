@@ -66,9 +66,9 @@ func TestCancelByMessageID(t *testing.T) {
 	r.wantJobs("kept")
 }
 
-// withJobRestoredByAnEarlierRelease imitates release 0.3, which restores a removed job like a message, to the queue whose
+// withJobRestoredAsMessage restores a removed job like a message, to the queue whose
 // name the bin entry has.
-func withJobRestoredByAnEarlierRelease(t *testing.T) *rig {
+func withJobRestoredAsMessage(t *testing.T) *rig {
 	r := newRig(t, withBin)
 	synctest.Wait() // this master must not find the job when it starts
 	r.connect("").send(scheduledAs("job"), nil)
@@ -83,9 +83,9 @@ func withJobRestoredByAnEarlierRelease(t *testing.T) *rig {
 	return r
 }
 
-func TestJobRestoredByAnEarlierRelease(t *testing.T) {
+func TestJobRestoredAsMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := withJobRestoredByAnEarlierRelease(t)
+		r := withJobRestoredAsMessage(t)
 		r.cfg.Limits.Store = 1 // the restored job fills the store
 		for range 2 {
 			r.failover()
@@ -95,9 +95,9 @@ func TestJobRestoredByAnEarlierRelease(t *testing.T) {
 	})
 }
 
-func TestJobRestoredByAnEarlierReleaseWaitsForDiskSpace(t *testing.T) {
+func TestJobRestoredAsMessageWaitsForDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := withJobRestoredByAnEarlierRelease(t)
+		r := withJobRestoredAsMessage(t)
 		var free atomic.Int64
 		r.cfg.Room = func() FreeSpace { return FreeSpace{Store: free.Load(), Temp: 1 << 30} }
 		r.failover()

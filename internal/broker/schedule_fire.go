@@ -10,7 +10,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/schedule"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -342,24 +341,11 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 	if err := r.route(r.ctx, op, send, o.s.c); err != nil {
 		return err
 	}
-	awaitNodes := func(err error) error {
-		if r.usage.shouldLog("wide jobs") {
-			r.cfg.Logger.Warn("Scheduled messages wait until all nodes run this version", "destination", send.msg.Destination.String(), "copies", send.stored, "err", err)
-		}
-		return errJobWaits
-	}
-	if send.wide() { // a job that waits must not take in-flight bytes at each attempt
-		if err := r.checkFeature(feature.WideFanOut); err != nil {
-			return awaitNodes(err)
-		}
-	}
 	if err := o.checkDisks(send); err != nil {
 		return err
 	}
 	room, full, err := o.s.c.admitNow(op, send)
 	switch {
-	case err != nil && errors.As(err, new(versionError)): // the nodes or the route have changed meanwhile
-		return awaitNodes(err)
 	case err != nil:
 		return err
 	case full != nil && full.tooLarge() && o.unroutable == nil:

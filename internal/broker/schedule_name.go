@@ -43,19 +43,12 @@ func (r *master) prepareForMigratedJobs() error {
 		return nil
 	}
 	state := &r.retained.state
-	state.set(brokerRecords, fmt.Sprintf("%s%x", recoveryPrefix, r.began.UnixMicro()), fmt.Sprintf("%d,0", r.storedLastJob()))
+	state.set(brokerRecords, fmt.Sprintf("%s%x", recoveryPrefix, r.began.UnixMicro()), fmt.Sprintf("%d,0", r.cfg.Store.LastJob()))
 	if err := state.sync("send"); err != nil {
 		return err
 	}
 	r.loadJobEndings()
 	return nil
-}
-
-func (r *master) storedLastJob() store.JobID {
-	if st, ok := r.cfg.Store.(interface{ LastJob() store.JobID }); ok {
-		return st.LastJob()
-	}
-	return 0
 }
 
 // loadJobEndings reads the records of the cluster's restores and of its first migrated job; see reviseSessions.

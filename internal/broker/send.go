@@ -6,10 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -119,13 +117,6 @@ func (s *Subscription) storedMailbox() *mailbox {
 	return s.sources[0].box
 }
 
-func (c *localConn) Ready(n int, persistent bool) <-chan struct{} {
-	if c.r.usage.full(persistent, int64(n)) != nil {
-		return c.r.usage.wait()
-	}
-	return c.r.admission.ready(int64(n))
-}
-
 // hugeBody is the size in bytes above which a send returns only when its message is no longer in flight.
 // The protocol keeps its memory reserved until then, so the node does not yet receive the next such message.
 const hugeBody = 32 << 20
@@ -144,13 +135,8 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	if tx != nil && c.info.Node != "" {
 		journaled = int64(s.msg.Size())
 	}
-	var inflated *budget.Hold
-	if s.msg.Wire.Essential() {
-		inflated = c.Budget().Hold(budget.Convert, c.ctx.Done())
-		defer inflated.Release()
-	}
 	by := c.principal.Load()
-	if answered, err := c.accept(s, inflated, done); answered || err != nil {
+	if answered, err := c.accept(s, done); answered || err != nil {
 		return err
 	}
 	if err := c.r.routeOrSchedule(c.ctx, s, c); err != nil {
@@ -199,7 +185,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 
 // accept checks a client's message, and gives it the form in which it is stored. A request to the
 // broker itself is answered instead, and goes no further.
-func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error)) (answered bool, err error) {
+func (c *localConn) accept(s *outgoing, done func(error)) (answered bool, err error) {
 	m, p := s.msg, &s.producer
 	if c.r.cfg.Virtual.PathSeparators != "" && s.only == nil {
 		m = c.r.dottedMessage(m)
@@ -239,10 +225,8 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 	if (s.only == nil || m.Destination.Kind == message.Topic) && c.r.retains(m) { // a fixed queue leads to no topic
 		s.retain, m = true, m.Without(propRetain)
 	}
-	if m.Wire.Essential() {
-		if m, err = c.acceptPayload(m, inflated); err != nil {
-			return false, err
-		}
+	if m.Wire != nil && m.Wire.Compressed {
+		m = c.r.withInflateLimit(m)
 	}
 	if p.ID, err = p.id(m.Destination); err != nil {
 		return false, err
@@ -416,15 +400,6 @@ func (r *master) checkCopies(op string, bytes int64) error {
 		"use fewer properties or smaller transactions, or raise broker.memory", bytes, max(r.cfg.Limits.Transaction, r.registry.resources.quotas.ObjectBytes))
 }
 
-// checkStored returns an error if the log cannot take the stored copies of s. It serves the callers that must not
-// wait for master.activate, and so relies on activateEarly.
-func (r *master) checkStored(op string, s *outgoing) error {
-	if s.wide() && (!r.activated(feature.WideFanOut) || r.checkFeature(feature.WideFanOut) != nil) {
-		return errorf(KindResourceLimit, op, "all nodes must run this version before a message can have %d stored copies", s.stored)
-	}
-	return r.checkCopies(op, s.copyBytes())
-}
-
 // confirmTargets makes the targets of a message final, and adds the space that they need to room.
 func (c *localConn) confirmTargets(op string, s *outgoing, room *reservation) error {
 	if err := c.refreshRoute(op, s); err != nil {
@@ -433,18 +408,8 @@ func (c *localConn) confirmTargets(op string, s *outgoing, room *reservation) er
 	if err := c.omitSkipped(s); err != nil { // the route may be new, or a bridge may have connected
 		return err
 	}
-	if s.wide() {
-		if err := c.r.activate(c.ctx, fmt.Sprintf("%s to more than %d queues and subscriptions", op, feature.Width()), feature.WideFanOut); err != nil {
-			return c.closedError(err)
-		}
-	}
 	room.needFor(s)
 	return nil
-}
-
-// wide reports whether the message needs feature.WideFanOut.
-func (s *outgoing) wide() bool {
-	return s.stored > feature.Width() || s.stored == feature.Width() && s.needsVolatileTarget()
 }
 
 // closedError replaces err with a KindNotMaster error if the connection's context has ended.
@@ -665,7 +630,7 @@ func (s *outgoing) missed(out *store.Outcome) bool {
 func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 	var offline map[*shard][]storedCopy
 	var now int64
-	many := s.stored > feature.Width()/16 // 1,024
+	many := s.stored > store.Width()/16 // 1,024
 	for i, box := range s.boxes[:s.stored] {
 		if i < len(out.Seqs) && out.Seqs[i] != 0 {
 			if n++; n == 1 {

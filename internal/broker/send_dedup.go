@@ -149,10 +149,10 @@ func (r *master) isDuplicate(s *outgoing) bool {
 
 // hasStored reports whether the store remembers a message with one of the keys of p.
 func (r *master) hasStored(p *Producer) bool {
-	keys, ok := r.cfg.Store.(sentKeys)
-	if !ok || p.New {
+	if p.New {
 		return false
 	}
+	keys := r.cfg.Store
 	_, seen := keys.HasSequence(p.Name, p.Sequence)
 	return seen && p.Sequence != 0 || p.ID != "" && keys.HasSentID(p.ID)
 }
@@ -160,14 +160,6 @@ func (r *master) hasStored(p *Producer) bool {
 // Clients choose their own producer names and duplicate ids. The store therefore gets a digest that
 // combines each name or id with the sending user. Otherwise one user could make the broker drop
 // another user's message as a duplicate.
-
-// sentKeys is the part of a Store that looks up duplicate detection keys.
-type sentKeys interface {
-	HasSequence(producer string, sequence uint64) (known, seen bool)
-	HasSentID(id string) bool
-}
-
-var _ sentKeys = (*store.Store)(nil)
 
 // A producerKey caches the stored form of the last producer name.
 type producerKey struct {
@@ -185,16 +177,16 @@ func (c *connBase) Sender() string {
 
 const senderLength = 16
 
-// separateByUser replaces p.Name and p.ID with digests that include the connection's user. If an
-// earlier version has already stored the message under the plain key, the key is not replaced, so
-// that the duplicate is still detected after an upgrade.
+// separateByUser replaces p.Name and p.ID with digests that include the connection's user. If the
+// store already has the message under a key without a user, the key is not replaced, so that the
+// duplicate is still detected.
 func (c *localConn) separateByUser(p *Producer) {
 	sender := c.principal.Load()
 	if sender == nil || p.Name == "" && p.ID == "" {
 		return
 	}
-	keys, _ := c.r.cfg.Store.(sentKeys)
-	if p.ID != "" && (keys == nil || !keys.HasSentID(p.ID)) {
+	keys := c.r.cfg.Store
+	if p.ID != "" && !keys.HasSentID(p.ID) {
 		p.ID = keyOfUser(sender.user, p.ID)
 	}
 	if p.Name == "" {
@@ -202,7 +194,7 @@ func (c *localConn) separateByUser(p *Producer) {
 	}
 	last, seen := &c.pipe.producerKey, false
 	if last.name != p.Name {
-		*last = producerKey{name: p.Name, stored: keyOfUser(sender.user, p.Name), earlier: keys != nil}
+		*last = producerKey{name: p.Name, stored: keyOfUser(sender.user, p.Name), earlier: true}
 	}
 	if last.earlier {
 		last.earlier, seen = keys.HasSequence(p.Name, p.Sequence)

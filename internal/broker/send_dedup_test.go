@@ -1,10 +1,8 @@
 package broker
 
 import (
-	"errors"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -51,9 +49,9 @@ func TestDuplicatesOfEachUser(t *testing.T) {
 	}
 }
 
-// An earlier version stored messages without their user. A resend of such a message is still
+// The store can have messages without their user. A resend of such a message is still
 // detected as a duplicate.
-func TestDuplicateOfEarlierVersion(t *testing.T) {
+func TestDuplicateOfMessageWithoutUser(t *testing.T) {
 	for name, p := range duplicateKeys {
 		r := newRig(t, withPermissions)
 		earlier := &client{t: t, c: r.b.current().internalConn("").public()}
@@ -150,40 +148,26 @@ func TestOriginNeedsPermission(t *testing.T) {
 	}
 }
 
-// A bridge's resend is dropped during a rolling upgrade, but another sender's message is not. Release
-// 0.3 ignores the sender, so a message without one stands for a message that such a master receives.
-func TestForwardedDuplicateAcrossUpgrade(t *testing.T) {
+// A bridge's resend is dropped, but another sender's message is not.
+func TestForwardedDuplicateIsPerSender(t *testing.T) {
 	type send struct {
-		sender        string
-		mixed, resent bool
+		sender string
+		resent bool
 	}
 	for name, c := range map[string]struct {
 		sends []send
 		want  int
 	}{
-		"after a master of 0.3":  {[]send{{"", true, false}, {"ann", true, true}}, 1},
-		"before a master of 0.3": {[]send{{"ann", true, false}, {"", true, true}}, 1},
-		"one node downgraded":    {[]send{{"ann", false, false}, {"ann", true, true}}, 1},
-		"two senders":            {[]send{{"ann", false, false}, {"bob", false, true}}, 2},
-		"two senders beside 0.3": {[]send{{"ann", true, false}, {"bob", true, false}, {"bob", true, true}}, 2},
-		"last node upgraded":     {[]send{{"ann", true, false}, {"bob", false, true}}, 2},
-		"unknown sender":         {[]send{{"", false, false}, {"ann", false, true}}, 2},
+		"one sender":     {[]send{{"ann", false}, {"ann", true}}, 1},
+		"no sender":      {[]send{{"", false}, {"", true}}, 1},
+		"two senders":    {[]send{{"ann", false}, {"bob", true}}, 2},
+		"unknown sender": {[]send{{"", false}, {"ann", true}}, 2},
 	} {
 		for key, p := range duplicateKeys {
 			for _, user := range []string{"root", "w"} {
-				var mixed atomic.Bool
-				r, q := newRig(t, func(cfg *Config) {
-					withPermissions(cfg)
-					cfg.CheckVersion = func(version uint64, _ bool) error {
-						if version > 6 && mixed.Load() {
-							return errors.New("a node runs 0.3")
-						}
-						return nil
-					}
-				}), queueNamed("t.q")
+				r, q := newRig(t, withPermissions), queueNamed("t.q")
 				sendFrom(t, r.loginAgain("root"), Producer{}, nil) // creates the queue
 				for _, s := range c.sends {
-					mixed.Store(s.mixed)
 					m := persistent(q, "x")
 					m.Wire, p.Forwarded = &message.Wire{Sender: s.sender, Resent: s.resent}, true
 					r.must(wait(t, func(done func(error)) { r.must(r.loginAgain(user).c.SendFrom(p, m, nil, done)) }))

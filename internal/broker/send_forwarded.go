@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
 	"github.com/quorate/quorate/internal/security/access"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -32,8 +31,8 @@ func (c *localConn) sendForwarded(p Producer, m *message.Message, tx *Tx, done f
 	return err
 }
 
-// withOwners adds the broker to which a forwarded message's job id and failed subscriber belong. A neighbour of this
-// version has done so for the earlier brokers. Behind ActiveMQ or 0.3, the first broker is the likely one.
+// withOwners adds the broker to which a forwarded message's job id and failed subscriber belong. A neighbour that names
+// its cluster has done so for the earlier brokers. Behind any other, such as ActiveMQ, the first broker is the likely one.
 func (c *localConn) withOwners(m *message.Message) *message.Message {
 	if _, hasJob := m.Property(propJob); !hasJob && m.Original.Kind != message.Topic {
 		return m
@@ -85,7 +84,7 @@ func (r *refusals) add(to message.Destination, err error) bool {
 type sharedKeys struct {
 	common  Producer     // the keys that all copies have in common
 	digest  forwardedKey // of common
-	plain   Producer     // the keys of release 0.3, which omit the sender and the hops
+	plain   Producer     // the keys without the sender and the hops
 	claimed string       // the Sender in the message
 	own     string       // the Sender of the connection, or "" if its user may remove the messages anyway
 	resent  bool         // the message arrived with Resent
@@ -102,19 +101,11 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 	}
 	keys, w := c.sharedKeysOf(*p, m, first), wireOf(m)
 	stored := c.r.storedBefore(keys.common) || c.r.hasStored(&keys.plain)
-	again := stored
 	if k, ok := keys.common.forwardedKey(); ok {
 		keys.digest, shared = k, keys
-		again = !c.r.commonKeys.add(k) || stored
+		c.r.commonKeys.add(k)
 	}
-
-	// A master of 0.3 needs its own keys to detect a resend. A message without the flag is no resend.
 	*p = keys.after(c.r, furtherHops(m), reachedDurable)
-	otherMessage := again && !w.Resent
-	if *p != keys.plain && !c.r.supports(feature.SenderKeys) && !otherMessage && !c.r.hasStored(p) {
-		*p = keys.plain
-	}
-
 	if keys.own != "" || stored {
 		w.Sender, w.Resent = keys.claimed+keys.own, w.Resent || stored
 		m = withWire(m, w)
@@ -199,7 +190,7 @@ const maxMergedHops = 16
 // a copy. It flags a message of which a queue has a copy from another route.
 func (r *master) mergeRoutes(s *outgoing) {
 	if s.msg.Destination.Kind == message.Topic && s.msg.Persistent && (s.stored > 0 || s.logsOnlyKeys()) {
-		if reached := s.reach(); reached != reachedDurable && r.supports(feature.SenderKeys) {
+		if reached := s.reach(); reached != reachedDurable {
 			s.producer = s.shared.after(r, furtherHops(s.msg), reached)
 		}
 	}
@@ -353,19 +344,8 @@ func family(key string) string {
 
 // storedBefore reports whether the store has the unseparated keys of a forwarded message from any sender.
 func (r *master) storedBefore(p Producer) bool {
-	if r.hasStored(&p) {
-		return true
-	}
-	keys, ok := r.cfg.Store.(variantKeys)
-	return ok && keys.HasVariant(family(p.Name), p.Sequence, family(p.ID))
+	return r.hasStored(&p) || r.cfg.Store.HasVariant(family(p.Name), p.Sequence, family(p.ID))
 }
-
-// variantKeys is the part of a Store that finds the keys of all senders.
-type variantKeys interface {
-	HasVariant(producer string, sequence uint64, id string) bool
-}
-
-var _ variantKeys = (*store.Store)(nil)
 
 // MovedFrom returns p for a forwarded message whose Name includes d, the destination that the
 // message had before a move. The user then needs the permission of Producer.Forwarded for d too.

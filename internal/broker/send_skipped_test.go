@@ -80,7 +80,7 @@ func TestSkippedMessageTakesNoSpace(t *testing.T) {
 		"around a ring":            {consumers: []ConnInfo{withTTL(-1)}, from: bridgeToWest, path: "[east, west]", skipped: true},
 		"replaced cluster":         {consumers: []ConnInfo{{Via: "[east]", Cluster: "3"}}, from: bridgeToWest, path: "[east, west]", skipped: true},
 		"consumer of another name": {consumers: []ConnInfo{bridgeToWest}, from: bridgeToWest, path: "[west]"},
-		"earlier release is back":  {consumers: []ConnInfo{bridgeToEast, {Via: "[east]"}}, from: bridgeToWest, path: "[west]"},
+		"bridge without cluster":   {consumers: []ConnInfo{bridgeToEast, {Via: "[east]"}}, from: bridgeToWest, path: "[west]"},
 	} {
 		for _, overflow := range []Overflow{DefaultPolicy().Overflow, OverflowDropOldest} {
 			for _, stored := range []bool{true, false} {

@@ -1,11 +1,9 @@
 package broker_test
 
 import (
-	"errors"
 	"math"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,7 +11,6 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -31,7 +28,7 @@ var (
 
 // wideConfig lowers the width to two targets, and forwards dead letters to wideTopic.
 func wideConfig(t *testing.T) broker.Config {
-	t.Cleanup(feature.LowerWidth(2))
+	t.Cleanup(store.LowerWidth(2))
 	return broker.Config{Virtual: broker.Virtual{Composites: []broker.Composite{
 		{Destination: queue("ActiveMQ.DLQ"), ForwardOnly: true, Forward: []broker.Forward{{Destination: wideTopic}}},
 	}}}
@@ -150,72 +147,9 @@ func TestInterruptedWideFanOut(t *testing.T) {
 	}
 }
 
-// While a node runs an earlier version, a wide fan-out is refused or waits, and loses nothing.
-func TestWideFanOutNeedsAllNodes(t *testing.T) {
-	cfg := wideConfig(t)
-	for name, e := range wideEntrances {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				var upgraded atomic.Bool
-				cfg.CheckVersion = func(version uint64, _ bool) error {
-					if version > 6 && !upgraded.Load() {
-						return errors.New("node3 runs an earlier version")
-					}
-					return nil
-				}
-				n := solo.Start(t, cfg)
-				c := startWide(t, n)
-				if err := e.prepare(c, n.Broker)(); (err == nil) != (name == "schedule" || name == "dead letter") {
-					t.Errorf("the operation returned %v", err)
-				}
-				c = settleWide(t, n, c)
-				if got := pendingIn(t, n, wideTargets...); got != "" || n.Store.Level() > 6 {
-					t.Errorf("the targets have %q at format version %d", got, n.Store.Level())
-				}
-				upgraded.Store(true)
-				time.Sleep(time.Minute)
-				check(t, c.SetWill(&broker.Will{Message: stored(wideTopic, "will")}, false))
-				settleWide(t, n, c)
-				want := "will"
-				if name == "schedule" {
-					want = "xwill"
-				}
-				if got, left := pendingIn(t, n, wideTargets...), pendingIn(t, n, broker.Spec{Destination: inQueue}); got != want || left != "x" {
-					t.Errorf("after the upgrade, the targets have %q and the source has %q", got, left)
-				}
-			})
-		})
-	}
-}
-
-// A node may drop out after any version check.
-func TestWideJobWaitsForNodeThatDropsOut(t *testing.T) {
-	t.Cleanup(feature.LowerWidth(2))
-	for checks := range int64(3) {
-		synctest.Test(t, func(t *testing.T) {
-			var left atomic.Int64
-			left.Store(math.MaxInt64)
-			n := solo.Start(t, broker.Config{CheckVersion: func(version uint64, _ bool) error {
-				if version == feature.WideFanOut.Version && left.Add(-1) < 0 {
-					return errors.New("node3 is not connected")
-				}
-				return nil
-			}})
-			startWide(t, n).send(nil, stored(wideTopic, "x").With("AMQ_SCHEDULED_DELAY", int64(50)))
-			left.Store(checks)
-			time.Sleep(time.Second)
-			left.Store(math.MaxInt64)
-			time.Sleep(time.Second)
-			if got := pendingIn(t, n, wideTargets...); got != "x" {
-				t.Errorf("after %d successful checks, the targets have %q", checks, got)
-			}
-		})
-	}
-}
-
 // A new master has no machines for offline targets. Their copies must still keep their order, and expire.
 func TestWideFanOutToIdleMailboxes(t *testing.T) {
-	t.Cleanup(feature.LowerWidth(2))
+	t.Cleanup(store.LowerWidth(2))
 	synctest.Test(t, func(t *testing.T) {
 		n := solo.Start(t, broker.Config{})
 		c := startWide(t, n)

@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -454,9 +453,6 @@ func (c *edgeLine) ChangeSession(change session.Change, done func(refused []erro
 	q := callChangeSession.request(c, change)
 	q.result = func(a *answer) {
 		all, err := callChangeSession.result(a)
-		if KindOf(err) == KindInternal && err != nil && strings.Contains(err.Error(), "does not support this request") {
-			err = errors.ErrUnsupported
-		}
 		var refused []error
 		for i, w := range all {
 			if refused = append(refused, nil); w != nil {

@@ -358,7 +358,7 @@ func (l *loader) entry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
 func (l *loader) initEntry(e *queue.Entry, box *mailbox, st *store.Stored, m *message.Message) error {
 	box.initEntry(e, queue.Place{Lane: uint8(st.Pos.Lane), Seq: uint64(st.Pos.Seq)}, m)
 	e.Count, e.Stored = st.Count, len(st.Header)+int(st.BodySize)
-	e.Inherited = st.Count == 0 && (e.Inherited || st.Index < l.s.r.cfg.Store.ReignIndex())
+	e.Inherited = st.Count == 0 && (e.Inherited || st.Index < l.s.r.cfg.Store.TermIndex())
 	e.Redelivered = st.Count > 0 || e.Inherited
 	if e.Count > 0 || e.Redelivered && e.Expires != 0 { // an earlier master may have stored a record for the message
 		if err := l.s.r.retained.awaitReadable(); err != nil {

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -270,23 +269,6 @@ func TestReloadKeepsAMessageThatFitsTheNewLimit(t *testing.T) {
 			r.wantBodies("q", "1", large)
 		})
 	}
-}
-
-func TestOversizedBacklogWaitsForTheBin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, q := newRig(t, withBin), queueNamed("q")
-		c := r.connect("")
-		for i := range 5 {
-			c.send(persistent(q, strings.Repeat(strconv.Itoa(i), 6000)), nil)
-		}
-		r.cfg.Older = func() error { return errors.New("a node is down") }
-		r.cfg.Policies = discardsAbove(5000).Policies
-		r.failover()
-		r.connect("").sends(q, 6, 6) // displaces one message, as configured
-		if advance(time.Second); r.depth(q) != 5 {
-			t.Errorf("%d messages remain, want 5", r.depth(q))
-		}
-	})
 }
 
 func TestOversizedArrivalLeavesTheBinToTheStartExcess(t *testing.T) {

@@ -62,19 +62,6 @@ func (s *Subscription) Ack(d *Delivery, cumulative bool, tx *Tx, done func(error
 	s.settleOne("ack", d, cumulative, Outcome{}, tx, done)
 }
 
-// Nack returns d to its queue as a failed delivery. With cumulative, it also returns every earlier
-// outstanding delivery. Each message is redelivered with a higher count, or is dead-lettered if it
-// exceeds the redelivery limit. With tx, Nack takes effect at the commit.
-func (s *Subscription) Nack(d *Delivery, cumulative bool, tx *Tx, done func(error)) {
-	s.settleOne("nack", d, cumulative, Outcome{Result: Failed}, tx, done)
-}
-
-// Reject dead-letters d at once. If the destination's policy has a redelivery delay, Reject counts
-// as a failed delivery instead.
-func (s *Subscription) Reject(d *Delivery, done func(error)) {
-	s.settleOne("reject", d, false, Outcome{Result: Rejected}, nil, done)
-}
-
 // Pull requests one message for a subscription without a prefetch. Either one delivery follows, or
 // empty is called. empty runs on a goroutine of the broker and must not block.
 //

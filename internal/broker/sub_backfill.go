@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
@@ -110,7 +108,7 @@ func markerPrefix(term wal.Index) string { return fmt.Sprintf(":backfill %d ", t
 // mark adds the marker to the batch that next creates the named subscription. If that subscription is new,
 // its id therefore follows the marker's.
 func (f *backfill) mark(b *store.Batch, name string) {
-	unique := fmt.Sprint(markerPrefix(f.r.cfg.Store.ReignIndex()), f.r.ids.Add(1))
+	unique := fmt.Sprint(markerPrefix(f.r.cfg.Store.TermIndex()), f.r.ids.Add(1))
 	b.CreateQueue(store.KindSubscription, unique, &store.Subscription{Name: name, Topic: markerTopic})
 }
 
@@ -121,24 +119,27 @@ func (f *backfill) unmark() {
 	f.r.cfg.Store.Propose(&b, func(store.Result, error) {})
 }
 
-// dropUnfinished deletes the subscriptions whose backfill the previous master has not finished. It keeps the
-// subscription of an older marker if a master of an earlier release may have confirmed it since.
+func isMarker(q *store.QueueInfo) bool {
+	s := q.Subscription
+	return s != nil && s.Client == "" && s.Topic == markerTopic
+}
+
+// markedBy returns the subscription that was created with a marker, if there is one.
+func (r *master) markedBy(marker *store.QueueInfo) (store.QueueInfo, bool) {
+	q, _ := r.cfg.Store.Queue(marker.ID + 1)
+	return q, q.Subscription != nil && q.Name == marker.Subscription.Name
+}
+
+// dropUnfinished deletes the subscriptions whose backfill an earlier master has not finished.
 func (r *master) dropUnfinished() error {
-	st := r.cfg.Store
-	terms, known := st.(termHistory)
 	var b store.Batch
-	for _, marker := range st.Queues() {
-		if s := marker.Subscription; s == nil || s.Client != "" || s.Topic != markerTopic {
+	for _, marker := range r.cfg.Store.Queues() {
+		if !isMarker(&marker) {
 			continue
 		}
 		b.DeleteQueue(marker.ID)
-		switch q, _ := st.Queue(marker.ID + 1); {
-		case q.Subscription == nil || q.Name != marker.Subscription.Name:
-		case r.activated(feature.WideFanOut), // no release without markers can read this log
-			known && strings.HasPrefix(marker.Name, markerPrefix(terms.PreviousReignIndex())):
+		if q, ok := r.markedBy(&marker); ok {
 			b.DeleteQueue(q.ID)
-		default:
-			r.cfg.Logger.Warn("A retroactive durable subscription may lack earlier messages", "client", q.Subscription.Client, "subscription", q.Subscription.Name)
 		}
 	}
 	if b.Len() == 0 {
@@ -392,12 +393,7 @@ func (c *localConn) awaitBackfill(box *mailbox) error {
 
 // copyBacklogs continues to copy the backlogs, up to the log entry that is the last one now.
 func (f *backfill) copyBacklogs() error {
-	end := wal.Index(math.MaxInt64)
-	if st, ok := f.r.cfg.Store.(interface {
-		Applied() (wal.Index, uint64, []byte)
-	}); ok {
-		end, _, _ = st.Applied()
-	}
+	end, _, _ := f.r.cfg.Store.Applied()
 	if err := f.open(); err != nil {
 		return err
 	}

@@ -157,7 +157,7 @@ func (r *master) hasMQTTClient(id string) bool {
 	return c != nil && c.usesSessions()
 }
 
-// usesSessions reports whether the connection follows the rules of package session. An edge of 0.3 relays only the protocol's name.
+// usesSessions reports whether the connection follows the rules of package session. An edge relays only the protocol's name.
 func (c *localConn) usesSessions() bool { return strings.HasPrefix(c.info.Protocol, "mqtt") }
 
 // originalQueue returns the queue to which an operator returns messages, and creates it again if necessary. It refuses the queue

@@ -82,11 +82,11 @@ func TestRetryUsesATopicThatTheSessionSees(t *testing.T) {
 			r.settleAs(c.expect("1")[0], Outcome{Result: Rejected})
 		}
 		synctest.Wait()
-		r.b.Came()
+		r.b.RecentClients()
 		if change, err := r.b.SendBack(t.Context(), sharedDLQ.Name, Selection{}); change.Done != 1 || change.Left != 1 {
 			t.Fatalf("SendBack = %+v, %v", change, err)
 		}
-		if c.expectAt(t, topicNamed("t.b")); !r.b.Came()["c"] {
+		if c.expectAt(t, topicNamed("t.b")); !r.b.RecentClients()["c"] {
 			t.Error("the session's offline time has not restarted")
 		}
 	})

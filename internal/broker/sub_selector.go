@@ -324,7 +324,7 @@ func (c *selectorCache) condition(box *mailbox) condition {
 		}
 		kept := q.kept.Load()
 		if from == c.r.scheduler.c {
-			if _, scheduled := m.Property(propJob); scheduled && (m.Blank&anySelector != 0 || kept == nil && c.r.cfg.SelectorCache.Enabled) { // release 0.3 has not marked its imports
+			if _, scheduled := m.Property(propJob); scheduled && (m.Blank&anySelector != 0 || kept == nil && c.r.cfg.SelectorCache.Enabled) { // a stored import can lack the mark
 				return true
 			}
 		}

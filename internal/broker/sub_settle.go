@@ -598,8 +598,8 @@ func (p *Policy) redeliveryDelay(n uint32) int64 {
 	return l.Delay(n)
 }
 
-// pruneDelays deletes the delay, pin and rejection records of messages that are no longer in their queue. Such
-// records remain after a master of an earlier version, which does not maintain them.
+// pruneDelays deletes the delay, pin and rejection records of messages that are no longer in their queue. A
+// store from below store.FormatLevel can have such records.
 func (r *master) pruneDelays() {
 	if !r.retained.state.awaitLoaded() {
 		return

@@ -16,14 +16,13 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/message"
 	"github.com/quorate/quorate/internal/message/wildcard"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // retainedStoreName is the name of the internal durable subscription that stores the retained
 // message of each topic, and the notes (session state) of protocols. No client can open this
 // subscription, and no topic feeds it. The master tracks the latest message for each topic or note,
-// and removes the older ones. A master of an earlier version ignores the subscription.
+// and removes the older ones.
 const retainedStoreName = "shelf"
 
 var retainedSubscription = store.Subscription{Name: retainedStoreName, Topic: "ActiveMQ.Shelf"}
@@ -278,8 +277,7 @@ func (ret *retainedStore) arrived(m *message.Message, p store.Pos, body int) {
 
 // The copies of a message share one header. If the topics that retain the message are not those that its
 // sender has named, the header records them in propRetain, as recordedPrefix and a comma-separated list.
-// No sender can forge the record, because every release removes that property before it retains a message.
-// Earlier releases ignore the record.
+// No sender can forge the record, because the broker removes that property before it retains a message.
 const recordedPrefix = "topic://"
 
 // recordedTopics returns the list in the record of m, if m has one.
@@ -443,9 +441,6 @@ func (r *master) retains(m *message.Message) bool {
 	}
 	if m.Destination.Kind != message.Queue {
 		return m.Destination.Kind == message.Topic
-	}
-	if !r.supports(feature.QueueRetain) {
-		return false // a master of 0.3 would retain the message at a topic with the name of the queue
 	}
 	rt, err := r.plannedRoute(m.Destination)
 	return err == nil && slices.ContainsFunc(rt.toTopics, func(l leg) bool { return l.takes(m) })

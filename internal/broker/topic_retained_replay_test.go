@@ -11,7 +11,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker/session"
 	"github.com/quorate/quorate/internal/security/access"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -163,9 +162,9 @@ func TestRefusedBackfillLeavesNothing(t *testing.T) {
 	})
 }
 
-// A marker deletes only a subscription that was created with it, and that no other master can have confirmed.
+// A marker deletes only a subscription that was created with it.
 func TestMarkerOfBackfill(t *testing.T) {
-	for name, want := range map[string][]string{"unfinished": nil, "existed": {"a:d"}, "earlier release": {"a:d"}} {
+	for name, want := range map[string][]string{"unfinished": nil, "existed": {"a:d"}} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, nil)
 			if name == "existed" {
@@ -175,10 +174,6 @@ func TestMarkerOfBackfill(t *testing.T) {
 			m := r.b.current()
 			(&backfill{r: m}).mark(&b, "a:d")
 			b.CreateQueue(store.KindSubscription, "a:d", &store.Subscription{Client: "a", Name: "d", Topic: "t"})
-			if name == "earlier release" {
-				r.log.term++
-				b.BeginTerm(r.log.term, 1, 0)
-			}
 			if _, err := m.proposeAndWait(t.Context(), "test", &b, nil); err != nil {
 				t.Fatal(err)
 			}
@@ -194,9 +189,6 @@ func TestMarkerOfBackfill(t *testing.T) {
 func TestUnfinishedBackfillAfterTwoTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, st := interruptedRig(t)
-		if err := r.b.current().activate(t.Context(), "test", feature.WideFanOut); err != nil {
-			t.Fatal(err)
-		}
 		a := r.connect("a")
 		spec := Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true}
 		a.sendRetained("t", "1", 0)

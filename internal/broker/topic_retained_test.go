@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -340,23 +339,14 @@ func TestRetainedThroughAQueue(t *testing.T) {
 	}
 }
 
-// The property stays a plain property if no topic gets the message, or if a node may run release 0.3.
+// The property stays a plain property if no topic gets the message.
 func TestQueueKeepsTheRetainProperty(t *testing.T) {
 	for name, m := range map[string]*message.Message{
 		"plain":    persistent(queueNamed("q"), "1"),
 		"filtered": persistent(queueNamed("in.topic"), "1").With("private", true),
-		"mixed":    persistent(queueNamed("in.topic"), "1"),
 	} {
 		simulate(t, name, func(t *testing.T) {
-			r := newRig(t, func(c *Config) {
-				withRetainingQueue(c)
-				c.CheckVersion = func(version uint64, _ bool) error {
-					if version > 6 && name == "mixed" {
-						return errors.New("a node runs 0.3")
-					}
-					return nil
-				}
-			})
+			r := newRig(t, withRetainingQueue)
 			a := r.connect("")
 			a.subscribe(Spec{Destination: queueNamed("q")})
 			a.send(m.With(propRetain, true), nil)
@@ -443,10 +433,7 @@ func TestUnreadableNotesEndAnImport(t *testing.T) {
 		bad := &badHeader{Store: r.cfg.Store, failRead: true}
 		bad.seq.Store(5)
 		cfg := r.cfg
-		cfg.Store = struct {
-			Store
-			termHistory
-		}{bad, r.st}
+		cfg.Store = bad
 		var b store.Batch
 		b.BeginTerm(r.log.term+1, 1, 1000)
 		r.st.Propose(&b, func(store.Result, error) {})
@@ -459,7 +446,6 @@ func TestUnreadableNotesEndAnImport(t *testing.T) {
 // badNotes fails a number of reads of the retained messages and notes.
 type badNotes struct {
 	Store
-	termHistory
 	id       store.QueueID
 	failures atomic.Int64
 }
@@ -474,7 +460,7 @@ func (s *badNotes) Load(q store.QueueID, after store.Pos, n, maxBytes int) ([]st
 // failNotes gives the next masters a badNotes.
 func (r *rig) failNotes(failures int64) *badNotes {
 	r.connect("").sendRetained("A", "1", 0)
-	bad := &badNotes{Store: r.cfg.Store, termHistory: r.st, id: r.b.current().retained.box.id}
+	bad := &badNotes{Store: r.cfg.Store, id: r.b.current().retained.box.id}
 	bad.failures.Store(failures)
 	r.cfg.Store = bad
 	return bad
@@ -486,7 +472,7 @@ func TestMasterWithUnreadableNotesHandsOver(t *testing.T) {
 		bad := r.failNotes(1000)
 		r.failover()
 		r.connect("").sendVolatile(queueNamed("q"), "1")
-		r.b.BeginHandover(t.Context())
+		r.b.BeginHandover(t.Context(), HandoverOptions{})
 		time.Sleep(2 * time.Second) // the node disconnects its clients
 		r.export()
 		bad.failures.Store(0)

@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker/queue"
 	"github.com/quorate/quorate/internal/message"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -202,7 +201,7 @@ func (c *localConn) Branch(x store.Xid, again bool) (*Tx, error) {
 	tx, prepared := bs.get(b)
 	switch {
 	case prepared != nil, tx == nil && c.r.cfg.Store.Branch(x).State == store.BranchPrepared:
-		if !again && (!c.relayed() || c.r.supports(feature.VolatileXA)) { // an edge of 0.3 can delay a Begin beyond its own prepare
+		if !again {
 			if err := c.setReused(op, x, true); err != nil {
 				return nil, err
 			}
@@ -327,9 +326,6 @@ func (t *Tx) prepare(g *txWork, x store.Xid) (*store.Batch, error) {
 	if used, limit := r.branches.memory.Load(), r.openTxLimit(); used >= limit {
 		return nil, errorf(KindResourceLimit, "prepare", "the prepared branches use %d bytes of memory, and their limit is %d: commit them or roll them back", used, limit)
 	}
-	if err := r.activate(t.c.ctx, "prepare", feature.XA); err != nil {
-		return nil, err
-	}
 	for i := range g.sends {
 		g.sends[i].forceStore, g.sends[i].prepared = true, true
 	}
@@ -352,15 +348,10 @@ func preparedError(op string, x store.Xid, res store.Result, err error) error {
 
 // unloadPrepared releases the memory of a prepared branch's messages that are in the store.
 func (g *txWork) unloadPrepared(r *master) {
-	_, readable := r.cfg.Store.(preparedBodies)
 	for i := range g.sends {
 		s := &g.sends[i]
 		s.size = 0 // the in-flight bytes of the message were already released
-		if readable || !s.logged() {
-			s.dropBody()
-		} else {
-			s.unload()
-		}
+		s.dropBody()
 		if !s.logged() && s.msg != nil {
 			g.unlogged += int64(s.msg.Size())
 		}
@@ -378,15 +369,14 @@ func (g *txWork) unloadPrepared(r *master) {
 
 // reloadPrepared returns the sends of a prepared branch with the bodies that their publication needs.
 func (g *txWork) reloadPrepared(r *master, touches []store.Touch) ([]outgoing, error) {
-	bodies, readable := r.cfg.Store.(preparedBodies)
 	sends := slices.Clone(g.sends)
-	for i, n := 0, 0; i < len(sends) && n < len(touches) && readable; i++ { // the touches begin with the logged sends
+	for i, n := 0, 0; i < len(sends) && n < len(touches); i++ { // the touches begin with the logged sends
 		s := &sends[i]
 		if !s.logged() {
 			continue
 		}
 		if n++; s.publishesBody() {
-			body, err := bodies.PreparedBody(&touches[n-1])
+			body, err := r.cfg.Store.PreparedBody(&touches[n-1])
 			if errors.Is(err, store.ErrLost) { // the other work of the branch must not stay locked
 				r.logFailure(err, "Cannot read a message of a committed XA transaction")
 				s.boxes, s.topics, s.bodyLost = s.boxes[:s.stored], nil, true

@@ -38,7 +38,7 @@ func (r *master) findLateCopies(op string, sends []outgoing, tx *Tx, touches []s
 		}
 		c.send = outgoing{msg: s.msg, boxes: s.late, stored: len(s.late)}
 		headers += c.send.copyBytes()
-		if err := cmp.Or(r.checkStored(op, &c.send), r.checkCopies(op, headers)); err != nil {
+		if err := cmp.Or(r.checkCopies(op, c.send.copyBytes()), r.checkCopies(op, headers)); err != nil {
 			last := s.late[len(s.late)-1].durable
 			err = &Error{Kind: KindResourceLimit, Op: op, Err: err, Detail: fmt.Sprintf("%d durable subscriptions are newer than the prepare, such as %s of client %s, and "+
 				"deleting some of them allows the commit", len(s.late), clip(last.Name), clip(last.Client))}

@@ -44,7 +44,6 @@ func (r *master) recoverSends(op string, xid store.Xid, touches []store.Touch) (
 	if r.precedesRestore(r.cfg.Store.Branch(xid).Wall) {
 		failed = 1
 	}
-	bodies, readable := r.cfg.Store.(preparedBodies)
 	sends := make([]outgoing, len(touches))
 	for i := range touches {
 		t := &touches[i]
@@ -59,8 +58,8 @@ func (r *master) recoverSends(op string, xid store.Xid, touches []store.Touch) (
 			sends[i] = outgoing{msg: m, missing: t.BodySize, failed: failed}
 			if t.Due != 0 {
 				sends[i].scheduled = &scheduledSend{due: t.Due}
-			} else if readable && slices.Contains(t.Targets, volatileTarget) {
-				if m.Body, err = bodies.PreparedBody(t); err == nil {
+			} else if slices.Contains(t.Targets, volatileTarget) {
+				if m.Body, err = r.cfg.Store.PreparedBody(t); err == nil {
 					r.routeRecovered(op, &sends[i])
 				} else if !errors.Is(err, store.ErrLost) {
 					return nil, &Error{Kind: KindInternal, Op: op, Detail: "cannot read message " + m.ID, Err: err}
@@ -72,11 +71,6 @@ func (r *master) recoverSends(op string, xid store.Xid, touches []store.Touch) (
 		}
 	}
 	return sends, nil
-}
-
-// preparedBodies is the part of a Store that reads the messages of prepared branches.
-type preparedBodies interface {
-	PreparedBody(*store.Touch) ([]byte, error)
 }
 
 // routeRecovered finds the topics and temporary queues of a recovered send that has its body.

@@ -284,21 +284,6 @@ func TestBranchKeepsItsQueues(t *testing.T) {
 	}
 }
 
-// While a node runs an earlier version, preparing an XA branch fails and rolls the branch back. The
-// error names that node.
-func TestBranchWithOlderNodes(t *testing.T) {
-	older := errors.New("node b runs an earlier version")
-	r := newRig(t, func(c *Config) { c.Older = func() error { return older } })
-	a := r.connect("")
-	a.send(persistent(queueNamed("q"), "1"), a.begin(branchName))
-	if _, err := a.prepare(branchName); KindOf(err) != KindTxRolledBack || !errors.Is(err, older) {
-		t.Errorf("prepare: %v", err)
-	}
-	if n := r.depth(queueNamed("q")); n != 0 {
-		t.Errorf("%d messages are in the queue", n)
-	}
-}
-
 // recoverBranch prepares a branch with the work of fill, and returns a client of the next master.
 func (r *rig) recoverBranch(fill func(*client, *Tx)) *client {
 	r.t.Helper()
@@ -698,7 +683,6 @@ func TestPreparedBranchesAreChargedForTheirConnections(t *testing.T) {
 // badPreparedBody fails the first read of a prepared message.
 type badPreparedBody struct {
 	Store
-	bodies preparedBodies
 	failed bool
 }
 
@@ -707,7 +691,7 @@ func (s *badPreparedBody) PreparedBody(t *store.Touch) ([]byte, error) {
 		s.failed = true
 		return nil, store.ErrCorrupt
 	}
-	return s.bodies.PreparedBody(t)
+	return s.Store.PreparedBody(t)
 }
 
 func TestRecoveredBranchOutlastsAFailedRead(t *testing.T) {
@@ -716,7 +700,7 @@ func TestRecoveredBranchOutlastsAFailedRead(t *testing.T) {
 	a.subscribe(spec)
 	a.send(persistent(spec.Destination, "1"), a.begin(branchName))
 	r.must(errorOf(a.prepare(branchName)))
-	r.cfg.Store = &badPreparedBody{Store: r.cfg.Store, bodies: r.st}
+	r.cfg.Store = &badPreparedBody{Store: r.cfg.Store}
 	r.failover()
 	a = r.connect("")
 	a.subscribe(spec)

@@ -344,7 +344,7 @@ func (ws *wills) publish(w *will) {
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
 		if next == willDelayed {
-			w.Delay, w.due = min(w.Delay, elapsedDelay), time.Now().Add(willTimeout) // 0.3 fails if it imports a will that is due
+			w.Delay, w.due = min(w.Delay, elapsedDelay), time.Now().Add(willTimeout) // not due again before the handover ends
 		}
 		if ws.enter(w, next); ws.progress != nil {
 			close(ws.progress)
@@ -467,7 +467,7 @@ func (ws *wills) takeOver(all []*handover.Will) {
 	now, wallNow := time.Now(), ws.r.now()
 	localTime := func(t int64) time.Time { return now.Add(time.Duration(max(t-wallNow, 0)) * time.Millisecond) }
 	for _, c := range all {
-		record := cmp.Or(c.UserRecord, byClaim) // 0.3 records no claim
+		record := cmp.Or(c.UserRecord, byClaim) // a stored handover can lack the claim
 		w := ws.add(c.Client, nil, ws.r.principalFor(record), Will{c.Message, c.Delay})
 		w.record, w.due, w.graceEnd = record, localTime(c.Due), localTime(c.GraceEnd)
 		if c.GraceEnd != 0 {

@@ -198,7 +198,7 @@ func TestTransactionCommands(t *testing.T) {
 	for _, name := range []string{"a", "b"} {
 		var b store.Batch
 		if name == "a" {
-			b.Level(store.BatchVersion)
+			b.Level(store.FormatLevel)
 			propose(t, st, &b)
 			b = store.Batch{}
 		}

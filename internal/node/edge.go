@@ -57,7 +57,7 @@ func (n *Node) newEdge() *edge {
 	if n.guard.Load() != nil {
 		cfg.Access, cfg.LoggedIn = n.guard.Load, n.loggedIn
 	}
-	cfg.CheckVersion, cfg.Limits.InflatedSize = n.checkVersion, n.cfg.Messaging.MaxInflated
+	cfg.Limits.InflatedSize = n.cfg.Messaging.MaxInflated
 	cfg.Logger, cfg.Now = n.log, n.env.Now
 	e := &edge{n: n, relay: broker.NewEdge(cfg, n.cfg.Store.MemberName()), wake: make(chan struct{}, 1)}
 	n.store.SetObserver(e.relay.Observe)

@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
 	"github.com/quorate/quorate/internal/storage/feature"
-	"github.com/quorate/quorate/internal/storage/store"
 )
 
 func TestCheckPeerVersions(t *testing.T) {
@@ -20,10 +19,10 @@ func TestCheckPeerVersions(t *testing.T) {
 		want  string // substring of the error; empty if no error is expected
 		peers []replica.PeerStatus
 	}{
-		{"", []replica.PeerStatus{peer(2, true, store.BatchVersion), peer(3, true, store.BatchVersion+1), peer(4, true, 0)}},
-		{"node c runs an earlier version", []replica.PeerStatus{peer(2, true, store.BatchVersion), peer(3, true, 0)}},
-		{"node b is unreachable", []replica.PeerStatus{peer(2, false, store.BatchVersion), peer(3, true, store.BatchVersion)}},
-		{"node b is unreachable", []replica.PeerStatus{peer(3, true, store.BatchVersion)}},
+		{"", []replica.PeerStatus{peer(2, true, 3), peer(3, true, 3+1), peer(4, true, 0)}},
+		{"node c runs an earlier version", []replica.PeerStatus{peer(2, true, 3), peer(3, true, 0)}},
+		{"node b is unreachable", []replica.PeerStatus{peer(2, false, 3), peer(3, true, 3)}},
+		{"node b is unreachable", []replica.PeerStatus{peer(3, true, 3)}},
 	} {
 		err := versionsOf(replica.Status{ID: 1, Table: table, Peers: c.peers}).Check(feature.Bin, false)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
@@ -33,7 +32,7 @@ func TestCheckPeerVersions(t *testing.T) {
 }
 
 func TestMemberVersions(t *testing.T) {
-	const current, earlier = store.RetainVersion, store.RetainVersion - 1
+	const current, earlier = 6, 5
 	up := func(id replica.ID, reads uint64) replica.PeerStatus {
 		return replica.PeerStatus{ID: id, Up: true, Reads: reads}
 	}

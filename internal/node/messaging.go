@@ -9,9 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/limits"
 	"github.com/quorate/quorate/internal/broker"
-	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/config"
-	"github.com/quorate/quorate/internal/storage/feature"
 )
 
 // Messaging translates the policies, routes, limits and other messaging settings of cfg into a
@@ -65,10 +63,7 @@ func (n *Node) brokerConfig(term uint64) broker.Config {
 	c.URL, c.Shards = n.brokerURL(), shardCount(runtime.GOMAXPROCS(0))
 	c.Statistics.BrokerID, c.Statistics.SSL = n.brokerID(), n.connectorURL("ssl", "tcp", true)
 	c.Statistics.STOMP, c.Statistics.STOMPSSL = n.connectorURL("stomp", "stomp", false), n.connectorURL("stomp+ssl", "stomp", true)
-	c.EarlyBin = func() bool {
-		return n.cfg.Store.Replicas > 1 && !slices.ContainsFunc(n.replica.Status().Peers, func(p replica.PeerStatus) bool { return lacks(p, feature.Bin) })
-	}
-	c.CheckVersion, c.Limits.InflatedSize = n.checkVersion, n.cfg.Messaging.MaxInflated
+	c.Limits.InflatedSize = n.cfg.Messaging.MaxInflated
 	c.Leased, c.Logger, c.Now = n.replica.Leased, n.log, n.env.Now
 	if slices.ContainsFunc(n.cfg.Transports, func(t config.Connector) bool { return slices.Contains(t.Speaks, "tcp") }) {
 		c.TempGrace = tempGrace

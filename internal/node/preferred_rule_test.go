@@ -24,7 +24,7 @@ func newPreferenceScene() *preferenceScene {
 	s := &preferenceScene{rule: preferenceRule{times: defaultPreferenceTimes}}
 	s.st = replica.Status{ID: 1, Seat: "a", Role: replica.Leader, Leader: 1, Term: 1}
 	for i, name := range []string{"b", "c"} {
-		s.st.Peers = append(s.st.Peers, replica.PeerStatus{ID: replica.ID(i + 2), Seat: name, Up: true, Leader: 1, Reads: store.HandoverVersion, Disk: replica.Disk{Room: 1}})
+		s.st.Peers = append(s.st.Peers, replica.PeerStatus{ID: replica.ID(i + 2), Seat: name, Up: true, Leader: 1, Reads: store.FormatLevel, Disk: replica.Disk{Room: 1}})
 	}
 	s.b, s.c = &s.st.Peers[0], &s.st.Peers[1]
 	s.b.Preference = replica.Preferred

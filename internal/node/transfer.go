@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -368,14 +367,11 @@ func (r *master) stopBridgesAndExpiry() {
 // beginHandover waits for the acknowledgements. A slow disk gets only a small handover to write.
 func (r *master) beginHandover(ctx context.Context, lossless bool) {
 	st := r.n.replica.Status()
-	switch {
-	case st.Hindered != "" && (lossless || describeLoss(&st, r.broker.HandoverSize) == ""):
-		r.broker.BeginLosslessHandover(ctx, 2*bytesPerFlush)
-	case lossless:
-		r.broker.BeginLosslessHandover(ctx, math.MaxInt64)
-	default:
-		r.broker.BeginHandover(ctx)
+	o := broker.HandoverOptions{Lossless: lossless}
+	if st.Hindered != "" && (lossless || describeLoss(&st, r.broker.HandoverSize) == "") {
+		o = broker.HandoverOptions{Lossless: true, Size: 2 * bytesPerFlush}
 	}
+	r.broker.BeginHandover(ctx, o)
 }
 
 // passOn hands over the volatile state of a master that cannot serve, although its log works. Even a master whose

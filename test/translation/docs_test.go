@@ -58,7 +58,10 @@ func TestDocumented(t *testing.T) {
 			if strings.HasSuffix(row[0], "cron") {
 				v = "* * * * *"
 			}
-			m := mapping.JMS.Message(wire.AppendMessage(nil, &wire.Message{MessageAnnotations: wire.Map{{Key: wire.Symbol(row[0]), Value: v}}}), 0, time.Now())
+			m, err := mapping.JMS.Accept(wire.AppendMessage(nil, &wire.Message{MessageAnnotations: wire.Map{{Key: wire.Symbol(row[0]), Value: v}}}), 0, time.Now(), 1<<20)
+			if err != nil {
+				t.Fatal(err)
+			}
 			if _, ok := m.Property(row[1]); !ok {
 				t.Errorf("%s does not become %s: %+v", row[0], row[1], m.Properties)
 			}

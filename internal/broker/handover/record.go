@@ -25,7 +25,7 @@ import (
 //	will         = clientID userRecord delay due graceEnd header body
 //
 // A temporary queue that has lost messages is followed by a second entry with the same name and no
-// messages. Release 0.3 skips that entry.
+// messages.
 type Record struct {
 	TermIndex uint64 // log index of the term record of the master that wrote the record
 	Queues    []*Queue

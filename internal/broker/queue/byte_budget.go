@@ -104,13 +104,3 @@ func (m *Machine) Wake(c *Consumer) {
 		m.activate(c.view)
 	}
 }
-
-// Room is the former name of ByteBudget.
-//
-// Deprecated: Use ByteBudget.
-type Room = ByteBudget
-
-// NewRoom is the former name of NewByteBudget.
-//
-// Deprecated: Use NewByteBudget.
-func NewRoom(limit int64, wake func()) *ByteBudget { return NewByteBudget(limit, wake) }

@@ -79,22 +79,3 @@ func (m *Machine) Flowing(c *Consumer) int {
 	}
 	return c.flowCredit
 }
-
-// Pull allows c, whose prefetch is 0, to receive one message. It returns false if c has been
-// removed or a pull is already pending.
-func (m *Machine) Pull(c *Consumer) bool {
-	if c.removed || m.Flowing(c) > 0 {
-		return false
-	}
-	m.Flow(c, 1)
-	return true
-}
-
-// Unpull cancels a Pull. It returns false if the message has already been delivered.
-func (m *Machine) Unpull(c *Consumer) bool {
-	if m.Flowing(c) == 0 {
-		return false
-	}
-	m.Flow(c, 0)
-	return true
-}

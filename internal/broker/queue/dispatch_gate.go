@@ -46,6 +46,3 @@ func (g *gate) due(m *Machine) int64 {
 // Pause suspends or resumes deliveries. A paused queue still accepts new messages and
 // acknowledgements.
 func (m *Machine) Pause(paused bool) { m.paused = paused }
-
-// Paused reports whether the queue is paused.
-func (m *Machine) Paused() bool { return m.paused }

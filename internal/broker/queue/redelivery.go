@@ -24,9 +24,6 @@ func reason(failed bool) Reason {
 	return Seen
 }
 
-// Return calls GiveBack with the reason Failed if failed is set, and with Seen otherwise.
-func (m *Machine) Return(e *Entry, c *Consumer, failed bool) { m.GiveBack(e, c, reason(failed)) }
-
 // GiveBack returns e to its position in the queue because c released it, rolled back its
 // acknowledgement or disconnected. Only the reason Failed causes a redelivery delay or, above
 // MaxRedeliveries, dead-lettering. In particular, Lost causes neither, because a lost connection

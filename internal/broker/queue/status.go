@@ -37,9 +37,6 @@ func (m *Machine) Status() Status {
 // Bytes returns the size of the messages in memory.
 func (m *Machine) Bytes() int { return m.bytes + m.islandBytes + m.pending }
 
-// Consumers returns the number of consumers.
-func (m *Machine) Consumers() int { return len(m.cs.all) }
-
 // Idle reports whether the machine can be discarded and later recreated from the store. That
 // requires an empty window, no consumers, no work in progress and no known expiration outside the
 // window.

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/internal/broker/queue"
 )
 
-// TestReleasedEncodings guards the numbers and the field order that release 0.3 uses.
+// TestReleasedEncodings guards the numbers and the field order that released nodes use.
 func TestReleasedEncodings(t *testing.T) {
 	origin := Origin{Flags: DeliveryEnd | DeliveryHoldsCredit, Queue: 7, Place: queue.Place{Lane: 1, Seq: 2, Sub: 3}, Delay: 6}
 	request := Request{Kind: RequestSuspend, Flags: FlagBarrier, Number: 1, Conn: 2, Line: 3, Sub: 4, Tx: 5, Args: [4]int64{1, -1}, Text: "t", Value: []byte("v"), IDs: []uint64{5, 7}}

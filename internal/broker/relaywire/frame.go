@@ -49,16 +49,12 @@ type Hello struct {
 	Version  int
 	MasterID uint64
 	Logins   bool `cbor:",omitempty"` // the master admits only authenticated clients
-	Exposes  bool `cbor:",omitempty"` // the master reports exposed connections; see master.expose
-	Sessions bool `cbor:",omitempty"` // the master stores the note in the Value of a settlement
-	Assigns  bool `cbor:",omitempty"` // the master reports all changes of an Assignment
 }
 
 // A Join introduces an edge's session.
 type Join struct {
-	Session      uint64
-	Conns        int
-	SharesBodies bool `cbor:",omitempty"` // the edge accepts an event that refers to the body of its advisory
+	Session uint64
+	Conns   int
 }
 
 // A Notice reports an event of a relayed connection that is not the answer to a request.

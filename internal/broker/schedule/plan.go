@@ -176,14 +176,6 @@ func (p *Plan) MoveFrom(from, to int64) {
 	}
 }
 
-// Move reschedules the next series to due, and ends the running ones.
-//
-// Deprecated: Use MoveFrom.
-func (p *Plan) Move(due int64) {
-	p.bursts = nil
-	p.MoveFrom(p.cronNext, due)
-}
-
 // Left returns the number of deliveries that remain after the next one, or -1 if the plan never
 // ends.
 func (p *Plan) Left() int {

@@ -61,7 +61,7 @@ type Subscription struct {
 	Member               bool // the filter names a shared subscription
 	MemberQoS            byte // the QoS with which the client has joined
 	Former               []Former
-	Ending               bool // a master of release 0.3 was interrupted while it deleted the subscription
+	Ending               bool // a deletion in several steps was interrupted
 	OwesRetained         bool
 }
 
@@ -152,17 +152,16 @@ func RetainedNote(filter string) string { return "owed " + filter }
 // ReceivedNote encodes an element of Session.Received.
 func ReceivedNote(id uint16, checksum uint32) string { return fmt.Sprintf("in %d %08x", id, checksum) }
 
-// SentNote encodes an element of Session.Sent. Release 0.3 would not keep the note up to date. That
-// release takes it for the RetainedNote of an unknown filter, and deletes it.
+// SentNote encodes an element of Session.Sent.
 func (p Position) SentNote() string { return fmt.Sprintf("owed #%d %d %d", p.Queue, p.Seq, p.ID) }
 
-// EndingNote encodes Subscription.Ending. Release 0.3 deletes it like a SentNote.
+// EndingNote encodes Subscription.Ending.
 func EndingNote(filter string) string { return "owed #-" + filter }
 
 // ReleasedNote encodes an element of Session.Released.
 func (p Position) ReleasedNote() string { return fmt.Sprintf("out %d %d %d", p.Queue, p.Seq, p.ID) }
 
-// Parse decodes notes that are in log order, and skips malformed ones. Release 0.3 may have stored two
+// Parse decodes notes that are in log order, and skips malformed ones. The store may have two
 // notes for one fact. The later note then applies, or the longer expiry interval.
 func Parse(notes []string) Session {
 	var s Session

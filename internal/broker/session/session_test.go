@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// released has notes of release 0.3, with the leftovers of interrupted changes.
+// released has notes from a released store, with the leftovers of interrupted changes.
 var released = []string{"owner ann", "for 60", "for 10", "left 9 5", "left 7 0", "about 1 0 0 false false a b", "about 2 32768 7 true false a b",
 	"former 3 4 1 a b", "owed a b", "owed gone", "share 1 $share/g/t", "in 5 0000abcd", "out 3 1 32769", "out 3 257 32769"}
 

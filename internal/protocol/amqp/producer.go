@@ -365,7 +365,7 @@ func (p *producer) toMessage(in *incoming) (*message.Message, error) {
 			return nil, newError("amqp:decode-error", "cannot decode the message to set its user-id (populateJMSXUserID): %v", err)
 		}
 	}
-	m, err := transformer.Accept(payload, in.format, time.Now(), p.conn.HasOlderNodes, p.conn.Budget().Of(limits.HeaderMemory)/limits.HeaderGrowth)
+	m, err := transformer.Accept(payload, in.format, time.Now(), p.conn.Budget().Of(limits.HeaderMemory)/limits.HeaderGrowth)
 	if err != nil {
 		return nil, newError(wire.ResourceLimitExceeded, "%v", err)
 	}

@@ -49,8 +49,8 @@ func (s *testBroker) rejectAndRetry() {
 	}
 	s.awaitConsumers("queue://q", 0)
 	s.await("the dead letter", func() bool {
-		n, _ := s.Broker.Retry(s.ctx(), "ActiveMQ.DLQ") // the queue may not exist yet
-		return n == 1
+		moved, _ := s.Broker.SendBack(s.ctx(), "ActiveMQ.DLQ", broker.Selection{}) // the queue may not exist yet
+		return moved.Done == 1
 	})
 }
 

@@ -18,8 +18,8 @@ func (s *testBroker) awaitReplacement(old Durable) Durable {
 
 func (s *testBroker) retry(want int) {
 	s.t.Helper()
-	if n, err := s.Broker.Retry(s.ctx(), "ActiveMQ.DLQ"); n != want || err != nil {
-		s.t.Fatalf("retried %d, want %d: %v", n, want, err)
+	if moved, err := s.Broker.SendBack(s.ctx(), "ActiveMQ.DLQ", broker.Selection{}); moved.Done != want || err != nil {
+		s.t.Fatalf("retried %d, want %d: %v", moved.Done, want, err)
 	}
 }
 

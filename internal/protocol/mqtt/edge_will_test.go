@@ -161,7 +161,7 @@ func TestWillsOfASilentSlaveInATransfer(t *testing.T) {
 			if fate == "returns after DISCONNECT" {
 				device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 			}
-			c.Broker.BeginHandover(c.t.Context())
+			c.Broker.BeginHandover(c.t.Context(), broker.HandoverOptions{})
 			if _, err := c.Broker.HandOver(c.t.Context()); err != nil {
 				c.t.Fatal(err)
 			}

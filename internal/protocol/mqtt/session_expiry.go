@@ -33,9 +33,9 @@ type Keeper interface {
 	Noted(prefix string) map[string][]string
 	// HasClient reports whether a client is connected.
 	HasClient(id string) bool
-	// Came returns the clients that have connected since the last call, including those that have
+	// RecentClients returns the clients that have connected since the last call, including those that have
 	// disconnected again.
-	Came() map[string]bool
+	RecentClients() map[string]bool
 }
 
 // ExpireSessions periodically deletes the expired sessions of offline clients. It returns when ctx
@@ -141,7 +141,7 @@ func (s *sweeper) sweep(ctx context.Context) {
 
 // recentClients updates and returns s.came. The broker reports each connection only once.
 func (s *sweeper) recentClients() map[string]bool {
-	maps.Copy(s.came, s.b.Came())
+	maps.Copy(s.came, s.b.RecentClients())
 	return s.came
 }
 

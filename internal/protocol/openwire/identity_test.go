@@ -83,7 +83,7 @@ func TestOperatorCopiesHaveTheirOwnIdentity(t *testing.T) {
 		p.mustSucceed(ack(wire.AckPoison, moved))
 		seen.check(p.next())
 		p.mustSucceed(&wire.RemoveInfo{ObjectID: dlq, LastDeliveredSequenceID: wire.NothingDelivered})
-		if done, err := n.Broker.Retry(t.Context(), "ActiveMQ.DLQ"); done != 1 || err != nil {
+		if done, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", broker.Selection{}); done.Done != 1 || err != nil {
 			t.Fatalf("retried %d, %v", done, err)
 		}
 		seen.check(p.next())

@@ -3,7 +3,6 @@ package openwire
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -141,46 +140,6 @@ func TestArbitraryPayloadsKeepTheirBytes(t *testing.T) {
 			check("dead letter", true)
 		})
 	}
-}
-
-func TestCompressedBodyIsInflatedWhileANodeIsOlder(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		var upgraded atomic.Bool
-		_, address := serve(t, broker.Config{Limits: broker.Limits{InflatedSize: 100}, OlderPayloads: func(bool) error {
-			if upgraded.Load() {
-				return nil
-			}
-			return errors.New("node b runs an earlier version")
-		}}, Options{})
-		p := login(t, address, "c")
-		compressed := func(text string) *wire.Message {
-			m := p.message("q", text)
-			m.Compressed, m.Content = true, deflate(t, m.Kind, m.Content)
-			return m
-		}
-		blob := p.message("q", "")
-		blob.Kind, blob.Content, blob.RemoteBlobURL, blob.MimeType = wire.TypeBlobMessage, nil, "http://files.example/a", "text/csv"
-		long := compressed(strings.Repeat("x", 101))
-		for _, m := range []*wire.Message{blob, long} {
-			if e := p.mustFail(m); !strings.Contains(e.Message, "node b runs an earlier version") {
-				t.Errorf("%v is refused with %q", m.Kind, e.Message)
-			}
-		}
-		p.mustSucceed(compressed("short"))
-		upgraded.Store(true)
-		p.mustSucceed(long)
-		p.mustSucceed(blob)
-		p.consume("q", 1, 10)
-		if p.receive("short")[0].Message.Compressed {
-			t.Error("the first message is still compressed, so an earlier version could not deliver it")
-		}
-		if m := p.next().Message; !m.Compressed || !bytes.Equal(m.Content, long.Content) {
-			t.Errorf("the second message has the content %q", m.Content)
-		}
-		if m := p.next().Message; m.Kind != blob.Kind || m.RemoteBlobURL != blob.RemoteBlobURL || m.MimeType != blob.MimeType {
-			t.Errorf("the blob message is %+v", m)
-		}
-	})
 }
 
 func TestBrokerTimesAndProducerTransaction(t *testing.T) {

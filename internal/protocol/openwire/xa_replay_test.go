@@ -2,7 +2,6 @@ package openwire
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/internal/testkit/solo"
 )
@@ -380,23 +378,6 @@ func TestReplayIsNoReuse(t *testing.T) {
 			p.steps(x, wire.End, "-6", wire.Prepare, c.vote, wire.Rollback, "done", wire.Recover, c.left)
 		})
 	}
-}
-
-// A slave of release 0.3 passes on a Begin after its prepare, if another command has blocked the Begin.
-func TestLateBeginOfAnOlderSlaveIsNoReuse(t *testing.T) {
-	solo.Test(t, func(t *testing.T) {
-		n := solo.Start(t, broker.Config{CheckVersion: func(version uint64, _ bool) error {
-			if version >= feature.VolatileXA.Version {
-				return errors.New("a node runs 0.3")
-			}
-			return nil
-		}})
-		slave := n.AddEdge("slave")
-		address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, conn, slave.Broker(), Options{}) })
-		x, p := branchID("x"), login(t, address, "c")
-		p.sendInBranch(x, "first")
-		p.steps(x, wire.Prepare, "vote 0", wire.Begin, "-6", wire.Rollback, "done", wire.Recover, "0 branches")
-	})
 }
 
 // The replay of the second use has no acknowledgements, so it looks like a replay of the first.

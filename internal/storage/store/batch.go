@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
-
-	"github.com/quorate/quorate/internal/storage/feature"
 )
 
 // Enqueue describes a message to add to one or more queues.
@@ -250,7 +248,7 @@ func (b *Batch) checkTargets(targets []Target) bool {
 // splitTargets adds the leading targets of a wide fan-out as operations of their own. It returns the
 // rest, which fits into the operation that follows.
 func (b *Batch) splitTargets(targets []Target) []Target {
-	for n := feature.Width(); len(targets) > n; targets = targets[n:] {
+	for n := Width(); len(targets) > n; targets = targets[n:] {
 		b.targetList(targets[:n])
 	}
 	return targets

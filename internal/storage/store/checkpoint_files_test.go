@@ -24,7 +24,7 @@ func TestNewerThanPurge(t *testing.T) {
 	send := func(b *Batch) { b.Enqueue(Enqueue{Targets: []Target{{q, 0}}, Header: []byte("h")}) }
 	schedule := func(b *Batch) { b.Schedule(Schedule{Due: 1}) }
 	purge := func(b *Batch) { b.Bin(q, HowPurged, "", 1) }
-	do(func(b *Batch) { b.Level(BatchVersion) })
+	do(func(b *Batch) { b.Level(branchVersion) })
 	do(func(b *Batch) {
 		b.CreateQueue(KindSubscription, "internal", &Subscription{Name: "internal", Topic: "t"})
 	})

@@ -96,8 +96,8 @@ func decodeBatch(ops []op, batch []byte) ([]op, error) {
 	if !r.Bad && magic != batchMagic {
 		return ops, fmt.Errorf("batch: %w: magic %#x", ErrMalformed, magic)
 	}
-	if !r.Bad && (version == 0 || version > BatchVersion && version != opTargets.since()) {
-		return ops, fmt.Errorf("batch: %w: version %d, this release supports 1 to %d and %d", ErrVersion, version, BatchVersion, opTargets.since())
+	if !r.Bad && (version == 0 || version > branchVersion && version != wideVersion) {
+		return ops, fmt.Errorf("batch: %w: version %d, this release supports 1 to %d and %d", ErrVersion, version, branchVersion, wideVersion)
 	}
 	n := r.Uvarint()
 	if n > uint64(len(r.B)/2) {

@@ -44,15 +44,15 @@ func FuzzBatch(f *testing.F) {
 	wide.targetList([]Target{{1, 0}, {2, 1}})
 	list := append(wide.buf[batchHeadSize:], ops...)
 	f.Add(frame(append(p.control(opStage, opaqueID{1, 1}, 0, len(list)), list...), wide.version, 1))
-	f.Add([]byte{batchMagic, BatchVersion, 0})
+	f.Add([]byte{batchMagic, branchVersion, 0})
 	x := Xid{Format: -1, Global: "g", Branch: "b"}
 	ops = b.buf[b.ends[0]:b.ends[2]]
-	f.Add(frame(appendPrepare(append(p.control(opStage, opaqueID{1, 2}, 0, len(ops)), ops...), opaqueID{1, 2}, 1, &preparation{x, 5}), BatchVersion, 2))
+	f.Add(frame(appendPrepare(append(p.control(opStage, opaqueID{1, 2}, 0, len(ops)), ops...), opaqueID{1, 2}, 1, &preparation{x, 5}), branchVersion, 2))
 	ends := &Batch{}
 	ends.CommitBranch(x, true, 6)
 	ends.RollbackBranch(x, false, 6)
 	ends.ForgetBranch(x)
-	f.Add(frame(ends.buf, BatchVersion, 3))
+	f.Add(frame(ends.buf, branchVersion, 3))
 
 	fs := vfs.NewMem()
 	log := &memLog{t: nil}

@@ -417,7 +417,7 @@ func (g *generator) branch(id opaqueID) []byte {
 		if st := g.m.stages[id]; st != nil {
 			n = st.pieces
 		}
-		return frame(appendPrepare(make([]byte, batchHeadSize), id, n, &preparation{x, int64(g.n)}), BatchVersion, 1)
+		return frame(appendPrepare(make([]byte, batchHeadSize), id, n, &preparation{x, int64(g.n)}), branchVersion, 1)
 	}
 	return frame(b.buf, b.version, 1)
 }

@@ -170,7 +170,7 @@ func TestEarlierRecords(t *testing.T) {
 	if old[1] != 2 {
 		t.Errorf("a batch with a pause has version %d", old[1])
 	}
-	for _, v := range []byte{0, BatchVersion + 1} {
+	for _, v := range []byte{0, branchVersion + 1} {
 		old[1] = v
 		if _, err := decodeBatch(nil, old); !errors.Is(err, ErrVersion) {
 			t.Errorf("version %d: %v", v, err)

@@ -22,7 +22,7 @@ func TestLevel(t *testing.T) {
 		t.Errorf("before: %v, %d entries", err, len(log.entries))
 	}
 	var raise Batch
-	raise.Level(BatchVersion)
+	raise.Level(branchVersion)
 	if err := propose(&raise); err != nil {
 		t.Fatal(err)
 	}

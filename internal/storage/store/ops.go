@@ -1,7 +1,5 @@
 package store
 
-import "github.com/quorate/quorate/internal/storage/feature"
-
 // opType is the type byte of an operation. Values are never reused. An unknown value stops the
 // node.
 type opType byte
@@ -72,9 +70,9 @@ var opNames = [...]string{
 func (t opType) since() byte {
 	switch {
 	case t == opTargets:
-		return byte(feature.WideFanOut.Version)
+		return wideVersion
 	case t >= opPrepare && t < opOnce, t >= opLevel:
-		return 3
+		return branchVersion
 	case t >= opPause:
 		return 2
 	}
@@ -83,21 +81,16 @@ func (t opType) since() byte {
 
 const batchMagic = 0xB7
 
+// FormatLevel is the format level of this release. One ordered number gates all formats that nodes
+// share: operations, stored messages, snapshots and the calls between nodes. A node reports it to its
+// peers, and the master records it in the log; see Batch.Level.
+const FormatLevel = 7
+
+// The versions of a batch. Each is the format level that its operations need.
 const (
-	// BatchVersion is the batch version of the bin and of XA branches. A node stops at a version that
-	// it cannot read, so a version is written only when all members can read it. See Batch.Level.
-	BatchVersion = 3
-	// PayloadVersion is the format version from which messages may have compressed bodies or refer
-	// to blobs. It adds no operation, so batch versions are unaffected.
-	PayloadVersion = 4
-	// HandoverVersion is the version from which a new master imports the volatile state of a planned
-	// transfer. Nodes only report it to each other. It adds no operation and is never logged.
-	HandoverVersion = 5
-	// RetainVersion is the version from which a node can install a snapshot with retained log
-	// segments. Like HandoverVersion, it is only reported and never logged.
-	RetainVersion = 6
-	// baseVersion is the batch version that every possible member can read.
-	baseVersion = 2
+	baseVersion   = 2 // needs no Level operation
+	branchVersion = 3 // XA branches and the bin
+	wideVersion   = 7 // a message for more than MaxTargets queues
 )
 
 // Limits of the format. They keep a log entry within 1 MiB.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -126,7 +125,7 @@ func TestTooLarge(t *testing.T) {
 		"header":  func(b *Batch) { b.Enqueue(Enqueue{Targets: []Target{{q, 0}}, Header: make([]byte, MaxHeader+1)}) },
 		"body":    func(b *Batch) { b.Enqueue(Enqueue{Targets: []Target{{q, 0}}, Body: make([]byte, 1000_001)}) },
 		"name":    func(b *Batch) { b.CreateQueue(KindQueue, string(make([]byte, MaxName+1)), nil) },
-		"control": func(b *Batch) { b.Level(feature.Latest); b.Enqueue(Enqueue{Targets: make([]Target, MaxTargets+1)}) },
+		"control": func(b *Batch) { b.Level(FormatLevel); b.Enqueue(Enqueue{Targets: make([]Target, MaxTargets+1)}) },
 		"operations": func(b *Batch) {
 			for range 11 {
 				b.Remove(q, Pos{})
@@ -159,8 +158,8 @@ func TestTooLarge(t *testing.T) {
 // skipped.
 func TestUnknownOperation(t *testing.T) {
 	for _, batch := range [][]byte{
-		{batchMagic, BatchVersion + 1, 0},
-		{batchMagic, BatchVersion, 1, 99, 0},
+		{batchMagic, branchVersion + 1, 0},
+		{batchMagic, branchVersion, 1, 99, 0},
 	} {
 		reported := make(chan error, 1)
 		fs := vfs.NewMem()

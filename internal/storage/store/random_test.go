@@ -50,7 +50,7 @@ type randomRun struct {
 func (x *randomRun) steps(n int) {
 	x.g = generator{r: x.r, m: x.log.model}
 	var raise Batch
-	raise.Level(BatchVersion)
+	raise.Level(branchVersion)
 	x.log.store.Propose(&raise, func(_ Result, err error) {
 		if err != nil {
 			x.t.Fatal(err)

@@ -167,7 +167,7 @@ func newRetainRig(t *testing.T, fs vfs.FS, change ...func(*Options)) *retainRig 
 	}
 	x.s = x.log.open(t, fs, "store", o)
 	t.Cleanup(func() { _ = x.s.Close() }) // some tests fail the store
-	x.do(func(b *Batch) { b.Level(BatchVersion) })
+	x.do(func(b *Batch) { b.Level(branchVersion) })
 	x.a = x.do(func(b *Batch) { b.CreateQueue(KindQueue, "a", nil) })[0].Queue
 	x.b = x.do(func(b *Batch) { b.CreateQueue(KindQueue, "b", nil) })[0].Queue
 	return x

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/quorate/quorate/internal/storage/feature"
 )
 
 // TestWideFanOut sends one message whose targets need several log entries. A store that restarts
@@ -41,7 +39,7 @@ func TestWideFanOut(t *testing.T) {
 		t.Fatalf("before the version is raised: %v, %d entries", err, len(log.entries))
 	}
 	_, err := propose(func(b *Batch) {
-		b.Level(feature.WideFanOut.Version)
+		b.Level(wideVersion)
 		for i := range queues {
 			b.CreateQueue(KindQueue, string(rune('a'+i)), nil)
 		}

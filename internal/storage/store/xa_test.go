@@ -15,7 +15,7 @@ func openAtLatestLevel(t *testing.T, o Options) (*Store, *memLog) {
 	s := log.open(t, vfs.NewMem(), "store", o)
 	t.Cleanup(func() { s.Close() })
 	var b Batch
-	b.Level(BatchVersion)
+	b.Level(branchVersion)
 	b.CreateQueue(KindQueue, "q", nil)
 	do(t, s, &b)
 	return s, log

@@ -118,7 +118,13 @@ var Mutants = []Mutant{
 	{"renamed", "a move hides the resend of a bridge (1b7cff07)",
 		before("internal/message/origin.go", "var heir Destination", "to = nil")},
 	{"binless", "a purge bypasses the bin while a node is down (f21176c1)",
-		append(never("internal/broker/admin_discard.go", "!toBin && !review.Force"), always("internal/broker/master.go", "r.cfg.EarlyBin == nil")...)},
+		// The broker does not know which nodes are up, so the mutant asks through an existing callback.
+		append(before("internal/node/messaging.go", "c.Leased, c.Logger, c.Now =", `c.OperatorMaySend = func(record string) bool {
+			if record != "all nodes are up" { return n.operatorMaySend(record) }
+			up := 1
+			for _, p := range n.replica.Status().Peers { if p.Up { up++ } }
+			return up >= n.cfg.Store.Replicas }`),
+			before("internal/broker/admin_discard.go", "return remove(toBin)", `toBin = toBin && r.cfg.OperatorMaySend("all nodes are up")`)...)},
 	{"displacing", "a move into a full queue drops older messages (f21176c1)",
 		never("internal/broker/flow_queue_limit.go", "noDrop || b.intake.cannotDrop()")},
 	{"unreserved", "messages in flight exceed the limit of a queue (f21176c1)",

@@ -129,7 +129,7 @@ func (n *Node) Crash() {
 // Transfer is like Crash, but hands the volatile state over first.
 func (n *Node) Transfer() {
 	n.t.Helper()
-	n.Broker.BeginHandover(n.ctx)
+	n.Broker.BeginHandover(n.ctx, broker.HandoverOptions{})
 	if _, err := n.Broker.HandOver(n.ctx); err != nil {
 		n.t.Fatal(err)
 	}

@@ -58,7 +58,7 @@ var Ways = []Way{
 	{Code: "transaction", Stop: func(q *Queue) {
 		q.Subscribe(q.Connect("idle"), broker.Spec{Prefetch: 10, Selector: "JMSType = 'none'"})
 		info, _ := q.Store.Lookup(store.KindQueue, q.Name)
-		q.log(func(b *store.Batch) { b.Level(store.BatchVersion) })
+		q.log(func(b *store.Batch) { b.Level(store.FormatLevel) })
 		q.log(func(b *store.Batch) {
 			for i := range 2 {
 				b.Remove(info.ID, store.Pos{Seq: store.Seq(i + 1)})

@@ -55,21 +55,6 @@ func (i incoming) keepNative(payload []byte) bool {
 	return around+len(i.m.Properties)*maxPrefixOverhead <= maxDuplicated || around <= maxSurrounding && i.fits()
 }
 
-// keepPartialNative is like keepNative, for a message that must be stored in its JMS form. It keeps
-// as many of the sender's bytes as fit in the header. It returns false if the header is too large
-// even without them.
-func (i incoming) keepPartialNative(payload []byte) bool {
-	parted, body := i.splitSections(payload)
-	whole, lost := *parted, message.Native{ID: parted.ID, Form: message.Lost}
-	whole.Form, whole.Before, whole.After = message.Whole, parted.Before[:len(parted.Before)+len(body)+len(parted.After)], nil
-	for _, n := range []*message.Native{&whole, parted, &lost} {
-		if i.m.Native = n; len(n.Before) <= maxHeader && i.fits() {
-			return true
-		}
-	}
-	return false
-}
-
 // fits reports whether the store accepts the header of the message.
 func (i incoming) fits() bool { return len(i.m.AppendHeader(nil)) <= maxHeader }
 

@@ -79,24 +79,6 @@ func TestLargeMessageKeepsBytesAndJMSForm(t *testing.T) {
 	}
 }
 
-// A node of an earlier version cannot convert a message on delivery, so a cluster with such nodes
-// must store the JMS form of a large message.
-func TestLargeMessageWithOlderNodes(t *testing.T) {
-	for name, c := range large {
-		if c.trace > store.MaxHeader {
-			continue // an earlier version refuses such a message
-		}
-		t.Run(name, func(t *testing.T) {
-			sent := wire.AppendMessage(nil, c.sent)
-			m := stored(t, JMS.MessageFor(bytes.Clone(sent), 0, now, func() bool { return true }))
-			wantJMSForm(t, m, c.format, c.body, c.trace)
-			if len(sent) < 100_000 && !bytes.Equal(deliver(m, 0), sent) {
-				t.Error("a message that fits into the header has changed")
-			}
-		})
-	}
-}
-
 // A dead-lettered message gains a failure cause and loses its expiration. Its body keeps its
 // encoding.
 func TestDeadLetterKeepsOtherBytes(t *testing.T) {
@@ -174,7 +156,7 @@ func TestPropertiesBeyondTheHeader(t *testing.T) {
 	}
 	for want, w := range map[string]*wire.Message{"<nil>": traced(2 * store.MaxHeader), "broker.memory": traced(1 << 20), "short properties": many} {
 		for _, transformer := range []Transformer{JMS, Native} {
-			_, err := transformer.Accept(wire.AppendMessage(nil, w), 0, now, func() bool { return false }, 1<<20)
+			_, err := transformer.Accept(wire.AppendMessage(nil, w), 0, now, 1<<20)
 			if !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("transformer %d: got %v, want %q", transformer, err, want)
 			}
@@ -200,7 +182,7 @@ func TestAcceptAllocatesOnlyRepairedText(t *testing.T) {
 		sent := wire.AppendMessage(nil, c.sent)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		m, err := JMS.Accept(sent, 0, now, func() bool { return false }, 512<<10)
+		m, err := JMS.Accept(sent, 0, now, 512<<10)
 		runtime.ReadMemStats(&after)
 		if n := after.TotalAlloc - before.TotalAlloc; n > c.copies*size+size/2 || (err != nil) != c.refused {
 			t.Errorf("%s: allocated %d bytes, error %v", name, n, err)

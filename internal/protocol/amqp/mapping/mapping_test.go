@@ -2,6 +2,7 @@ package mapping
 
 import (
 	"bytes"
+	"math"
 	"reflect"
 	"strings"
 	"testing"
@@ -184,4 +185,10 @@ func TestSenderSetsNoBrokerPath(t *testing.T) {
 	if path, found := JMS.Message(payload, 0, now).Property(message.BrokerPath); found {
 		t.Errorf("the message has the path %v", path)
 	}
+}
+
+// Message is Accept without a limit on the header.
+func (t Transformer) Message(payload []byte, format uint32, now time.Time) *message.Message {
+	m, _ := t.Accept(payload, format, now, math.MaxInt64) // the message is complete enough for these tests even with an error
+	return m
 }

@@ -37,7 +37,7 @@ func TestLargeEncodingEqualsTheUsualOne(t *testing.T) {
 	for _, name := range []string{"jms", "native", "raw"} {
 		transformer, _ := ParseTransformer(name)
 		for _, sent := range []any{wire.Data{body}, wire.Data{body, body}, wire.Value{Value: string(body)}, wire.Sequence{{body}}} {
-			all = append(all, transformer.MessageFor(wire.AppendMessage(nil, &wire.Message{Body: sent}), 7, now, func() bool { return false }))
+			all = append(all, transformer.Message(wire.AppendMessage(nil, &wire.Message{Body: sent}), 7, now))
 		}
 	}
 	for i, m := range all {

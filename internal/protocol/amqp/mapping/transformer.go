@@ -1,7 +1,6 @@
 package mapping
 
 import (
-	"math"
 	"strings"
 	"time"
 
@@ -33,26 +32,14 @@ func ParseTransformer(s string) (Transformer, bool) {
 	return Native, false
 }
 
-// Message converts an AMQP payload with the given message-format to a broker message. Destination
+// Accept converts an AMQP payload with the given message-format to a broker message. Destination
 // is the address in the properties section, or zero if there is none. ID and UserID are left empty,
 // because the client's values cannot be trusted. The message takes ownership of payload.
-func (t Transformer) Message(payload []byte, format uint32, now time.Time) *message.Message {
-	return t.MessageFor(payload, format, now, func() bool { return false })
-}
-
-// MessageFor is like Message, for a cluster that may have nodes of an earlier version. Such nodes
-// cannot build a JMS body from stored AMQP sections on delivery. If the message would need that
-// conversion and older reports that the cluster has such nodes, the message is stored with its JMS
-// body instead.
-func (t Transformer) MessageFor(payload []byte, format uint32, now time.Time, older func() bool) *message.Message {
-	m, _ := t.Accept(payload, format, now, older, math.MaxInt64)
-	return m
-}
-
-// Accept is MessageFor for a broker. Beside the message, it returns an error if the message has too many
-// properties for selectors, or more than headerLimit bytes of them.
-func (t Transformer) Accept(payload []byte, format uint32, now time.Time, older func() bool, headerLimit int64) (*message.Message, error) {
-	m, omitted := t.transform(payload, now, older, headerLimit)
+//
+// Beside the message, Accept returns an error if the message has too many properties for selectors,
+// or more than headerLimit bytes of them.
+func (t Transformer) Accept(payload []byte, format uint32, now time.Time, headerLimit int64) (*message.Message, error) {
+	m, omitted := t.transform(payload, now, headerLimit)
 	if format != 0 {
 		m.Properties = append(m.Properties, message.Property{Name: propFormat, Value: int64(format)})
 		if m.Native != nil {
@@ -67,7 +54,7 @@ func (t Transformer) Accept(payload []byte, format uint32, now time.Time, older 
 const maxDropped = 256
 
 // transform chooses the stored form. A payload without well-formed sections is stored as bytes.
-func (t Transformer) transform(payload []byte, now time.Time, older func() bool, headerLimit int64) (_ *message.Message, o omission) {
+func (t Transformer) transform(payload []byte, now time.Time, headerLimit int64) (_ *message.Message, o omission) {
 	if t == Raw && wire.HasSections(payload) {
 		return packed(payload, now), o
 	}
@@ -80,11 +67,11 @@ func (t Transformer) transform(payload []byte, now time.Time, older func() bool,
 		return packed(payload, now), omission{header: n, shortest: n}
 	}
 	i := incoming{&message.Message{}, w, now.UnixMilli()}
-	if later := i.convertsLater(payload) && !older(); t == JMS && i.body(later) {
+	if later := i.convertsLater(payload); t == JMS && i.body(later) {
 		if rest := wire.WithoutHeader(payload); len(payload)-len(rest) > maxDropped {
-			return t.transform(append(wire.AppendMessage(nil, &wire.Message{Header: w.Header}), rest...), now, older, headerLimit)
+			return t.transform(append(wire.AppendMessage(nil, &wire.Message{Header: w.Header}), rest...), now, headerLimit)
 		}
-		if i.fields(); later || !i.keepNative(payload) && !(older() && i.keepPartialNative(payload)) {
+		if i.fields(); later || !i.keepNative(payload) {
 			o = i.postpone(payload)
 		}
 		return i.m, o

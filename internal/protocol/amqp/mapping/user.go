@@ -8,14 +8,6 @@ import (
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 )
 
-// SetUser is like WithUser, but returns the payload unchanged if it cannot be decoded.
-func SetUser(payload []byte, user string) []byte {
-	if changed, err := WithUser(payload, user); err == nil {
-		return changed
-	}
-	return payload
-}
-
 // WithUser returns the sections of a message with the user-id set to user and the application
 // property JMSXUserID removed. An empty user removes the user-id. WithUser returns an error if it
 // cannot decode the payload, because a consumer's decoder might still find a forged user-id in that

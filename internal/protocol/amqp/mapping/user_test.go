@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/internal/message"
 )
 
-// TestSetUser checks that the authenticated user replaces any user-id that the client set.
-func TestSetUser(t *testing.T) {
+// TestWithUser checks that the authenticated user replaces any user-id that the client set.
+func TestWithUser(t *testing.T) {
 	for name, c := range map[string]struct {
 		claimed *wire.Properties
 		user    string
@@ -23,7 +23,11 @@ func TestSetUser(t *testing.T) {
 		"anonymous sender": {&wire.Properties{UserID: []byte("root")}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, err := wire.DecodeMessage(SetUser(wire.AppendMessage(nil, &wire.Message{Properties: c.claimed, Body: wire.Value{Value: "text"}}), c.user))
+			sections, err := WithUser(wire.AppendMessage(nil, &wire.Message{Properties: c.claimed, Body: wire.Value{Value: "text"}}), c.user)
+			if err != nil {
+				t.Fatal(err)
+			}
+			w, err := wire.DecodeMessage(sections)
 			if err != nil {
 				t.Fatal(err)
 			}
