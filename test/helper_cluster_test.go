@@ -32,6 +32,19 @@ func startInMemory(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	startComplete(ctx, t, c)
 }
 
+// replace stops a node, waits for a master among the other nodes, and restarts the node with the
+// given binary. An empty name selects the current one.
+func replace(ctx context.Context, t *testing.T, c *proc.Cluster, n *proc.Node, binary string) {
+	t.Helper()
+	if err := n.Stop(ctx); err != nil {
+		t.Fatalf("%s: %v", n.Name, err)
+	}
+	c.Master(ctx)
+	n.Binary = binary
+	restart(ctx, c, n)
+	waitVoter(ctx, t, c, n)
+}
+
 // startPaced starts a load that leaves processor time for the other tests.
 func startPaced(ctx context.Context, c *proc.Cluster, p load.Plan) *load.Run {
 	p.Addrs, p.NoHeartBeats = c.Addrs(), c.Nodes[0].LongTimeouts

@@ -26,8 +26,11 @@ func TestProtectedWhileItServes(t *testing.T) {
 		rollOutTLS(t, proc.Setup{Nodes: 3, LongTimeouts: true}, nil)
 		return
 	}
-	forEachDriver(t, func(t *testing.T, setup proc.Setup) { rollOutTLS(t, setup, firstReleaseKinds) })
+	forEachDriver(t, func(t *testing.T, setup proc.Setup) { rollOutTLS(t, setup, rolloutKinds) })
 }
+
+// rolloutKinds are the kinds of STOMP traffic that run during the long rollout.
+var rolloutKinds = []string{"plain", "big", "volatile", "transactions", "cumulative", "backlog", "expiring", "delayed", "groups", "selectors", "repeated", "copies", "durable", "kept"}
 
 // rollOutTLS does two rolling restarts, each with a changed configuration. After the first restart,
 // each node accepts clients and peers both with and without TLS. After the second restart, each
