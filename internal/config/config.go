@@ -265,8 +265,3 @@ func (s Store) MemberName() string {
 	}
 	return s.Hostname + ":" + filepath.ToSlash(s.Dir)
 }
-
-// Seat is the former name of MemberName.
-//
-// Deprecated: Use MemberName.
-func (s Store) Seat() string { return s.MemberName() }

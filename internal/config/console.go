@@ -38,7 +38,7 @@ const consolePort = "8161"
 
 var consoleKeys = []Key{
 	{Name: "console.bind", Flag: "console", Env: "QUORATE_CONSOLE",
-		Type: "address", Without: "the ports in the imported `jetty.xml`; otherwise port 8161, on the loopback interface if all connectors are", Since: version02,
+		Type: "address", Without: "the ports in the imported `jetty.xml`; otherwise port 8161, on the loopback interface if all connectors are",
 		set: setConsole,
 		Doc: "Listen address of the web console, Jolokia, the JSON API, the metrics and the health checks, or `off`. Every node opens this port. Users, TLS, role constraints and address lists come from `jetty.xml`."},
 }

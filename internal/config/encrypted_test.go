@@ -21,7 +21,7 @@ func encrypt(t *testing.T, algorithm, password, text string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return jasypt.Wrap(s)
+	return "ENC(" + s + ")"
 }
 
 // ENC(…) values are decrypted in every place where they can appear.

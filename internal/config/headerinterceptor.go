@@ -97,7 +97,7 @@ var headerInterceptorKeys = []Key{
 }
 
 func onInterceptor(name, kind, def string, set setter, doc string) Key {
-	return Key{Name: "interceptor." + name, XML: []string{pathHeaderInterceptor + "@" + name}, Type: kind, Default: def, Since: version03, set: set, Doc: doc}
+	return Key{Name: "interceptor." + name, XML: []string{pathHeaderInterceptor + "@" + name}, Type: kind, Default: def, set: set, Doc: doc}
 }
 
 func setInterceptorMode(t *target, s string) (string, error) {

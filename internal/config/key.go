@@ -20,7 +20,6 @@ type Key struct {
 	Default string   // as text, parsed like any other value
 	Without string   // describes the behaviour if Default is empty
 	Doc     string
-	Since   string
 	Secret  bool // never printed, and has no flag, because other users can see command lines
 
 	set setter

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"math"
 	"time"
 )
@@ -40,7 +39,6 @@ const (
 // name.
 func onPolicy(k Key, path ...string) Key {
 	k.Name = "policy." + k.Name
-	k.Since = cmp.Or(k.Since, version01)
 	if len(k.XML) == 0 {
 		for _, p := range append(path, pathPolicy) {
 			k.XML = append(k.XML, p+"@"+k.Name[len("policy."):])
@@ -92,10 +90,10 @@ var policyKeys = []Key{
 	policyFlag("useConsumerPriority", "true", func(p *Policy) *bool { return &p.UseConsumerPriority },
 		"Whether consumers with a higher priority are preferred. Other consumers receive messages only while those are busy."),
 
-	onPolicy(Key{Name: "replayWhenNoConsumers", XML: []string{pathBridgeFilter + "@replayWhenNoConsumers"}, Type: "true or false", Default: "false", Since: version02,
+	onPolicy(Key{Name: "replayWhenNoConsumers", XML: []string{pathBridgeFilter + "@replayWhenNoConsumers"}, Type: "true or false", Default: "false",
 		set: boolean(func(t *target) *bool { return &t.policy.Replay }),
 		Doc: "Whether messages from another broker in the network are sent back to that broker's consumers while the local queue has no consumer. Otherwise they wait for a local consumer."}),
-	onPolicy(Key{Name: "replayDelay", XML: []string{pathBridgeFilter + "@replayDelay"}, Type: "duration", Default: "0", Since: version02,
+	onPolicy(Key{Name: "replayDelay", XML: []string{pathBridgeFilter + "@replayDelay"}, Type: "duration", Default: "0",
 		set: minusOneAsZero(duration(func(t *target) *time.Duration { return &t.policy.ReplayDelay }, 0, maxPolicyDuration)),
 		Doc: "Delay between the close of the last local consumer and the start of the replay."}),
 
@@ -152,7 +150,7 @@ var policyKeys = []Key{
 		"Interval between scans of a queue for expired messages. With 0, expiry is checked only at dispatch."),
 	policyNumber("maxExpirePageSize", "400", 0, math.MaxInt32, func(p *Policy) *int { return &p.ExpirePage },
 		"Maximum number of messages per expiry scan. With 0, the scan skips the messages that are only on disk."),
-	onPolicy(Key{Name: "enableAudit", Type: "true or false", Default: "true", Since: version04, set: boolean(func(t *target) *bool { return &t.policy.Audit }),
+	onPolicy(Key{Name: "enableAudit", Type: "true or false", Default: "true", set: boolean(func(t *target) *bool { return &t.policy.Audit }),
 		Doc: "Whether a non-durable subscriber gets only one copy of a message that goes to several of its topics, or that a bridge repeats. Without a matching entry, it gets each copy. A subscriber with a selector gets each repeat. Resent messages are always detected."}),
 
 	policyNumber("windowMessages", "2000", 1, math.MaxInt32, func(p *Policy) *int { return &p.WindowMessages },
@@ -195,7 +193,7 @@ var policyKeys = []Key{
 		Doc: "How long the timed recovery policy keeps messages."}),
 	policyFlag("alwaysRetroactive", "false", func(p *Policy) *bool { return &p.AlwaysRetroactive },
 		"Whether every subscriber is retroactive."),
-	onPolicy(Key{Name: "disableMessageTrace", Type: "true or false", Default: "false", Since: version03,
+	onPolicy(Key{Name: "disableMessageTrace", Type: "true or false", Default: "false",
 		set: boolean(func(t *target) *bool { return &t.policy.NoTrace }),
 		Doc: "Whether the destination is excluded from the message trace, so that a busy destination does not displace the history of the others. Quorate only."}),
 

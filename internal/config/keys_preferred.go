@@ -11,7 +11,7 @@ import (
 // preferredKeys select the node that should be master.
 var preferredKeys = []Key{
 	{Name: "store.preferred", Flag: "preferred", Env: "QUORATE_PREFERRED", XML: []string{pathReplicated + "@preferred"},
-		Type: "true, false or address", Default: "false", Since: version03, set: setPreferred,
+		Type: "true, false or address", Default: "false", set: setPreferred,
 		Doc: "Whether this node is the [preferred master](../operations.md#prefer-a-master). The master transfers leadership to that node when the node has been healthy for a minute. " +
 			"In a file that all nodes share, give the member name of the preferred node, such as `node1:61619`. Quorate only."},
 }

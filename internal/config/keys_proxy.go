@@ -10,12 +10,12 @@ import (
 var (
 	connectorProxyKeys = []Key{
 		{Name: "connector.proxyProtocolFrom", XML: []string{pathOption + "proxyProtocolFrom", pathOption + "transport.proxyProtocolFrom"},
-			Type: "list of words", Without: "no PROXY protocol", Since: version03, set: networks(func(t *target) *[]netip.Prefix { return &t.conn.Proxies }),
+			Type: "list of words", Without: "no PROXY protocol", set: networks(func(t *target) *[]netip.Prefix { return &t.conn.Proxies }),
 			Doc: "Addresses and networks of load balancers, such as `10.0.0.5,10.1.0.0/24`. Their connections must start with a PROXY protocol header, version 1 or 2, which names the client. Other addresses connect directly. See [access.md](../access.md#proxy-protocol). Quorate only."},
 	}
 	consoleProxyKeys = []Key{
 		{Name: "console.proxyProtocolFrom", Flag: "console-proxy-protocol-from", Env: "QUORATE_CONSOLE_PROXY_PROTOCOL_FROM",
-			Type: "list of words", Without: "no PROXY protocol", Since: version03, set: networks(func(t *target) *[]netip.Prefix { return &t.cfg.Console.Proxies }),
+			Type: "list of words", Without: "no PROXY protocol", set: networks(func(t *target) *[]netip.Prefix { return &t.cfg.Console.Proxies }),
 			Doc: "Addresses and networks of load balancers that send a PROXY protocol header to the console. It works like `connector.proxyProtocolFrom`."},
 	}
 )

@@ -36,7 +36,7 @@ var quotaKeys = []Key{
 func usageKey(attribute, flag string) Key {
 	return Key{
 		Name: "usage." + attribute, Flag: flag, Env: "QUORATE_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_")),
-		XML: []string{pathUsage + "@" + attribute}, Since: version03,
+		XML: []string{pathUsage + "@" + attribute},
 	}
 }
 

@@ -23,7 +23,7 @@ var redeliveryKeys = []Key{
 }
 
 func onRedelivery(name, kind, def string, set setter, doc string) Key {
-	return Key{Name: "redelivery." + name, XML: []string{pathRedelivery + "@" + name}, Type: kind, Default: def, Since: version01, set: set, Doc: doc}
+	return Key{Name: "redelivery." + name, XML: []string{pathRedelivery + "@" + name}, Type: kind, Default: def, set: set, Doc: doc}
 }
 
 func redeliveryDuration(field func(*Redelivery) *time.Duration) setter {

@@ -11,13 +11,13 @@ import (
 // standbyKeys configure a node as part of a standby site.
 var standbyKeys = []Key{
 	{Name: "store.follow", Flag: "follow", Env: "QUORATE_FOLLOW", XML: []string{pathReplicated + "@follow"},
-		Type: "list of URLs", Without: "the node is not a standby", Since: version02, set: setFollow,
+		Type: "list of URLs", Without: "the node is not a standby", set: setFollow,
 		Doc: "Console URLs of the cluster that this standby site replicates from. An example is `https://node1:8161,https://node2:8161`. The node keeps a copy of that cluster and accepts no clients until you run `quorate site promote`. See [backup.md](../backup.md#standby-site). Quorate only."},
 	{Name: "store.followUser", Env: "QUORATE_FOLLOW_USER", XML: []string{pathReplicated + "@followUser"},
-		Type: "text", Default: "admin", Since: version02, set: text(func(t *target) *string { return &t.cfg.Store.FollowUser }),
+		Type: "text", Default: "admin", set: text(func(t *target) *string { return &t.cfg.Store.FollowUser }),
 		Doc: "User name for the consoles in `follow`. The user needs the role `admin`. Quorate only."},
 	{Name: "store.followPassword", Env: "QUORATE_FOLLOW_PASSWORD", XML: []string{pathReplicated + "@followPassword"}, Secret: true,
-		Type: "text", Without: "an empty password", Since: version02, set: text(func(t *target) *string { return &t.cfg.Store.FollowPassword }),
+		Type: "text", Without: "an empty password", set: text(func(t *target) *string { return &t.cfg.Store.FollowPassword }),
 		Doc: "Password for `followUser`. Quorate only."},
 }
 

@@ -22,7 +22,7 @@ func TestTable(t *testing.T) {
 		once("key", k.Name, k.Name)
 		once("flag", k.Flag, k.Name)
 		once("variable", k.Env, k.Name)
-		if k.Doc == "" || k.Type == "" || k.Since == "" || k.set == nil || !strings.HasSuffix(k.Doc, ".") {
+		if k.Doc == "" || k.Type == "" || k.set == nil || !strings.HasSuffix(k.Doc, ".") {
 			t.Errorf("%s lacks its documentation, type, version or setter", k.Name)
 		}
 		if (k.Default == "") == (k.Without == "") {

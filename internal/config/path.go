@@ -12,8 +12,7 @@ import (
 
 // path returns a setter for a file or directory name. The setter converts or refuses other
 // notations, such as file: URLs and Windows paths. If a file with the unconverted name exists, the
-// setter uses that name instead, because earlier versions did not convert names and the path may
-// hold a store.
+// setter uses that name instead, because the path may hold a store.
 func path(field func(*target) *string) setter {
 	return func(t *target, s string) (string, error) {
 		name, err := cleanPath(s)

@@ -36,9 +36,6 @@ func writeSection(b *strings.Builder, keys []Key) {
 		if k.Default != "" {
 			def = "`" + k.Default + "`"
 		}
-		if k.Since != "0.1" {
-			doc += " Since " + k.Since + "."
-		}
 		fmt.Fprintf(b, "| `%s` | %s | %s | %s | %s |\n", k.Name, spellings(k), k.Type, def, doc)
 	}
 }

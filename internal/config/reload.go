@@ -10,7 +10,7 @@ const pathReload = pathPlugins + "/runtimeConfigurationPlugin"
 
 var reloadKeys = []Key{
 	{Name: "broker.checkPeriod", XML: []string{pathReload + "@checkPeriod"},
-		Type: "duration", Default: "0", Since: version03, set: minusOneAsZero(duration(func(t *target) *time.Duration { return &t.cfg.CheckPeriod }, 0, maxPolicyDuration)),
+		Type: "duration", Default: "0", set: minusOneAsZero(duration(func(t *target) *time.Duration { return &t.cfg.CheckPeriod }, 0, maxPolicyDuration)),
 		Doc: "Interval at which the node checks its configuration files, and [reloads](../reloading.md) them if they have changed. With 0, the node reloads only on request."},
 }
 

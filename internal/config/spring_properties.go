@@ -86,7 +86,7 @@ func mayDiscard(path string) bool {
 	return strings.HasPrefix(path, pathPending) || path == pathPolicy+"/gcInactiveDestinations"
 }
 
-// summedLists may be repeated, because installations of release 0.3 may rely on their sum.
+// summedLists may be repeated, because their sum neither grants access nor discards messages.
 var summedLists = []string{pathConnectors, pathNetworks, pathDestinations, pathExcluded}
 
 // repeated reports a second value of the property at path. The sum of the values may grant more access or discard more messages.

@@ -1,7 +1,7 @@
 package config
 
 var statisticsKeys = []Key{
-	{Name: "messaging.statistics", XML: []string{pathPlugins + "/statisticsBrokerPlugin"}, Type: "element", Without: "requests are ordinary messages", Since: version03,
+	{Name: "messaging.statistics", XML: []string{pathPlugins + "/statisticsBrokerPlugin"}, Type: "element", Without: "requests are ordinary messages",
 		set: func(t *target, _ string) (string, error) {
 			t.cfg.Messaging.Statistics = true
 			return "", nil

@@ -76,7 +76,7 @@ func unknownAttributeRisk(e *element, name, path string) string {
 	if reason == "" && securityName.MatchString(name) {
 		reason = "it may be a security setting"
 	}
-	// An attribute that resembles no setting is only reported, because files that 0.3 has started may have one.
+	// An attribute that resembles no setting is only reported.
 	if meant := nearest(name, known); reason == "" && meant != "" && (matters(path, name) || restricts.MatchString(meant)) {
 		reason = mayProtect
 	}

@@ -32,7 +32,7 @@ func TestPaths(t *testing.T) {
 			t.Errorf("%s: got %s", text, cfg.DataDir)
 		}
 	}
-	// A store that an earlier version created under the literal name stays in use.
+	// A store under the literal name stays in use.
 	if err := os.MkdirAll("~/broker", 0o755); err != nil {
 		t.Fatal(err)
 	}
