@@ -54,7 +54,7 @@ func subscriptionShowCommand() *cobra.Command {
 
 func printBalance(out io.Writer, b *console.Balance) error {
 	if b == nil {
-		return errors.New("the master runs an earlier version, which has no message balance")
+		return errors.New("the answer of the master has no message balance")
 	}
 	rows := [][]string{
 		{"enqueued", count(b.Enqueued), fmt.Sprintf("Includes %d that were pending at the last change of master.", b.Recovered)},

@@ -59,7 +59,7 @@ repeated and creates no duplicates. A restored scheduled message gets a new job 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var done api.Change
 		return s.run(c, http.MethodPost, []string{"bin", args[0], "restore"}, nil, nil, &done, func() error {
-			return printChange(c, done, "restored %d messages", done.Done)
+			return printResult(c, "restored %d messages", done.Done)
 		})
 	}
 	return c

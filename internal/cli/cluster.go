@@ -175,9 +175,6 @@ func withMaster(ctx context.Context, answers []console.Status, responders []*con
 	slave := responders[slices.IndexFunc(answers, func(a console.Status) bool { return a.Node == st.Node })]
 	var master console.Status
 	if slave.Ask(ctx, http.MethodGet, "/api/v1/cluster?on=master", nil, &master) != nil || master.Node != st.Master {
-		if !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Seat == st.Master && m.Version != "" }) {
-			return answers, nil // release 0.3 cannot answer
-		}
 		return answers, fmt.Errorf("the master %s has not reported whether a node is catching up", st.Master)
 	}
 	st.Role, st.Bridges, st.Members = console.Master, master.Bridges, slices.Clone(st.Members) // the role shows the lag
@@ -198,7 +195,7 @@ func withMaster(ctx context.Context, answers []console.Status, responders []*con
 // printReports prints the version of each member, and its client addresses if they are open.
 func printReports(out io.Writer, st console.Status) error {
 	if !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Version != "" }) {
-		return nil // the local node runs an earlier version
+		return nil // no member is reachable
 	}
 	var rows [][]string
 	for _, m := range st.Members {
@@ -207,7 +204,7 @@ func printReports(out io.Writer, st console.Status) error {
 			urls = cmp.Or(m.ClientURLs, "unknown")
 		}
 		if m.Up {
-			rows = append(rows, []string{m.Seat, cmp.Or(m.Version, "0.3 or earlier"), urls})
+			rows = append(rows, []string{m.Seat, cmp.Or(m.Version, "unknown"), urls})
 		}
 	}
 	fmt.Fprintln(out)
@@ -433,8 +430,7 @@ func requestTransfer(ctx context.Context, clients []*console.Client, to string, 
 }
 
 // nextMaster polls the old master until it reports a new master, and returns the new master's name.
-// Polling is needed because a node of an earlier version responds to the transfer request before a
-// new master is known.
+// st, the response to the transfer request, names no new master if another election has begun.
 func nextMaster(ctx context.Context, c *console.Client, st console.Status, old string) (string, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

@@ -101,7 +101,7 @@ func drainNode(ctx context.Context, node *console.Client, member string, before 
 	lost, h := int64(drainLoss(&st, member)), st.LastTransfer
 	transferred := st.Node == member && h != nil && (before.LastTransfer == nil || !h.At.Equal(before.LastTransfer.At))
 	switch {
-	case transferred && h.Discarded >= max(lost, 1): // release 0.3 reports only this loss
+	case transferred && h.Discarded >= max(lost, 1): // the transfer accounts for the whole loss
 		return "", fmt.Errorf("%s is drained, but its transfer of leadership has discarded %d messages: %s", member, h.Discarded, h.Reason)
 	case transferred && lost == 0 && h.Unconfirmed != "":
 		return "", fmt.Errorf("%s is drained, but only the log of the next master shows whether it has kept the messages: %s", member, h.Unconfirmed)

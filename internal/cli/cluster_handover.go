@@ -13,7 +13,7 @@ type transferResult struct {
 	From     string            `json:"from"`
 	To       string            `json:"to"`
 	Millis   int64             `json:"millis"`
-	Handover *console.Handover `json:"handover"` // nil if the old master runs an earlier version
+	Handover *console.Handover `json:"handover"`
 }
 
 func (r transferResult) print(out io.Writer) {

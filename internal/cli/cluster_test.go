@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/internal/console"
 )
 
-// A node of an earlier version reports a leadership transfer as successful before there is a new
-// master, or even if there never is one. The command must print the actual new master, or fail.
+// The response to a leadership transfer may name no new master, and there may never be one.
+// The command must print the actual new master, or fail.
 func TestTransferNamesTheNextMaster(t *testing.T) {
 	for name, next := range map[string]string{"new master": "h2:1", "no new master": ""} {
 		t.Run(name, func(t *testing.T) {
@@ -111,15 +111,13 @@ func TestDiscardedMessagesMayBePersistent(t *testing.T) {
 	}
 }
 
-// Only the master knows whether a slave is catching up. A master of release 0.3 cannot be asked.
+// Only the master knows whether a slave is catching up.
 func TestSlaveNeedsTheMastersAnswer(t *testing.T) {
-	for version, want := range map[string]int{"1": 1, "": 0} {
-		dir, _ := serve(t, console.Status{Node: "b", Role: console.Slave, Ready: true, Master: "a",
-			Members: []console.Member{{Seat: "a", Up: true, Version: version}, {Seat: "b", Up: true, Version: "1"}}})
-		must(t, "cluster", "status", "--data", dir)
-		if _, errs, code := quorate(t, "cluster", "status", "--complete", "--data", dir); code != want {
-			t.Errorf("master of version %q: exit status %d: %s", version, code, errs)
-		}
+	dir, _ := serve(t, console.Status{Node: "b", Role: console.Slave, Ready: true, Master: "a",
+		Members: []console.Member{{Seat: "a", Up: true, Version: "1"}, {Seat: "b", Up: true, Version: "1"}}})
+	must(t, "cluster", "status", "--data", dir)
+	if _, errs, code := quorate(t, "cluster", "status", "--complete", "--data", dir); code != 1 {
+		t.Errorf("exit status %d: %s", code, errs)
 	}
 }
 

@@ -33,12 +33,9 @@ are equal. Standby sites are not compared.`,
 		if err != nil {
 			return err
 		}
-		answers, responders, err := queryStatus(c.Context(), clients)
+		_, responders, err := queryStatus(c.Context(), clients)
 		if len(responders) == 0 {
 			return err
-		}
-		if st := answers[0]; st.Ready && st.Site == nil && st.Integrity.Since.IsZero() {
-			return fmt.Errorf("cannot verify: %s runs the earlier release %s: upgrade all nodes first", printable(st.Node), printable(st.Version))
 		}
 		var v console.Verification
 		if err := responders[0].Ask(c.Context(), http.MethodPost, "/api/v1/cluster/verify", nil, &v); err != nil {
@@ -72,7 +69,7 @@ func printVerification(out io.Writer, v *console.Verification) error {
 // printIntegrity prints the age and the result of the last scrub and the last verification.
 func printIntegrity(out io.Writer, st *console.Status) {
 	i := &st.Integrity
-	if i.Since.IsZero() { // an earlier release
+	if i.Since.IsZero() { // the node has not opened its store
 		return
 	}
 	ago := func(t time.Time) string { return time.Since(t).Round(time.Second).String() + " ago, " }

@@ -279,34 +279,11 @@ func TestRestartChecksBridgesWithoutAMaster(t *testing.T) {
 	}
 }
 
-func TestRestartChecksANodeOfRelease03(t *testing.T) {
-	data := t.TempDir()
-	own, other := filepath.Join(data, "own.xml"), filepath.Join(data, "other.xml")
-	socket, err := console.Listen(filepath.Join(data, "quorate.sock"))
-	if err != nil {
-		t.Fatal(err)
+// A node that cannot answer must still be restartable.
+func TestRestartWarnsIfTheNodeCannotCheckDrops(t *testing.T) {
+	if _, text, code := quorate(t, "start", "--dry-run", "--"+checkDropsFlag, "--data", t.TempDir()); code != 0 || !strings.Contains(text, "cannot check") {
+		t.Errorf("status %d: %s", code, text)
 	}
-	routes := http.NewServeMux()
-	routes.HandleFunc("/api/v1/configuration/diff", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"file":%q}`, own) })
-	routes.HandleFunc("/api/v1/destinations", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `[{"name":"queue://q","pending":3}]`) })
-	server := &httptest.Server{Listener: socket, Config: &http.Server{Handler: routes}}
-	server.Start()
-	defer server.Close()
-	expect := func(file string, limit, code int, want string) {
-		t.Helper()
-		xml := fmt.Appendf(nil, `<broker><destinationPolicy><policyMap><policyEntries><policyEntry queue="q" maxQueueMessages="%d" overflow="dropOldest"/></policyEntries></policyMap></destinationPolicy></broker>`, limit)
-		if err := os.WriteFile(file, xml, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if _, text, got := quorate(t, "start", "--dry-run", "--"+checkDropsFlag, "--data", data, "--config", file); got != code || !strings.Contains(text, want) {
-			t.Errorf("%s with the limit %d: status %d: %s", file, limit, got, text)
-		}
-	}
-	expect(other, 1, 1, "queue://q: 2 of 3")
-	expect(other, 3, 0, "cannot fully check")
-	expect(own, 1, 0, "cannot fully check")
-	server.Close()
-	expect(other, 1, 0, "cannot fully check")
 }
 
 func TestRestartKeepsTheStore(t *testing.T) {

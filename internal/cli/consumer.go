@@ -68,7 +68,7 @@ func consumerCommand() *cobra.Command {
 reconnects and subscribes again. Messages that may have been delivered before have the
 redelivered flag and are counted as redelivered.
 
-At ActiveMQ or Quorate 0.3, --durable removes the backlog of an application's subscription
+At ActiveMQ, --durable removes the backlog of an application's subscription
 that has another topic or any selector.
 
 The options of ActiveMQ's consumer command are accepted too, such as --brokerUrl,

@@ -84,11 +84,10 @@ func drillURL(answers []console.Status) (string, error) {
 	return failoverURL(answers, "tcp", "--broker-url")
 }
 
-// connectorsFor returns the connectors of a node that accept the protocol of a URL scheme. Nodes of
-// release 0.1 report no protocols and accept only STOMP.
+// connectorsFor returns the connectors of a node that accept the protocol of a URL scheme.
 func connectorsFor(st console.Status, scheme string) []console.Connector {
 	return slices.DeleteFunc(slices.Clone(st.Connectors), func(c console.Connector) bool {
-		return !slices.Contains(c.Speaks, scheme) && (len(c.Speaks) > 0 || scheme != "stomp")
+		return !slices.Contains(c.Speaks, scheme)
 	})
 }
 

@@ -44,7 +44,7 @@ func incompleteReasons(st console.Status) (reasons []string) {
 	case st.Node != "" && !st.Ready:
 		reasons = append(reasons, st.Node+" is not ready")
 	}
-	for _, note := range st.Notes { // release 0.3 uses the same words
+	for _, note := range st.Notes {
 		if strings.Contains(note, " has the store of another cluster") {
 			reasons = append(reasons, "nodes of another cluster are running")
 			break

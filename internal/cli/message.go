@@ -45,7 +45,7 @@ output includes all headers, properties and bodies.`,
 	}
 	return listMessages(c, func(args []string, query url.Values) ([]string, error) {
 		name, err := nameOf("queue", args[0])
-		if wildcard.IsPattern(name) || query.Get("correlationId") != "" { // the other route of an earlier version ignores correlationId
+		if wildcard.IsPattern(name) || query.Get("correlationId") != "" { // a search, which may find no queue
 			query.Set("queues", name)
 			return []string{"messages"}, err
 		}
@@ -251,7 +251,7 @@ func messageOperation(do, short string) *cobra.Command {
 			if sel.ID != "" && done == (api.Change{}) {
 				return fmt.Errorf("queue %s has no matching message with the ID %s", name, sel.ID)
 			}
-			return printChange(c, done, "%d processed", done.Done)
+			return printResult(c, "%d processed", done.Done)
 		})
 	}
 	return c

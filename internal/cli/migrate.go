@@ -57,9 +57,9 @@ For TLS, write ssl://a:61617?socket.trustStore=ca.pem, or
 failover:(ssl://a:61617,ssl://b:61617)?nested.socket.trustStore=ca.pem.
 
 Scheduled messages that are due within five seconds are delivered by the source. A scheduled
-message loses its JMSType when it leaves an ActiveMQ or Quorate 0.3, and its JMSTimestamp when
-it enters an ActiveMQ. The target routes it when it is due, and so needs the same routing rules.
-A later Quorate keeps a copy in its bin; restoring that copy makes both brokers deliver it.
+message loses its JMSType when it leaves an ActiveMQ, and its JMSTimestamp when it enters
+an ActiveMQ. The target routes it when it is due, and so needs the same routing rules.
+A Quorate source keeps a copy in its bin; restoring that copy makes both brokers deliver it.
 
 If the source is an ActiveMQ, the command sends probes to its first 10,000 topics, to find
 wildcard consumer queues that --dry-run may not list. A partial move probes only VirtualTopic.>

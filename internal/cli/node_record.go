@@ -26,7 +26,7 @@ type startRecord struct {
 
 func recordPath(cfg *config.Config) string { return filepath.Join(cfg.DataDir, "last-start") }
 
-// lastStart returns the zero record for a new node, and for a node of release 0.3.
+// lastStart returns the zero record if the data directory has no readable one.
 func lastStart(cfg *config.Config) (r startRecord) {
 	if raw, err := os.ReadFile(recordPath(cfg)); err != nil || json.Unmarshal(raw, &r) != nil {
 		return startRecord{}

@@ -180,7 +180,7 @@ func checkDrops(ctx context.Context, warnings io.Writer, next *config.Config) er
 	}
 	lines, err := node.AskDrops(ctx, socket, next)
 	if err != nil { // a node that cannot answer must still be restartable
-		fmt.Fprintln(warnings, "warning: cannot fully check whether the restart drops pending messages: "+printable(err.Error()))
+		fmt.Fprintln(warnings, "warning: cannot check whether the restart drops pending messages: "+printable(err.Error()))
 	}
 	if len(lines) == 0 {
 		return nil

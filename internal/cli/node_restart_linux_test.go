@@ -121,7 +121,7 @@ func TestRestartChecksOmittedSettings(t *testing.T) {
 	if errs, code := restart("", "--self", self, "--bind", taken.Addr().String()); code != 1 || !strings.Contains(errs, "for replication") {
 		t.Fatalf("with an occupied port: exit status %d: %s", code, errs)
 	}
-	ca.File(t, data, "last-start", nil) // release 0.3 writes no record
+	ca.File(t, data, "last-start", nil) // the check needs no record
 	if errs, code := restart(""); code != 0 || !strings.Contains(errs, "changes log.level\n") {
 		t.Errorf("without a harmless flag: exit status %d: %s", code, errs)
 	}

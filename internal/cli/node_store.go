@@ -51,7 +51,7 @@ func checkNameKept(cfg *config.Config) error {
 	if !exists(file) {
 		file = filepath.Join(cfg.DataDir, disk.BrokerNameFile)
 	}
-	former, _ := os.ReadFile(file) // release 0.3 has no such file
+	former, _ := os.ReadFile(file) // a data directory need not have the file
 	if len(former) == 0 || string(former) == cfg.BrokerName || isStandby(&cfg.Store) || !exists(filepath.Join(cfg.Store.Dir, disk.LogDir)) ||
 		!slices.ContainsFunc(cfg.Networks, func(n config.Network) bool { return n.Duplex }) {
 		return nil
@@ -130,7 +130,7 @@ func checkStoreKept(cfg *config.Config) error {
 	if last := lastStart(cfg); last.Bind == "" {
 		single = last.Store
 	}
-	// Release 0.3 has no record, so the usual directories follow.
+	// The record may be missing, so the usual directories follow.
 	for _, dir := range []string{single, filepath.Join(cfg.DataDir, "store"), filepath.Join(cfg.DataDir, "kahadb")} {
 		if found, _ := replica.Survey(vfs.Default, dir); dir != "" && found != nil {
 			return fmt.Errorf("this node has a store in %[1]s, but would enter the cluster with an empty store in %[2]s. "+

@@ -211,7 +211,7 @@ func TestExplainQueriesRunningNode(t *testing.T) {
 	}
 }
 
-// A slave of an earlier version forwards nothing, so the error names the master.
+// A node that is not a member forwards nothing, so the error names the master.
 func TestQueueCommandsNeedTheMaster(t *testing.T) {
 	dir, _ := serve(t, console.Status{Role: console.Slave, Master: "node2:61619"})
 	_, errs, code := quorate(t, "queue", "purge", "q", "--data", dir)

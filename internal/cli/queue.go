@@ -76,12 +76,12 @@ func reachMaster(ctx context.Context, clients []*console.Client) (*console.Clien
 	case "":
 		return nil, st, errors.Join(err, fmt.Errorf("there is no master: the state of this node is %s", describeState(st)))
 	}
-	return nil, st, errors.Join(err, fmt.Errorf("%s is not the master, and runs an earlier version or is not a member: run this command on the machine of %s", st.Node, st.Master))
+	return nil, st, errors.Join(err, fmt.Errorf("%s is not the master, and not a member of the cluster: run this command on the machine of %s", st.Node, st.Master))
 }
 
-// forwards reports whether a node forwards requests. Such a node shows its version as a member.
+// forwards reports whether a node forwards requests to the master, as every member of a cluster does.
 func forwards(st console.Status) bool {
-	return len(st.Members) > 1 && slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Seat == st.Node && m.Version != "" })
+	return len(st.Members) > 1 && slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Seat == st.Node })
 }
 
 func queueListCommand() *cobra.Command {
@@ -181,7 +181,7 @@ A topic's dead letter that a bridge has brought from another broker needs --forc
 		}
 		var result api.Change
 		return s.run(c, http.MethodPost, []string{"queues", name, "retry"}, nil, api.Selection{All: true}, &result, func() error {
-			return printChange(c, result, "moved %d messages from %s back to their original destinations", result.Done, name)
+			return printResult(c, "moved %d messages from %s back to their original destinations", result.Done, name)
 		})
 	}
 	return c

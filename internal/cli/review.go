@@ -1,15 +1,12 @@
 package cli
 
 import (
-	"fmt"
 	"maps"
 	"net/url"
 
 	"github.com/spf13/cobra"
 
-	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/console/api"
-	"github.com/quorate/quorate/internal/console/model"
 )
 
 // A review sends the request of a command that takes messages away; see broker.Review.
@@ -45,10 +42,4 @@ func (r *review) run(c *cobra.Command, method string, path []string, query url.V
 		return err
 	}
 	return failIfSkipped(printResult(c, "dry run: %s", p), p.Expected.Busy+p.Expected.Left)
-}
-
-// printChange prints the result of an operation on messages. A node of an earlier version reports
-// skipped messages as a success.
-func printChange(c *cobra.Command, done api.Change, format string, args ...any) error {
-	return failIfSkipped(printResult(c, "%s%s", fmt.Sprintf(format, args...), model.Skipped(broker.Change(done), "")), done.Busy+done.Left)
 }

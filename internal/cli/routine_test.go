@@ -34,7 +34,7 @@ func TestStatusShowsVersions(t *testing.T) {
 	var out strings.Builder
 	err := printReports(&out, console.Status{Master: "a", Members: []console.Member{
 		{Seat: "a", Up: true, Version: "1", ClientURLs: "tcp://a:1"}, {Seat: "b", Up: true, Version: "2", ClientURLs: "tcp://b:2"}, {Seat: "c", Up: true, Edge: console.EdgeAccepting}}})
-	if wantLines(t, out.String(), "a 1 tcp://a:1", "b 2 closed", "c 0.3 or earlier unknown"); err != nil {
+	if wantLines(t, out.String(), "a 1 tcp://a:1", "b 2 closed", "c unknown unknown"); err != nil {
 		t.Error(err)
 	}
 }

@@ -71,7 +71,7 @@ func checkValuesGiven(c *cobra.Command, line []string) error {
 }
 
 // checkNotEmpty refuses a blank value, as from an unset shell variable, where the default would move or remove other
-// messages. Other flags keep the meaning of release 0.3, in which an empty value selects the default.
+// messages. For other flags, an empty value selects the default.
 func checkNotEmpty(c *cobra.Command) error {
 	names := []string{"config", "id", "to"}
 	if slices.Contains([]string{"move", "remove", "retry"}, c.Name()) {

@@ -24,7 +24,7 @@ type Destination struct {
 	Dead         uint64 `json:"dead"`
 	Paused       bool   `json:"paused,omitempty"`
 
-	Balance *Balance `json:"balance,omitempty"` // nil if the master runs an older release that reports no balances
+	Balance *Balance `json:"balance,omitempty"`
 }
 
 // A Group is a message group of a queue, with the consumer that owns the group.

@@ -13,7 +13,7 @@ func TestInService(t *testing.T) {
 		"holding during an election": {Status{Role: Electing, Edge: EdgeAccepting}, true},
 		"catching up":                {Status{Role: Slave, Edge: EdgeAccepting}, false},
 		"stopping":                   {Status{Role: Stopping, Edge: EdgeAccepting}, false},
-		"under an earlier master":    {Status{Role: Slave, Ready: true, Edge: EdgeClosed}, false},
+		"slave with closed ports":    {Status{Role: Slave, Ready: true, Edge: EdgeClosed}, false},
 		"draining master":            {Status{Role: Master, Ready: true, Edge: EdgeDraining}, false},
 		"drained slave":              {Status{Role: Slave, Ready: true, Edge: EdgeDrained}, false},
 	} {

@@ -133,9 +133,6 @@ func (s *Server) Handler() http.Handler {
 		writeJSON(w, http.StatusAccepted, struct{}{})
 	})
 	mux.HandleFunc("GET /stop/report", s.serveStopReport)
-	if m, ok := s.node.(Messaging); ok {
-		s.messagingRoutes(mux, m)
-	}
 	for path, h := range s.mounts {
 		mux.Handle(path, h)
 	}

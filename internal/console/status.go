@@ -121,7 +121,7 @@ type Member struct {
 	Connections    int       `json:"connections,omitempty"`    // client connections on the member's ports, if the member reports them
 	DrainDiscarded uint64    `json:"drainDiscarded,omitempty"` // with EdgeDrained: messages that the drain and its transfer have discarded
 
-	Version    string `json:"version,omitempty"`    // empty if the member is unreachable, or runs 0.3 or earlier
+	Version    string `json:"version,omitempty"`    // empty if the member is unreachable
 	ClientURLs string `json:"clientUrls,omitempty"` // of the member's connectors, open or not, separated by spaces
 }
 

@@ -71,8 +71,8 @@ func (s *Server) serveStopReport(w http.ResponseWriter, r *http.Request) {
 }
 
 // WatchStop subscribes to the report of the node's next stop. The returned function waits until the
-// node stops or ctx ends. Its result is nil if the node has not transferred leadership, has not
-// responded within timeout, or runs an earlier version.
+// node stops or ctx ends. Its result is nil if the node has not transferred leadership, or has not
+// responded within timeout.
 func (c *Client) WatchStop(ctx context.Context, timeout time.Duration) (report func() *Handover) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer time.AfterFunc(timeout, cancel).Stop()

@@ -83,7 +83,7 @@ func TestManagementThroughSlaves(t *testing.T) {
 	wantTrace("", first.name)
 
 	second.crash()
-	if _, err := third.admin.Destinations(t.Context()); err == nil || !strings.Contains(err.Error(), "not executed") {
+	if err := third.admin.Ask(t.Context(), "GET", "/api/v1/destinations", nil, nil); err == nil || !strings.Contains(err.Error(), "not executed") {
 		t.Errorf("without a master: %v", err)
 	}
 }

@@ -25,8 +25,8 @@ import (
 type dropSettings struct {
 	Policies   broker.Policies
 	Connectors []connectorRoute
-	Retention  *retentionSettings // nil from an earlier version
-	Routes     string             // a hash of the virtual destinations; empty from an earlier version
+	Retention  retentionSettings
+	Routes     string // a hash of the virtual destinations
 }
 
 // retentionSettings holds the settings that only a restart changes.
@@ -47,7 +47,7 @@ func (r *running) dropSettings() *dropSettings {
 	m, u := &r.cfg.Messaging, &r.cfg.Usage
 	binLimit := cmp.Or(u.BinLimit, cmp.Or(u.Store, math.MaxInt64)/10)
 	demand := m.Virtual.ConsumerDemand && m.Advisories
-	out := &dropSettings{Policies: r.messaging.Policies, Retention: &retentionSettings{m.IdleDurables, u.BinTime, binLimit,
+	out := &dropSettings{Policies: r.messaging.Policies, Retention: retentionSettings{m.IdleDurables, u.BinTime, binLimit,
 		m.Scheduler, r.messaging.NoDurables, demand, demand && m.Virtual.QueueDemand, map[string]bool{}}}
 	for _, c := range r.cfg.Transports {
 		if slices.Contains(c.Speaks, "mqtt") || slices.Contains(c.Speaks, "ws") {
@@ -81,35 +81,14 @@ func (r *dropSettings) connectors() (all []bridge.Connector) {
 const dropsPath = "/drops"
 
 // AskDrops asks a running node which pending messages it would drop with another configuration. The node answers in every
-// role, and without reading its files. With an error, the lines may be incomplete.
+// role, and without reading its files.
 func AskDrops(ctx context.Context, socket *console.Client, next *config.Config) (lines []string, err error) {
 	messaging, err := Messaging(next)
 	if err != nil {
 		return nil, err
 	}
-	if err = socket.Ask(ctx, http.MethodPost, dropsPath, (&running{cfg: next, messaging: messaging}).dropSettings(), &lines); err == nil {
-		return lines, nil
-	}
-	// Release 0.3 lacks the route, so apply the limits to its backlogs. Those can exceed an unchanged limit, which must not prevent an upgrade.
-	var diff console.ConfigDiff
-	var list []console.Destination
-	unchanged := socket.Ask(ctx, http.MethodGet, "/api/v1/configuration/diff", nil, &diff) == nil && diff.File == next.File && len(diff.Changes) == 0
-	if unchanged || socket.Ask(ctx, http.MethodGet, "/api/v1/destinations", nil, &list) != nil {
-		return nil, err
-	}
-	var queues []store.QueueInfo
-	for _, d := range list {
-		var q store.QueueInfo
-		kind, name, _ := strings.Cut(d.Name, "://")
-		q.Name, q.Depth, q.Bytes = name, d.Pending, d.Bytes
-		if d.Client != "" || d.Subscription != "" {
-			q.Subscription = &store.Subscription{Client: d.Client, Name: d.Subscription, Topic: name}
-		} else if kind != "queue" {
-			continue
-		}
-		queues = append(queues, q)
-	}
-	return broker.StoredDrops(queues, broker.Policies{}, messaging.Policies), err
+	err = socket.Ask(ctx, http.MethodPost, dropsPath, (&running{cfg: next, messaging: messaging}).dropSettings(), &lines)
+	return lines, err
 }
 
 func readDropSettings(r io.Reader) (s dropSettings, ok bool) {
@@ -140,8 +119,8 @@ func (n *Node) drops(next *dropSettings) []string {
 	old := n.running.Load().dropSettings()
 	if st := n.reload.store.Load(); st != nil {
 		queues = queuesAfterCommits(st)
-		others = retentionDrops(st, queues, old.Retention, next.Retention, n.env.Now())
-		rerouted := next.Routes != "" && next.Routes != old.Routes
+		others = retentionDrops(st, queues, &old.Retention, &next.Retention, n.env.Now())
+		rerouted := next.Routes != old.Routes
 		if (rerouted || !old.Policies.DiscardsAs(&next.Policies, queues)) && n.waitsForSpace(st, queues, &old.Policies) {
 			others = append(others, "dead letters or scheduled messages may be waiting for space in a full queue, and the changed routes, dead letter "+
 				"strategies or limits could destroy them: first drain that queue, or raise only its limit")
@@ -213,9 +192,6 @@ func changesStrategy(old, next map[string]bool, hasQueues bool) bool {
 
 // retentionDrops describes the stored messages that next would delete sooner than old, or never deliver.
 func retentionDrops(st *store.Store, queues []store.QueueInfo, old, next *retentionSettings, now time.Time) (lines []string) {
-	if next == nil {
-		return nil
-	}
 	var backlogs []string
 	for _, q := range queues {
 		if q.Depth > 0 && isClientSubscription(q.Subscription) { // the restart disconnects the active ones too

@@ -52,7 +52,7 @@ func TestFollowOnFullDisk(t *testing.T) {
 	if err := n.Run(t.Context()); !errors.Is(err, ErrAgain) {
 		t.Errorf("Run returned %v, want ErrAgain", err)
 	}
-	if _, err := n.Destinations(); err == nil {
+	if _, err := n.model.Everything(); err == nil {
 		t.Error("a node without a store listed its destinations")
 	}
 }
@@ -165,7 +165,7 @@ func TestStandbyReloadsLoginsAndRevocations(t *testing.T) {
 	ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))
 	n := runNode(t, World{}, config.Sources{File: write("removed"), Environ: []string{"QUORATE_CONSOLE=off"}})
 	n.await("it has asked the primary site", func(st console.Status) bool { return strings.Contains(st.Reason, "404") })
-	if _, err := n.Destinations(); err == nil {
+	if _, err := n.model.Everything(); err == nil {
 		t.Error("a standby listed its destinations")
 	}
 	if err := console.NewClient(n.cfg.AdminSocket).Ask(t.Context(), http.MethodPost, "/members", memberRequest{Do: "init"}, nil); fmt.Sprint(err) != errStandby.Error() {

@@ -121,7 +121,7 @@ func (l LogFiles) Reopen() error {
 }
 
 // OutputFile returns the file that receives the output of a node in the background. It is
-// activemq.log if the node has a configuration file, unless an earlier version has already created
+// activemq.log if the node has a configuration file, unless the data directory already has a
 // quorate.log. Otherwise it is quorate.log.
 func OutputFile(cfg *config.Config) string {
 	own := filepath.Join(cfg.DataDir, "quorate.log")

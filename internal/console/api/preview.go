@@ -10,7 +10,7 @@ import (
 )
 
 // previewPrefix precedes the path of a route for its dry run. A query parameter would be unsafe,
-// because earlier versions would ignore it and carry out the request.
+// because a route without a dry run would ignore it and carry out the request.
 const previewPrefix = "/preview"
 
 // reviewed lists the routes whose operations honour a broker.Review. The value says whether the

@@ -130,8 +130,6 @@ func (c *call) gatherHistory(ids []string) (terms []HistoryTerm, silent []string
 			case m.Vacant:
 			case !m.Up:
 				silent = append(silent, m.Seat+" is down or unreachable.")
-			case m.Version == "":
-				silent = append(silent, m.Seat+" runs an earlier version, which erases its history at a change of master.")
 			default:
 				silent = append(silent, fmt.Sprintf("%s did not provide its history: %v.", m.Seat, err))
 			}

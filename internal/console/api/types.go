@@ -84,7 +84,7 @@ type Destination struct {
 	DeadLetters bool       `json:"deadLetters"`      // the destination is a dead letter queue
 	Oldest      *time.Time `json:"oldest,omitempty"` // send time of the first message; set for a single destination, and in lists with oldest=true
 
-	Balance *console.Balance `json:"balance,omitempty"` // nil if the master runs an older release that reports no balances
+	Balance *console.Balance `json:"balance,omitempty"`
 }
 
 func destinationOf(d *broker.DestinationStats) Destination {
@@ -338,7 +338,7 @@ type Subscription struct {
 	InFlight int    `json:"inFlight"`
 	Dequeued uint64 `json:"dequeued"`
 
-	Balance *console.Balance `json:"balance,omitempty"` // nil if the master runs an older release that reports no balances
+	Balance *console.Balance `json:"balance,omitempty"`
 }
 
 func subscriptionOf(d *broker.DestinationStats) Subscription {

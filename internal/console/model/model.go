@@ -109,15 +109,6 @@ type Totals struct {
 	Usage                                  broker.UsageStats
 }
 
-// Totals returns the sums over all destinations. It fails on a slave.
-func (m *Model) Totals() (Totals, error) {
-	b, err := m.Serving()
-	if err != nil {
-		return Totals{}, m.Elsewhere(err)
-	}
-	return Sum(b), nil
-}
-
 // Sum returns the sums over all destinations of a broker.
 func Sum(b *broker.Broker) Totals {
 	t := Totals{Usage: b.Usage(), Connections: b.ConnectionCount()}

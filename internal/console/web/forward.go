@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/internal/console"
@@ -14,9 +13,6 @@ import (
 	"github.com/quorate/quorate/internal/console/model"
 	"github.com/quorate/quorate/internal/security/sslcontext"
 )
-
-// masterPaths are the paths of the management socket, other than the APIs, that need the master.
-var masterPaths = []string{"/transfer", "/destinations", "/groups", "/jobs", "/operate"}
 
 // responder returns the member that has to answer a request, or "" for this node. If optional is set,
 // this node answers when the member cannot.
@@ -27,7 +23,7 @@ func responder(m *model.Model, r *http.Request) (member string, optional bool) {
 	case c.Via != "":
 	case strings.HasPrefix(path, "/api/v1/"):
 		return api.Responder(r), false
-	case c.Port == forward.Socket && (ofActiveMQ || slices.Contains(masterPaths, path)):
+	case c.Port == forward.Socket && (ofActiveMQ || path == "/transfer"):
 		return forward.Master, false
 	case c.Port == forward.Socket:
 		return r.URL.Query().Get("on"), false
@@ -84,7 +80,7 @@ func Forwarded(cfg Config, socket http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		port, path := forward.CallerOf(r.Context()).Port, r.URL.Path
-		if port == forward.Socket && !strings.HasPrefix(path, "/api/") && path != "/members" && !slices.Contains(masterPaths, path) {
+		if port == forward.Socket && !strings.HasPrefix(path, "/api/") && path != "/members" && path != "/transfer" {
 			closeWith(w, fmt.Errorf("%.100q is served only on the node's own management socket", path), http.StatusForbidden)
 			return
 		}

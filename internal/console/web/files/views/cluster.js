@@ -60,7 +60,7 @@ export default function cluster() {
 }
 
 const gap = (millis) => (millis < 10000 ? `${count(millis)} ms` : duration(millis / 1000));
-const version = (m) => (m.up ? `version ${m.version ?? "0.3 or earlier"}` : "");
+const version = (m) => (m.up ? `version ${m.version ?? "unknown"}` : "");
 const neverSeen = 3.6e10; // a longer silence, in milliseconds, means that the last contact is unknown
 const working = (m) => m.up && !m.diverged;
 const state = (m) => (m.vacant ? "vacant" : !m.up ? "missing" : m.diverged ? "diverged" : m.learning ? "catching up" : m.role);
