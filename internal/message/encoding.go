@@ -25,8 +25,8 @@ import (
 //
 // A string is a length followed by its bytes. An optional string may be present but empty, which
 // JMS distinguishes from null. A property is a name, a type byte and a value. The fields of Native
-// are stored as a list in a property with an empty name, so that releases without Native preserve
-// them. The decoder checks every length against the remaining bytes before it allocates.
+// are stored as a list in a property with an empty name.
+// The decoder checks every length against the remaining bytes before it allocates.
 const headerVersion = 1
 
 const (
@@ -39,7 +39,7 @@ const (
 	hasUserID
 	hasExpiration
 	hasProperties
-	hasEssentialWire // a flag without data; stops earlier releases from delivering the body, see Wire.Essential
+	hasEssentialWire // a flag without data; see Wire.Essential
 	knownFields      = 1<<iota - 1
 )
 
@@ -161,7 +161,7 @@ func (m *Message) appendNative(b []byte, extension uint64, extended bool) []byte
 }
 
 // takeNative moves the unnamed property written by appendProperties into m.Native. The property
-// need not be last, because a release without Native may have appended others.
+// need not be last, because a stored header can have others after it.
 func (m *Message) takeNative() {
 	at := slices.IndexFunc(m.Properties, func(p Property) bool { return p.Name == "" })
 	if at < 0 {

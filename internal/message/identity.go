@@ -25,12 +25,8 @@ func (m *Message) WithIdentity(identity string) *Message {
 // storedNative returns the Native to store in the header, or nil.
 //
 // A message with an Identity is stored like an AMQP message whose sender chose the message id: the
-// header's ID field holds the identity, and Native.ID holds the JMSMessageID. Earlier releases,
-// which have no Identity field, therefore still use the right value for each purpose.
-//
-// To mark such a header, storedNative stores the bitwise complement of Native.Properties. This is
-// harmless for earlier releases: they only compare that number with the current number of
-// properties, and re-encode the AMQP sections if the two differ.
+// header's ID field holds the identity, and Native.ID holds the JMSMessageID.
+// To mark such a header, storedNative stores the bitwise complement of Native.Properties.
 func (m *Message) storedNative() *Native {
 	if m.Identity == "" {
 		return m.Native
@@ -50,7 +46,7 @@ func (m *Message) takeIdentity() {
 		return
 	}
 	n.Properties = ^n.Properties
-	if n.ID != "" && m.ID != "" { // an earlier release clears n.ID when it repeats a scheduled message
+	if n.ID != "" && m.ID != "" { // a stored repetition of a scheduled message may lack n.ID
 		m.Identity, m.ID = m.ID, n.ID
 	}
 	if n.Form == Lost && m.Identity != "" {

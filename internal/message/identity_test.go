@@ -34,8 +34,7 @@ func TestIdentityIsStored(t *testing.T) {
 	}
 }
 
-// The previous release has only ID and Native, and must find the identity and the JMSMessageID in
-// those fields.
+// The stored header has the identity in ID, and the JMSMessageID in Native.
 func TestIdentityInThePreviousFormat(t *testing.T) {
 	to := Destination{Queue, "q"}
 	now := (&Message{ID: "ID:c:1:1:1", Destination: to}).WithIdentity("ID:copy:1:1:1")
@@ -44,7 +43,7 @@ func TestIdentityInThePreviousFormat(t *testing.T) {
 		t.Errorf("header %q, want %q", got, want)
 	}
 
-	before.ID, before.Native.ID = "ID:repeat", "" // as the previous release does when it repeats a scheduled message
+	before.ID, before.Native.ID = "ID:repeat", "" // as in a stored repetition of a scheduled message
 	got, err := DecodeHeader(before.AppendHeader(nil))
 	if err != nil || got.Key() != "ID:repeat" || got.JMSMessageID() != "ID:repeat" {
 		t.Errorf("decoded %+v, %v", got, err)

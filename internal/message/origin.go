@@ -25,8 +25,7 @@ type Holder struct {
 //
 //	"ID:copy-of-" heir "|" subscription "|" maker "|" route "|" base64(kind name) "|" base64(key) "|" current key
 //
-// Assigning an identity therefore erases the record, also in earlier releases, which use the whole
-// string as the key.
+// Assigning an identity therefore erases the record.
 type originRecord struct {
 	Origin
 	heir         string // digest of the only destination for which the record applies; a fan-out shares one header

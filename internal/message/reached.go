@@ -7,8 +7,8 @@ import (
 
 // This file names the parts of a message header that record which topics the message has reached.
 
-// ReachedKnown is the bit of message.Blank that marks a header with a record. No protocol sets it. Release 0.3 ignores
-// its encoding and never writes it, so a Property that a sender has stored there is no record.
+// ReachedKnown is the bit of message.Blank that marks a header with a record. No protocol sets it.
+// Without the bit, a property with the name ReachedProperty comes from a sender, and is no record.
 const ReachedKnown = 1 << 7
 
 // ReachedProperty has the comma-separated topics. It is omitted if they are those of the message's destination.

@@ -44,8 +44,7 @@ type Transaction struct {
 }
 
 // Essential reports whether the message's body cannot be interpreted without w, as for a compressed
-// body or a blob message. Earlier releases refuse to decode the header of such a message. w may be
-// nil.
+// body or a blob message. w may be nil.
 func (w *Wire) Essential() bool { return w != nil && (w.Compressed || w.Blob) }
 
 // OfBody returns the part of w that describes Body, or nil. w may be nil.
@@ -70,7 +69,7 @@ func (m *Message) ReceivedAt() int64 {
 }
 
 // extensionMark starts the header extension, which holds Wire and InTime. The extension is stored
-// in the After field of a Native with the form Lost, which earlier releases preserve and ignore.
+// in the After field of a Native with the form Lost.
 //
 //	byte    'W'; AMQP sections begin with 0
 //	uvarint the bits below
@@ -91,7 +90,7 @@ const (
 )
 
 // nativeResent is the bit of the stored Native.Properties that stands for Wire.Resent if AMQP sections
-// leave no place for the extension. Earlier releases preserve it, and it is harmless: see storedNative.
+// leave no place for the extension.
 const nativeResent = 1 << 30
 
 // takeResent moves nativeResent to Wire. It must follow takeIdentity.

@@ -23,8 +23,8 @@ func TestExtensionSurvivesTheHeader(t *testing.T) {
 			t.Errorf("%s: decoded %+v, %v; want %+v", name, got, err, m)
 		}
 		d := decoder{B: header[1:]}
-		if refused := d.Uvarint() >= hasProperties<<1; refused != (name == "compressed" || name == "blob") {
-			t.Errorf("%s: refused by earlier releases: %v", name, refused)
+		if essential := d.Uvarint() >= hasProperties<<1; essential != (name == "compressed" || name == "blob") {
+			t.Errorf("%s: marked as essential: %v", name, essential)
 		}
 	}
 }

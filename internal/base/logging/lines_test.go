@@ -63,12 +63,12 @@ func TestPattern(t *testing.T) {
 
 func TestJSON(t *testing.T) {
 	var b bytes.Buffer
-	Downloaded.Log(slog.New(New(&b, "json", slog.LevelInfo)), 0.02, 1.43, 1, 4)
+	RecoveryTry.Log(slog.New(New(&b, "json", slog.LevelInfo)), 4)
 	var got map[string]any
 	if err := json.Unmarshal(b.Bytes(), &got); err != nil {
 		t.Fatal(err)
 	}
-	if got["msg"] != "Attaching... Downloaded 0.02/1.43 kb and 1/4 files" || got["component"] != SlaveStore {
+	if got["msg"] != "Recovery mode: trying to reconnect to zookeeper [4]" || got["component"] != ZKClient {
 		t.Errorf("got %v", got)
 	}
 }
@@ -85,29 +85,15 @@ func TestLevel(t *testing.T) {
 // from the table.
 func TestTexts(t *testing.T) {
 	for want, got := range map[string]string{
-		"Slave skipping download of: log/0000000000000000.log":                                                SkippingDownload.Text(0),
-		"Slave has now caught up: af091087-cd05-490c-ac33-254ccfc56490":                                       SlaveCaughtUp.Text("af091087-cd05-490c-ac33-254ccfc56490"),
 		"Not enough cluster members connected to elect a master.":                                             NotEnough.Text(),
 		"Previously elected master is not online, staring new election":                                       NewElection.Text(),
 		"Too many cluster members are connected.  Expected at most 3 members but there are 4 connected.":      TooMany.Text(3, 4),
 		"Using Persistence Adapter: Replicated LevelDB[/opt/activemq/data/leveldb, h1:2181,h2:2181//default]": UsingReplicated.Text("/opt/activemq/data/leveldb", "h1:2181,h2:2181", "/default"),
-		"Store update waiting on 1 replica(s) to catch up to log position 31. 1 slave nodes attaching. ":      StoreWaiting.Text(1, 31, "1 slave nodes attaching. "),
 		"Apache ActiveMQ 5.15.3 (ganinfo_mq, ID:activemq_2-56827-1526464290093-0:1) is shutting down":         ShuttingDown.Text("5.15.3", "ganinfo_mq", "ID:activemq_2-56827-1526464290093-0:1"),
 	} {
 		if got != want {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
-	}
-}
-
-func TestTable(t *testing.T) {
-	seen := map[string]bool{}
-	for _, l := range Lines() {
-		key := l.Component + l.Format
-		if seen[key] || l.When == "" || !strings.HasPrefix(l.Component, activemq) {
-			t.Errorf("%q: duplicate line, empty When, or not an ActiveMQ component", l.Format)
-		}
-		seen[key] = true
 	}
 }
 

@@ -79,7 +79,7 @@ func ListenPrivate(path string) (net.Listener, error) {
 
 // DialPrivate checks the pipe's owner, because any user can take the name that a dead process has left.
 func DialPrivate(ctx context.Context, path string) (net.Conn, error) {
-	if isUnixSocket(path) { // of a node up to release 0.3
+	if isUnixSocket(path) { // a data directory may hold one in place of the file that names a pipe
 		return dialUnix(ctx, path)
 	}
 	name, want, err := readPipeFile(path)

@@ -37,7 +37,7 @@ type Recorder interface {
 }
 
 // sendReceipt reports a completed backup to its source. Errors are ignored, because the backup is
-// valid without a receipt, and nodes of earlier versions do not accept one.
+// valid without a receipt.
 func sendReceipt(ctx context.Context, src Source, c *Copy, o Options) {
 	to, ok := src.(Recorder)
 	if !ok {

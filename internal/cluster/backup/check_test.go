@@ -77,7 +77,7 @@ func TestBackupOfDamagedStore(t *testing.T) {
 	}
 }
 
-// Earlier versions made backups of damaged stores, with matching checksums. Such a backup replaces
+// A stored backup can hold a damaged store, with matching checksums. Such a backup replaces
 // no good backup, and is restored only on request.
 func TestUnverifiedDamagedBackup(t *testing.T) {
 	h, fs := start(t, vfs.NewMem()), vfs.NewMem()

@@ -24,7 +24,7 @@
 // A cluster that returns to a disk snapshot can repeat an index and a term with other data. The manifest
 // therefore has the node's history, which replica.Conflicts compares, as for a standby site. Make and Grow
 // refuse a conflicting node, so a directory has one history per cluster. Prune compares the manifests too.
-// Release 0.3 sends and records no history, and an unknown history conflicts with nothing.
+// A stored manifest may have no history, and an unknown history conflicts with nothing.
 //
 // A Keeper serves backups on the node, and a Repository manages the directory. The Source interface
 // connects them.

@@ -30,8 +30,7 @@ func (o Options) recipients() recipients {
 	return slices.Compact(slices.Sorted(slices.Values(o.Recipients)))
 }
 
-// format returns the format of a backup for these keys. Earlier versions can restore a backup
-// without encryption.
+// format returns the format of a backup for these keys. Only an encrypted backup needs the later format.
 func (r recipients) format() int {
 	if len(r) == 0 {
 		return format

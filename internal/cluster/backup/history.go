@@ -11,7 +11,7 @@ import (
 )
 
 // historyIndex is an index that no log reaches. A Keeper returns its node's history as the data of this
-// entry, which costs no checkpoint and keeps the format of a Part. Release 0.3 returns no entry.
+// entry, which costs no checkpoint and keeps the format of a Part.
 const historyIndex = wal.Index(1<<62 - 1)
 
 var errDiverged = errors.New("the node's history differs")
@@ -65,7 +65,7 @@ func (t *archiver) checkFollows(part *Part, node *Shot) error {
 	if node.Cluster != c.Cluster { // it was restored or recovered between the two requests
 		return ErrCut
 	}
-	if len(c.Recipients) == 0 { // the manifest does not cover the entries that release 0.3 has archived
+	if len(c.Recipients) == 0 { // the history in the manifest may not cover all archived entries
 		if _, conflict := replica.Conflicts(t.log, nil, node.History); conflict {
 			return divergedSource(c)
 		}

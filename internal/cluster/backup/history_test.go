@@ -47,16 +47,16 @@ func growNewest(t *testing.T, r *Repository, src Source, o Options) error {
 	return err
 }
 
-// An oldSource has no history, like a node of release 0.3.
-type oldSource struct{ Source }
+// A sourceWithoutHistory yields backups whose manifests have no history.
+type sourceWithoutHistory struct{ Source }
 
-func (o oldSource) Begin(ctx context.Context) (Shot, error) {
+func (o sourceWithoutHistory) Begin(ctx context.Context) (Shot, error) {
 	s, err := o.Source.Begin(ctx)
 	s.History = nil
 	return s, err
 }
 
-func (o oldSource) Log(ctx context.Context, from wal.Index, reader string) (Part, error) {
+func (o sourceWithoutHistory) Log(ctx context.Context, from wal.Index, reader string) (Part, error) {
 	p, err := o.Source.Log(ctx, from, reader)
 	if from > p.Last {
 		p.Entries = nil
@@ -132,10 +132,10 @@ func TestRevertedSource(t *testing.T) {
 // Without a history in the manifest, the archived entries identify their leader.
 func TestRevertedSourceOfOldBackup(t *testing.T) {
 	h, r := start(t, vfs.NewMem()), open(t, vfs.NewMem())
-	makeCopy(t, r, oldSource{h})
+	makeCopy(t, r, sourceWithoutHistory{h})
 	snapshot := restartWithSnapshot(t, &h)
 	h.Send(10)
-	if err := growNewest(t, r, oldSource{h}, Options{}); err != nil {
+	if err := growNewest(t, r, sourceWithoutHistory{h}, Options{}); err != nil {
 		t.Fatal(err)
 	}
 	h = start(t, snapshot)
@@ -149,7 +149,7 @@ func TestRevertedSourceOfOldBackup(t *testing.T) {
 func TestOneHistory(t *testing.T) {
 	h, fs := start(t, vfs.NewMem()), vfs.NewMem()
 	r := open(t, fs)
-	makeCopy(t, r, oldSource{h})
+	makeCopy(t, r, sourceWithoutHistory{h})
 	backUp := func(src Source) {
 		t.Helper()
 		if err := growNewest(t, r, src, Options{}); err != nil {
@@ -164,7 +164,7 @@ func TestOneHistory(t *testing.T) {
 		h.Send(10) // also waits until a restarted node has applied its log
 		backUp(h)
 		h.Send(10)
-		backUp(oldSource{h})
+		backUp(sourceWithoutHistory{h})
 		h.Send(10)
 		s := stopped(t, h)
 		backUp(s)

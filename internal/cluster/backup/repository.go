@@ -56,7 +56,7 @@ type Manifest struct {
 	Recipients []string  `json:"recipients,omitempty"` // public keys to which the files are encrypted
 
 	// PartEnds has the last entry in the times file of each part, or 0 if it is unknown. It reveals lost files.
-	// It is written after the times file, so it can lag after a crash or a run of an earlier version.
+	// It is written after the times file, so it can lag after a crash.
 	PartEnds []wal.Index `json:"partEnds,omitempty"`
 }
 

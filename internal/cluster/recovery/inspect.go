@@ -71,7 +71,7 @@ func inspect(fsys FS, dir string) *Store {
 		if s.damagedLog = filepath.Join(dir, disk.LogDir); applied == 0 {
 			s.Trouble, s.Damage = s.Damage, ""
 		}
-	case applied > log.Last && !exists(fsys, filepath.Join(dir, installFile)): // release 0.3 has no watermark that shows a shortened log
+	case applied > log.Last && !exists(fsys, filepath.Join(dir, installFile)): // a store may have no watermark that shows a shortened log
 		s.Damage = fmt.Sprintf("the log ends at entry %d, but the index has entry %d", log.Last, applied)
 	}
 	return s

@@ -19,7 +19,7 @@ import (
 
 var threeNodes = seat.Table{Cluster: [16]byte{1}, Replicas: 3, Seats: []seat.Member{{Name: "a", ID: 1}, {Name: "b", ID: 2}, {Name: "c", ID: 3}}}
 
-// A stoppedStore is a store of threeNodes. Like the stores of release 0.3, it has no watermark.
+// A stoppedStore is a store of threeNodes. It has no watermark.
 type stoppedStore struct {
 	who        seat.Identity
 	index, log wal.Index // the last entry of each

@@ -138,7 +138,7 @@ func (f *Follower) extendHistory(last wal.Index) {
 // Every error is an errHistory.
 func (f *Follower) checkpointHistory() ([]byte, error) {
 	file, err := f.cfg.FS.Open(f.path(historyFile))
-	if errors.Is(err, fs.ErrNotExist) { // release 0.3 has installed the checkpoint
+	if errors.Is(err, fs.ErrNotExist) { // the checkpoint was stored without its history
 		return nil, nil
 	}
 	if err != nil {

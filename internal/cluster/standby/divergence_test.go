@@ -16,8 +16,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/lone"
 )
 
-// Data with a damaged history cannot be compared, so it is neither continued nor deleted. Release 0.3
-// writes no history.
+// Data with a damaged history cannot be compared, so it is neither continued nor deleted. An absent
+// history is no damage.
 func TestDamagedHistory(t *testing.T) {
 	for _, damage := range []string{"emptied", "changed", "absent"} {
 		for _, truncated := range []bool{false, true} {

@@ -27,7 +27,7 @@ type Succession struct {
 	Term      uint64    `json:"term"`
 	Time      time.Time `json:"time"`
 	Unchecked bool      `json:"unchecked,omitempty"` // CheckMessages had not succeeded, so earlier messages may be missing
-	Landmark  string    `json:"landmark,omitempty"`  // of Position, as a replica.Landmark; empty after a promotion by release 0.3
+	Landmark  string    `json:"landmark,omitempty"`  // of Position, as a replica.Landmark; a stored record may lack it
 }
 
 const succeededFile = "FOLLOWED"

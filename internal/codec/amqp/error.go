@@ -49,27 +49,17 @@ const (
 	InvalidField          Symbol = "amqp:invalid-field"
 	NotImplemented        Symbol = "amqp:not-implemented"
 	ResourceLocked        Symbol = "amqp:resource-locked"
-	PreconditionFailed    Symbol = "amqp:precondition-failed"
 	ResourceDeleted       Symbol = "amqp:resource-deleted"
 	IllegalState          Symbol = "amqp:illegal-state"
-	FrameSizeTooSmall     Symbol = "amqp:frame-size-too-small"
 
-	ConnectionForced   Symbol = "amqp:connection:forced"
-	FramingError       Symbol = "amqp:connection:framing-error"
-	ConnectionRedirect Symbol = "amqp:connection:redirect"
+	ConnectionForced Symbol = "amqp:connection:forced"
+	FramingError     Symbol = "amqp:connection:framing-error"
 
-	WindowViolation  Symbol = "amqp:session:window-violation"
-	ErrantLink       Symbol = "amqp:session:errant-link"
-	HandleInUse      Symbol = "amqp:session:handle-in-use"
-	UnattachedHandle Symbol = "amqp:session:unattached-handle"
+	HandleInUse Symbol = "amqp:session:handle-in-use"
 
-	DetachForced          Symbol = "amqp:link:detach-forced"
 	TransferLimitExceeded Symbol = "amqp:link:transfer-limit-exceeded"
 	MessageSizeExceeded   Symbol = "amqp:link:message-size-exceeded"
-	LinkRedirect          Symbol = "amqp:link:redirect"
-	Stolen                Symbol = "amqp:link:stolen"
 
 	UnknownTransaction  Symbol = "amqp:transaction:unknown-id"
 	TransactionRollback Symbol = "amqp:transaction:rollback"
-	TransactionTimeout  Symbol = "amqp:transaction:timeout"
 )

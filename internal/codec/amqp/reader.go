@@ -30,9 +30,6 @@ func NewReader(src io.Reader) *Reader { return &Reader{src: src, limit: MinMaxFr
 // SetLimit sets the frame size limit in bytes, starting with the next frame.
 func (r *Reader) SetLimit(bytes uint32) { r.limit = int(bytes) }
 
-// Buffered returns the number of bytes that have been received but not yet returned as frames.
-func (r *Reader) Buffered() int { return r.end - r.pos }
-
 // Protocol reads a protocol header and returns its eight bytes without validating them. The caller
 // compares them with ProtocolAMQP and ProtocolSASL.
 func (r *Reader) Protocol() (string, error) {

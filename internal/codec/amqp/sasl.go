@@ -26,9 +26,7 @@ type Outcome struct {
 const (
 	SASLOK         uint8 = 0
 	SASLAuth       uint8 = 1 // the credentials are wrong
-	SASLSystem     uint8 = 2
 	SASLSystemPerm uint8 = 3
-	SASLSystemTemp uint8 = 4
 )
 
 // Type returns TypeMechanisms.

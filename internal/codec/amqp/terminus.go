@@ -3,22 +3,17 @@ package amqp
 // The terminus durability levels, which determine the state that survives the loss of a link [AMQP
 // 3.5.5].
 const (
-	DurableNone          uint32 = 0
-	DurableConfiguration uint32 = 1
-	DurableUnsettled     uint32 = 2
+	DurableNone      uint32 = 0
+	DurableUnsettled uint32 = 2
 )
 
 // The expiry policies, which determine when an unused terminus expires [AMQP 3.5.6].
 const (
-	ExpireLinkDetach      Symbol = "link-detach"
-	ExpireSessionEnd      Symbol = "session-end" // the default
-	ExpireConnectionClose Symbol = "connection-close"
-	ExpireNever           Symbol = "never"
+	ExpireNever Symbol = "never"
 )
 
 // The distribution modes of a source [AMQP 3.5.7].
 const (
-	DistributionMove Symbol = "move"
 	DistributionCopy Symbol = "copy"
 )
 

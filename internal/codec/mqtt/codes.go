@@ -12,7 +12,6 @@ const (
 	RefusedVersion    Code = 1
 	RefusedIdentifier Code = 2
 	RefusedServer     Code = 3
-	RefusedLogin      Code = 4
 	RefusedAuthorized Code = 5
 )
 
@@ -21,37 +20,29 @@ const SubscribeFailed Code = 0x80
 
 // The MQTT 5 reason codes that this broker uses [MQTT-2.4].
 const (
-	Success                  Code = 0x00
-	DisconnectWithWill       Code = 0x04
-	NoMatchingSubscribers    Code = 0x10
-	NoSubscriptionExisted    Code = 0x11
-	Unspecified              Code = 0x80
-	Malformed                Code = 0x81
-	ProtocolError            Code = 0x82
-	ImplementationSpecific   Code = 0x83
-	UnsupportedVersion       Code = 0x84
-	InvalidClientID          Code = 0x85
-	BadLogin                 Code = 0x86
-	NotAuthorized            Code = 0x87
-	ServerUnavailable        Code = 0x88
-	ServerBusy               Code = 0x89
-	ServerShuttingDown       Code = 0x8b
-	BadAuthMethod            Code = 0x8c
-	KeepAliveTimeout         Code = 0x8d
-	SessionTakenOver         Code = 0x8e
-	InvalidFilter            Code = 0x8f
-	InvalidTopic             Code = 0x90
-	IdentifierInUse          Code = 0x91
-	IdentifierNotFound       Code = 0x92
-	ReceiveMaximumExceeded   Code = 0x93
-	InvalidAlias             Code = 0x94
-	PacketTooLarge           Code = 0x95
-	QuotaExceeded            Code = 0x97
-	AdministrativeAction     Code = 0x98
-	InvalidPayload           Code = 0x99
-	UseAnotherServer         Code = 0x9c
-	SharedNotSupported       Code = 0x9e
-	SubscriptionIDsForbidden Code = 0xa1
+	Success                Code = 0x00
+	DisconnectWithWill     Code = 0x04
+	NoSubscriptionExisted  Code = 0x11
+	Unspecified            Code = 0x80
+	Malformed              Code = 0x81
+	ProtocolError          Code = 0x82
+	ImplementationSpecific Code = 0x83
+	InvalidClientID        Code = 0x85
+	NotAuthorized          Code = 0x87
+	ServerUnavailable      Code = 0x88
+	ServerShuttingDown     Code = 0x8b
+	BadAuthMethod          Code = 0x8c
+	KeepAliveTimeout       Code = 0x8d
+	SessionTakenOver       Code = 0x8e
+	InvalidFilter          Code = 0x8f
+	InvalidTopic           Code = 0x90
+	IdentifierNotFound     Code = 0x92
+	ReceiveMaximumExceeded Code = 0x93
+	InvalidAlias           Code = 0x94
+	PacketTooLarge         Code = 0x95
+	QuotaExceeded          Code = 0x97
+	InvalidPayload         Code = 0x99
+	UseAnotherServer       Code = 0x9c
 )
 
 // Failed reports whether an MQTT 5 reason code indicates a failure.

@@ -44,12 +44,6 @@ func (r *Reader) SetLimit(n int) { r.limit = min(n, maxRemainingLength) }
 // SetVersion sets the protocol version of subsequent packets.
 func (r *Reader) SetVersion(v Version) { r.version = v }
 
-// Version returns the current protocol version.
-func (r *Reader) Version() Version { return r.version }
-
-// Buffered returns the number of bytes that were read from the source but not yet decoded.
-func (r *Reader) Buffered() int { return r.to - r.from }
-
 // Read returns the next packet. [ErrMalformed], [ErrTooLarge] and [ErrVersion] indicate invalid
 // input. Any other error comes from the source. Read returns [io.EOF] only between packets.
 func (r *Reader) Read() (Packet, error) {

@@ -148,7 +148,7 @@ func FuzzRead(f *testing.F) {
 			if err != nil {
 				return
 			}
-			v = r.Version()
+			v = r.version
 			first := p.Append(nil, v)
 			r2 := NewReader(bytes.NewReader(first), maxRemainingLength)
 			r2.SetVersion(v)

@@ -46,24 +46,15 @@ func AppendText(b, text []byte) []byte {
 // Inflate decompresses the content of a message. It returns an error if the result exceeds limit
 // bytes.
 func Inflate(kind Type, content []byte, limit int) ([]byte, error) {
-	return inflateAll(kind, content, limit, false)
-}
-
-// InflatePrefix is like Inflate, but truncates a longer body to n bytes.
-func InflatePrefix(kind Type, content []byte, n int) ([]byte, error) {
-	return inflateAll(kind, content, n, true)
-}
-
-func inflateAll(kind Type, content []byte, limit int, prefix bool) ([]byte, error) {
 	var out bytes.Buffer
-	if _, err := InflateTo(&out, kind, content, limit, prefix); err != nil {
+	if _, err := InflateTo(&out, kind, content, limit, false); err != nil {
 		return nil, err
 	}
 	return out.Bytes(), nil
 }
 
-// InflateTo writes the result of Inflate to out, or that of InflatePrefix if prefix is set. It returns
-// the size of the result.
+// InflateTo writes the result of Inflate to out, and returns its size. If prefix is set, a longer body
+// is truncated to limit bytes.
 func InflateTo(out io.Writer, kind Type, content []byte, limit int, prefix bool) (int, error) {
 	want := -1
 	if kind == TypeBytesMessage {

@@ -16,7 +16,7 @@ func (h Header) Bool() (value, valid bool) {
 }
 
 // Flag reports whether an option of a subscription is on. It ignores case, except for noLocal:
-// release 0.3 read "True" as false, and another value would replace a durable subscription.
+// stored durable subscriptions have read "True" as false, and another value would replace them.
 func (h Header) Flag() bool {
 	v := strings.TrimSpace(h.Value)
 	return v == "true" || h.Name != "noLocal" && strings.EqualFold(v, "true")

@@ -45,10 +45,6 @@ func (r *Reader) SetVersion(v Version) { r.version = v }
 // SetLimits replaces the limits, from the next frame on.
 func (r *Reader) SetLimits(l Limits) { r.limits = l }
 
-// Buffered returns the number of bytes that are received but not yet parsed. If it is not 0,
-// another frame may be available without blocking.
-func (r *Reader) Buffered() int { return r.end - r.pos }
-
 // Read returns the next frame. The frame and its slice of headers are valid until the next Read.
 // The strings and the body belong to the caller.
 //

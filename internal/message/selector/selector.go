@@ -139,26 +139,3 @@ func (s *Selector) Identifiers() []string {
 	}
 	return s.names
 }
-
-// Equality reports whether the selector only tests a name for equality with a literal, such as
-// JMSCorrelationID = 'x', so that an index can evaluate it. value is a string, bool, int64 or
-// float64. A number equals the same number of any width.
-//
-// A selector that converts strings qualifies only if the literal is a string. Such a selector may
-// also match a number or boolean property, so use an index only for names that are always strings.
-func (s *Selector) Equality() (name string, value any, ok bool) {
-	if s == nil || s.root.op != opEqual {
-		return "", nil, false
-	}
-	property, literal := s.root.args[0], s.root.args[1]
-	if property.op != opProperty {
-		property, literal = literal, property
-	}
-	if property.op != opProperty || literal.op != opLiteral {
-		return "", nil, false
-	}
-	if s.convert && literal.literal.kind != text {
-		return "", nil, false
-	}
-	return property.name(), literal.literal.plain(), true
-}

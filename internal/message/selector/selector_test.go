@@ -13,8 +13,7 @@ func TestNoSelector(t *testing.T) {
 		if s != nil || err != nil {
 			t.Errorf("Parse(%q) = %v, %v", text, s, err)
 		}
-		name, _, ok := s.Equality()
-		if !s.Match(nil) || s.String() != "" || s.Identifiers() != nil || name != "" || ok {
+		if !s.Match(nil) || s.String() != "" || s.Identifiers() != nil {
 			t.Errorf("the nil Selector of %q does not match everything", text)
 		}
 	}
@@ -31,38 +30,6 @@ func TestIdentifiers(t *testing.T) {
 	}
 	if s.String() != text {
 		t.Errorf("String() = %s", s)
-	}
-}
-
-func TestEquality(t *testing.T) {
-	for _, test := range []struct {
-		text  string
-		name  string
-		value any
-	}{
-		{"JMSCorrelationID = 'x''y'", "JMSCorrelationID", "x'y"},
-		{"(('x')) = (a)", "a", "x"},
-		{"a = 5L", "a", int64(5)},
-		{"a = -0x10", "a", int64(-16)},
-		{"a = 1.5", "a", 1.5},
-		{"a = FALSE", "a", false},
-		{"convert_string_expressions:a = 'x'", "a", "x"},
-		{"convert_string_expressions:a = 5", "", nil},
-		{"a = b", "", nil},
-		{"1 = 2", "", nil},
-		{"a <> 'x'", "", nil},
-		{"a", "", nil},
-		{"a = 'x' AND b = 'y'", "", nil},
-		{"a = 1 + 1", "", nil},
-		{"NOT a = 'x'", "", nil},
-	} {
-		s, err := Parse(test.text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if name, value, ok := s.Equality(); name != test.name || value != test.value || ok != (test.name != "") {
-			t.Errorf("%s: %q = %v, %t", test.text, name, value, ok)
-		}
 	}
 }
 

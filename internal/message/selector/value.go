@@ -81,21 +81,6 @@ func (v value) float() float64 {
 	return float64(v.n)
 }
 
-// plain returns a literal as the Go value that Equality reports.
-func (v value) plain() any {
-	switch v.kind {
-	case boolean:
-		return v.n != 0
-	case integer, long:
-		return v.n
-	case real:
-		return v.float()
-	case text:
-		return v.s
-	}
-	return nil
-}
-
 // string formats v as Java would. It returns false if v has no string form.
 func (v value) string() (string, bool) {
 	switch v.kind {

@@ -307,8 +307,3 @@ func (c *Conn[T]) CleanUp() {
 	c.Work.Wait()
 	c.memory.release()
 }
-
-// WaitForRoom is the former name of WaitForWriter.
-//
-// Deprecated: Use WaitForWriter.
-func (c *Conn[T]) WaitForRoom(limit int) bool { return c.WaitForWriter(limit) }

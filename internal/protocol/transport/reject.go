@@ -105,15 +105,3 @@ func closeWrite(c net.Conn) error {
 	}
 	return c.Close()
 }
-
-// Room is the former name of ConnLimit.
-//
-// Deprecated: Use ConnLimit.
-type Room = ConnLimit
-
-// NewRoom is the former name of NewConnLimit.
-//
-// Deprecated: Use NewConnLimit.
-func NewRoom(limit, maxRejecting int, full string) *ConnLimit {
-	return NewConnLimit(limit, maxRejecting, full)
-}

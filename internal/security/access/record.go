@@ -25,9 +25,9 @@ type record struct {
 	// module accepted the login. Modules is empty for a simpleAuthenticationPlugin.
 	Modules string   `json:"modules,omitempty"`
 	Groups  []string `json:"groups,omitempty"` // the groups that LDAP and token modules reported at login
-	LDAP    bool     `json:"ldap,omitempty"`   // an LDAP module accepted the login; earlier releases omit it
+	LDAP    bool     `json:"ldap,omitempty"`   // an LDAP module accepted the login; a stored record may lack it
 
-	Sources []string       `json:"sources,omitempty"` // by module; see userSource. Earlier releases omit it.
+	Sources []string       `json:"sources,omitempty"` // by module; see userSource. A stored record may lack it.
 	Names   map[int]string `json:"names,omitempty"`   // by module, if a certificate has another name there than User
 }
 
@@ -395,8 +395,8 @@ func (g *Guard) WithoutPermissions() *Guard {
 	return &Guard{Login: g.Login, Permissions: &Permissions{Temp: &Entry{}}}
 }
 
-// RecordOfName returns an identity record, as [Identity.Record] does, for stored work in which an
-// earlier version saved only the user name. That version had no tokens, so the user is either listed in a
+// RecordOfName returns an identity record, as [Identity.Record] does, for stored work that has
+// only a user name. Such work never comes from a login with a token, so the user is either listed in a
 // file or from LDAP. The record of an LDAP user has no groups until [Guard.Refresher] has looked them up.
 func (g *Guard) RecordOfName(user string) string {
 	listed, fromLDAP := record{User: user}, record{User: user}

@@ -89,9 +89,6 @@ func Unwrap(value string) (text string, encrypted bool) {
 	return text, ok && end
 }
 
-// Wrap encloses an encrypted text in ENC(…), the form used in configuration files.
-func Wrap(text string) string { return "ENC(" + text + ")" }
-
 // Encrypt encrypts text and returns it in base64. The salt is random, so each call returns a
 // different result.
 func (c *Cipher) Encrypt(text string) (string, error) {

@@ -30,7 +30,7 @@ These checks and values.schema.json refuse such values first.
 {{- if and (eq (int $.Values.replicas) 1) (gt (int .spec.replicas) 1) }}
 {{- fail (printf "replicas: %s has %d pods, and one pod would have no quorum: use 3 or 5. To undo an unfinished resize from one pod, scale the StatefulSet to 1 first" $name (int .spec.replicas)) }}
 {{- end }}
-{{- /* The chart of 0.3 listed a replaced variable twice. A patch that removes one entry removes both. */}}
+{{- /* A StatefulSet without this annotation can list a replaced variable twice. A patch that removes one entry removes both. */}}
 {{- if not (hasKey (.metadata.annotations | default dict) "quorate/unique-env") }}
 {{- $names := list }}
 {{- range (first .spec.template.spec.containers).env }}{{ $names = append $names .name }}{{ end }}
@@ -69,7 +69,7 @@ quorate.checkKept refuses an upgrade that would open a cluster, hide its store o
 {{- $store := get $recorded "quorate/store" }}
 {{- $env := dict }}
 {{- range regexFindAll `\w+` (get $recorded "quorate/env") -1 }}{{ $_ := set $env . "unknown" }}{{ end }}
-{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}{{/* release 0.3 has no annotations */}}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}{{/* the ConfigMap may lack the annotations */}}
 {{- range (first .spec.template.spec.containers).env }}{{ if not .valueFrom }}{{ $_ := set $env .name (.value | default "") }}{{ end }}{{ end }}
 {{- $store = $store | default (include "quorate.store" $env) }}
 {{- end }}

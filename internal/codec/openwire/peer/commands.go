@@ -288,8 +288,3 @@ func (p *Peer) swapBuffer(spare []byte) []byte {
 	p.bufferFree.Broadcast()
 	return buf
 }
-
-// Room is the former name of WaitWritable.
-//
-// Deprecated: Use WaitWritable.
-func (p *Peer) Room() error { return p.WaitWritable() }

@@ -20,7 +20,7 @@ const (
 )
 
 // Packed reports whether the "jms" transformer stored all sections of an AMQP message in the body.
-// Clients cannot forge such a message, and earlier releases never wrote one.
+// Clients cannot forge such a message.
 func Packed(m *message.Message) bool {
 	n := m.Native
 	return n != nil && n.Form == message.Around && len(n.Before) == 0 && m.Format == message.Bytes
