@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -92,6 +93,17 @@ func (conn *connection) createNumbered(ctx context.Context, kind wire.Type, numb
 // isQuorate reports whether the broker is Quorate, which can add a message directly to one queue or
 // subscription.
 func (conn *connection) isQuorate() bool { return conn.Offered().ProviderName == "Quorate" }
+
+// unsupportedVersion matches the versions that Quorate reports before release 0.4: a commit, "dev" or a lower number.
+var unsupportedVersion = regexp.MustCompile(`^(dev$|[0-9a-f]{7,40}(-dirty)?$|v?0\.[0-3]\b)`)
+
+// checkRelease refuses a Quorate broker that does not answer the queries on which a move relies.
+func (conn *connection) checkRelease() error {
+	if version := conn.Offered().ProviderVersion; conn.isQuorate() && unsupportedVersion.MatchString(version) {
+		return &peer.Refused{Message: fmt.Sprintf("the broker runs Quorate %q, which is older than 0.4: upgrade all its nodes, and run this again", version)}
+	}
+	return nil
+}
 
 // name returns the brokerName of the broker.
 func (conn *connection) name() string { return conn.Broker().BrokerName }

@@ -1,8 +1,14 @@
 package migrate
 
 import (
+	"context"
 	"crypto/tls"
+	"net"
+	"strings"
 	"testing"
+
+	"github.com/quorate/quorate/internal/broker"
+	"github.com/quorate/quorate/internal/protocol/openwire"
 )
 
 // Run retries after a lost connection, so it would repeat a permanent error for ever.
@@ -26,6 +32,27 @@ func TestHasLogin(t *testing.T) {
 	} {
 		if got := b.hasLogin(); got != want {
 			t.Errorf("hasLogin of %+v = %v, want %v", b, got, want)
+		}
+	}
+}
+
+func TestUnsupportedReleaseIsRefused(t *testing.T) {
+	t.Parallel()
+	current, other := start(t, broker.Config{Name: "current"}), start(t, broker.Config{Name: "other"})
+	for version, refused := range map[string]bool{
+		"82c30656": true, "5d22405-dirty": true, "dev": true, "v0.0.0-20260101000000-82c306560000": true, "v0.3": true,
+		"0.4.0-dev+de15b04e": false, "0.4.0": false, "v0.30.1": false, "1.0.0": false,
+	} {
+		b := Broker{URL: "tcp://" + other.node.Serve(func(ctx context.Context, conn net.Conn) {
+			_ = openwire.Serve(ctx, conn, other.node.Broker, openwire.Options{BrokerName: "other", Version: version}) // the client reports any error
+		})}
+		_, asSource := Run(testContext(t), Options{From: b, To: current.Broker})
+		_, asTarget := Run(testContext(t), Options{From: current.Broker, To: b})
+		_, ofImport := Import(testContext(t), ImportOptions{To: b})
+		for _, err := range []error{asSource, asTarget, ofImport} {
+			if (err != nil) != refused || refused && !strings.Contains(err.Error(), "upgrade all its nodes") {
+				t.Errorf("version %s: got %v", version, err)
+			}
 		}
 	}
 }

@@ -153,7 +153,7 @@ func (m *mover) removeCopies(ctx context.Context, r *record) error {
 func (m *mover) removeSelected(ctx context.Context, queue *wire.Destination, selector string) error {
 	for last := time.Now(); time.Since(last) < responseTimeout; {
 		// See sourceConsumer: no bridge may forward the queue's own messages yet, and ActiveMQ must forget
-		// the copies of an earlier release, which have the ids of those messages.
+		// untagged copies, which have the ids of those messages.
 		r, err := m.to.subscribe(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, DispatchAsync: true, NetworkSubscription: true, BrokerPath: m.from.distantPath()})
 		if err != nil {
 			return err

@@ -17,7 +17,7 @@ import (
 func messageKey(d *wire.MessageDispatch) string { return d.Message.MessageID.Untagged().Identity() }
 
 // copyKey is messageKey with the topic, because a subscription can hold one copy of a message for each of its topics.
-// The records of version 0.3 have only the messageKey.
+// A stored record may have only the messageKey.
 func copyKey(d *wire.MessageDispatch) string {
 	if d.Destination == nil {
 		return messageKey(d)
@@ -115,7 +115,7 @@ func migratedID(id *wire.MessageID, route string) *wire.MessageID {
 }
 
 // mayBeShared reports whether another message may have the untagged identity. Quorate tags a copy, and an id that
-// belongs to another connection. Earlier releases used the id that a sender chose as the identity.
+// belongs to another connection. A stored message can also have the id that its sender chose as its identity.
 func mayBeShared(id *wire.MessageID) bool {
 	if id.Untagged() == id {
 		return id.ProducerSequenceID == 0 && id.TextView != ""
@@ -166,8 +166,7 @@ func pathContains(path []*wire.BrokerID, conn *connection) bool {
 
 // taggedQueue is an empty queue that serves as a marker at a Quorate broker. If it exists, every
 // message ever moved to that broker has a tagged identity (see wire.MessageID.Tagged). If a broker
-// has the queue Records but no taggedQueue, an earlier release of this package has moved messages
-// to it.
+// has the queue Records but no taggedQueue, it may hold moved messages without tags.
 var taggedQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Records + ".Tagged"}
 
 // markTagged creates taggedQueue before the first migration to a Quorate broker.

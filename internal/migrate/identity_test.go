@@ -27,7 +27,7 @@ func (s *testBroker) ids(name string) (all []*wire.MessageID) {
 	return all
 }
 
-// An earlier release stored copies of a message under the same identity. Two such messages get
+// A store can hold copies of a message under the same identity. Two such messages get
 // different identities at the new broker.
 func TestMovedMessagesHaveTheirOwnIdentity(t *testing.T) {
 	from, to, o := startBrokers(t)
@@ -50,11 +50,11 @@ func TestMovedMessagesHaveTheirOwnIdentity(t *testing.T) {
 // ActiveMQ's STOMP clients can acknowledge a message only if its MessageID has no TextView, so a
 // migration back to ActiveMQ must not set that field.
 func TestIDsInReverseMove(t *testing.T) {
-	for _, earlierRelease := range []bool{false, true} {
+	for _, unmarked := range []bool{false, true} {
 		old, cluster, o := startBrokers(t)
 		o.From = old.asActiveMQ("old")
-		if earlierRelease {
-			cluster.drain(Records) // that release created only this queue
+		if unmarked {
+			cluster.drain(Records) // without taggedQueue
 		}
 		moved, native := text(queue("q"), "moved"), text(queue("q"), "native")
 		old.send(moved)
@@ -68,8 +68,8 @@ func TestIDsInReverseMove(t *testing.T) {
 		if len(got) != 3 || slices.ContainsFunc(got, func(id *wire.MessageID) bool { return id.TextView != "" }) {
 			t.Fatalf("arrived: %v", got)
 		}
-		if got[0].String() != moved.MessageID.String() || (got[1].String() == native.MessageID.String()) == earlierRelease {
-			t.Errorf("earlier release %v: %s and %s arrived as %v", earlierRelease, moved.MessageID, native.MessageID, got)
+		if got[0].String() != moved.MessageID.String() || (got[1].String() == native.MessageID.String()) == unmarked {
+			t.Errorf("unmarked %v: %s and %s arrived as %v", unmarked, moved.MessageID, native.MessageID, got)
 		}
 	}
 }

@@ -465,7 +465,6 @@ func (im *importer) holdForSelectors(ctx context.Context) {
 			safe: func(j *job) bool { return j.listed.Persistent && j.listed.UserID == "" }})
 	}
 	im.holdForHeaders(cmp.Or(im.state, newBrokerState()).selectors, stored)
-	im.holdForRelease03(ctx, "upgrade it, or pass --merge if it has no such topic")
 }
 
 // checkScheduler returns a refusal if the broker has no scheduler. Unlike connection.checkScheduler, it needs no

@@ -12,7 +12,7 @@ import (
 // An importedJournals is the ledger record of an imported KahaDB, mKahaDB or scheduler store.
 type importedJournals struct {
 	Dir      string             `json:"directory"`
-	Format   string             `json:"format,omitempty"` // empty in the records of version 0.3
+	Format   string             `json:"format,omitempty"` // a stored record may lack it
 	Journals []*content.Lineage `json:"journals"`
 }
 

@@ -119,7 +119,7 @@ func (im *importer) prepareOnce(ctx context.Context, b *content.Branch, all []co
 		return false, err
 	}
 	if slices.ContainsFunc(existing, func(x *wire.XATransactionID) bool { return *x == b.ID }) {
-		// A ledger from an earlier version has no numbered attempts, or only the first key as their owner.
+		// A stored ledger may have no numbered attempts, or only the first key as their owner.
 		if attempts == 0 && im.ledger.has(begun) || im.ledger.has(attemptKey(&b.ID, attempts, first)) || im.ledger.has(attemptKey(&b.ID, attempts, owner)) {
 			return false, nil
 		}

@@ -59,7 +59,7 @@ func (m *mover) checkImportedJobs(all []*job) error {
 
 // jobKey returns the ledger key of a scheduled message. It includes the destination, because jobs
 // for different destinations can have the same id. An AMQP sender or a restarted ActiveMQ can reuse an id, so the key
-// also includes the message's timestamp, or else its body, unless version 0.3 has imported the job.
+// also includes the message's timestamp, or else its body, unless the ledger has the key without them.
 func (g *ledger) jobKey(id string, to *wire.Destination, m *wire.Message) content.Key {
 	key := content.NewKey("job", id, destinationURI(to))
 	_, _, counted := wire.ParseMessageID(id)

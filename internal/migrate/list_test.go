@@ -1,14 +1,10 @@
 package migrate
 
 import (
-	"bytes"
-	"context"
-	"net"
 	"testing"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/migrate/amqstore/content"
-	"github.com/quorate/quorate/internal/protocol/openwire"
 )
 
 func TestMembersOfAListQueueAreCreated(t *testing.T) {
@@ -81,23 +77,11 @@ func TestRollbackKeepsAMessageToAPrefixedTopic(t *testing.T) {
 	}
 }
 
-// An unprefixedConn hides the request that makes a broker add prefixes to its lists of topics.
-type unprefixedConn struct{ net.Conn }
-
-func (c unprefixedConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	copy(b, bytes.ReplaceAll(b[:n], []byte("pendingCounts"), []byte("unknownOption")))
-	return n, err
-}
-
-// Release 0.3 reports a list without its prefixes.
-func TestListWithoutPrefixesKeepsItsMessages(t *testing.T) {
+// The name of a topic in a list may look like a prefix.
+func TestListWithOddNamesKeepsItsMessages(t *testing.T) {
 	for _, names := range [][2]string{{"a", "z"}, {"queue://q", "z"}, {"topic://t", "z"}, {"http://x", "z"}, {" t", "z"},
 		{"topic://http://x", "z"}, {"topic:// t", "z"}, {"topic://http://x", "queue://q"}} {
 		from, to, o := startBrokers(t)
-		o.From.URL = "tcp://" + from.node.Serve(func(ctx context.Context, conn net.Conn) {
-			_ = openwire.Serve(ctx, unprefixedConn{conn}, from.node.Broker, openwire.Options{BrokerName: "old"}) // the client reports any error
-		})
 		list := "topic://" + names[0] + ",topic://" + names[1]
 		from.pending("c", "s", list)
 		from.send(text(topic(names[0]), "1"), text(topic(names[1]), "2"))

@@ -477,7 +477,7 @@ func (m *mover) pass(ctx context.Context) error {
 			return err
 		}
 	}
-	m.findHolds(ctx, state)
+	m.findHolds(state)
 	if unlisted != nil {
 		why := fmt.Sprintf("the selectors of the new broker's subscriptions are unknown: %s (%v)", m.jobRemedy(), unlisted)
 		m.holds = append(m.holds, hold{why, isTopic, func(*job) bool { return false }})

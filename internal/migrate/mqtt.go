@@ -97,7 +97,7 @@ func (conn *connection) listMembers(ctx context.Context, s *Subscription) (all [
 }
 
 // keep suspends the expiry of the MQTT sessions that own a subscription at Quorate, or a queue if client is empty. It
-// returns a refusal if the broker is about to delete that recipient. Release 0.3 ignores the request.
+// returns a refusal if the broker is about to delete that recipient.
 func (conn *connection) keep(ctx context.Context, client, name string) error {
 	if s := (Subscription{Client: client, Name: name}); !s.isMQTT() && !s.isShared() && !session.IsQueue(name) {
 		return nil
@@ -248,7 +248,7 @@ func (m *mover) checkQoS(ctx context.Context, client, name string) error {
 		return &peer.Refused{Message: "its MQTT client has changed its QoS, so ActiveMQ would discard its messages: " +
 			"let that client consume them and unsubscribe at the old broker, then subscribe at the new broker, and run this again"}
 	}
-	// Release 0.3 reports no change, and a client can change its QoS later.
+	// A client can still change its QoS later.
 	m.warnOnce("ActiveMQ discards an MQTT backlog if its client subscribes with another QoS than the name shows (AT_LEAST_ONCE is 1, EXACTLY_ONCE is 2): " +
 		"let a client that has changed its QoS consume the backlog with the former one")
 	return nil

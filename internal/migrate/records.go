@@ -62,7 +62,7 @@ func joinKeys(all []*wire.MessageDispatch, key func(*wire.MessageDispatch) strin
 }
 
 // checksumPrefix starts the last line of a subscription's record, which has a checksum for each message. That line is
-// no message key, so earlier releases ignore it.
+// no message key.
 const checksumPrefix = "checksums"
 
 // checksum distinguishes messages that have the same key. The result begins with a space.
@@ -79,7 +79,7 @@ func checksumLine(all []*wire.MessageDispatch) string {
 }
 
 // proves reports whether a record that lists the key of d refers to d, and not to another message with that key.
-// The records of earlier releases have no checksums.
+// A stored record may have no checksums.
 func (r *record) proves(d *wire.MessageDispatch) bool {
 	return r.checksums == "" || strings.Contains(r.checksums, checksum(d))
 }
@@ -139,7 +139,7 @@ func openRecords(ctx context.Context, conn *connection) (*records, error) {
 }
 
 // checkIntact returns a refusal if the broker has damaged messages. The records in a queue then prove no arrival, because
-// they can outlive their messages. Only Quorate after 0.3 gives the selector that meaning.
+// they can outlive their messages. Only Quorate gives the selector that meaning.
 func (conn *connection) checkIntact(ctx context.Context, queue *wire.Destination) (err error) {
 	if conn.isQuorate() {
 		_, err = conn.countSelected(ctx, queue, "QuorateIntact = TRUE")

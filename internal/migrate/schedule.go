@@ -28,7 +28,7 @@ import (
 // record alone proves nothing, because a restore can bring it back. Any doubt results in the redelivered flag.
 // Only a due time from the old broker shows that it has delivered a run. The clock does not.
 //
-// Quorate after 0.3 confirms before step 2 that it still has the job, and removes it only if its due time, and
+// Quorate confirms before step 2 that it still has the job, and removes it only if its due time, and
 // thus its state, is the staged one. A job that is gone counts as removed, because an earlier attempt may have succeeded.
 //
 // The new broker routes a job only when it is due, so no check can prove that the job will reach the
@@ -182,7 +182,7 @@ func (m *mover) chooseJobs(ctx context.Context, list func(func(*job)) error) (jo
 			m.leave(Left{"scheduled messages", m.whyHeld(ctx, j)})
 		case j.cron != "" && j.due != 0 && !j.searched && !portableCron.MatchString(j.cron) && !m.to.isQuorate():
 			m.leave(unportableCron(j))
-		case j.repeatsCronRun(time.Now()):
+		case j.repeatsCronRun():
 			m.leave(cronRepetitions)
 		case j.hasUnknownCount(time.Now()):
 			m.leave(unknownRepetitions)
@@ -363,7 +363,7 @@ func (m *mover) nextStaged(ctx context.Context, r *consumer) (b *batch, jobs []*
 		if jobs[i].from == "" { // with a selector, a page of such messages would make ActiveMQ report an empty queue
 			return nil, nil, &peer.Refused{Message: fmt.Sprintf("an application has sent message %s to the queue %s of the new broker: remove only that message, and run this again", d.Message.MessageID, Waiting)}
 		}
-		if staged := d.Message.BrokerInTime; staged > 0 && jobs[i].held.IsZero() { // release 0.3 has no propStaged
+		if staged := d.Message.BrokerInTime; staged > 0 && jobs[i].held.IsZero() { // a staged copy need not have propStaged
 			jobs[i].held = time.UnixMilli(staged)
 		}
 	}
@@ -405,7 +405,7 @@ func (m *mover) takeJob(ctx context.Context, j *job, resumed bool) (taken bool, 
 	stays := func() bool {
 		now := time.Now()
 		unsafe := m.removalFault != nil || m.dueTimes != nil && l.position != m.lastPosition
-		return unsafe || !l.movable || m.binRefusal != "" || j.isDue(now) || j.hasUnknownCount(now) || j.repeatsCronRun(now)
+		return unsafe || !l.movable || m.binRefusal != "" || j.isDue(now) || j.hasUnknownCount(now) || j.repeatsCronRun()
 	}
 	if untouched != nil { // otherwise the removal is repeated, because the request of an interrupted run may take effect late
 		if resumed || stays() { // the job is staged again, in its current state
@@ -489,7 +489,7 @@ func (m *mover) checkResumed(ctx context.Context, jobs []*job) error {
 	return m.to.checkScheduler(ctx, nil)
 }
 
-// isOutdated reports whether Quorate has delivered, rescheduled or cancelled a staged job. Release 0.3 ignores the request.
+// isOutdated reports whether Quorate has delivered, rescheduled or cancelled a staged job.
 func (m *mover) isOutdated(ctx context.Context, j *job) (bool, error) {
 	if !m.from.isQuorate() {
 		return false, nil

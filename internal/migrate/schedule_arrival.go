@@ -118,7 +118,7 @@ func (m *mover) scheduleOne(ctx context.Context, j *job, scheduled map[content.K
 const cronSkew = 2 * time.Second
 
 // missedRun returns the run that an endless job owed before its arrival, or nil. Several missed runs count as one, as
-// after the downtime of a broker. Earlier releases can omit the due time, and such a job may always owe one.
+// after the downtime of a broker. A staged copy can lack the due time, and such a job may always owe one.
 func (j *job) missedRun(arrived time.Time) *job {
 	if j.cron != "" {
 		arrived = arrived.Add(cronSkew)

@@ -30,8 +30,8 @@ type cronQuery struct {
 
 var cronAnswer = regexp.MustCompile(`the next cron time is (\d+)`)
 
-// nextCron returns the first time of a cron entry after a given time, in the new broker's time zone. Only Quorate after
-// 0.3 reports it. For another broker, the zone of the old broker or else of this command counts, with a warning.
+// nextCron returns the first time of a cron entry after a given time, in the new broker's time zone. Only Quorate
+// reports it. For ActiveMQ, the zone of the old broker or else of this command counts, with a warning.
 func (m *mover) nextCron(ctx context.Context, entry string, after int64) (at int64, err error) {
 	q := cronQuery{entry, after - after%time.Minute.Milliseconds()}
 	if at = m.cronTimes[q]; at != 0 {

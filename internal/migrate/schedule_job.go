@@ -28,7 +28,7 @@ const (
 	propDue  = "QuorateDue"  // reported by Quorate: the time of the next delivery
 	propLeft = "QuorateLeft" // reported by Quorate: the number of deliveries after the next one
 
-	propMove        = "QuorateMove"        // asks Quorate after 0.3 to keep a removed job in its bin, and to report the next five
+	propMove        = "QuorateMove"        // asks Quorate to keep a removed job in its bin, and to report the next five
 	propType        = "QuorateJMSType"     // the original JMSType
 	propBinTime     = "QuorateBinTime"     // binTime in milliseconds
 	propSeries      = "QuorateSeries"      // the number of running series of a cron job
@@ -153,14 +153,12 @@ func (j *job) sortedProperties() (all []string) {
 var repetitionID = regexp.MustCompile(`^ID:.*-\d+-\d+-\d+:\d+$`)
 
 // repeatsCronRun reports whether ActiveMQ has created the job for the repetitions of one run of a cron job. ActiveMQ
-// lists it with the properties of the cron job, and without its remaining deliveries. Quorate 0.3 reports only the next due
-// time, so it may be repeating a run unless that time is further away than the next repetition could be.
-func (j *job) repeatsCronRun(now time.Time) bool {
+// lists it with the properties of the cron job, and without its remaining deliveries. Quorate reports the running series.
+func (j *job) repeatsCronRun() bool {
 	if j.seriesKnown {
 		return j.series > 0
 	}
-	near := j.due != 0 && !j.searched && j.due <= now.Add(dueMargin).UnixMilli()+max(j.delay, j.period)
-	return j.cron != "" && j.repeat != 0 && (near || repetitionID.MatchString(j.id))
+	return j.cron != "" && j.repeat != 0 && repetitionID.MatchString(j.id)
 }
 
 // isRedelivery reports whether redeliveryPlugin has scheduled a message that a consumer has seen.

@@ -94,7 +94,7 @@ func (conn *connection) sendInvalidDelay(ctx context.Context, m *wire.Message, m
 }
 
 // askScheduler returns Quorate's answer to a query, or "" for another broker. The answer is part of the refusal of an
-// invalid delay, so no release schedules the request.
+// invalid delay, so the request is never scheduled.
 func (m *mover) askScheduler(ctx context.Context, conn *connection, query ...wire.Property) (string, error) {
 	if conn == nil || !conn.isQuorate() {
 		return "", nil

@@ -15,7 +15,7 @@ import (
 // A reach lists every destination to which Quorate's routing rules can lead the jobs for one destination, regardless
 // of their filters. It serves both directions of a move, because both brokers need the same rules.
 type reach struct {
-	destinations []wire.Destination // may be patterns; nil if no broker answers, as with release 0.3
+	destinations []wire.Destination // may be patterns; nil if no broker answers
 	filters      []hold             // for the filters that read a header which a move can change
 	diverts      bool               // a filter may decide whether the destination keeps a message
 	problem      string             // why no such job may leave the old broker

@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -90,14 +89,12 @@ func feeding(recipient wire.Destination) func(wire.Destination) bool {
 }
 
 // findHolds compares the old broker with the state of the new one at the start of a pass.
-func (m *mover) findHolds(ctx context.Context, target *brokerState) {
+func (m *mover) findHolds(target *brokerState) {
 	firstPass := m.held == nil
 	m.holds, m.held = nil, map[string]string{}
 	m.holdForMissing(target, firstPass)
 	m.holdForHeaders(slices.Concat(m.plan.selectors, target.selectors), m.plan.allSubscriptions)
-	if m.to.isQuorate() {
-		m.holdForRelease03(ctx, "upgrade it, and run this again")
-	} else if m.from.isQuorate() {
+	if m.from.isQuorate() && !m.to.isQuorate() {
 		for _, q := range slices.Sorted(slices.Values(m.plan.allQueues)) {
 			m.holdForConsumers(q, target.selecting[activeMQName(q)])
 		}
@@ -197,16 +194,6 @@ func (m *mover) headerHolds(text, owner, remedy string, fedBy func(wire.Destinat
 	return all
 }
 
-// holdForRelease03 adds a hold for a new broker that routes moved jobs by its own selector cache, which lacks the
-// selectors of the old broker. Every later master answers askCron.
-func (m *mover) holdForRelease03(ctx context.Context, remedy string) {
-	later := sync.OnceValue(func() bool {
-		at, err := m.askCron(ctx, m.to, cronQuery{entry: "* * * * *"})
-		return at != 0 || errors.Is(err, errNoScheduler) // checkScheduler stops the jobs
-	})
-	m.holds = append(m.holds, hold{"the new broker seems to run release 0.3, whose selectorAware virtual topics can skip a queue: " + remedy, isTopic, func(*job) bool { return later() }})
-}
-
 // selectAll represents the selector of a consumer that has none.
 const selectAll = "TRUE"
 
@@ -226,8 +213,9 @@ func (m *mover) holdForConsumers(q string, connected []string) {
 		why: fmt.Sprintf("some match no consumer of queue://%s at ActiveMQ, so a selectorAware virtual topic would skip it (selectors at the old broker, or TRUE if this user may not read its consumer advisories: %s): "+
 			"run this again while a consumer that selects them is connected there, delete the queue if it is obsolete, %s", q, cmp.Or(strings.Join(cached, "; "), "unknown"), deliverOrResend),
 		fedBy: func(d wire.Destination) bool { return isTopic(d) && mayConsume(q, d.Name) },
-		safe: func(j *job) bool { // release 0.3 reports neither types nor selectorAware queues
-			return j.typeKnown && (!aware || covered && !j.anySelector) || slices.ContainsFunc(selectors, j.matches)
+		safe: func(j *job) bool {
+			routedAlike := !aware || covered && !j.anySelector
+			return routedAlike || slices.ContainsFunc(selectors, j.matches)
 		},
 	})
 }

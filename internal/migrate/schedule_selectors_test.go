@@ -8,7 +8,6 @@ import (
 
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
-	"github.com/quorate/quorate/internal/migrate/amqstore/content"
 )
 
 func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
@@ -57,31 +56,6 @@ func TestJobWaitsForTheSelectorsOfItsQueue(t *testing.T) {
 			t.Errorf("%+v: %d jobs stay; left %v", c, len(from.jobs()), left)
 		}
 	}
-}
-
-func TestJobOfRelease03WaitsForConsumers(t *testing.T) {
-	t.Parallel()
-	from, to, o := startBrokers(t)
-	to.Broker = to.withProbes(to.asActiveMQ("new"))
-	from.send(text(topic("orders"), "no type", wire.Property{Name: propDelay, Value: int64(3_600_000)}))
-	state := newBrokerState()
-	state.destinations[*queue("A.orders")], state.destinations[*queue("other")] = true, true
-	m := &mover{opt: &o, from: from.client(""), to: to.client(""), plan: &Plan{allQueues: []string{"A.orders", "other"}}}
-	var j *job
-	if err := m.from.eachJob(testContext(t), func(listed *job) { j = listed }); err != nil {
-		t.Fatal(err)
-	}
-	check := func(name string, want bool) {
-		m.findHolds(testContext(t), state)
-		if why := m.whyHeld(testContext(t), j); (why != "") != want {
-			t.Errorf("%s: the reason is %q", name, why)
-		}
-	}
-	check("current release", false)
-	j.typeKnown = false
-	check("0.3", true)
-	state.selecting = map[string][]string{"A.orders": {selectAll}}
-	check("0.3 with a consumer", false)
 }
 
 func TestConsumerQueueNeedsNoPrefix(t *testing.T) {
@@ -147,19 +121,7 @@ func TestJobMovesAfterAQueueThatAppearsDuringTheRun(t *testing.T) {
 	}
 }
 
-func TestImportedJobWaitsForAMasterAfterRelease03(t *testing.T) {
-	t.Parallel()
-	to := start(t, broker.Config{})
-	old := to.withoutAnswers()
-	stores := []*content.Store{{Reader: listStore{text(topic("t"), "0")}, Jobs: []content.Job{{ID: "j"}}}}
-	for _, merge := range []bool{false, true} {
-		if all, err := Import(testContext(t), ImportOptions{To: old, Stores: stores, Merge: merge}); err != nil || all[0].Complete() != merge {
-			t.Errorf("merge %v: %+v, %v", merge, all, err)
-		}
-	}
-}
-
-// withoutAnswers imitates release 0.3, which ignores the queries of askScheduler.
+// withoutAnswers imitates a broker that ignores the queries of askScheduler.
 func (s *testBroker) withoutAnswers() Broker {
 	return Broker{URL: proxy(s, func(near, far net.Conn) {
 		client, server := openWireEnd(near), openWireEnd(far)

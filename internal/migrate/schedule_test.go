@@ -391,7 +391,7 @@ func TestRunningCronSeriesStays(t *testing.T) {
 	}
 }
 
-// Release 0.3 stages jobs that share an id. ActiveMQ still lists one of four, and another job with that id.
+// A staging queue may hold jobs that share an id. ActiveMQ still lists one of four, and another job with that id.
 func TestListedJobAccountsForOneStagedCopy(t *testing.T) {
 	conn, sent := start(t, broker.Config{}).client(""), wire.Message{OriginalDestination: queue("q"), Timestamp: time.Now().UnixMilli()}
 	in := func(hours int64) *job {

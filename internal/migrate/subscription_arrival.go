@@ -15,7 +15,7 @@ import (
 // purged the first copy after a trial.
 
 // arrivalPlace is the record.place of arrival keys in the ledger. It also starts their line in the record of a batch.
-// That line is no message key, so earlier releases ignore it.
+// That line is no message key.
 const arrivalPlace = "arrivals"
 
 // arrivalKey identifies a message of a subscription in ActiveMQ's deliveries and in its files. The key differs for a copy

@@ -64,8 +64,7 @@ func recordLines(d *wire.MessageDispatch) (lines string) {
 	return lines
 }
 
-// receiverPrefix starts the lines of a record that name a subscription. Such a line is no message
-// key, so earlier releases ignore it.
+// receiverPrefix starts the lines of a record that name a subscription. Such a line is no message key.
 const receiverPrefix = "receiver "
 
 func (s *Subscription) receiverLine() string {
@@ -83,8 +82,8 @@ func receiverLines(streams []*stream) string {
 	return lines.String()
 }
 
-// namesReceivers reports whether the record lists subscriptions. The records of version 0.2 do not,
-// and apply to all subscriptions that the new broker has.
+// namesReceivers reports whether the record lists subscriptions. A record without them
+// applies to all subscriptions that the new broker has.
 func (r *record) namesReceivers() bool { return strings.Contains(r.ids, "\n"+receiverPrefix) }
 
 // names reports whether the record lists the subscription.
@@ -150,8 +149,8 @@ func (m *mover) deleteAcknowledged(ctx context.Context, w *writer, streams []*st
 	return nil
 }
 
-// mayConcern reports whether the record may hold receipts for the subscription. A record of version
-// 0.2 has at most a topic. Without one, it belongs to the set in which its messages were found.
+// mayConcern reports whether the record may hold receipts for the subscription. A record without
+// receivers has at most a topic. Without one, it belongs to the set in which its messages were found.
 func (r *record) mayConcern(s *Subscription) bool {
 	if r.namesReceivers() {
 		return r.names(s)

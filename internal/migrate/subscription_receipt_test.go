@@ -103,7 +103,7 @@ func TestSecondPublicationHasNewID(t *testing.T) {
 	}
 }
 
-// sendUnnamedRecord stores the record that version 0.2 writes for a message. It names no
+// sendUnnamedRecord stores a record for one message. It names no
 // subscription and no topic.
 func (s *testBroker) sendUnnamedRecord(from *testBroker, place string, arrived *wire.Message) {
 	s.t.Helper()
@@ -114,7 +114,7 @@ func (s *testBroker) sendUnnamedRecord(from *testBroker, place string, arrived *
 	s.send(m)
 }
 
-// A record of version 0.2 stays while the subscriptions of other topics move.
+// A record without receivers stays while the subscriptions of other topics move.
 func TestRecordWithoutReceivers(t *testing.T) {
 	from, to, o := startBrokers(t)
 	o.asActiveMQ = true
@@ -130,7 +130,7 @@ func TestRecordWithoutReceivers(t *testing.T) {
 	to.expectNoRecords()
 }
 
-// A record of version 0.2 does not apply to a subscription that the new broker does not have.
+// A record without receivers does not apply to a subscription that the new broker does not have.
 func TestRecordWithoutReceiversAndMoreSubscriptions(t *testing.T) {
 	from, to, o := startBrokers(t)
 	o.asActiveMQ, o.AllowCopies = true, true

@@ -35,8 +35,8 @@ type Plan struct {
 	selectors []selection         // see brokerState.selectors
 	cached    map[string][]string // see brokerState.cached
 
-	// unmarked means that an earlier Quorate release may have moved messages to this broker. That
-	// release did not tag the identities of moved messages. Any message may therefore have come
+	// unmarked means that this broker may hold moved messages whose identities have no tag; see
+	// taggedQueue. Any message may therefore have come
 	// from an ActiveMQ whose duplicate detection still has its identity.
 	unmarked bool
 
@@ -319,7 +319,6 @@ func (o *Options) listDurables(ctx context.Context, seen *brokerState) ([]Subscr
 		return nil, err
 	}
 	var all []Subscription
-	var stored []*wire.ConsumerInfo
 	for _, c := range list {
 		seen.hidden = seen.hidden || c.Destination == nil && quorate
 		if seen.changedQoS != nil && c.Exclusive && c.Destination != nil {
@@ -330,20 +329,6 @@ func (o *Options) listDurables(ctx context.Context, seen *brokerState) ([]Subscr
 		}
 		s := Subscription{Client: c.ClientID, Name: c.SubscriptionName, Topic: c.Destination.Name, Selector: c.Selector, NoLocal: c.NoLocal,
 			InUse: seen.durables[[2]string{c.ClientID, c.SubscriptionName}]}
-		// Release 0.3 omits the prefixes in a list of topics, and discards the messages if the list is opened without them.
-		// Without pendingCounts, every release omits them, so a list that is the same in both responses needs them.
-		if prefixed := message.Topics(s.Topic).Name; quorate && prefixed != s.Topic {
-			if stored == nil {
-				if stored, _, err = o.requestDurables(ctx, ""); err != nil {
-					return nil, err
-				}
-			}
-			if slices.ContainsFunc(stored, func(k *wire.ConsumerInfo) bool {
-				return k.ClientID == s.Client && k.SubscriptionName == s.Name && k.Destination != nil && k.Destination.Name == s.Topic
-			}) {
-				s.Topic = prefixed
-			}
-		}
 		if quorate && c.MaximumPendingMessageLimit > 0 { // in response to pendingCounts, Quorate puts the count plus one in this field
 			s.Messages, s.Counted = int(c.MaximumPendingMessageLimit-1), true
 		}
