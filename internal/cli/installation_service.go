@@ -114,7 +114,7 @@ func checkServiceUser(src config.Sources, uid int) error {
 // readEnvironmentFile reads the NAME=value lines of an EnvironmentFile of systemd. The file is optional.
 func readEnvironmentFile(path string) ([]string, error) {
 	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // in earlier packages only root can read the file
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // the file may be readable only by root
 		return nil, nil
 	}
 	if err != nil {
