@@ -11,7 +11,7 @@ import (
 )
 
 // A driver decides when this node starts an election. The implementations are subpackages of
-// cluster.
+// election.
 type driver interface {
 	// Run runs the driver until ctx is done.
 	Run(ctx context.Context) error
@@ -38,8 +38,8 @@ func (n *Node) newDriver() (driver, error) {
 		return zookeeper.New(zookeeper.Config{
 			Replica: n.replica, Addresses: s.ZK.Addresses, Password: s.ZK.Password, Path: s.ZK.Path, SessionTimeout: s.ZK.SessionTimeout,
 			TLS: zkTLS(s.ZK.SSL, s.ZK.Enabled), AnyHost: s.ZK.AnyHost,
-			BrokerName: n.cfg.BrokerName, Container: s.Container, Weight: s.Weight, Replicas: s.Replicas, Seat: s.MemberName(), Logger: log,
-			Remember: n.savePeers, Remembered: n.loadPeers(), KeepRecord: n.saveBootstrapRecord, KeptRecord: n.readHintFile(recordFile),
+			BrokerName: n.cfg.BrokerName, Container: s.Container, Weight: s.Weight, Replicas: s.Replicas, MemberName: s.MemberName(), Logger: log,
+			SaveAddresses: n.savePeers, SavedAddresses: n.loadPeers(), SaveRecord: n.saveBootstrapRecord, SavedRecord: n.readHintFile(recordFile),
 		}), nil
 	}
 	return nil, fmt.Errorf("unknown election %q: use %s, %s or %s", s.Election, config.ZooKeeper, config.Peers, config.Alone)

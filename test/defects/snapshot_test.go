@@ -148,7 +148,7 @@ func tenThousandFilesAttach(s *fixture) {
 	s.until("the first node leads", func() bool {
 		st := nodes[0].Status()
 		if st.Leader == 0 {
-			nodes[0].Stand()
+			nodes[0].Campaign()
 		}
 		return st.Role == replica.Leader
 	})

@@ -7,8 +7,8 @@
  *
  * Each step corresponds to code:
  *
- *     Forget     cluster.checkLeader, then loop.forget; also loop.handleLeaderReport
- *     Stand      cluster.ineligible with zookeeper Driver.Gate, then raft's vote. Nodes campaign in any order,
+ *     Forget     election.checkLeader, then loop.forget; also loop.handleLeaderReport
+ *     Stand      election.blockReason with zookeeper Driver.Gate, then raft's vote. Nodes campaign in any order,
  *                because rank is only a preference.
  *     Cut, Kill  connections break, then loop.quorumLost
  *     Member     zookeeper Driver.register, and the expiry of a session, which may be late

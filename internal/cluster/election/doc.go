@@ -3,7 +3,7 @@
 // first. DESIGN.md describes the rules.
 //
 // Elector is the state machine that makes the decisions, and Run applies them to a replica. Two
-// drivers, internal/cluster/election/peers and internal/cluster/election/zookeeper, supply information about the other nodes: their
+// drivers, the subpackages peers and zookeeper, supply information about the other nodes: their
 // addresses, whether the cluster is bootstrapped, and whether a node without a leader may start an
 // election.
 package election

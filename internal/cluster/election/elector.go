@@ -18,9 +18,9 @@ const (
 	// hintedTimeout replaces leaderTimeout if the election driver has also seen the leader
 	// disappear, for example from ZooKeeper. It equals two heartbeat intervals [M1].
 	hintedTimeout = 200 * time.Millisecond
-	// releaseWait is how long the highest-ranked node waits for the other voters to drop the old
+	// positionWait is how long the highest-ranked node waits for the other voters to drop the old
 	// leader. Until a voter has done so, it neither votes nor reports its final log position.
-	releaseWait = 30 * time.Millisecond
+	positionWait = 30 * time.Millisecond
 	// heartbeatWait is how long a node waits for a heartbeat when there is evidence of a new
 	// leader.
 	heartbeatWait = 300 * time.Millisecond
@@ -41,9 +41,9 @@ const (
 	// pollInterval is how often a node that cannot campaign yet checks its peers again. The node
 	// has to poll because no event signals that a peer has fallen silent.
 	pollInterval = 200 * time.Millisecond
-	// unfitDelay is how long an unfit node (one that should not become master) leaves the election
-	// to other nodes.
-	unfitDelay = 3 * time.Second
+	// ineligibleDelay is how long an ineligible node leaves the election to other nodes. Such a
+	// node should not become master, and replica.Status.Unfit has the reason.
+	ineligibleDelay = 3 * time.Second
 )
 
 // An Elector decides when a node drops its leader and when it starts an election. It has no clock,
@@ -53,13 +53,13 @@ type Elector struct {
 	Weight int
 	Random func(n int64) int64 // uniform in [0, n)
 
-	leaderless            bool          // the cluster has no leader, and this node is eligible to campaign
+	leaderless            bool          // the cluster has no leader, and this node may campaign
 	since                 time.Duration // start of the leaderless period
 	jitter                time.Duration // random delay for this leaderless period
 	attempts              int           // number of campaigns in this leaderless period
 	term                  uint64        // term at the last campaign
 	seenTerm              uint64        // term at the last decision
-	released              int           // lowest number of leaderless voters since the last campaign
+	minLeaderless         int           // lowest number of leaderless voters since the last campaign
 	firstRetry, nextRetry time.Duration // time of the next campaign: firstRetry after an unanswered first campaign, otherwise nextRetry
 	lastLeader            replica.ID    // leader before this leaderless period; may be this node
 	voting                bool          // a vote of this node is being written to disk
@@ -68,7 +68,7 @@ type Elector struct {
 	termDeadline          time.Duration // the same for the candidate of a new term
 	superseded            bool          // the last leader is still reachable, so it must have lost leadership to a later term
 
-	yielding   bool          // the node is unfit and leaderless, but could otherwise campaign
+	yielding   bool          // the node is ineligible and leaderless, but could otherwise campaign
 	yieldStart time.Duration // time at which yielding became true
 }
 
@@ -76,23 +76,25 @@ type Elector struct {
 type Input struct {
 	Now    time.Duration   // monotonic time
 	Status *replica.Status // not retained
-	Shut   string          // reason why the driver forbids an election; empty if it allows one
-	Few    bool            // the reason in Shut is that too few members are present
-	Gone   bool            // the driver saw the leader disappear; only a hint [M1]
-	// Sequence returns a node's position in the join order, or 0 if it has none. It breaks ties
-	// between nodes of equal log position and weight. If Sequence is nil, the node ID breaks ties.
-	Sequence func(replica.ID) uint64
+	Gate   Gate            // whether the driver allows an election
+	// LeaderUnregistered is set if the driver has seen the leader disappear. It is only a hint [M1].
+	LeaderUnregistered bool
+	// JoinOrder returns a node's position in the join order, or 0 if it has none. It breaks ties
+	// between nodes of equal log position and weight. If JoinOrder is nil, the node ID breaks ties.
+	JoinOrder func(replica.ID) uint64
 }
 
 // Decision lists the actions that the caller must take now.
 type Decision struct {
-	Forget bool          // drop the current leader
-	Stand  bool          // start an election
-	Next   time.Duration // call Decide again after this delay; 0 means only when the input changes
-	Why    string        // reason why a leaderless node cannot campaign; otherwise empty
-	Few    bool          // the reason in Why is that too few nodes are present
-	Waits  bool          // the node is waiting only for other voters to report their log positions
-	Reason string        // with Forget: why the leader is considered lost
+	ForgetLeader bool   // drop the current leader
+	LossReason   string // with ForgetLeader: why the leader is considered lost
+
+	Campaign        bool   // start an election
+	BlockReason     string // why a leaderless node cannot campaign; otherwise empty
+	NoQuorum        bool   // the BlockReason is that too few nodes are connected or registered
+	AwaitsPositions bool   // the node is waiting only for other voters to report their log positions
+
+	Next time.Duration // call Decide again after this delay; 0 means only when the input changes
 }
 
 // Decide returns the decision for the current input. Call it after every change of the input and
@@ -109,20 +111,21 @@ func (e *Elector) Decide(in Input) Decision {
 	var d Decision
 	lost := st.Leader != 0 && st.Leader != st.ID
 	if lost {
-		left, reason := checkLeader(st, in.Gone)
+		left, reason := checkLeader(st, in.LeaderUnregistered)
 		if reason == "" {
 			e.setLeader(st.Leader)
 			return Decision{Next: left}
 		}
 		e.lastLeader = 0
-		d.Forget, d.Reason, d.Next = true, reason, pollInterval
+		d.ForgetLeader, d.LossReason, d.Next = true, reason, pollInterval
 	}
-	if d.Why, d.Few = ineligible(in); d.Why != "" || st.Unfit == "" {
+	d.BlockReason, d.NoQuorum = blockReason(in)
+	if d.BlockReason != "" || st.Unfit == "" {
 		e.yielding = false
 	} else {
-		d.Why = e.yield(in)
+		d.BlockReason = e.yield(in)
 	}
-	if d.Why != "" {
+	if d.BlockReason != "" {
 		e.reset()
 		e.lastLeader = 0
 		if st.Founded && st.Failed == nil {
@@ -150,10 +153,10 @@ func (e *Elector) setLeader(by replica.ID) {
 }
 
 // checkLeader returns the time until the leader times out, or the reason why it is considered lost.
-func checkLeader(st *replica.Status, gone bool) (left time.Duration, reason string) {
+func checkLeader(st *replica.Status, unregistered bool) (left time.Duration, reason string) {
 	i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == st.Leader })
 	limit := timing.Timeout(leaderTimeout)
-	if gone {
+	if unregistered {
 		limit = timing.Timeout(hintedTimeout)
 	}
 	switch {
@@ -165,9 +168,9 @@ func checkLeader(st *replica.Status, gone bool) (left time.Duration, reason stri
 	return limit - st.Peers[i].Heard, ""
 }
 
-// ineligible returns the reason why this node must not campaign or cannot win, or "" if there is
-// none. few reports whether the reason is that too few nodes are present.
-func ineligible(in Input) (reason string, few bool) {
+// blockReason returns the reason why this node must not campaign or cannot win, or "" if there is
+// none. noQuorum reports whether the reason is that too few nodes are present.
+func blockReason(in Input) (reason string, noQuorum bool) {
 	st := in.Status
 	switch {
 	case st.Failed != nil:
@@ -179,22 +182,22 @@ func ineligible(in Input) (reason string, few bool) {
 	case st.Role == replica.Learner || !isVoter(st, st.ID):
 		return "this node is not a voter yet", false
 	}
-	if linked, missing := Linked(st); linked < Quorum(st.Table.Replicas) {
+	if connected, missing := connectedVoters(st); connected < Quorum(st.Table.Replicas) {
 		return fmt.Sprintf("%d of %d nodes are connected, %d are needed; missing: %s",
-			linked, st.Table.Replicas, Quorum(st.Table.Replicas), strings.Join(missing, ", ")), true
+			connected, st.Table.Replicas, Quorum(st.Table.Replicas), strings.Join(missing, ", ")), true
 	}
-	return in.Shut, in.Few
+	return in.Gate.BlockReason, in.Gate.NoQuorum
 }
 
-// yield returns the reason why an unfit node does not campaign. Once the cluster has had no master
-// for unfitDelay, yield returns "" and the node campaigns anyway, because all nodes may be unfit,
-// or the only fit node may lack entries that this node has. A node whose disk hangs never
+// yield returns the reason why an ineligible node does not campaign. Once the cluster has had no master
+// for ineligibleDelay, yield returns "" and the node campaigns anyway, because all nodes may be ineligible,
+// or the only eligible node may lack entries that this node has. A node whose disk hangs never
 // campaigns, because it could neither win nor serve.
 func (e *Elector) yield(in Input) string {
 	if !e.yielding {
 		e.yielding, e.yieldStart = true, in.Now
 	}
-	if in.Now-e.yieldStart >= unfitDelay && !in.Status.Stuck {
+	if in.Now-e.yieldStart >= ineligibleDelay && !in.Status.Stuck {
 		return ""
 	}
 	return "this node is not eligible to be master: " + in.Status.Unfit
@@ -209,18 +212,18 @@ func (e *Elector) beginLeaderless(now time.Duration) {
 	}
 }
 
-// decideCampaign decides whether an eligible node campaigns now, and when to decide again.
+// decideCampaign decides whether a node that may campaign does so now, and when to decide again.
 func (e *Elector) decideCampaign(in Input, d *Decision) {
 	st, now := in.Status, in.Now
 	if e.trackVote(st, now); e.voting {
 		return // the status changes when the vote is on disk
 	}
-	released, all := leaderlessVoters(st)
+	leaderless, all := leaderlessVoters(st)
 	inPreVote := e.attempts > 0 && st.Term == e.term // the term is unchanged, so the last campaign has not won its pre-vote
 	travel := min(2*st.RoundTrip, heartbeatWait)     // for a pre-vote and a vote; a failing leader may have measured too much
 	at := e.nextRetry
 	switch {
-	case inPreVote && released > e.released:
+	case inPreVote && leaderless > e.minLeaderless:
 		at = now // a voter that ignored the last campaign can vote now
 	case inPreVote && e.attempts == 1:
 		at = e.firstRetry
@@ -229,8 +232,8 @@ func (e *Elector) decideCampaign(in Input, d *Decision) {
 		if r := e.rank(in); r > 0 {
 			at = e.since + time.Duration(r)*(rankDelay+travel) + e.jitter
 		} else if at = e.since; !all {
-			at += releaseWait + travel
-			d.Waits = now < at
+			at += positionWait + travel
+			d.AwaitsPositions = now < at
 		}
 		if e.superseded || leaderReported(st) {
 			at = max(at, e.since+timing.Timeout(heartbeatWait))
@@ -240,14 +243,14 @@ func (e *Elector) decideCampaign(in Input, d *Decision) {
 		at = max(at, e.termDeadline)
 	}
 	if now < at {
-		e.released = min(e.released, released)
+		e.minLeaderless = min(e.minLeaderless, leaderless)
 		d.Next = at - now
 		return
 	}
-	e.attempts, e.term, e.released = e.attempts+1, st.Term, released
+	e.attempts, e.term, e.minLeaderless = e.attempts+1, st.Term, leaderless
 	e.firstRetry = now + travel + e.randomBetween(firstRetryMin, firstRetryMax)
 	e.nextRetry = now + travel + e.randomBetween(retryMin, retryMax)*e.backoff()
-	d.Stand, d.Next = true, e.nextRetry-now
+	d.Campaign, d.Next = true, e.nextRetry-now
 	if e.attempts == 1 {
 		d.Next = e.firstRetry - now
 	}
@@ -256,7 +259,7 @@ func (e *Elector) decideCampaign(in Input, d *Decision) {
 // trackVote measures how long this node takes to write a vote to disk, whether the vote is for
 // itself or for another node. The node does not campaign during the write, because a campaign would
 // start a new term and invalidate all votes in flight. After the write, it waits for the same
-// duration again, because the disks of other voters may be slower. An unfit node that is still
+// duration again, because the disks of other voters may be slower. An ineligible node that is still
 // leaving the election to others does not track votes.
 func (e *Elector) trackVote(st *replica.Status, now time.Duration) {
 	switch {
@@ -283,13 +286,15 @@ func (e *Elector) randomBetween(lo, hi time.Duration) time.Duration {
 }
 
 // rank counts the nodes that should campaign before this one [M2]. Nodes are ordered by log
-// position, then by weight, then by join order. A peer that is unfit to become master counts only
-// if this node is unfit too.
+// position, then by weight, then by join order. An ineligible peer counts only
+// if this node is ineligible too.
 func (e *Elector) rank(in Input) int {
 	st, rank := in.Status, 0
 	for i := range st.Peers {
 		p := &st.Peers[i]
-		if !p.Reported || p.Unfit && st.Unfit == "" || !p.Founded || !reachable(p) || !isVoter(st, p.ID) {
+		competes := p.Reported && p.Founded && isVoter(st, p.ID)
+		yields := p.Unfit && st.Unfit == ""
+		if !competes || yields || !reachable(p) {
 			continue
 		}
 		if cmp.Or(cmp.Compare(p.LastTerm, st.LastTerm), cmp.Compare(p.LastIndex, st.LastIndex),
@@ -300,11 +305,11 @@ func (e *Elector) rank(in Input) int {
 	return rank
 }
 
-// compareJoinOrder returns a positive number if a joined before b. A node without a sequence number
-// sorts last.
+// compareJoinOrder returns a positive number if a joined before b. A node without a position in the
+// join order sorts last.
 func (in *Input) compareJoinOrder(a, b replica.ID) int {
-	if in.Sequence == nil {
+	if in.JoinOrder == nil {
 		return 0
 	}
-	return cmp.Compare(in.Sequence(b)-1, in.Sequence(a)-1) // 0 wraps around to the largest value
+	return cmp.Compare(in.JoinOrder(b)-1, in.JoinOrder(a)-1) // 0 wraps around to the largest value
 }

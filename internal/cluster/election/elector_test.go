@@ -30,7 +30,7 @@ func node(s string) replica.ID {
 	return replica.ID(s[0]-'a') + 1
 }
 
-func (s *scenario) seats(names []string) {
+func (s *scenario) members(names []string) {
 	t := &seat.Table{Replicas: len(names)}
 	for _, n := range names {
 		name, vacant := strings.CutSuffix(n, "(vacant)")
@@ -67,8 +67,8 @@ func (s *scenario) self(a datadriven.CmdArg) {
 	switch a.Key {
 	case "id":
 		s.st.ID = node(v)
-	case "seats":
-		s.seats(a.Vals)
+	case "members":
+		s.members(a.Vals)
 	case "role":
 		s.st.Role = roles[v]
 	case "leader":
@@ -79,7 +79,7 @@ func (s *scenario) self(a datadriven.CmdArg) {
 		s.st.LastTerm, s.st.LastIndex = position(v)
 	case "weight":
 		s.e.Weight, _ = strconv.Atoi(v)
-	case "unfit":
+	case "ineligible":
 		s.st.Unfit = v
 	case "stuck":
 		s.st.Stuck = v == "true"
@@ -87,10 +87,10 @@ func (s *scenario) self(a datadriven.CmdArg) {
 		s.st.Voting = v == "true"
 	case "failed":
 		s.st.Failed = errors.New(v)
-	case "shut":
-		s.in.Shut = v
-	case "gone":
-		s.in.Gone = v == "true"
+	case "blocked":
+		s.in.Gate.BlockReason = v
+	case "unregistered":
+		s.in.LeaderUnregistered = v == "true"
 	}
 }
 
@@ -112,7 +112,7 @@ func (s *scenario) change(p *replica.PeerStatus, a datadriven.CmdArg) {
 		p.Leader = node(v)
 	case "weight":
 		p.Weight, _ = strconv.Atoi(v)
-	case "unfit":
+	case "ineligible":
 		p.Unfit = v == "true"
 	}
 }
@@ -138,17 +138,17 @@ func (s *scenario) run(t *testing.T, d *datadriven.TestData) string {
 		s.in.Now, s.in.Status = now, &s.st
 		got := s.e.Decide(s.in)
 		var b strings.Builder
-		if got.Forget {
-			fmt.Fprintf(&b, "forget: %s\n", got.Reason)
+		if got.ForgetLeader {
+			fmt.Fprintf(&b, "forget leader: %s\n", got.LossReason)
 		}
-		if got.Stand {
-			b.WriteString("stand\n")
+		if got.Campaign {
+			b.WriteString("campaign\n")
 		}
-		if got.Waits {
+		if got.AwaitsPositions {
 			b.WriteString("waits for positions\n")
 		}
-		if got.Why != "" {
-			fmt.Fprintf(&b, "bar (few=%v): %s\n", got.Few, got.Why)
+		if got.BlockReason != "" {
+			fmt.Fprintf(&b, "blocked (noQuorum=%v): %s\n", got.NoQuorum, got.BlockReason)
 		}
 		fmt.Fprintf(&b, "next: %v\n", got.Next)
 		return b.String()
@@ -168,14 +168,14 @@ func TestElector(t *testing.T) {
 // A master stops after a transfer. The node that votes for its successor must not depose it.
 func TestVoterWaitsForTheWinner(t *testing.T) {
 	s := scenario{e: Elector{Weight: 2, Random: func(int64) int64 { return 0 }}}
-	s.seats([]string{"a", "b", "c"})
+	s.members([]string{"a", "b", "c"})
 	s.st.ID, s.st.Leader, s.st.Term, s.in.Status = node("c"), node("a"), 4, &s.st
 	s.peer(node("a")).Up = false
 	s.peer(node("b")).Role = replica.Candidate
 	s.e.Decide(s.in)
 	s.st.Leader, s.st.Term = 0, 5
 	for _, s.in.Now = range []time.Duration{0, heartbeatWait - 1, heartbeatWait} {
-		if d := s.e.Decide(s.in); d.Stand != (s.in.Now == heartbeatWait) {
+		if d := s.e.Decide(s.in); d.Campaign != (s.in.Now == heartbeatWait) {
 			t.Errorf("after %v: %+v", s.in.Now, d)
 		}
 	}
@@ -184,22 +184,22 @@ func TestVoterWaitsForTheWinner(t *testing.T) {
 // A slow pre-vote has used up the retry delay. The candidate must still wait for its votes.
 func TestCandidateWaitsForItsVotes(t *testing.T) {
 	s := scenario{e: Elector{Weight: 2, Random: func(int64) int64 { return 0 }}}
-	s.seats([]string{"a", "b", "c"})
+	s.members([]string{"a", "b", "c"})
 	s.st.ID, s.st.Term, s.in.Status = node("c"), 4, &s.st
 	s.peer(node("b")).Up = true
-	if !s.e.Decide(s.in).Stand {
+	if !s.e.Decide(s.in).Campaign {
 		t.Fatal("the node does not campaign")
 	}
 	s.st.Role, s.st.Term = replica.Candidate, 5
 	for _, since := range []time.Duration{0, heartbeatWait - 1, heartbeatWait} {
 		s.in.Now = 2*time.Second + since
-		if d := s.e.Decide(s.in); d.Stand != (since == heartbeatWait) {
+		if d := s.e.Decide(s.in); d.Campaign != (since == heartbeatWait) {
 			t.Errorf("after %v: %+v", since, d)
 		}
 	}
 
 	s.st.Term, s.peer(node("b")).Role, s.in.Now = 6, replica.Candidate, 3*time.Second
-	if d := s.e.Decide(s.in); !d.Stand {
+	if d := s.e.Decide(s.in); !d.Campaign {
 		t.Errorf("with a rival, only the random retry delay counts: %+v", d)
 	}
 }

@@ -14,8 +14,8 @@ import (
 type Replica interface {
 	Status() replica.Status
 	Changed() <-chan struct{}
-	Stand()
-	Forget()
+	Campaign()
+	ForgetLeader()
 }
 
 // A View provides a driver's information about the cluster, beyond the state of the replication
@@ -23,18 +23,20 @@ type Replica interface {
 type View interface {
 	// Gate reports whether a node without a leader may start an election.
 	Gate() Gate
-	// Gone reports whether the driver has seen the node disappear. The result is only a hint.
-	Gone(leader replica.ID) bool
-	// Sequence returns a node's position in the join order, or 0 if it has none.
-	Sequence(replica.ID) uint64
+	// Unregistered reports whether the driver has seen the leader disappear from its registry. The
+	// result is only a hint.
+	Unregistered(leader replica.ID) bool
+	// JoinOrder returns a node's position in the join order, or 0 if it has none.
+	JoinOrder(replica.ID) uint64
 	// Changed returns a channel that is closed at the next change of the view.
 	Changed() <-chan struct{}
 }
 
-// A Gate is a driver's decision on whether a node without a leader may start an election.
+// A Gate is a driver's decision on whether a node without a leader may start an election. The zero
+// Gate is open, which allows the election.
 type Gate struct {
-	Shut string // reason why it must not; empty if it may
-	Few  bool   // the reason is that too few members are present
+	BlockReason string // why the node must not start an election; empty if it may
+	NoQuorum    bool   // the reason is that too few members are registered
 }
 
 // Run applies an Elector's decisions to r until ctx is done. It makes a new decision whenever r or
@@ -61,15 +63,15 @@ func Run(ctx context.Context, r Replica, v View, weight int, log *slog.Logger) e
 }
 
 type runner struct {
-	r             Replica
-	v             View
-	log           *slog.Logger
-	elector       Elector
-	start         time.Time
-	lostLeader    replica.ID // leader whose loss was logged last
-	loggedReason  string     // reason that was logged last
-	loggedTooFew  bool       // the lack of nodes has been logged
-	loggedWaiting bool       // the wait for log positions has been logged in this leaderless period
+	r              Replica
+	v              View
+	log            *slog.Logger
+	elector        Elector
+	start          time.Time
+	lostLeader     replica.ID // leader whose loss was logged last
+	loggedReason   string     // reason that was logged last
+	loggedNoQuorum bool       // the lack of a quorum has been logged
+	loggedWaiting  bool       // the wait for log positions has been logged in this leaderless period
 }
 
 // step makes one decision and applies it. It returns the delay until the next decision.
@@ -77,22 +79,25 @@ func (w *runner) step() time.Duration {
 	st := w.r.Status()
 	gate := w.v.Gate()
 	d := w.elector.Decide(Input{
-		Now: time.Since(w.start), Status: &st, Shut: gate.Shut, Few: gate.Few,
-		Gone: st.Leader != 0 && w.v.Gone(st.Leader), Sequence: w.v.Sequence,
+		Now:                time.Since(w.start),
+		Status:             &st,
+		Gate:               gate,
+		LeaderUnregistered: st.Leader != 0 && w.v.Unregistered(st.Leader),
+		JoinOrder:          w.v.JoinOrder,
 	})
-	if d.Forget {
+	if d.ForgetLeader {
 		if w.lostLeader != st.Leader {
 			w.lostLeader = st.Leader
 			logging.NewElection.Log(w.log)
-			w.log.Info("Lost the master", "master", nodeName(&st, st.Leader), "because", d.Reason)
+			w.log.Info("Lost the master", "master", nodeName(&st, st.Leader), "because", d.LossReason)
 		}
-		w.r.Forget()
+		w.r.ForgetLeader()
 	} else if st.Leader != 0 {
 		w.lostLeader = 0
 	}
-	if d.Stand {
+	if d.Campaign {
 		w.log.Info("Starting an election", "term", st.LastTerm, "position", st.LastIndex)
-		w.r.Stand()
+		w.r.Campaign()
 	}
 	w.logReason(&st, &d)
 	return d.Next
@@ -100,17 +105,17 @@ func (w *runner) step() time.Duration {
 
 // logReason logs why there is no master whenever the reason changes.
 func (w *runner) logReason(st *replica.Status, d *Decision) {
-	if d.Few && !w.loggedTooFew {
+	if d.NoQuorum && !w.loggedNoQuorum {
 		logging.NotEnough.Log(w.log)
 	}
-	if d.Why != w.loggedReason && d.Why != "" && st.Founded {
-		w.log.Info("There is no master, and this node cannot start an election: " + d.Why)
+	if d.BlockReason != w.loggedReason && d.BlockReason != "" && st.Founded {
+		w.log.Info("There is no master, and this node cannot start an election: " + d.BlockReason)
 	}
-	if d.Waits && !w.loggedWaiting {
+	if d.AwaitsPositions && !w.loggedWaiting {
 		logging.NoPositions.Log(w.log)
 	}
-	w.loggedReason, w.loggedTooFew = d.Why, d.Few
-	w.loggedWaiting = d.Waits || w.loggedWaiting && st.Leader == 0
+	w.loggedReason, w.loggedNoQuorum = d.BlockReason, d.NoQuorum
+	w.loggedWaiting = d.AwaitsPositions || w.loggedWaiting && st.Leader == 0
 }
 
 // nodeName returns a node's name in the membership table, or its ID if it is not in the table.

@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/internal/cluster/replica/seat"
 )
 
-// fakeReplica is a Replica and a View that the test controls. Stand and Forget behave as in raft,
+// fakeReplica is a Replica and a View that the test controls. Campaign and ForgetLeader behave as in raft,
 // except that no node votes.
 type fakeReplica struct {
 	mu       sync.Mutex
 	st       replica.Status
 	gate     Gate
-	leaseEnd time.Time // Forget has no effect before this time
+	leaseEnd time.Time // ForgetLeader has no effect before this time
 	changed  chan struct{}
 	calls    []string
 	began    time.Time
@@ -60,7 +60,7 @@ func (s *fakeReplica) Changed() <-chan struct{} {
 	return s.changed
 }
 
-func (s *fakeReplica) Forget() {
+func (s *fakeReplica) ForgetLeader() {
 	s.mu.Lock()
 	s.record("forget")
 	held := time.Now().Before(s.leaseEnd)
@@ -70,7 +70,9 @@ func (s *fakeReplica) Forget() {
 	}
 }
 
-func (s *fakeReplica) Stand() { s.set(func() { s.record("stand"); s.st.Role = replica.Candidate }) }
+func (s *fakeReplica) Campaign() {
+	s.set(func() { s.record("campaign"); s.st.Role = replica.Candidate })
+}
 
 func (s *fakeReplica) Gate() Gate {
 	s.mu.Lock()
@@ -78,8 +80,8 @@ func (s *fakeReplica) Gate() Gate {
 	return s.gate
 }
 
-func (s *fakeReplica) Gone(replica.ID) bool       { return false }
-func (s *fakeReplica) Sequence(replica.ID) uint64 { return 0 }
+func (s *fakeReplica) Unregistered(replica.ID) bool { return false }
+func (s *fakeReplica) JoinOrder(replica.ID) uint64  { return 0 }
 
 // lines returns the messages logged since the last call.
 func (s *fakeReplica) lines() []string {
@@ -151,7 +153,7 @@ func TestRunFailover(t *testing.T) {
 		checkEqual(t, "calls while the master is up", s.takeCalls())
 		s.set(func() { s.st.Peers[0].Up = false; s.st.Peers[1].Leader = 0 })
 		synctest.Wait()
-		checkEqual(t, "calls when the master's connection breaks", s.takeCalls(), "forget 500ms", "stand 500ms")
+		checkEqual(t, "calls when the master's connection breaks", s.takeCalls(), "forget 500ms", "campaign 500ms")
 		checkEqual(t, "lines", s.lines(),
 			"Previously elected master is not online, staring new election", "Lost the master", "Starting an election")
 		s.set(func() { s.st.Role, s.st.Leader, s.st.Term = replica.Leader, 1, 6 })
@@ -173,7 +175,7 @@ func TestRunLease(t *testing.T) {
 		checkEqual(t, "calls during the lease", s.takeCalls(), "forget 0s", "forget 200ms")
 		checkEqual(t, "lines", s.lines(), "Previously elected master is not online, staring new election", "Lost the master")
 		advance(200 * time.Millisecond)
-		checkEqual(t, "calls after the lease", s.takeCalls(), "forget 400ms", "stand 400ms")
+		checkEqual(t, "calls after the lease", s.takeCalls(), "forget 400ms", "campaign 400ms")
 	})
 }
 
@@ -182,7 +184,7 @@ func TestRunTooFew(t *testing.T) {
 		s.set(func() { s.st.Peers[0].Up, s.st.Peers[1].Up = false, false })
 		advance(10 * time.Second)
 		for _, c := range s.takeCalls() {
-			if strings.HasPrefix(c, "stand") {
+			if strings.HasPrefix(c, "campaign") {
 				t.Errorf("%s without connections to a quorum", c)
 			}
 		}
@@ -190,12 +192,12 @@ func TestRunTooFew(t *testing.T) {
 			"Previously elected master is not online, staring new election", "Lost the master",
 			"Not enough cluster members connected to elect a master.",
 			"There is no master, and this node cannot start an election: 1 of 3 nodes are connected, 2 are needed; missing: b, c")
-		s.set(func() { s.st.Peers[1].Up, s.gate = true, Gate{Shut: "few members", Few: true} })
+		s.set(func() { s.st.Peers[1].Up, s.gate = true, Gate{BlockReason: "few members", NoQuorum: true} })
 		advance(time.Second)
-		checkEqual(t, "lines while the gate is shut", s.lines(), "There is no master, and this node cannot start an election: few members")
+		checkEqual(t, "lines while the gate is closed", s.lines(), "There is no master, and this node cannot start an election: few members")
 		s.set(func() { s.gate = Gate{}; s.st.Peers[1].Leader = 0 })
 		synctest.Wait()
-		if calls := s.takeCalls(); len(calls) != 1 || !strings.HasPrefix(calls[0], "stand") {
+		if calls := s.takeCalls(); len(calls) != 1 || !strings.HasPrefix(calls[0], "campaign") {
 			t.Errorf("calls with the gate open: %q", calls)
 		}
 	})
@@ -207,7 +209,7 @@ func TestRunWaitsForPositions(t *testing.T) {
 	runElection(t, func(t *testing.T, s *fakeReplica) {
 		s.set(func() { s.st.Peers[0].Up = false })
 		advance(time.Second / 10)
-		checkEqual(t, "calls", s.takeCalls(), "forget 0s", "stand 30ms")
+		checkEqual(t, "calls", s.takeCalls(), "forget 0s", "campaign 30ms")
 		checkEqual(t, "lines", s.lines(),
 			"Previously elected master is not online, staring new election", "Lost the master",
 			"Not enough cluster members have reported their update positions yet.", "Starting an election")

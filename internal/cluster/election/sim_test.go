@@ -120,7 +120,7 @@ func (x *simNode) learn(y *simNode) {
 	}
 }
 
-func (w *simulation) linked(a, b replica.ID) bool {
+func (w *simulation) connected(a, b replica.ID) bool {
 	return !w.dead[a] && !w.dead[b] && !w.cut[[2]replica.ID{min(a, b), max(a, b)}]
 }
 
@@ -128,7 +128,7 @@ func (w *simulation) linked(a, b replica.ID) bool {
 // time.
 func (w *simulation) send(x, y *simNode, do func()) {
 	w.after(time.Duration(w.rng.Int64N(int64(w.maxLatency)+1)), func() {
-		if w.linked(x.st.ID, y.st.ID) {
+		if w.connected(x.st.ID, y.st.ID) {
 			y.heard[x.st.ID] = w.now
 			do()
 			w.wake(y)
@@ -159,15 +159,15 @@ func (w *simulation) wake(x *simNode) {
 	}
 	for i := range x.st.Peers {
 		p := &x.st.Peers[i]
-		p.Up, p.Heard = w.linked(x.st.ID, p.ID), w.now-x.heard[p.ID]
+		p.Up, p.Heard = w.connected(x.st.ID, p.ID), w.now-x.heard[p.ID]
 	}
 	d := x.e.Decide(Input{Now: w.now, Status: &x.st})
-	if d.Forget {
+	if d.ForgetLeader {
 		x.st.Leader = 0
 		w.broadcast(x)
 		w.after(0, func() { w.wake(x) })
 	}
-	if d.Stand {
+	if d.Campaign {
 		w.campaign(x, false)
 	}
 	if d.Next > 0 {
@@ -279,13 +279,13 @@ func (w *simulation) lead(x *simNode) {
 	if x.st.Role != replica.Leader || w.dead[x.st.ID] {
 		return
 	}
-	linked := 1
+	connected := 1
 	for _, y := range w.nodes {
 		if y != x && w.now-x.heard[y.st.ID] < time.Second {
-			linked++
+			connected++
 		}
 	}
-	if linked < Quorum(len(w.nodes)) {
+	if connected < Quorum(len(w.nodes)) {
 		w.stepDown(x, x.st.Term+1)
 		return
 	}

@@ -65,23 +65,21 @@ func isVoter(st *replica.Status, id replica.ID) bool {
 // Quorum returns the number of nodes that form a majority of replicas.
 func Quorum(replicas int) int { return replicas/2 + 1 }
 
-// Linked counts the voters that this node can reach, including itself, and returns the names of the
-// other members. st.Table must not be nil.
-func Linked(st *replica.Status) (n int, missing []string) {
+// connectedVoters counts the voters that this node can reach, including itself, and returns the names
+// of the other members. st.Table must not be nil.
+func connectedVoters(st *replica.Status) (n int, missing []string) {
 	for _, s := range st.Table.Seats {
 		id := replica.ID(s.ID)
-		i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == id })
-		switch {
-		case !s.Vacant && (id == st.ID || i >= 0 && reachable(&st.Peers[i])):
+		if !s.Vacant && (id == st.ID || peerReachable(st, id)) {
 			n++
-		default:
-			missing = append(missing, seatName(s.Name, s.Vacant))
+		} else {
+			missing = append(missing, memberName(s.Name, s.Vacant))
 		}
 	}
 	return n, missing
 }
 
-func seatName(name string, vacant bool) string {
+func memberName(name string, vacant bool) string {
 	switch {
 	case vacant && name != "":
 		return name + " (vacant)"

@@ -93,7 +93,7 @@ func benchReplicate(b *testing.B, nodes, window int) {
 		b.Fatal(err)
 	}
 	for !all[0].Leased() {
-		all[0].Stand()
+		all[0].Campaign()
 		<-time.After(50 * time.Millisecond)
 	}
 	batch := make([]byte, 1024)

@@ -236,14 +236,14 @@ func drive(ctx context.Context, n *Node, rng *rand.Rand) {
 		st := n.Status()
 		if !st.Founded || st.Role == Leader || st.Role == Learner || st.Unfit != st.Damage || st.Failed != nil {
 			if st.Role == Learner && st.Leader != 0 && leaderLost(st) {
-				n.Forget()
+				n.ForgetLeader()
 			}
 			alone = false
 			continue
 		}
 		lost := st.Leader == 0 || leaderLost(st)
 		if lost && alone {
-			n.Stand()
+			n.Campaign()
 		}
 		alone = lost && !alone
 	}

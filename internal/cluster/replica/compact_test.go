@@ -50,7 +50,7 @@ func TestCampaignWhileApplying(t *testing.T) {
 		<-m.reached
 		<-time.After(3 * housekeepingEvery * tickInterval) // let compaction drop as much of the log as it may
 		master.kill(100)
-		slave.node.Stand()
+		slave.node.Campaign()
 		c.leader()
 		close(m.resume)
 		c.converge()

@@ -40,7 +40,7 @@ func TestSlowCandidateCausesNoDivergence(t *testing.T) {
 		c.eventually("raft has replaced the tail", func() bool { return slow.node.Status().Commit == l.node.Status().Commit })
 		_ = l.node.do(func(l *loop) error { l.stepDown(); return nil })
 		<-time.After(10 * time.Millisecond)
-		slow.node.Stand()
+		slow.node.Campaign()
 		<-time.After(300 * time.Millisecond)
 		slow.disk.slow.Store(0)
 		<-time.After(2 * time.Second)

@@ -62,7 +62,7 @@ func TestPromiseKept(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		for range 20 {
 			for _, h := range others(c, old) {
-				h.node.Stand()
+				h.node.Campaign()
 			}
 			<-time.After(10 * time.Millisecond)
 			for _, h := range others(c, old) {

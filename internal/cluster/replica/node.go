@@ -56,9 +56,9 @@ type Node struct {
 
 	flushes, commits Histogram // see Latencies
 
-	probation atomic.Bool // an operator chose this node for a recovery, and it has not served yet
-	fenced    atomic.Bool // the file SUCCEEDED exists or is being written
-	standing  atomic.Bool // a call of Stand is queued or running on the loop
+	probation   atomic.Bool // an operator chose this node for a recovery, and it has not served yet
+	fenced      atomic.Bool // the file SUCCEEDED exists or is being written
+	campaigning atomic.Bool // a call of Campaign is queued or running on the loop
 
 	mu struct {
 		sync.Mutex
@@ -275,21 +275,21 @@ func (n *Node) Entry(i wal.Index) ([]byte, error) {
 	return es[0].Data, nil
 }
 
-// Forget makes a follower forget its leader. It has no effect while the leader's lease depends on
+// ForgetLeader makes a follower forget its leader. It has no effect while the leader's lease depends on
 // this node; see lease.go.
-func (n *Node) Forget() { n.inbox.call(func(l *loop) { l.forget() }) }
+func (n *Node) ForgetLeader() { n.inbox.call(func(l *loop) { l.forget() }) }
 
-// Stand makes the node forget its leader and start an election. An unnecessary call is harmless,
+// Campaign makes the node forget its leader and start an election. An unnecessary call is harmless,
 // because the election begins with a pre-vote.
 //
-// Stand has no effect while an earlier call is pending. Raft reads all unapplied entries before each
+// Campaign has no effect while an earlier call is pending. Raft reads all unapplied entries before each
 // campaign, so retries that accumulate during a slow read would keep the loop from applying them.
-func (n *Node) Stand() {
-	if n.standing.Swap(true) {
+func (n *Node) Campaign() {
+	if n.campaigning.Swap(true) {
 		return
 	}
 	n.inbox.call(func(l *loop) {
-		defer n.standing.Store(false)
+		defer n.campaigning.Store(false)
 		l.campaign()
 	})
 }

@@ -95,7 +95,7 @@ func (h *Host) lead() {
 		}
 		select {
 		case <-again.C:
-			h.Replica.Stand()
+			h.Replica.Campaign()
 		case <-changed:
 		case <-deadline:
 			h.t.Fatal("the node did not become leader within a minute")

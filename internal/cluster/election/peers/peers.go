@@ -76,13 +76,13 @@ func (d *Driver) Run(ctx context.Context) error {
 	return err
 }
 
-// connectionView is a election.View that adds nothing to the state of the replication connections.
+// connectionView is an election.View that adds nothing to the state of the replication connections.
 type connectionView struct{}
 
-func (connectionView) Gate() election.Gate        { return election.Gate{} }
-func (connectionView) Gone(replica.ID) bool       { return false }
-func (connectionView) Sequence(replica.ID) uint64 { return 0 }
-func (connectionView) Changed() <-chan struct{}   { return nil }
+func (connectionView) Gate() election.Gate          { return election.Gate{} }
+func (connectionView) Unregistered(replica.ID) bool { return false }
+func (connectionView) JoinOrder(replica.ID) uint64  { return 0 }
+func (connectionView) Changed() <-chan struct{}     { return nil }
 
 // bootstrap returns when the node belongs to a cluster. It creates the cluster if this node is
 // responsible for doing so.
@@ -133,8 +133,8 @@ func (d *Driver) decide(st *replica.Status) *seat.Table {
 func (d *Driver) logProgress(t *seat.Table, why string, f *seat.Founding) {
 	var missing []string
 	for _, name := range d.cfg.Peers {
-		hasSeat := func(p seat.Participant) bool { return p.Seat == name }
-		if name != f.Self.Seat && !slices.ContainsFunc(f.Others, hasSeat) {
+		hasName := func(p seat.Participant) bool { return p.Seat == name }
+		if name != f.Self.Seat && !slices.ContainsFunc(f.Others, hasName) {
 			missing = append(missing, name)
 		}
 	}

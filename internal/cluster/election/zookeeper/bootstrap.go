@@ -119,10 +119,10 @@ func (d *Driver) saveRecord(t *tree) {
 		return
 	}
 	d.bootstrapState.seen = seen
-	if d.cfg.KeepRecord == nil {
+	if d.cfg.SaveRecord == nil {
 		return
 	}
-	if err := d.cfg.KeepRecord(seen); err != nil {
+	if err := d.cfg.SaveRecord(seen); err != nil {
 		d.log.Warn("Cannot save a local copy of the cluster record", "error", err)
 	}
 }
@@ -208,7 +208,7 @@ func (d *Driver) bootstrapInput(st *replica.Status, r *roster) seat.Founding {
 		order, _ := strconv.ParseUint(m.sequence, 10, 64)
 		p := seat.Participant{
 			Seat: m.Seat, ID: uint64(m.node()), Address: m.Link,
-			Empty: m.State == stateEmpty, Founded: m.founded(), Order: order,
+			Empty: m.State == stateEmpty, Founded: m.bootstrapped(), Order: order,
 		}
 		if m.node() == st.ID {
 			p.Empty, p.Founded = st.Empty, st.Founded

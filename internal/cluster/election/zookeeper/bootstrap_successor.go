@@ -23,7 +23,7 @@ func (d *Driver) holdForFormerMembers(st *replica.Status) {
 	d.mu.Lock()
 	var present []string
 	for i := range d.mu.roster.members {
-		if m := &d.mu.roster.members[i]; m.node() != st.ID && m.founded() {
+		if m := &d.mu.roster.members[i]; m.node() != st.ID && m.bootstrapped() {
 			present = append(present, m.Seat)
 		}
 	}
@@ -49,7 +49,7 @@ func (d *Driver) recordIsAbandoned(record *seat.Table, st *replica.Status) bool 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return !slices.ContainsFunc(d.mu.roster.members, func(m Member) bool {
-		return m.founded() && st.Table.Member(uint64(m.node())) == nil && !slices.Contains(st.Learners, m.node())
+		return m.bootstrapped() && st.Table.Member(uint64(m.node())) == nil && !slices.Contains(st.Learners, m.node())
 	})
 }
 

@@ -33,7 +33,7 @@ func succession(t *testing.T, e testEnsemble) {
 	await(t, "the node waits for the former member to leave", waitTimeout, func() bool { return strings.Contains(kept.r.held(), "former cluster") })
 	kept.r.set(func(st *replica.Status) { st.Alone = false })
 	await(t, "the record is replaced", waitTimeout, func() bool { return kept.log.count("Replaced the cluster record") > 0 })
-	await(t, "the former member's gate is shut", waitTimeout, func() bool { return old.Gate().Shut != "" })
+	await(t, "the former member's gate is closed", waitTimeout, func() bool { return old.Gate().BlockReason != "" })
 }
 
 // unregisteredFormerMember starts a former member that can read the successor's record, but cannot register.
@@ -45,7 +45,7 @@ func unregisteredFormerMember(t *testing.T, e testEnsemble) {
 	})
 	await(t, "the successor has the record", waitTimeout, func() bool { return kept.log.count("has been restored") > 0 })
 	old := start(t, e, 2, func(c *Config) { c.Replica.(*fakeReplica).set(singleNodeStatus(former, 2)) })
-	await(t, "the former member sees the successor", waitTimeout, func() bool { return strings.Contains(old.Gate().Shut, "recovered") })
+	await(t, "the former member sees the successor", waitTimeout, func() bool { return strings.Contains(old.Gate().BlockReason, "recovered") })
 }
 
 // abandonedRecord covers a data loss after which empty nodes bootstrapped a new cluster. A

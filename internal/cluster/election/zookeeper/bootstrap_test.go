@@ -36,11 +36,11 @@ func unregisteredSurvivor(t *testing.T, e testEnsemble) {
 		c.Replica.(*fakeReplica).st.Peers = []replica.PeerStatus{{ID: 9, Seat: "old", Founded: true}}
 	})
 	start(t, e, 3, nil)
-	founded := func() bool { return first.r.Status().Founded }
-	await(t, "the first node decides", waitTimeout, func() bool { return founded() || first.log.count("old belongs to a cluster") > 0 })
-	if founded() {
+	bootstrapped := func() bool { return first.r.Status().Founded }
+	await(t, "the first node decides", waitTimeout, func() bool { return bootstrapped() || first.log.count("old belongs to a cluster") > 0 })
+	if bootstrapped() {
 		t.Fatal("the empty nodes have bootstrapped a second cluster")
 	}
 	second.r.set(func(st *replica.Status) { st.Peers[0].Heard = time.Hour })
-	await(t, "a bootstrap after the survivor has stopped", waitTimeout, founded)
+	await(t, "a bootstrap after the survivor has stopped", waitTimeout, bootstrapped)
 }

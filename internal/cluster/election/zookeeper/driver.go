@@ -67,12 +67,12 @@ type Config struct {
 	Container      string
 	Weight         int
 	Replicas       int
-	Seat           string
+	MemberName     string
 	Logger         *slog.Logger
-	Remember       func([]string) error // saves the other nodes' replication addresses for a start without ZooKeeper; may be nil
-	Remembered     []string             // addresses saved by Remember
-	KeepRecord     func([]byte) error   // saves a copy of the cluster record in the store directory; may be nil
-	KeptRecord     []byte               // data saved by KeepRecord
+	SaveAddresses  func([]string) error // saves the other nodes' replication addresses for a start without ZooKeeper; may be nil
+	SavedAddresses []string             // addresses saved by SaveAddresses
+	SaveRecord     func([]byte) error   // saves a copy of the cluster record in the store directory; may be nil
+	SavedRecord    []byte               // data saved by SaveRecord
 }
 
 // A Driver runs the election for one node. Create it with New and call Run once.
@@ -112,8 +112,8 @@ func New(cfg Config) *Driver {
 	if cfg.Password != "" {
 		d.auth = "fabric:" + cfg.Password
 	}
-	d.book = newAddressBook(cfg.Remembered, 4*cfg.Replicas)
-	d.bootstrapState.seen = cfg.KeptRecord
+	d.book = newAddressBook(cfg.SavedAddresses, 4*cfg.Replicas)
+	d.bootstrapState.seen = cfg.SavedRecord
 	d.mu.changed = make(chan struct{})
 	return d
 }
@@ -345,7 +345,7 @@ func (d *Driver) register(t *tree, st *replica.Status, r *roster) error {
 func (d *Driver) ownMember(st *replica.Status, r *roster, own string) *Member {
 	m := &Member{
 		ID: d.cfg.BrokerName, Position: -1, Weight: d.cfg.Weight, Node: election.NodeText(st.ID),
-		Seat: d.cfg.Seat, Link: d.cfg.Replica.Address(), Term: st.LastTerm, State: stateOf(st), survivor: survivor(st, r),
+		Seat: d.cfg.MemberName, Link: d.cfg.Replica.Address(), Term: st.LastTerm, State: stateOf(st), survivor: survivor(st, r),
 	}
 	if d.cfg.Container != "" {
 		m.Container = &d.cfg.Container

@@ -48,7 +48,7 @@ func TestDriver(t *testing.T) {
 		"snapshot before the record":            snapshotBeforeRecord,
 		"bootstrap with two nodes":              bootstrapWithTwoNodes,
 		"gate and members":                      gateAndMembers,
-		"linked but no member":                  linkedButNoMember,
+		"connected but no member":               connectedButNoMember,
 		"member removed":                        memberRemoved,
 		"an unregistered survivor":              unregisteredSurvivor,
 		"stale self":                            staleSelf,
@@ -102,7 +102,7 @@ type fakeReplica struct {
 	mu            sync.Mutex
 	st            replica.Status
 	changed       chan struct{}
-	stands        int
+	campaigns     int
 	forgets       int
 	addrs         []string
 	address       string
@@ -139,8 +139,8 @@ func (s *fakeReplica) Changed() <-chan struct{} {
 	return s.changed
 }
 
-func (s *fakeReplica) Stand()  { s.mu.Lock(); s.stands++; s.mu.Unlock() }
-func (s *fakeReplica) Forget() { s.mu.Lock(); s.forgets++; s.mu.Unlock() }
+func (s *fakeReplica) Campaign()     { s.mu.Lock(); s.campaigns++; s.mu.Unlock() }
+func (s *fakeReplica) ForgetLeader() { s.mu.Lock(); s.forgets++; s.mu.Unlock() }
 
 func (s *fakeReplica) SetAddresses(a []string) { s.mu.Lock(); s.addrs = a; s.mu.Unlock() }
 func (s *fakeReplica) Address() string         { return s.address }
@@ -167,10 +167,10 @@ func (s *fakeReplica) Found(table []byte) error {
 	return nil
 }
 
-func (s *fakeReplica) calls() (stands, forgets int, addrs []string) {
+func (s *fakeReplica) calls() (campaigns, forgets int, addrs []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.stands, s.forgets, s.addrs
+	return s.campaigns, s.forgets, s.addrs
 }
 
 // connect makes the fake replicas report each other as connected.
@@ -224,7 +224,7 @@ func start(t *testing.T, e testEnsemble, id replica.ID, change func(*Config)) *t
 	g := &testNode{r: newFakeReplica(id), log: &logBuffer{}}
 	c := Config{
 		Replica: g.r, Addresses: e.Addrs(), Path: e.path, SessionTimeout: 2 * time.Second,
-		BrokerName: "ganinfo_mq", Weight: 1, Replicas: 3, Seat: "seat-" + election.NodeText(id)[15:],
+		BrokerName: "ganinfo_mq", Weight: 1, Replicas: 3, MemberName: "seat-" + election.NodeText(id)[15:],
 		Logger: slog.New(slog.NewTextHandler(g.log, nil)),
 	}
 	if change != nil {

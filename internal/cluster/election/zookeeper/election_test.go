@@ -123,17 +123,17 @@ func gateAndMembers(t *testing.T, e testEnsemble) {
 		return n == 1
 	})
 	// A clean stop removes a node from ZooKeeper immediately. With too few members left, the third
-	// node's election gate shuts.
+	// node's election gate closes.
 	g[0].stop()
 	g[1].stop()
 	await(t, "one member is left", beforeExpiry, func() bool { return len(g[2].Members()) == 1 })
-	await(t, "the gate is shut", waitTimeout, func() bool { shut := g[2].Gate().Shut; return shut != "" })
-	shut, few := g[2].Gate().Shut, g[2].Gate().Few
-	if !few || !strings.Contains(shut, "; missing: ") || !strings.Contains(shut, "seat-1") || !strings.Contains(shut, "seat-2") {
-		t.Errorf("gate reason %q", shut)
+	await(t, "the gate is closed", waitTimeout, func() bool { reason := g[2].Gate().BlockReason; return reason != "" })
+	reason, noQuorum := g[2].Gate().BlockReason, g[2].Gate().NoQuorum
+	if !noQuorum || !strings.Contains(reason, "; missing: ") || !strings.Contains(reason, "seat-1") || !strings.Contains(reason, "seat-2") {
+		t.Errorf("gate reason %q", reason)
 	}
-	if !g[2].Gone(1) || g[2].Gone(3) {
-		t.Error("Gone does not identify the node that left")
+	if !g[2].Unregistered(1) || g[2].Unregistered(3) {
+		t.Error("Unregistered does not identify the node that left")
 	}
 	// The replication connections are still up, so the node must not drop its master [M1].
 	if _, forgets, _ := g[2].r.calls(); forgets != 0 {
@@ -145,17 +145,17 @@ func gateAndMembers(t *testing.T, e testEnsemble) {
 	})
 }
 
-// awaitTooFew waits until a lack of members shuts the election gate. The gate reopens after a few
+// awaitTooFew waits until a lack of members closes the election gate. The gate reopens after a few
 // seconds, which a stalled test could miss, so each poll restarts that period.
 func (g *testNode) awaitTooFew(t *testing.T) {
 	t.Helper()
-	await(t, "the gate is shut", waitTimeout, func() bool {
+	await(t, "the gate is closed", waitTimeout, func() bool {
 		g.mu.Lock()
 		if g.mu.tooFewSince != 0 {
 			g.mu.tooFewSince = link.Now()
 		}
 		g.mu.Unlock()
-		return g.Gate().Few
+		return g.Gate().NoQuorum
 	})
 }
 
@@ -170,8 +170,8 @@ func ensembleDown(t *testing.T, e testEnsemble) {
 	took := await(t, "a node connected to a quorum starts an election", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > before })
 	t.Logf("election started %v after the ensemble stopped", took)
 	e.StartAll()
-	// The test does not require the election gate to shut again, because the other nodes get a
-	// grace period and a lack of members shuts the gate only temporarily.
+	// The test does not require the election gate to close again, because the other nodes get a
+	// grace period and a lack of members closes the gate only temporarily.
 	back := link.Now()
 	await(t, "a member again", waitTimeout, func() bool {
 		g[0].mu.Lock()
@@ -183,8 +183,8 @@ func ensembleDown(t *testing.T, e testEnsemble) {
 
 // The node with the longest log is registered in ZooKeeper, and has a replication connection to a
 // node that has lost its ZooKeeper session. Only the registered node can win an election, so its
-// election gate must not stay shut.
-func linkedButNoMember(t *testing.T, e testEnsemble) {
+// election gate must not stay closed.
+func connectedButNoMember(t *testing.T, e testEnsemble) {
 	g := startCluster(t, e, nil)
 	g[1].stop()
 	g[2].stop()
@@ -263,8 +263,8 @@ func activeMQBrokerBlocksCluster(t *testing.T, e testEnsemble) {
 	}
 	for _, r := range g {
 		await(t, "the log line", waitTimeout, func() bool { return r.log.count("level=ERROR") > 0 && len(r.Members()) == 3 })
-		if shut := r.Gate().Shut; r.r.Status().Founded || !strings.Contains(shut, "ActiveMQ") {
-			t.Errorf("founded=%v, gate %q", r.r.Status().Founded, shut)
+		if reason := r.Gate().BlockReason; r.r.Status().Founded || !strings.Contains(reason, "ActiveMQ") {
+			t.Errorf("founded=%v, gate %q", r.r.Status().Founded, reason)
 		}
 	}
 	if err := c.Delete(name, -1); err != nil {
@@ -311,7 +311,7 @@ func unreadablePath(t *testing.T, e testEnsemble) {
 			st.Founded, st.Empty, st.Role, st.Table = true, false, replica.Follower, threeSeats()
 		})
 	}
-	if b.Gate().Shut == "" {
+	if b.Gate().BlockReason == "" {
 		t.Error("the gate is open before the members are known")
 	}
 	await(t, "a node starts an election", waitTimeout, func() bool { n, _, _ := a.r.calls(); return n > 0 })
@@ -336,15 +336,15 @@ func pathIsDeleted(t *testing.T, e testEnsemble) {
 func startWithoutZooKeeper(t *testing.T, e testEnsemble) {
 	var kept []string
 	g := startCluster(t, e, func(c *Config) {
-		if c.Seat == "seat-1" {
-			c.Remember = func(a []string) error { kept = a; return nil }
+		if c.MemberName == "seat-1" {
+			c.SaveAddresses = func(a []string) error { kept = a; return nil }
 		}
 	})
 	await(t, "two addresses", waitTimeout, func() bool { _, _, a := g[0].r.calls(); return len(a) == 2 })
 	g[0].stop()
 	table := g[0].r.Status().Table
 	e.StopAll()
-	restarted := start(t, e, 1, func(c *Config) { c.Remembered = kept })
+	restarted := start(t, e, 1, func(c *Config) { c.SavedAddresses = kept })
 	restarted.r.set(func(st *replica.Status) {
 		st.Founded, st.Empty, st.Role, st.Table, st.Term = true, false, replica.Follower, table, 1
 	})
@@ -404,8 +404,8 @@ func deletedRecordComesBack(t *testing.T, e testEnsemble) {
 		return start(t, e, id, func(c *Config) {
 			mu.Lock()
 			defer mu.Unlock()
-			c.KeptRecord = kept[id]
-			c.KeepRecord = func(b []byte) error {
+			c.SavedRecord = kept[id]
+			c.SaveRecord = func(b []byte) error {
 				mu.Lock()
 				defer mu.Unlock()
 				kept[id] = b

@@ -74,16 +74,13 @@ func decodeMember(name string, data []byte) (Member, error) {
 	return m, nil
 }
 
-// Sequence returns the ten-digit sequence number that ZooKeeper assigned to the member.
-func (m *Member) Sequence() string { return m.sequence }
-
 func (m *Member) node() replica.ID {
 	id, _ := election.ParseNode(m.Node)
 	return id
 }
 
-// founded reports whether the member belongs to a cluster.
-func (m *Member) founded() bool { return m.State != stateEmpty && m.State != stateOrphan }
+// bootstrapped reports whether the member belongs to a cluster.
+func (m *Member) bootstrapped() bool { return m.State != stateEmpty && m.State != stateOrphan }
 
 // isMember reports whether name is the name of a member znode: "0" followed by ten digits.
 func isMember(name string) bool {

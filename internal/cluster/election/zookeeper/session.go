@@ -142,7 +142,7 @@ func (s *session) unreachableError() error {
 
 // failed records why a server could not be reached.
 func (s *session) failed(server string, err error) {
-	if op := new(net.OpError); errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		err = op.Err // omit the local port, which changes with every attempt
 	}
 	s.mu.Lock()

@@ -34,17 +34,17 @@ func (d *Driver) Gate() election.Gate {
 	n, missing := registeredVoters(&st, &d.mu.roster)
 	switch {
 	case len(d.mu.roster.activeMQ) > 0:
-		return election.Gate{Shut: fmt.Sprintf("an ActiveMQ broker with the same brokerName is registered at %s: ActiveMQ and Quorate cannot share a cluster", d.cfg.Path)}
+		return election.Gate{BlockReason: fmt.Sprintf("an ActiveMQ broker with the same brokerName is registered at %s: ActiveMQ and Quorate cannot share a cluster", d.cfg.Path)}
 	case d.mu.succeeded:
-		return election.Gate{Shut: "the cluster record in ZooKeeper belongs to another cluster, which an operator recovered from this one"}
+		return election.Gate{BlockReason: "the cluster record in ZooKeeper belongs to another cluster, which an operator recovered from this one"}
 	case unresponsive || link.Now() < d.mu.graceEnd:
 		return election.Gate{}
 	case !d.mu.known && link.Now()-d.mu.lastRefresh <= d.gateTimeout():
-		return election.Gate{Shut: "the list of members has not been read from ZooKeeper yet"}
+		return election.Gate{BlockReason: "the list of members has not been read from ZooKeeper yet"}
 	case !d.mu.known:
 		return election.Gate{}
 	case n < election.Quorum(d.replicas(&st)) && !d.tooFewExpired():
-		return election.Gate{Few: true, Shut: tooFewMessage(d.replicas(&st), n, missing)}
+		return election.Gate{NoQuorum: true, BlockReason: tooFewMessage(d.replicas(&st), n, missing)}
 	}
 	return election.Gate{}
 }
@@ -98,9 +98,9 @@ func registeredVoters(st *replica.Status, r *roster) (n int, missing []string) {
 	return n, missing
 }
 
-// Gone implements election.View. It reports whether ZooKeeper is responding and the leader's member
+// Unregistered implements election.View. It reports whether ZooKeeper is responding and the leader's member
 // znode disappeared recently, during the current session.
-func (d *Driver) Gone(leader replica.ID) bool {
+func (d *Driver) Unregistered(leader replica.ID) bool {
 	unresponsive, now := d.unresponsive(), link.Now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -108,9 +108,9 @@ func (d *Driver) Gone(leader replica.ID) bool {
 	return !unresponsive && d.mu.known && wasMember && d.mu.roster.find(leader) == nil && now-seen < hintLifetime
 }
 
-// Sequence implements election.View. As in ActiveMQ, members are ranked in the order in which they
+// JoinOrder implements election.View. As in ActiveMQ, members are ranked in the order in which they
 // registered.
-func (d *Driver) Sequence(id replica.ID) uint64 {
+func (d *Driver) JoinOrder(id replica.ID) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	m := d.mu.roster.find(id)
@@ -183,8 +183,8 @@ func (d *Driver) updateAddresses(st *replica.Status, r *roster) {
 	}
 	known := d.book.list()
 	d.cfg.Replica.SetAddresses(known)
-	if d.cfg.Remember != nil {
-		if err := d.cfg.Remember(known); err != nil {
+	if d.cfg.SaveAddresses != nil {
+		if err := d.cfg.SaveAddresses(known); err != nil {
 			d.log.Warn("Cannot save the addresses of the other nodes", "error", err)
 		}
 	}
