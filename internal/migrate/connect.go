@@ -86,7 +86,7 @@ func (b *Broker) connect(ctx context.Context, o peer.Options) (*connection, erro
 		if stopped := timing.Sleep(ctx, delay); stopped != nil {
 			return nil, errors.Join(stopped, err)
 		}
-		delay = min(2*delay, t.MaxDelay)
+		delay = timing.Backoff{Min: t.InitialDelay, Max: t.MaxDelay}.Next(delay)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/storage/feature"
 )
@@ -56,16 +57,17 @@ func (e olderMasterError) Error() string {
 // followMaster keeps the edge attached to the current master until ctx is done.
 func (e *edge) followMaster(ctx context.Context) {
 	n := e.n
-	delay := minAttachDelay
+	backoff := timing.Backoff{Min: minAttachDelay, Max: maxAttachDelay}
+	delay := backoff.Min
 	for ctx.Err() == nil {
 		changed := n.replica.Changed()
 		st := n.replica.Status()
 		var retry <-chan time.Time
 		if to, err := n.masterForEdge(&st); err == nil {
 			if e.attach(ctx, to, to.leader == st.ID) {
-				delay = minAttachDelay
+				delay = backoff.Min
 			}
-			retry, delay = time.After(delay), min(2*delay, maxAttachDelay)
+			retry, delay = time.After(delay), backoff.Next(delay)
 		}
 		select {
 		case <-changed:

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"strings"
-	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -22,11 +20,13 @@ const stackKey = "stack"
 // covered automatically.
 type limitHandler struct {
 	next  slog.Handler
-	rates *rates
+	rates *Limiter[uintptr] // by program counter, because the message may contain client-supplied text
+	out   slog.Handler      // receives the summaries, which have no attributes of a logger
 }
 
 func newLimitHandler(next slog.Handler) slog.Handler {
-	return &limitHandler{next, &rates{out: next, byPC: map[uintptr]*rate{}}}
+	rates := &Limiter[uintptr]{Burst: limits.LogBurst, Every: limits.LogLineEvery, Delay: limits.LogSummaryTime}
+	return &limitHandler{next, rates, next}
 }
 
 type completeKey struct{}
@@ -41,7 +41,7 @@ func (h *limitHandler) Enabled(ctx context.Context, l slog.Level) bool { return 
 
 func (h *limitHandler) Handle(ctx context.Context, r slog.Record) error {
 	short := slog.NewRecord(r.Time, r.Level, truncate(r.Message, limits.LogMessage), r.PC)
-	if r.Level >= slog.LevelInfo && ctx.Value(completeKey{}) == nil && !h.rates.allow(&short) {
+	if r.Level >= slog.LevelInfo && ctx.Value(completeKey{}) == nil && !h.allow(short.PC, short.Level, short.Message) {
 		return nil
 	}
 	r.Attrs(func(a slog.Attr) bool {
@@ -51,12 +51,21 @@ func (h *limitHandler) Handle(ctx context.Context, r slog.Record) error {
 	return h.next.Handle(ctx, short)
 }
 
+// allow reports whether the statement at pc may write a line. Otherwise it counts the line for a summary.
+func (h *limitHandler) allow(pc uintptr, level slog.Level, message string) bool {
+	return h.rates.Allow(pc, 1, func(_ uintptr, lines uint64) {
+		r := slog.NewRecord(time.Now(), level, "Similar log lines were suppressed", 0)
+		r.AddAttrs(slog.Uint64("lines", lines), slog.String("first", truncate(message, limits.LogValue)))
+		_ = h.out.Handle(context.Background(), r) // there is nowhere to report a failed log write
+	})
+}
+
 func (h *limitHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &limitHandler{h.next.WithAttrs(truncateAttrs(attrs)), h.rates}
+	return &limitHandler{h.next.WithAttrs(truncateAttrs(attrs)), h.rates, h.out}
 }
 
 func (h *limitHandler) WithGroup(name string) slog.Handler {
-	return &limitHandler{h.next.WithGroup(name), h.rates}
+	return &limitHandler{h.next.WithGroup(name), h.rates, h.out}
 }
 
 func truncateAttrs(attrs []slog.Attr) []slog.Attr {
@@ -94,53 +103,4 @@ func truncate(s string, n int) string {
 		tail++
 	}
 	return fmt.Sprintf("%s[%d bytes omitted]%s", s[:head], tail-head, s[tail:])
-}
-
-// rates holds a token bucket for each log statement. The key is the program counter, because the
-// message may contain client-supplied text.
-type rates struct {
-	out slog.Handler
-
-	mu   sync.Mutex
-	byPC map[uintptr]*rate
-}
-
-type rate struct {
-	full       time.Time // when the bucket is full again
-	suppressed int
-	level      slog.Level // level of the first suppressed line
-	message    string     // message of the first suppressed line
-}
-
-// allow reports whether a line may be written. Otherwise it counts the line for a summary.
-func (rs *rates) allow(r *slog.Record) bool {
-	now := time.Now()
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	b := rs.byPC[r.PC]
-	if b == nil {
-		b = &rate{}
-		rs.byPC[r.PC] = b
-	}
-	if b.full.Before(now) {
-		b.full = now
-	}
-	if next := b.full.Add(limits.LogLineEvery); next.Sub(now) <= limits.LogBurst*limits.LogLineEvery {
-		b.full = next
-		return true
-	}
-	if b.suppressed++; b.suppressed == 1 {
-		b.level, b.message = r.Level, strings.Clone(truncate(r.Message, limits.LogValue))
-		time.AfterFunc(limits.LogSummaryTime, func() { rs.summarize(b) })
-	}
-	return false
-}
-
-func (rs *rates) summarize(b *rate) {
-	rs.mu.Lock()
-	r := slog.NewRecord(time.Now(), b.level, "Similar log lines were suppressed", 0)
-	r.AddAttrs(slog.Int("lines", b.suppressed), slog.String("first", b.message))
-	b.suppressed = 0
-	rs.mu.Unlock()
-	_ = rs.out.Handle(context.Background(), r) // there is nowhere to report a failed log write
 }

@@ -58,7 +58,7 @@ func TestRateOfEachStatementIsLimited(t *testing.T) {
 				Promoted.Log(log)
 				log.Debug("detail")
 			}
-			<-time.After(limits.LogBurst * limits.LogLineEvery)
+			<-time.After((limits.LogBurst + 1) * limits.LogLineEvery) // the summary takes a token too
 			synctest.Wait()
 			expect("| refused ", limits.LogBurst)
 			expect("another statement", 1)

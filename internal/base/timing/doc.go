@@ -1,2 +1,3 @@
-// Package timing provides waits that a context can cancel, and the timeouts of failure detection.
+// Package timing provides waits that a context can cancel, the delays between retries, and the
+// timeouts of failure detection.
 package timing

@@ -32,11 +32,14 @@ const (
 	comparedFile = "COMPARED" // marks a checkpoint in arrivingDir whose history includes this node's data
 
 	pollInterval   = 100 * time.Millisecond // polling interval once the follower has caught up
-	retryInterval  = time.Second            // delay after an error
 	checkpointRate = 50 << 20               // bytes per second for a checkpoint, limited to protect the primary site's clients
 
 	unreachableIndex = wal.Index(1 << 62) // higher than any real log index
 )
+
+// retryBackoff is the delay after an error. It grows only with each failed checkpoint transfer,
+// because such a transfer costs the leader work.
+var retryBackoff = timing.Backoff{Min: time.Second, Max: 32 * time.Second}
 
 // A Leader is a node of the primary site. It does not have to be the master.
 type Leader struct {
@@ -79,7 +82,7 @@ type Follower struct {
 	diverged       error           // once set, no checkpoint replaces the data
 	compared       *Leader         // the node that has had this node's last entry, unless a request has failed since
 	covered        bool            // the last checked checkpoint includes this node's data
-	failedFetches  int             // consecutive failed checkpoint transfers; each one costs the leader work
+	retryDelay     time.Duration   // delay after an error; see retryBackoff
 	warned         map[string]bool // leaders whose current problem has been logged
 
 	intact atomic.Bool // the last CheckMessages has succeeded
@@ -121,7 +124,7 @@ func (s *Status) Behind(now time.Time) (time.Duration, uint64) {
 
 // Open opens the replicated data in a node's directory, which may be empty.
 func Open(cfg Config) (*Follower, error) {
-	f := &Follower{cfg: cfg, warned: map[string]bool{}, mayHavePartial: true}
+	f := &Follower{cfg: cfg, warned: map[string]bool{}, mayHavePartial: true, retryDelay: retryBackoff.Min}
 	f.st.Same = cfg.Now() // without a response, the lag is at least the time since the start
 	if err := disk.MakeDir(cfg.FS, cfg.Dir, 0o750); err != nil {
 		return nil, err
@@ -335,7 +338,7 @@ func (f *Follower) Run(ctx context.Context) error {
 			f.recordProblem(l, err)
 			f.compared = nil
 			i++
-			_ = timing.Sleep(ctx, retryInterval<<min(f.failedFetches, 5))
+			_ = timing.Sleep(ctx, f.retryDelay)
 		case end:
 			_ = timing.Sleep(ctx, pollInterval)
 		}
@@ -467,7 +470,7 @@ func (f *Follower) recordProgress(l *Leader, p *backup.Part, asked time.Time) (e
 	if end && !p.Stale {
 		f.st.Same, f.st.dated = p.Time, true
 	}
-	f.failedFetches = 0
+	f.retryDelay = retryBackoff.Min
 	clear(f.warned)
 	return end
 }
@@ -496,12 +499,12 @@ func (f *Follower) fetchCheckpoint(ctx context.Context, l *Leader, reason string
 		return &localError{err}
 	}
 	f.mayHavePartial = true
-	f.failedFetches++
+	f.retryDelay = retryBackoff.Next(f.retryDelay)
 	made, err := r.Make(ctx, checkedSource{l, f}, backup.Options{Reader: f.cfg.Reader, Rate: checkpointRate, Keep: 1, Tell: func(int64, int64) { f.markFetching() }})
 	if err = errors.Join(err, r.Close()); err != nil {
 		return err
 	}
-	f.failedFetches = 0
+	f.retryDelay = retryBackoff.Min
 	err = f.install(made.Copy)
 	if err == nil {
 		err = f.removePartial()

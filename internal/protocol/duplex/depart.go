@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 // A planned disconnect loses no request and duplicates none:
@@ -111,8 +113,9 @@ func (c *Conn[T]) Quiesce(ctx context.Context) {
 		defer c.lock.Unlock()
 		return idle && c.Owed <= 0 || c.Broken
 	}
-	for pause := time.Millisecond; !answered() && c.pause(ctx, pause); {
-		pause = min(2*pause, 16*time.Millisecond)
+	backoff := timing.Backoff{Min: time.Millisecond, Max: 16 * time.Millisecond}
+	for pause := backoff.Min; !answered() && c.pause(ctx, pause); {
+		pause = backoff.Next(pause)
 	}
 }
 

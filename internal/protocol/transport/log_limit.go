@@ -2,79 +2,33 @@ package transport
 
 import (
 	"log/slog"
-	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/logging"
 )
 
-// summaryInterval is how often a limitedLog logs a recurring event.
-const summaryInterval = time.Minute
-
-// A limitedLog logs an event that may occur thousands of times. It logs the first occurrence
-// immediately, and then one line per minute with the number of occurrences since the previous line.
+// A limitedLog counts and logs an event that may occur thousands of times. It logs the first
+// occurrences immediately, and then one line per minute with the number since the previous line.
 type limitedLog struct {
-	log   *slog.Logger
-	burst int // occurrences logged individually; the allowance resets after a quiet minute
-
-	mu     sync.Mutex
-	last   string
-	attrs  []any
-	n      int
-	all    uint64 // total number of occurrences
-	logged int
-	timer  *time.Timer // schedules the next summary; nil when idle
-	closed bool
+	log     *slog.Logger
+	limiter logging.Limiter[struct{}]
+	total   atomic.Uint64
 }
 
-// add counts one occurrence. A summary line has the text and attributes of the latest occurrence.
-func (t *limitedLog) add(text string, attrs ...any) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.last, t.attrs = text, attrs
-	t.n++
-	t.all++
-	if t.closed || t.timer != nil && t.logged >= t.burst {
-		return
+// newLimitedLog returns a log that writes up to burst occurrences individually.
+func newLimitedLog(log *slog.Logger, burst int) *limitedLog {
+	return &limitedLog{log: log, limiter: logging.Limiter[struct{}]{Burst: burst, Every: time.Minute}}
+}
+
+// add counts one occurrence. A summary has the text and attributes of its first occurrence.
+func (l *limitedLog) add(text string, attrs ...any) {
+	l.total.Add(1)
+	write := func(_ struct{}, times uint64) { l.log.Warn(text, append([]any{"times", times}, attrs...)...) }
+	if l.limiter.Allow(struct{}{}, 1, write) {
+		write(struct{}{}, 1)
 	}
-	t.logLocked()
-	t.logged++
-	if t.timer == nil {
-		t.timer = time.AfterFunc(summaryInterval, t.summarize)
-	}
-}
-
-// total returns the total number of occurrences.
-func (t *limitedLog) total() uint64 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.all
-}
-
-func (t *limitedLog) summarize() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	switch {
-	case t.closed:
-	case t.n == 0:
-		t.timer, t.logged = nil, 0
-	default:
-		t.logLocked()
-		t.timer.Reset(summaryInterval)
-	}
-}
-
-func (t *limitedLog) logLocked() {
-	t.log.Warn(t.last, append([]any{"times", t.n}, t.attrs...)...)
-	t.n = 0
 }
 
 // close logs the occurrences that have not been logged yet.
-func (t *limitedLog) close() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.closed = true; t.timer != nil {
-		t.timer.Stop()
-	}
-	if t.n > 0 {
-		t.logLocked()
-	}
-}
+func (l *limitedLog) close() { l.limiter.Close() }

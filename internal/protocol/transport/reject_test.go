@@ -129,12 +129,12 @@ func TestWithoutDescriptors(t *testing.T) {
 func TestLimitedLog(t *testing.T) {
 	var out bytes.Buffer
 	synctest.Test(t, func(t *testing.T) {
-		limiter := limitedLog{log: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+		limiter := newLimitedLog(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 			if a.Key == slog.TimeKey || a.Key == slog.LevelKey {
 				return slog.Attr{}
 			}
 			return a
-		}}))}
+		}})), 1)
 		for range 100 {
 			limiter.add("full", "remote", "x")
 		}

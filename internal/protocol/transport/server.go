@@ -23,6 +23,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 // A Handler serves one connection and returns when it is finished. It runs on the connection's own
@@ -64,10 +66,10 @@ type Server struct {
 	log *slog.Logger
 
 	room              *ConnLimit
-	refused           limitedLog // refused connections
-	handshakeFailures limitedLog // failed TLS handshakes
-	acceptFailures    limitedLog // failed accept calls
-	faults            limitedLog // connections closed because of a client error
+	refused           *limitedLog // refused connections
+	handshakeFailures *limitedLog // failed TLS handshakes
+	acceptFailures    *limitedLog // failed accept calls
+	faults            *limitedLog // connections closed because of a client error
 
 	mu struct {
 		*sync.Mutex // shared with room
@@ -101,8 +103,8 @@ func New(cfg Config) *Server {
 	}
 	s := &Server{cfg: cfg, log: cfg.Logger.With("connector", cfg.Name), room: cfg.Room}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.refused.log, s.handshakeFailures.log, s.acceptFailures.log, s.faults.log = s.log, s.log, s.log, s.log
-	s.handshakeFailures.burst = 10 // different clients may fail for different reasons
+	s.refused, s.acceptFailures, s.faults = newLimitedLog(s.log, 1), newLimitedLog(s.log, 1), newLimitedLog(s.log, 1)
+	s.handshakeFailures = newLimitedLog(s.log, 10) // different clients may fail for different reasons
 	s.mu.Mutex = &s.room.mu
 	s.mu.conns = make(map[*Conn]struct{})
 	s.mu.halfOpen = list.New()
@@ -153,7 +155,9 @@ func (s *Server) Addr() net.Addr {
 
 // Refusals returns the number of refused connections and the number of connections closed because
 // of a client error.
-func (s *Server) Refusals() (refused, faults uint64) { return s.refused.total(), s.faults.total() }
+func (s *Server) Refusals() (refused, faults uint64) {
+	return s.refused.total.Load(), s.faults.total.Load()
+}
 
 // Connections returns the number of open connections and how many of them are half-open.
 func (s *Server) Connections() (open, halfOpen int) {
@@ -193,6 +197,7 @@ func (s *Server) Serve(ctx context.Context) error {
 // accept accepts connections until the listener is closed. It retries with backoff after other
 // errors, such as a lack of file descriptors.
 func (s *Server) accept(l net.Listener) error {
+	backoff := timing.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
 	pause := time.Duration(0)
 	for {
 		if !s.waitForRejections() {
@@ -207,7 +212,7 @@ func (s *Server) accept(l net.Listener) error {
 		if errors.Is(err, net.ErrClosed) || s.stopping() {
 			return err
 		}
-		if pause = min(max(2*pause, 5*time.Millisecond), time.Second); !s.wait(pause) {
+		if pause = backoff.Next(pause); !s.wait(pause) {
 			return err
 		}
 		s.acceptFailures.add("Could not accept connection", "error", err)

@@ -127,9 +127,9 @@ func duplicateNodeID(t *testing.T, e testEnsemble) {
 	b := start(t, e, 1, nil)
 	await(t, "the first node logs its removal", waitTimeout, func() bool { return a.log.count("removed by another client") > 0 })
 	c := observer(t, e)
-	paused := func() bool { return a.log.count("after=2s") > 0 } // follows a pause of rejoinMin
+	paused := func() bool { return a.log.count("after=2s") > 0 } // follows a pause of rejoinBackoff.Min
 	await(t, "both nodes are registered, or they take turns", waitTimeout, func() bool { return paused() || len(children(t, c, e.path)) >= 2 })
-	if paused() && time.Since(began) < rejoinMin {
+	if paused() && time.Since(began) < rejoinBackoff.Min {
 		t.Error("the first node registered again without a pause")
 	}
 	if n := a.log.count("removed by another client") + b.log.count("removed by another client"); n > 12 {

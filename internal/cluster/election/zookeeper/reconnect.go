@@ -13,13 +13,13 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 )
 
-// pauseMin and pauseMax bound the delay between attempts to open a session.
-const pauseMin, pauseMax = 100 * time.Millisecond, 2 * time.Second
+// sessionBackoff is the delay between attempts to open a session.
+var sessionBackoff = timing.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}
 
 // retryForever calls run repeatedly until ctx is done, and passes each result to lost. The delay
 // between calls grows while the calls fail quickly.
 func retryForever(ctx context.Context, run func(context.Context) error, lost func(error)) {
-	pause := pauseMin
+	pause := sessionBackoff.Min
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := run(ctx)
@@ -28,10 +28,10 @@ func retryForever(ctx context.Context, run func(context.Context) error, lost fun
 		}
 		lost(err)
 		if time.Since(began) >= connectTimeout {
-			pause = pauseMin
+			pause = sessionBackoff.Min
 		}
 		_ = timing.Sleep(ctx, pause)
-		pause = min(2*pause, pauseMax)
+		pause = sessionBackoff.Next(pause)
 	}
 }
 
@@ -110,16 +110,16 @@ type rejoin struct {
 	pause time.Duration
 }
 
-const rejoinMin, rejoinMax = time.Second, 30 * time.Second
+var rejoinBackoff = timing.Backoff{Min: time.Second, Max: 30 * time.Second}
 
 // removed returns the delay before registering again. The delay is zero at first and grows with
 // each removal.
 func (r *rejoin) removed(now time.Duration) time.Duration {
 	switch {
-	case r.at == 0 || now-r.at > 2*rejoinMax:
+	case r.at == 0 || now-r.at > 2*rejoinBackoff.Max:
 		r.pause = 0
 	default:
-		r.pause = min(max(2*r.pause, rejoinMin), rejoinMax)
+		r.pause = rejoinBackoff.Next(r.pause)
 	}
 	r.at = now + r.pause
 	return r.pause

@@ -43,10 +43,10 @@ func TestRetryForever(t *testing.T) {
 			pauses = append(pauses, at[i]-at[i-1])
 		}
 		ms := time.Millisecond
-		if want := []time.Duration{100 * ms, 200 * ms, 400 * ms, 800 * ms, 1600 * ms, pauseMax, pauseMax}; !slices.Equal(pauses[:7], want) {
+		if want := []time.Duration{100 * ms, 200 * ms, 400 * ms, 800 * ms, 1600 * ms, sessionBackoff.Max, sessionBackoff.Max}; !slices.Equal(pauses[:7], want) {
 			t.Errorf("the first pauses are %v", pauses[:7])
 		}
-		if want := []time.Duration{time.Hour + pauseMin, 2 * pauseMin, 4 * pauseMin}; !slices.Equal(pauses[39:], want) {
+		if want := []time.Duration{time.Hour + sessionBackoff.Min, 2 * sessionBackoff.Min, 4 * sessionBackoff.Min}; !slices.Equal(pauses[39:], want) {
 			t.Errorf("the pauses after a session are %v", pauses[39:])
 		}
 		if len(at) != 43 || losses != 42 {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/base/tcp"
+	"github.com/quorate/quorate/internal/base/timing"
 )
 
 // A dialer keeps redialing one address.
@@ -81,7 +82,8 @@ func (m *Mesh) wakeDialers() {
 
 // dial connects, writes until the connection breaks, and redials with backoff.
 func (m *Mesh) dial(ctx context.Context, d *dialer) {
-	wait, last := m.cfg.Retry[0], ""
+	backoff := timing.Backoff{Min: m.cfg.Retry[0], Max: m.cfg.Retry[1]}
+	wait, last := backoff.Min, ""
 	for ctx.Err() == nil {
 		began := m.cfg.Clock()
 		err := m.transmit(ctx, d)
@@ -93,14 +95,14 @@ func (m *Mesh) dial(ctx context.Context, d *dialer) {
 			m.cfg.Log.Log(ctx, severity(err), "No replication connection", "to", d.addr, "reason", text)
 			last = text
 		}
-		if m.cfg.Clock()-began > m.cfg.Retry[1] {
-			wait = m.cfg.Retry[0]
+		if m.cfg.Clock()-began > backoff.Max {
+			wait = backoff.Min
 		}
 		if errors.Is(err, errSelf) || errors.Is(err, errDuplicate) {
-			wait = m.cfg.Retry[1]
+			wait = backoff.Max
 		}
 		d.sleep(ctx, wait/2+rand.N(wait))
-		wait = min(2*wait, m.cfg.Retry[1])
+		wait = backoff.Next(wait)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/base/logging"
 	"github.com/quorate/quorate/internal/base/timing"
 )
 
@@ -29,10 +30,10 @@ type Mesh struct {
 		dialers  map[string]*dialer
 		refusals map[string]string // connection errors that an operator must fix, by address
 		peers    map[ID]*peer
-		halfOpen *list.List            // connections in the handshake (net.Conn), oldest first
-		failures map[string]failureLog // failed handshakes, by reason
+		halfOpen *list.List // connections in the handshake (net.Conn), oldest first
 	}
-	helloVersion atomic.Uint64 // number of UpdateSelf calls
+	failures     logging.Limiter[string] // failed handshakes, by reason
+	helloVersion atomic.Uint64           // number of UpdateSelf calls
 	wg           sync.WaitGroup
 }
 
@@ -41,7 +42,7 @@ func New(cfg Config) *Mesh {
 	m := &Mesh{cfg: cfg.withDefaults()}
 	m.mu.dialers = make(map[string]*dialer)
 	m.mu.refusals = make(map[string]string)
-	m.mu.failures = make(map[string]failureLog)
+	m.failures = logging.Limiter[string]{Burst: 1, Every: failureLogEvery, MaxKinds: maxFailureReasons}
 	m.mu.peers = make(map[ID]*peer)
 	m.mu.halfOpen = list.New()
 	return m
@@ -63,6 +64,7 @@ func (m *Mesh) Listen() (net.Addr, error) {
 // have exited and all connections are closed. It returns an error only if the listener fails.
 func (m *Mesh) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
+	defer m.failures.Close()
 	defer m.wg.Wait()
 	defer func() {
 		m.mu.Lock() // SetPeers may have seen a live context, and must start its dialers before the wait
@@ -154,12 +156,6 @@ func (m *Mesh) begin(c net.Conn) *list.Element {
 	return m.mu.halfOpen.PushBack(c)
 }
 
-// A failureLog rate-limits the log lines for handshakes that failed for one reason.
-type failureLog struct {
-	at    time.Duration // time of the last log line
-	count int           // failures since that line
-}
-
 const (
 	failureLogEvery   = time.Minute // minimum interval between log lines for one reason
 	maxFailureReasons = 32          // number of distinct reasons that are tracked
@@ -172,19 +168,13 @@ func (m *Mesh) logFailure(c net.Conn, err error) {
 	if errors.Is(err, errSelf) {
 		return
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	now, text := m.cfg.Clock(), reason(err)
-	known, ok := m.mu.failures[text]
-	if known.count++; ok && now-known.at < failureLogEvery {
-		m.mu.failures[text] = known
-		return
+	remote, text := c.RemoteAddr(), reason(err)
+	write := func(_ string, count uint64) {
+		m.cfg.Log.Warn("Rejected a replication connection", "remote", remote, "reason", text, "count", count)
 	}
-	m.cfg.Log.Warn("Rejected a replication connection", "remote", c.RemoteAddr(), "reason", text, "count", known.count)
-	if len(m.mu.failures) >= maxFailureReasons {
-		clear(m.mu.failures)
+	if m.failures.Allow(text, 1, write) {
+		write(text, 1)
 	}
-	m.mu.failures[text] = failureLog{at: now}
 }
 
 // receive reads from an accepted connection until it breaks. The connection is attached to its peer
