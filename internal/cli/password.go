@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
-	"github.com/quorate/quorate/internal/base/platform"
 	"github.com/quorate/quorate/internal/security/access"
 )
 
@@ -54,13 +54,19 @@ the hash.
 func readSecret(ctx context.Context, in io.Reader, out io.Writer, prompt string) (string, error) {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt) // Ctrl-C must not leave the echo turned off
 	defer stop()
-	if f, ok := in.(*os.File); ok {
-		if restore, ok := platform.HideTyping(int(f.Fd())); ok {
-			fmt.Fprint(out, prompt)
-			defer func() {
-				restore()
-				fmt.Fprintln(out)
-			}()
+	readLine := func() (string, error) { return bufio.NewReader(in).ReadString('\n') }
+	if f, ok := in.(*os.File); ok && isTerminal(f) {
+		fd := int(f.Fd())
+		state, err := term.GetState(fd)
+		if err != nil {
+			return "", fmt.Errorf("read the password: %w", err)
+		}
+		defer term.Restore(fd, state) // fails only if the terminal is gone
+		fmt.Fprint(out, prompt)
+		defer fmt.Fprintln(out)
+		readLine = func() (string, error) {
+			line, err := term.ReadPassword(fd)
+			return string(line), err
 		}
 	}
 	type answer struct {
@@ -69,7 +75,7 @@ func readSecret(ctx context.Context, in io.Reader, out io.Writer, prompt string)
 	}
 	read := make(chan answer, 1)
 	go func() {
-		line, err := bufio.NewReader(in).ReadString('\n')
+		line, err := readLine()
 		read <- answer{line, err}
 	}()
 	select {

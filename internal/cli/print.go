@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/quorate/quorate/internal/base/platform"
+	"golang.org/x/term"
 )
 
 // ANSI codes of the colours and styles that are used on a terminal.
@@ -32,7 +32,7 @@ func paintFor(out io.Writer) painter {
 	return painter(ok && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" && isTerminal(f))
 }
 
-func isTerminal(f *os.File) bool { return platform.IsTerminal(f) }
+func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
 func (p painter) colour(colour, text string) string {
 	if !p {

@@ -7,11 +7,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	getTermios = unix.TIOCGETA
-	setTermios = unix.TIOCSETA
-)
-
 // Uptime reads CLOCK_MONOTONIC_RAW, which on macOS continues during sleep.
 func Uptime() (time.Duration, error) {
 	var t unix.Timespec

@@ -46,24 +46,3 @@ func MaxOpenFiles() int {
 	}
 	return int(l.Cur)
 }
-
-// IsTerminal reports whether a file is a terminal.
-func IsTerminal(f *os.File) bool {
-	_, err := unix.IoctlGetTermios(int(f.Fd()), getTermios)
-	return err == nil
-}
-
-// HideTyping turns off the echo of a terminal until restore is called. It reports false
-// if fd is not a terminal.
-func HideTyping(fd int) (restore func(), ok bool) {
-	before, err := unix.IoctlGetTermios(fd, getTermios)
-	if err != nil {
-		return nil, false
-	}
-	hidden := *before
-	hidden.Lflag &^= unix.ECHO
-	if err := unix.IoctlSetTermios(fd, setTermios, &hidden); err != nil {
-		return nil, false
-	}
-	return func() { _ = unix.IoctlSetTermios(fd, setTermios, before) }, true // fails only if the terminal is gone
-}

@@ -76,19 +76,3 @@ func MaxOpenFiles() int { return math.MaxInt32 }
 
 // Uptime reads GetTickCount64, which includes sleep and hibernation.
 func Uptime() (time.Duration, error) { return windows.DurationSinceBoot(), nil }
-
-// IsTerminal reports whether a file is a console.
-func IsTerminal(f *os.File) bool {
-	var mode uint32
-	return windows.GetConsoleMode(windows.Handle(f.Fd()), &mode) == nil
-}
-
-// HideTyping turns off the echo of a console.
-func HideTyping(fd int) (restore func(), ok bool) {
-	h := windows.Handle(fd)
-	var mode uint32
-	if windows.GetConsoleMode(h, &mode) != nil || windows.SetConsoleMode(h, mode&^windows.ENABLE_ECHO_INPUT) != nil {
-		return nil, false
-	}
-	return func() { _ = windows.SetConsoleMode(h, mode) }, true // fails only if the console is gone
-}

@@ -2,10 +2,11 @@ package daemon
 
 import (
 	"context"
-	"net"
 	"os"
 	"sync"
 	"time"
+
+	systemd "github.com/coreos/go-systemd/v22/daemon"
 
 	"github.com/quorate/quorate/internal/base/timing"
 )
@@ -21,28 +22,27 @@ const (
 // description, and declares the service ready as soon as a call succeeds. A node that is still
 // waiting for other nodes therefore counts as started.
 func NotifySystemd(state func(context.Context) (string, error)) (stop func()) {
-	socket := os.Getenv("NOTIFY_SOCKET")
-	if socket == "" {
+	if os.Getenv("NOTIFY_SOCKET") == "" {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Go(func() { reportChanges(ctx, socket, state) })
+	wg.Go(func() { reportChanges(ctx, state) })
 	return func() {
 		cancel()
 		wg.Wait()
-		_ = notify(socket, "STOPPING=1")
+		_, _ = systemd.SdNotify(false, systemd.SdNotifyStopping) // systemd also notices the exit
 	}
 }
 
 // reportChanges sends each change of the node's state to systemd's socket.
-func reportChanges(ctx context.Context, socket string, state func(context.Context) (string, error)) {
+func reportChanges(ctx context.Context, state func(context.Context) (string, error)) {
 	reported := ""
 	interval := startingInterval
 	for {
 		if text, err := state(ctx); err == nil && text != reported {
 			reported, interval = text, runningInterval
-			if notify(socket, "READY=1\nSTATUS="+text) != nil {
+			if _, err := systemd.SdNotify(false, systemd.SdNotifyReady+"\nSTATUS="+text); err != nil {
 				reported = "" // retry at the next poll
 			}
 		}
@@ -50,18 +50,4 @@ func reportChanges(ctx context.Context, socket string, state func(context.Contex
 			return
 		}
 	}
-}
-
-// notify sends one sd_notify(3) message.
-func notify(socket, message string) error {
-	if socket[0] == '@' { // an abstract socket, which has no file
-		socket = "\x00" + socket[1:]
-	}
-	conn, err := net.Dial("unixgram", socket)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	_, err = conn.Write([]byte(message))
-	return err
 }

@@ -1,9 +1,9 @@
 package jolokia
 
 import (
+	"encoding/json/jsontext"
 	"math"
 	"strconv"
-	"strings"
 	"unicode/utf8"
 )
 
@@ -129,54 +129,14 @@ func appendFloat(b []byte, f float64) []byte {
 	return strconv.AppendFloat(b, f, 'g', -1, 64)
 }
 
-// safeBytes marks the bytes that need no escaping in JSON and have no meaning in HTML.
-var safeBytes = func() (set [256]bool) {
-	for c := byte(' '); c < 0x7F; c++ {
-		set[c] = !strings.ContainsRune(`"\&<>`, rune(c))
-	}
-	return set
-}()
-
-// appendString encodes a JSON string. It also escapes the characters that a browser could interpret
-// as HTML.
-func appendString(b []byte, s string) []byte { return append(appendEscaped(append(b, '"'), s), '"') }
-
-func appendEscaped(b []byte, s string) []byte {
-	for i := 0; i < len(s); {
-		from := i
-		for i < len(s) && safeBytes[s[i]] {
-			i++
-		}
-		if b = append(b, s[from:i]...); i == len(s) {
-			break
-		}
-		if s[i] < utf8.RuneSelf {
-			b = appendEscape(b, rune(s[i]))
-			i++
-			continue
-		}
-		r, n := utf8.DecodeRuneInString(s[i:])
-		if r == utf8.RuneError || r == '\u2028' || r == '\u2029' {
-			b = appendEscape(b, r)
-		} else {
-			b = append(b, s[i:i+n]...)
-		}
-		i += n
-	}
+// appendString encodes a JSON string.
+func appendString(b []byte, s string) []byte {
+	b, _ = jsontext.AppendQuote(b, s) // the error only reports that invalid UTF-8 has become U+FFFD
 	return b
 }
 
-func appendEscape(b []byte, r rune) []byte {
-	const digits = "0123456789abcdef"
-	switch r {
-	case '"', '\\':
-		return append(b, '\\', byte(r))
-	case '\n':
-		return append(b, '\\', 'n')
-	case '\r':
-		return append(b, '\\', 'r')
-	case '\t':
-		return append(b, '\\', 't')
-	}
-	return append(b, '\\', 'u', digits[r>>12&15], digits[r>>8&15], digits[r>>4&15], digits[r&15])
+// appendEscaped is appendString without the quotation marks.
+func appendEscaped(b []byte, s string) []byte {
+	quoted := appendString(b, s)
+	return append(quoted[:len(b)], quoted[len(b)+1:len(quoted)-1]...)
 }

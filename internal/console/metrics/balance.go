@@ -20,11 +20,11 @@ func (p *page) totals(b *broker.Broker) {
 			others = append(others, r)
 		}
 	}
-	sample := func(r *broker.Reason) (string, float64) {
+	count := func(r *broker.Reason) (labelSet, float64) {
 		return labels("reason", r.String()), float64(totals.Count(*r))
 	}
-	each(p, "activemq_broker_exits_total", "Messages that left a queue or subscription since this node became master, by reason.", exits, sample)
-	each(p, "activemq_broker_not_enqueued_total", "Messages that were confirmed and not enqueued since this node became master, by reason.", others, sample)
+	each(p, "activemq_broker_exits_total", "Messages that left a queue or subscription since this node became master, by reason.", exits, count)
+	each(p, "activemq_broker_not_enqueued_total", "Messages that were confirmed and not enqueued since this node became master, by reason.", others, count)
 }
 
 // limit returns the destinations that get their own series, and writes the number of omitted
@@ -41,7 +41,7 @@ func (p *page) limit(prefix string, list []*broker.DestinationStats, maxObjects 
 
 // A labelledBalance is the balance of one destination with the labels of its series.
 type labelledBalance struct {
-	labels string
+	labels labelSet
 	*broker.Balance
 }
 
@@ -52,25 +52,22 @@ func (p *page) balances(prefix string, list []*broker.DestinationStats) {
 		all[i] = labelledBalance{labelsOf(d), &d.Balance}
 	}
 	each(p, prefix+"balance_enqueued_total", "Messages that were enqueued, including those that were pending when this node became master.", all,
-		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Enqueued) })
+		func(b *labelledBalance) (labelSet, float64) { return b.labels, float64(b.Enqueued) })
 	each(p, prefix+"balance_pending", "Messages that were enqueued and have not left.", all,
-		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Pending) })
+		func(b *labelledBalance) (labelSet, float64) { return b.labels, float64(b.Pending) })
 	each(p, prefix+"balance_unaccounted", "Enqueued messages minus pending messages and all exits. It is 0 while no message moves.", all,
-		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Unaccounted()) })
+		func(b *labelledBalance) (labelSet, float64) { return b.labels, float64(b.Unaccounted()) })
 	p.byReason(prefix+"exits_total", "Messages that left, by reason.", all, broker.Balance.Exits)
 	p.byReason(prefix+"not_enqueued_total", "Messages that were confirmed and not enqueued, by reason.", all, broker.Balance.NotEnqueued)
 }
 
 // byReason writes a series for each destination and each reason that has occurred there.
 func (p *page) byReason(name, help string, all []labelledBalance, counts func(broker.Balance) iter.Seq2[broker.Reason, uint64]) {
-	begun := false
+	var samples []sample
 	for _, b := range all {
 		for reason, n := range counts(*b.Balance) {
-			if !begun {
-				p.begin(name, help)
-				begun = true
-			}
-			p.sample(name, p.label+","+b.labels+`,reason="`+reason.String()+`"`, float64(n))
+			samples = append(samples, sample{slices.Concat(b.labels, labels("reason", reason.String())), float64(n)})
 		}
 	}
+	p.metric(name, help, samples)
 }

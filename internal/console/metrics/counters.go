@@ -2,10 +2,7 @@ package metrics
 
 import (
 	"slices"
-	"strconv"
-	"time"
 
-	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console/model"
 )
 
@@ -24,13 +21,13 @@ func (p *page) counters(f model.Figures) {
 		p.single("quorate_disk_size_bytes", "Size of the disk that holds the store.", float64(f.DiskSize))
 		p.single("quorate_disk_room_bytes", "Free space on the store's disk that is available for messages.", float64(f.DiskRoom))
 	}
-	each(p, "quorate_logins_total", "Successful logins. A console login is counted at most once an hour.", f.Logins, func(l *model.Logins) (string, float64) {
+	each(p, "quorate_logins_total", "Successful logins. A console login is counted at most once an hour.", f.Logins, func(l *model.Logins) (labelSet, float64) {
 		return labels("protocol", l.Protocol), float64(l.Accepted)
 	})
-	each(p, "quorate_login_failures_total", "Failed logins.", f.Logins, func(l *model.Logins) (string, float64) {
+	each(p, "quorate_login_failures_total", "Failed logins.", f.Logins, func(l *model.Logins) (labelSet, float64) {
 		return labels("protocol", l.Protocol), float64(l.Failed)
 	})
-	each(p, "quorate_certificate_expiry_timestamp_seconds", "Expiry time of a TLS certificate of this node, in seconds since 1970.", earliestBySubject(f.Certificates), func(c *model.Certificate) (string, float64) {
+	each(p, "quorate_certificate_expiry_timestamp_seconds", "Expiry time of a TLS certificate of this node, in seconds since 1970.", earliestBySubject(f.Certificates), func(c *model.Certificate) (labelSet, float64) {
 		return labels("subject", c.Subject), float64(c.Expires.Unix())
 	})
 }
@@ -48,27 +45,3 @@ func earliestBySubject(all []model.Certificate) []model.Certificate {
 	}
 	return out
 }
-
-// each writes a metric with one labeled sample for each element of list. It writes nothing if list
-// is empty.
-func each[E any](p *page, name, help string, list []E, sample func(*E) (label string, value float64)) {
-	if len(list) > 0 {
-		p.begin(name, help)
-	}
-	for i := range list {
-		label, v := sample(&list[i])
-		p.sample(name, p.label+","+label, v)
-	}
-}
-
-func (p *page) histogram(name, help string, c replica.HistogramCounts) {
-	p.head(name, help, "histogram")
-	for i, bound := range replica.HistogramBounds {
-		p.sample(name+"_bucket", p.label+`,le="`+seconds(bound)+`"`, float64(c.Up[i]))
-	}
-	p.sample(name+"_bucket", p.label+`,le="+Inf"`, float64(c.Count))
-	p.sample(name+"_sum", p.label, c.Sum.Seconds())
-	p.sample(name+"_count", p.label, float64(c.Count))
-}
-
-func seconds(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'g', -1, 64) }

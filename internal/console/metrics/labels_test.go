@@ -8,7 +8,7 @@ import (
 func TestDifferentNamesHaveDifferentLabels(t *testing.T) {
 	seen := map[string]string{}
 	for _, name := range []string{"gr\xf6sse", "gr\xfcsse", "gr\uFFFDF6sse", "gr\uFFFDsse", "gr\xf6\xf6sse"} {
-		label := labels("destination", name)
+		label := labels("destination", name)[0].GetValue()
 		if other, twice := seen[label]; twice || !utf8.ValidString(label) {
 			t.Errorf("%q and %q: %s", name, other, label)
 		}

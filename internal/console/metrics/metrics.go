@@ -10,14 +10,10 @@
 package metrics
 
 import (
-	"bytes"
-	"context"
-	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/console/model"
@@ -58,79 +54,13 @@ func Handler() http.Handler {
 				p.objects(s, b.Destinations(), maxObjects, q.Get("aliases") == "true")
 			}
 		}
+		if p.err != nil {
+			http.Error(w, p.err.Error(), http.StatusInternalServerError)
+			return
+		}
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 		_, _ = w.Write(p.Bytes())
 	})
-}
-
-// A page is the response to one scrape.
-type page struct {
-	bytes.Buffer
-	ctx   context.Context
-	label string // the broker label, which every sample has
-}
-
-// labels formats alternating label names and values.
-func labels(pairs ...string) string {
-	escape := strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
-	var b strings.Builder
-	for i := 0; i < len(pairs); i += 2 {
-		if i > 0 {
-			b.WriteByte(',')
-		}
-		b.WriteString(pairs[i] + `="` + escape.Replace(validUTF8(pairs[i+1])) + `"`)
-	}
-	return b.String()
-}
-
-// validUTF8 replaces each invalid byte with U+FFFD followed by the byte's two hexadecimal digits,
-// so that different names never share a series. For the same reason, it doubles any U+FFFD that the
-// name already contains.
-func validUTF8(s string) string {
-	if !strings.ContainsRune(s, utf8.RuneError) {
-		return s
-	}
-	var b strings.Builder
-	for len(s) > 0 {
-		r, size := utf8.DecodeRuneInString(s)
-		switch b.WriteRune(r); {
-		case r == utf8.RuneError && size == 1:
-			fmt.Fprintf(&b, "%02X", s[0])
-		case r == utf8.RuneError:
-			b.WriteRune(r)
-		}
-		s = s[size:]
-	}
-	return b.String()
-}
-
-// begin writes the HELP and TYPE lines of a metric. The type follows from the name: a name that
-// ends in _total is a counter.
-func (p *page) begin(name, help string) {
-	kind := "gauge"
-	switch {
-	case strings.HasSuffix(name, "_total"):
-		kind = "counter"
-	case strings.HasSuffix(name, "_count"): // Prometheus reserves this suffix for histograms
-		kind = "untyped"
-	}
-	p.head(name, help, kind)
-}
-
-func (p *page) head(name, help, kind string) {
-	p.WriteString("# HELP " + name + " " + help + "\n# TYPE " + name + " " + kind + "\n")
-}
-
-func (p *page) sample(name, label string, v float64) {
-	p.WriteString(name + "{" + label + "} ")
-	p.Write(strconv.AppendFloat(p.AvailableBuffer(), v, 'g', -1, 64))
-	p.WriteByte('\n')
-}
-
-// single writes a metric that has one sample.
-func (p *page) single(name, help string, v float64) {
-	p.begin(name, help)
-	p.sample(name, p.label, v)
 }
 
 func (p *page) broker(s *model.Session, t model.Totals) {
@@ -179,7 +109,7 @@ func (p *page) protocols(b *broker.Broker) {
 		{"messages_delivered_total", "Messages delivered to clients.", func(s *broker.ProtocolStats) float64 { return float64(s.Delivered) }},
 		{"messages_acknowledged_total", "Messages acknowledged by clients.", func(s *broker.ProtocolStats) float64 { return float64(s.Dequeued) }},
 	} {
-		each(p, "quorate_protocol_"+c.name, c.help, all, func(s *broker.ProtocolStats) (string, float64) { return labels("protocol", s.Protocol), c.value(s) })
+		each(p, "quorate_protocol_"+c.name, c.help, all, func(s *broker.ProtocolStats) (labelSet, float64) { return labels("protocol", s.Protocol), c.value(s) })
 	}
 }
 
@@ -270,7 +200,7 @@ func (p *page) ages(s *model.Session, queues []*broker.DestinationStats) {
 			ages = append(ages, age{d.Destination.Name, max(s.Now().Sub(sent), 0)})
 		}
 	}
-	each(p, "activemq_queue_oldest_message_seconds", "Time since the first message of the queue was sent.", ages, func(a *age) (string, float64) {
+	each(p, "activemq_queue_oldest_message_seconds", "Time since the first message of the queue was sent.", ages, func(a *age) (labelSet, float64) {
 		return labels("destination", a.queue), a.age.Seconds()
 	})
 }
@@ -291,22 +221,20 @@ func busiest(a, b *broker.DestinationStats) int {
 }
 
 func (p *page) table(prefix string, list []*broker.DestinationStats, aliases bool) {
-	if len(list) == 0 {
-		return
-	}
-	names := make([]string, len(list))
+	names := make([]labelSet, len(list))
 	for i, d := range list {
-		names[i] = p.label + "," + labels("destination", d.Destination.Name)
+		names[i] = labelsOf(d)
 	}
 	for _, c := range columns {
 		for i, name := range []string{c.name, c.alias} {
 			if name == "" || i > 0 && !aliases {
 				continue
 			}
-			p.begin(prefix+name, c.help)
+			samples := make([]sample, len(list))
 			for i, d := range list {
-				p.sample(prefix+name, names[i], c.value(d))
+				samples[i] = sample{names[i], c.value(d)}
 			}
+			p.metric(prefix+name, c.help, samples)
 		}
 	}
 }

@@ -15,10 +15,9 @@ var roles = []console.Role{console.Master, console.Slave, console.Electing, cons
 // statistics.
 func (p *page) node(s *model.Session) {
 	st := s.Status()
-	p.begin("quorate_node_role", "1 for the node's current role, 0 for the other roles.")
-	for _, r := range roles {
-		p.sample("quorate_node_role", p.label+","+labels("role", string(r)), boolValue(st.Role == r))
-	}
+	each(p, "quorate_node_role", "1 for the node's current role, 0 for the other roles.", roles, func(r *console.Role) (labelSet, float64) {
+		return labels("role", string(*r)), boolValue(st.Role == *r)
+	})
 	p.single("quorate_node_ready", "1 if the node is a serving master or follows one.", boolValue(st.Ready))
 	p.single("quorate_cluster_term", "Term of the last election.", float64(st.Term))
 	p.single("quorate_cluster_replicas", "Number of members of the cluster.", float64(st.Replicas))
@@ -75,7 +74,7 @@ func (p *page) members(st console.Status) {
 		{"quorate_member_lag_seconds", "Time since the member was last fully caught up. Only the master's value is meaningful.", func(m *console.Member) float64 { return float64(m.Late) / 1000 }},
 		{"quorate_member_silent_seconds", "Time since the last contact with a member that is down.", func(m *console.Member) float64 { return float64(m.SilentFor) / 1000 }},
 	} {
-		each(p, c.name, c.help, st.Members, func(m *console.Member) (string, float64) { return labels("member", m.Seat), c.value(m) })
+		each(p, c.name, c.help, st.Members, func(m *console.Member) (labelSet, float64) { return labels("member", m.Seat), c.value(m) })
 	}
 }
 
@@ -90,7 +89,7 @@ func (p *page) edges(st console.Status) {
 		{"quorate_member_accepting", "1 if the member accepts new clients, 0 if it is drained or its client ports are closed. Only for members that accept clients as slaves.",
 			func(m *console.Member) float64 { return boolValue(m.Edge == console.EdgeAccepting) }},
 	} {
-		each(p, c.name, c.help, edges, func(m *console.Member) (string, float64) { return labels("member", m.Seat), c.value(m) })
+		each(p, c.name, c.help, edges, func(m *console.Member) (labelSet, float64) { return labels("member", m.Seat), c.value(m) })
 	}
 }
 
@@ -103,7 +102,7 @@ func (p *page) connectors(st console.Status) {
 		{"quorate_connector_refused_total", "Connections rejected by the connection limit.", func(c *console.Connector) float64 { return float64(c.Refused) }},
 		{"quorate_connector_faults_total", "Connections closed because the client sent invalid data.", func(c *console.Connector) float64 { return float64(c.Faults) }},
 	} {
-		each(p, c.name, c.help, st.Connectors, func(o *console.Connector) (string, float64) { return labels("connector", o.Name), c.value(o) })
+		each(p, c.name, c.help, st.Connectors, func(o *console.Connector) (labelSet, float64) { return labels("connector", o.Name), c.value(o) })
 	}
 }
 
@@ -116,7 +115,7 @@ func (p *page) bridges(st console.Status) {
 		{"quorate_bridge_forwarded_total", "Messages forwarded to the remote broker and confirmed by it.", func(b *console.Bridge) float64 { return float64(b.Forwarded) }},
 		{"quorate_bridge_fetched_total", "Messages received from the remote broker.", func(b *console.Bridge) float64 { return float64(b.Fetched) }},
 	} {
-		each(p, c.name, c.help, st.Bridges, func(b *console.Bridge) (string, float64) {
+		each(p, c.name, c.help, st.Bridges, func(b *console.Bridge) (labelSet, float64) {
 			return labels("connector", b.Connector, "remote", b.URL), c.value(b)
 		})
 	}

@@ -27,13 +27,13 @@ func (p *page) subscriptions(all []broker.DestinationStats, maxObjects int) {
 	p.single("activemq_durable_subscriptions", "Number of durable subscriptions.", float64(len(list)))
 	list = p.limit(prefix, list, maxObjects)
 	for _, c := range subscriptionColumns {
-		each(p, prefix+c.name, c.help, list, func(d **broker.DestinationStats) (string, float64) { return labelsOf(*d), float64(c.value(*d)) })
+		each(p, prefix+c.name, c.help, list, func(d **broker.DestinationStats) (labelSet, float64) { return labelsOf(*d), float64(c.value(*d)) })
 	}
 	p.balances(prefix, list)
 }
 
 // labelsOf returns the labels of a destination or durable subscription.
-func labelsOf(d *broker.DestinationStats) string {
+func labelsOf(d *broker.DestinationStats) labelSet {
 	if s := d.Durable; s != nil {
 		return labels("destination", d.Destination.Name, "client", s.Client, "subscription", s.Name)
 	}

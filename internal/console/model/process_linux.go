@@ -1,8 +1,7 @@
 package model
 
 import (
-	"os"
-
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -19,9 +18,8 @@ func (p *Process) readSystem() {
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) == nil {
 		p.MaxFiles = limit.Cur
 	}
-	if dir, err := os.Open("/proc/self/fd"); err == nil {
-		names, _ := dir.Readdirnames(-1) // after an error, count the names read so far
-		p.OpenFiles = uint64(max(len(names)-1, 0))
-		dir.Close()
+	if self, err := procfs.Self(); err == nil {
+		open, _ := self.FileDescriptorsLen() // 0 if the number is unknown
+		p.OpenFiles = uint64(open)
 	}
 }

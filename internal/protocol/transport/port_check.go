@@ -3,10 +3,10 @@ package transport
 import (
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
+	"slices"
 	"strconv"
-	"strings"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/quorate/quorate/internal/base/platform"
 )
@@ -52,18 +52,15 @@ func Holder(port string) Process {
 	if err != nil {
 		return Process{}
 	}
-	suffix := fmt.Sprintf(":%04X", n)
-	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		raw, err := os.ReadFile(table)
-		if err != nil {
-			continue
-		}
-		for line := range strings.Lines(string(raw)) {
-			f := strings.Fields(line) // number, local address, remote address, state, …, inode
-			if len(f) < 10 || !strings.HasSuffix(f[1], suffix) || f[3] != tcpListenState {
-				continue
-			}
-			if p, ok := socketOwner("socket:[" + f[9] + "]"); ok {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return Process{}
+	}
+	v4, _ := proc.NetTCP() // a table is missing if its protocol is turned off
+	v6, _ := proc.NetTCP6()
+	for _, s := range slices.Concat(v4, v6) {
+		if s.LocalPort == n && s.St == tcpListenState {
+			if p, ok := socketOwner(proc, s.Inode); ok {
 				return p
 			}
 		}
@@ -72,22 +69,20 @@ func Holder(port string) Process {
 }
 
 // tcpListenState is the value of the LISTEN state in /proc/net/tcp.
-const tcpListenState = "0A"
+const tcpListenState = 0x0A
 
 // socketOwner returns the process that has a socket open.
-func socketOwner(socket string) (Process, bool) {
-	open, err := filepath.Glob("/proc/[0-9]*/fd/*")
+func socketOwner(proc procfs.FS, inode uint64) (Process, bool) {
+	all, err := proc.AllProcs()
 	if err != nil {
 		return Process{}, false
 	}
-	for _, fd := range open {
-		if target, err := os.Readlink(fd); err != nil || target != socket {
-			continue
+	socket := fmt.Sprintf("socket:[%d]", inode)
+	for _, p := range all {
+		if open, err := p.FileDescriptorTargets(); err == nil && slices.Contains(open, socket) {
+			name, err := p.Comm()
+			return Process{name, p.PID}, err == nil
 		}
-		dir := filepath.Dir(filepath.Dir(fd))
-		name, err := os.ReadFile(filepath.Join(dir, "comm"))
-		id, errID := strconv.Atoi(filepath.Base(dir))
-		return Process{strings.TrimSpace(string(name)), id}, err == nil && errID == nil
 	}
 	return Process{}, false
 }

@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/gobwas/ws"
+	"github.com/gobwas/ws/wsutil"
 
 	"github.com/quorate/quorate/internal/protocol/duplex"
 	"github.com/quorate/quorate/internal/security/sslcontext"
@@ -49,8 +50,8 @@ type Conn struct {
 	left   int64 // unread bytes of the current frame
 	mask   [4]byte
 	offset int
-	isText bool // the current message is a text message
-	text   textChecker
+	isText bool              // the current message is a text message
+	text   wsutil.UTF8Reader // reads and validates the payload of a text message [RFC 6455 8.1]
 
 	closing atomic.Bool
 	out     struct {
@@ -60,7 +61,9 @@ type Conn struct {
 }
 
 func newConn(raw net.Conn, protocol string) *Conn {
-	return &Conn{Conn: raw, protocol: protocol, in: bufio.NewReaderSize(raw, readBufferSize)}
+	c := &Conn{Conn: raw, protocol: protocol, in: bufio.NewReaderSize(raw, readBufferSize)}
+	c.text.Source = payloadReader{c}
+	return c
 }
 
 // Protocol returns the negotiated subprotocol, or "" if the client requested none.
@@ -102,21 +105,36 @@ func (c *Conn) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	n, err := c.in.Read(p[:min(int64(len(p)), c.left)])
-	ws.Cipher(p[:n], c.mask, c.offset)
-	c.offset += n
-	c.left -= int64(n)
-	if err := c.checkText(p[:n]); err != nil {
-		return 0, err
+	if !c.isText {
+		return payloadReader{c}.Read(p)
+	}
+	n, err := c.text.Read(p)
+	if errors.Is(err, wsutil.ErrInvalidUTF8) || c.endsInsideCharacter() {
+		return 0, c.refuseText()
 	}
 	return n, err
 }
 
-// checkText fails the connection if the bytes that were just read make a text message invalid.
-func (c *Conn) checkText(p []byte) error {
-	if !c.isText || c.text.accepts(p, c.left == 0 && !c.state.Fragmented()) {
-		return nil
-	}
+// A payloadReader reads and unmasks the rest of a connection's current frame.
+type payloadReader struct{ c *Conn }
+
+func (r payloadReader) Read(p []byte) (int, error) {
+	c := r.c
+	n, err := c.in.Read(p[:min(int64(len(p)), c.left)])
+	ws.Cipher(p[:n], c.mask, c.offset)
+	c.offset += n
+	c.left -= int64(n)
+	return n, err
+}
+
+// endsInsideCharacter reports whether a text message has ended with a part of a character.
+func (c *Conn) endsInsideCharacter() bool {
+	ended := c.left == 0 && !c.state.Fragmented()
+	return ended && !c.text.Valid()
+}
+
+// refuseText fails the connection because a text message is not valid UTF-8.
+func (c *Conn) refuseText() error {
 	return errors.Join(errNotUTF8, c.close(ws.StatusInvalidFramePayloadData))
 }
 
@@ -141,7 +159,10 @@ func (c *Conn) next() error {
 	if h.OpCode != ws.OpContinuation {
 		c.isText = h.OpCode == ws.OpText
 	}
-	return c.checkText(nil) // an empty frame may end the message
+	if c.endsInsideCharacter() { // an empty frame may end the message
+		return c.refuseText()
+	}
+	return nil
 }
 
 // control replies to a Ping or Close frame.

@@ -1,9 +1,11 @@
 package websocket
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,13 +22,17 @@ func FuzzTextChecker(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, text []byte, size uint8) {
-		var checker textChecker
-		ok := true
-		for rest := text; ok && len(rest) > 0; {
-			n := min(int(size)+1, len(rest))
-			ok, rest = checker.accepts(rest[:n], false), rest[n:]
+		var frames appender
+		op := ws.OpText
+		for piece := range slices.Chunk(text, int(size)+1) {
+			_ = ws.WriteFrame(&frames, ws.MaskFrame(ws.NewFrame(op, false, piece))) // an appender never fails
+			op = ws.OpContinuation
 		}
-		if ok = ok && checker.accepts(nil, true); ok != utf8.Valid(text) {
+		_ = ws.WriteFrame(&frames, ws.MaskFrame(ws.NewFrame(op, true, nil)))
+		c := newConn(&recorder{}, "")
+		c.in.Reset(bytes.NewReader(frames))
+		read, err := io.ReadAll(c)
+		if ok := err == nil && bytes.Equal(read, text); ok != utf8.Valid(text) {
 			t.Errorf("%q in pieces of %d bytes is valid: %t", text, int(size)+1, ok)
 		}
 	})
