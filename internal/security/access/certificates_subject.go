@@ -1,12 +1,16 @@
 package access
 
 import (
+	"bytes"
 	"crypto/x509"
 	"encoding/asn1"
 	"encoding/hex"
 	"fmt"
 	"strings"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding/unicode"
 )
 
 // keywords maps the OIDs of distinguished name attributes to the keywords that Java's
@@ -53,24 +57,22 @@ func keyword(t asn1.ObjectIdentifier) string {
 	return "OID." + t.String()
 }
 
+// stringTypes maps the ASN.1 types that Java treats as strings to their encodings.
+var stringTypes = map[int]encoding.Encoding{
+	asn1.TagUTF8String:      encoding.Nop,
+	asn1.TagPrintableString: encoding.Nop,
+	asn1.TagIA5String:       encoding.Nop,
+	asn1.TagT61String:       charmap.ISO8859_1,
+	asn1.TagBMPString:       unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM),
+}
+
 // valueOf formats an attribute value as Java does. Values of types that Java does not treat as
 // strings are hex-encoded.
 func valueOf(v asn1.RawValue) string {
-	switch v.Tag {
-	case asn1.TagUTF8String, asn1.TagPrintableString, asn1.TagIA5String:
-		return quote([]rune(string(v.Bytes)))
-	case asn1.TagT61String:
-		text := make([]rune, len(v.Bytes))
-		for i, c := range v.Bytes {
-			text[i] = rune(c)
+	if charset, isString := stringTypes[v.Tag]; isString {
+		if text, err := charset.NewDecoder().Bytes(v.Bytes); err == nil {
+			return quote(bytes.Runes(text))
 		}
-		return quote(text)
-	case asn1.TagBMPString:
-		units := make([]uint16, len(v.Bytes)/2)
-		for i := range units {
-			units[i] = uint16(v.Bytes[2*i])<<8 | uint16(v.Bytes[2*i+1])
-		}
-		return quote(utf16.Decode(units))
 	}
 	return "#" + hex.EncodeToString(v.FullBytes)
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
+	"golang.org/x/text/encoding/charmap"
 )
 
 // readJKS reads a JKS store, which keytool creates by default before Java 9 and with -storetype
@@ -81,14 +82,9 @@ func jksChecksum(content, password []byte) []byte {
 	return h.Sum(nil)
 }
 
-// latin1 encodes the password in ISO-8859-1, the encoding used for JKS stores.
+// latin1 encodes a password in ISO 8859-1, because the library takes one byte for each character.
+// It reports false if the password has other characters.
 func latin1(password string) ([]byte, bool) {
-	out := make([]byte, 0, len(password))
-	for _, r := range password {
-		if r > 0xff {
-			return nil, false
-		}
-		out = append(out, byte(r))
-	}
-	return out, true
+	encoded, err := charmap.ISO8859_1.NewEncoder().Bytes([]byte(password))
+	return encoded, err == nil
 }

@@ -5,11 +5,9 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
-	"unicode/utf16"
 )
 
 // pfx is a PKCS #12 file [RFC 7292]. It consists of a list of safes, each of which may be
@@ -195,7 +193,7 @@ func (b *bag) parseAttributes() (f bagEntry) {
 		}
 		switch {
 		case a.Name.Equal(oidAlias):
-			f.alias = utf16Text(value.Bytes)
+			f.alias, _ = bmpString.NewDecoder().String(string(value.Bytes)) // the decoder accepts any bytes
 		case a.Name.Equal(oidKeyID):
 			f.id = value.Bytes
 		case a.Name.Equal(oidTrusted):
@@ -203,12 +201,4 @@ func (b *bag) parseAttributes() (f bagEntry) {
 		}
 	}
 	return f
-}
-
-func utf16Text(b []byte) string {
-	units := make([]uint16, len(b)/2)
-	for i := range units {
-		units[i] = binary.BigEndian.Uint16(b[2*i:])
-	}
-	return string(utf16.Decode(units))
 }

@@ -2,18 +2,19 @@ package keystore
 
 import (
 	"hash"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
 )
 
 // This file derives keys from passwords as PKCS #12 does [RFC 7292 B.2].
 
+// bmpString is the encoding of passwords and aliases.
+var bmpString = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
+
 // PKCS12Password encodes a password as UTF-16 with a terminating zero.
 func PKCS12Password(password string) []byte {
-	var out []byte
-	for _, u := range append(utf16.Encode([]rune(password)), 0) {
-		out = append(out, byte(u>>8), byte(u))
-	}
-	return out
+	encoded, _ := bmpString.NewEncoder().Bytes([]byte(password + "\x00")) // UTF-16 has every character
+	return encoded
 }
 
 // DerivePKCS12 returns size bytes of key material: a key for purpose 1, an initialization vector for 2,
