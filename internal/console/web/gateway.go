@@ -1,7 +1,6 @@
 package web
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -19,6 +18,7 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/ianaindex"
+	"golang.org/x/text/encoding/unicode"
 
 	"github.com/quorate/quorate/internal/base/budget"
 	"github.com/quorate/quorate/internal/base/timing"
@@ -220,15 +220,20 @@ func postedBody(r *http.Request) ([]byte, error) {
 	allowance := int64(maxMessageBody)
 	switch kind {
 	case "application/x-www-form-urlencoded":
-		err := model.ParseForm(r)
-		for _, values := range r.Form {
-			if err == nil && !utf8.ValidString(values[0]) {
-				var text []byte
-				text, err = toUTF8([]byte(values[0]), contentType, &allowance)
+		if err := model.ParseForm(r); err != nil {
+			return nil, err
+		}
+		query := r.URL.Query() // its values are in UTF-8, and precede those of the form
+		for name, values := range r.Form {
+			if !query.Has(name) {
+				text, err := toUTF8([]byte(values[0]), contentType, &allowance)
+				if err != nil {
+					return nil, err
+				}
 				values[0] = string(text)
 			}
 		}
-		return []byte(r.Form.Get("body")), err
+		return []byte(r.Form.Get("body")), nil
 	case "multipart/form-data":
 		if err := r.ParseMultipartForm(maxMessageBody); err != nil {
 			return nil, fmt.Errorf("%w: invalid form: %w", model.ErrBad, err)
@@ -266,28 +271,27 @@ func skipBody(r *http.Request) error {
 	return nil
 }
 
-// toUTF8 decodes a text from the charset of its content type. Valid UTF-8 stays unchanged, because many clients
-// declare a default that they do not use. A text that cannot be decoded stays unchanged too. Decoding can triple
-// the size, so toUTF8 first subtracts that size from allowance.
+// toUTF8 decodes a text from the charset of its content type. Without a known charset, or with UTF-8,
+// the bytes stay unchanged. Decoding can triple the size, so toUTF8 subtracts the new size from allowance.
 func toUTF8(text []byte, contentType string, allowance *int64) ([]byte, error) {
 	_, parameters, _ := mime.ParseMediaType(contentType)
-	charset, _ := ianaindex.IANA.Encoding(parameters["charset"]) // nil if it is missing or unknown
-	if charset == nil || utf8.Valid(text) {
+	name := parameters["charset"]
+	charset, _ := ianaindex.IANA.Encoding(name) // nil if it is missing or unknown
+	if charset == nil || charset == unicode.UTF8 {
 		return text, nil
 	}
-	size, runes := 0, bufio.NewReader(charset.NewDecoder().Reader(bytes.NewReader(text)))
-	for c, n, err := runes.ReadRune(); !errors.Is(err, io.EOF); c, n, err = runes.ReadRune() {
-		if err != nil || c == utf8.RuneError {
-			return text, nil
-		}
-		size += n
+	decoded, err := io.ReadAll(io.LimitReader(charset.NewDecoder().Reader(bytes.NewReader(text)), *allowance+1))
+	if err != nil {
+		return nil, fmt.Errorf("%w: decode the text from %s: %w", model.ErrBad, name, err)
 	}
-	if *allowance -= int64(size); *allowance < 0 {
+	if *allowance -= int64(len(decoded)); *allowance < 0 {
 		return nil, fmt.Errorf("%w: the text exceeds %d bytes in UTF-8", model.ErrBad, maxMessageBody)
 	}
-	decoded := make([]byte, size)
-	_, err := io.ReadFull(charset.NewDecoder().Reader(bytes.NewReader(text)), decoded)
-	return decoded, err
+	if valid, _, replaced := bytes.Cut(decoded, []byte("\ufffd")); replaced {
+		line := 1 + bytes.Count(valid, []byte("\n"))
+		return nil, fmt.Errorf("%w: line %d of the text is not in %s: name its real charset in Content-Type", model.ErrBad, line, name)
+	}
+	return decoded, nil
 }
 
 // setHeaders sets the headers and properties of a message from the request's parameters.

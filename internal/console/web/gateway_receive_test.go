@@ -335,7 +335,7 @@ func TestDecodedTextsShareOneLimit(t *testing.T) {
 
 func TestUndecodableTextNeedsNoAllowance(t *testing.T) {
 	const binary = "\xff\xff\xff"
-	for _, charset := range []string{"UTF-8", "US-ASCII"} {
+	for _, charset := range []string{"UTF-8", "binary"} {
 		allowance := int64(len(binary))
 		if text, err := toUTF8([]byte(binary), "text/plain; charset="+charset, &allowance); err != nil || string(text) != binary {
 			t.Errorf("%s: got %q, %v", charset, text, err)

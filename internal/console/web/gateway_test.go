@@ -18,7 +18,8 @@ func TestPostedTextHasItsCharset(t *testing.T) {
 	for contentType, body := range map[string]string{
 		"text/plain; charset=ISO-8859-1":                        "caf\xe9",
 		"text/plain; charset=UTF-16":                            "\xfe\xff\x00c\x00a\x00f\x00\xe9",
-		"text/plain; charset=US-ASCII":                          "café",
+		"text/plain; charset=UTF-16LE":                          "c\x00a\x00f\x00\xe9\x00",
+		"text/plain; charset=UTF-8":                             "café",
 		"text/plain; charset=unknown":                           "café",
 		"application/x-www-form-urlencoded; charset=ISO-8859-1": "body=caf%E9",
 		"multipart/form-data; boundary=b":                       filePart("body") + "--b--",
@@ -27,6 +28,22 @@ func TestPostedTextHasItsCharset(t *testing.T) {
 		if _, got := s.do(request{path: textPath, user: "user"}); got != "café" {
 			t.Errorf("%s: received %q", contentType, got)
 		}
+	}
+}
+
+func TestTextInAnotherCharsetIsRefused(t *testing.T) {
+	s := open(t, true)
+	code, text := s.do(request{method: "POST", path: textPath, user: "user", contentType: "text/plain; charset=US-ASCII", body: "a\ncafé"})
+	if code != 400 || !strings.Contains(text, "line 2 of the text is not in US-ASCII") {
+		t.Errorf("%d %s", code, text)
+	}
+}
+
+func TestCharsetOfFormDoesNotApplyToURL(t *testing.T) {
+	s := open(t, true)
+	s.do(request{method: "POST", path: textPath + "&body=caf%C3%A9", user: "user", contentType: formType + "; charset=ISO-8859-1", body: "a=b"})
+	if _, got := s.do(request{path: textPath, user: "user"}); got != "café" {
+		t.Errorf("received %q", got)
 	}
 }
 
