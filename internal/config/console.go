@@ -112,8 +112,11 @@ func (l *loader) consoleUsers(j *jetty) error {
 	if err != nil {
 		return err
 	}
-	users := access.NewUsers()
-	entries, last := java.ParseProperties(data), map[string]int{}
+	entries, err := java.ReadProperties(data)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	users, last := access.NewUsers(), map[string]int{}
 	for i, p := range entries {
 		last[p.Name] = i
 	}

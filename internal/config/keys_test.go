@@ -130,7 +130,7 @@ func TestPlaceholders(t *testing.T) {
 		}
 	}
 	props := map[string]string{}
-	parseProperties([]byte("# c\n! c\na=1\nb : two words\nc three\nlong=x\\\ny\nempty=\r\n"), props)
+	parseProperties("# c\n! c\na=1\nb : two words\nc three\nlong=x\\\ny\nempty=\r\n", props)
 	if got := len(props); got != 5 || props["a"] != "1" || props["b"] != "two words" || props["c"] != "three" || props["long"] != "xy" {
 		t.Errorf("got %q", props)
 	}

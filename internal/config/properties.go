@@ -30,8 +30,11 @@ func readProperties(path string, into map[string]string) error {
 	if strings.HasSuffix(path, ".xml") {
 		return entries(data, into)
 	}
-	parseProperties(data, into)
-	return nil
+	all, err := java.ReadProperties(data)
+	for _, p := range all {
+		into[p.Name] = p.Value
+	}
+	return err
 }
 
 // entries reads an XML property file: <properties><entry key="name">value</entry></properties>.
@@ -52,7 +55,7 @@ func entries(data []byte, into map[string]string) error {
 }
 
 // parseProperties adds the properties in text to into. Later properties override earlier ones.
-func parseProperties(text []byte, into map[string]string) {
+func parseProperties(text string, into map[string]string) {
 	for _, p := range java.ParseProperties(text) {
 		into[p.Name] = p.Value
 	}

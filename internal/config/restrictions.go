@@ -193,8 +193,12 @@ func (l *loader) checkJavaSecurity() {
 	if absent := errors.Is(err, fs.ErrNotExist) && !strings.Contains(file, "://") && !strings.Contains(file, "${"); err != nil && !absent && len(l.tlsUses) > 0 { // Java ignores a missing file
 		l.report.add(Finding{What: "-D" + property, Verdict: Refused, Reason: "the file may restrict TLS, and cannot be read: name a readable local file, or remove the property"})
 	}
+	properties, err := java.ReadProperties(data)
+	if err != nil {
+		l.report.add(Finding{What: "-D" + property, Verdict: Refused, Reason: file + ": " + err.Error()})
+	}
 	entries := map[string]string{}
-	for _, p := range java.ParseProperties(data) {
+	for _, p := range properties {
 		entries[p.Name] = strings.TrimSpace(p.Value)
 	}
 	for _, name := range slices.Sorted(maps.Keys(entries)) {

@@ -136,7 +136,7 @@ func TestDataBesideConf(t *testing.T) {
 
 func TestProperties(t *testing.T) {
 	got := map[string]string{}
-	parseProperties([]byte("colon=orders\\:eu\nletters=\\u8ba2\\u5355\nfolded=or\\\r\n   ders\n# lies in D:\\mq\\\nafter=late\ntwo\\ words : x\\\\\n  last\\"), got)
+	parseProperties("colon=orders\\:eu\nletters=\\u8ba2\\u5355\nfolded=or\\\r\n   ders\n# lies in D:\\mq\\\nafter=late\ntwo\\ words : x\\\\\n  last\\", got)
 	want := map[string]string{"colon": "orders:eu", "letters": "订单", "folded": "orders", "after": "late", "two words": `x\`, "last": ""}
 	for name, value := range want {
 		if got[name] != value {
@@ -171,14 +171,29 @@ func TestCharacterSets(t *testing.T) {
 		"UTF-8, marked": "\xef\xbb\xbf" + `<broker brokerName="ü"/>`,
 		"windows-1252":  head + `windows-1252"?><broker brokerName="` + "\xfc\"/>",
 		"Cp1252":        head + `Cp1252"?><broker brokerName="` + "\xfc\"/>",
-		"ISO8859_1":     head + `ISO8859_1"?><broker brokerName="` + "\xfc\"/>",
+		"ISO-8859-1":    head + `ISO-8859-1"?><broker brokerName="` + "\xfc\"/>",
+		"GB2312":        head + `GB2312"?><broker brokerName="` + "\xa8\xb9\"/>",
+		"mark wins":     "\xef\xbb\xbf" + head + `ISO-8859-1"?><broker brokerName="ü"/>`,
+		"in a comment":  "<!-- M\xfcller -->" + `<broker brokerName="ü"/>`,
 		"GBK":           head + `GBK"?><broker brokerName="` + "\xa8\xb9\"/>",
-		"IBM850":        head + `IBM850"?><broker brokerName="` + "\x81\"/>",
-		"not UTF-16":    head + `utf-16"?><broker brokerName="ü"/>`,
-		"UTF_8":         head + `UTF_8"?><broker brokerName="ü"/>`,
 	} {
 		if cfg, report := reportOf(t, doc); cfg == nil || cfg.BrokerName != "ü" {
 			t.Errorf("%s: got %+v: %s", name, cfg, report)
+		}
+	}
+}
+
+func TestWrongCharacterSetIsRefused(t *testing.T) {
+	const head = `<?xml version="1.0" encoding="`
+	for doc, want := range map[string]string{
+		"<!-- \xfc\r\n-->\r\n<broker brokerName=\"\xfc\"/>":    "line 3: a character is not valid",
+		head + "Shift_JIS\"?>\n<broker brokerName=\"\x81 \"/>": "line 2: a character is not valid",
+		"<\x00a\x00/\x00>\x00":                                 "line 1: a character is not valid",
+		head + `utf-16"?><broker/>`:                            `line 1: the file is not in its declared character set "utf-16"`,
+		head + `IBM850"?><broker/>`:                            `line 1: unknown character set "IBM850"`,
+	} {
+		if _, err := parseTree([]byte(doc)); err == nil || !strings.HasPrefix(err.Error(), want) || !strings.Contains(err.Error(), "as UTF-8") {
+			t.Errorf("%q: got %v, want %s", doc, err, want)
 		}
 	}
 }

@@ -92,12 +92,12 @@ func (l *loader) configurerParts(e *element) {
 		l.propertiesInto(e, l.props.local)
 		return
 	case l.exact && e.attr("name") == "properties" && len(e.children) == 1 && e.children[0].name == "value":
-		parseProperties(e.children[0].text, l.props.local)
+		parseProperties(string(e.children[0].text), l.props.local)
 		return
 	case e.name == "property" && value != "" && strings.HasPrefix(e.attr("name"), "location"):
 		l.locations(e, value)
 	case e.name == "property" && strings.HasPrefix(e.attr("name"), "properties") || e.name == "ref":
-		parseProperties([]byte(value), l.props.local)
+		parseProperties(value, l.props.local)
 		l.propertiesBean(e, cmp.Or(e.attr("ref"), e.attr("bean")))
 	case e.name == "property" && slices.Contains([]string{"placeholderPrefix", "placeholderSuffix", "valueSeparator"}, e.attr("name")):
 		l.report.add(Finding{Line: e.line, What: "property " + e.attr("name"), Verdict: Refused, Reason: "custom placeholder syntax is not supported: write ${name:default}"})
@@ -114,7 +114,7 @@ func (l *loader) configurerParts(e *element) {
 		return
 	case e.name == "value" && len(e.children) == 0:
 		if text := strings.TrimSpace(string(e.text)); strings.Contains(text, "=") {
-			parseProperties([]byte(text), l.props.local)
+			parseProperties(text, l.props.local)
 		} else {
 			l.locations(e, text)
 		}

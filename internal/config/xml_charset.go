@@ -2,77 +2,69 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"regexp"
-	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/htmlindex"
-	"golang.org/x/text/encoding/ianaindex"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
-	"github.com/quorate/quorate/internal/base/bom"
+	"github.com/quorate/quorate/internal/base/java"
 )
-
-// decodeUnicode converts a file that starts with a byte order mark, or with a UTF-16 "<", to UTF-8.
-// The boolean reports whether the encoding was recognised.
-func decodeUnicode(data []byte) ([]byte, bool) {
-	switch {
-	case bytes.HasPrefix(data, []byte("<\x00")):
-		data = append([]byte("\xff\xfe"), data...)
-	case bytes.HasPrefix(data, []byte("\x00<")):
-		data = append([]byte("\xfe\xff"), data...)
-	}
-	return bom.Decode(data)
-}
 
 // encodingDeclaration matches the character set in the XML declaration.
 var encodingDeclaration = regexp.MustCompile(`^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']*)["']`)
 
-// javaNames translates Java's names of character sets to the names used on the Web.
-var javaNames = strings.NewReplacer("iso8859_", "iso-8859-", "iso8859-", "iso-8859-", "latin-", "latin", "ms936", "gbk", "cp936", "gbk", "cp125", "windows-125")
-
-// utf8Names lists the declared encodings that are read as UTF-8. The list includes UTF-16, because
-// some programs declare UTF-16 but save UTF-8. A file whose declaration is readable as ASCII cannot
-// be UTF-16.
-var utf8Names = []string{"", "utf-8", "utf8", "utf_8", "us-ascii", "ascii", "utf-16", "utf16", "utf_16", "utf-16le", "utf-16be", "unicode"}
-
-// declaredCharset returns the character set in the XML declaration, or "".
-func declaredCharset(text []byte) string {
-	m := encodingDeclaration.FindSubmatch(text[:min(len(text), 1024)])
+// declaredCharset returns the character set that a file without a byte order mark declares, or "".
+func declaredCharset(data []byte) string {
+	m := encodingDeclaration.FindSubmatch(data[:min(len(data), 1024)])
 	if m == nil {
 		return ""
 	}
 	return string(m[1])
 }
 
-// misdeclaredCharset returns the declared character set of a file whose content looks like UTF-8,
-// or "" if there is no conflict. As in ActiveMQ, the non-ASCII characters of such a file are
-// decoded incorrectly.
-func misdeclaredCharset(data []byte) string {
-	text, known := decodeUnicode(data)
-	name := declaredCharset(text)
-	if known || slices.Contains(utf8Names, strings.ToLower(name)) || !utf8.Valid(text) || !bytes.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf }) {
-		return ""
-	}
-	return name
-}
-
-// xmlText converts an XML file to UTF-8 with \n line endings.
+// xmlText converts an XML file to UTF-8 with \n line endings. The file is in the encoding of its
+// byte order mark or its declaration, and in UTF-8 if it has neither [XML 1.0 §4.3.3].
 func xmlText(data []byte) ([]byte, error) {
-	text, known := decodeUnicode(data)
-	if name := declaredCharset(text); !known && !slices.Contains(utf8Names, strings.ToLower(name)) {
-		enc, err := htmlindex.Get(javaNames.Replace(strings.ToLower(name)))
-		if err != nil {
-			enc, err = ianaindex.IANA.Encoding(name)
-		}
-		if err != nil || enc == nil {
-			return nil, fmt.Errorf("line 1: unknown character set %q: use UTF-8", name)
-		}
-		if text, err = enc.NewDecoder().Bytes(text); err != nil {
-			return nil, fmt.Errorf("character set %q: %w", name, err)
-		}
+	declared := declaredCharset(data)
+	charset, err := htmlindex.Get(cmp.Or(declared, "UTF-8"))
+	if err != nil {
+		return nil, fmt.Errorf(`line 1: unknown character set %q: save the file as UTF-8, and write encoding="UTF-8"`, declared)
+	}
+	text, _, err := transform.Bytes(unicode.BOMOverride(charset.NewDecoder()), data)
+	if err != nil {
+		return nil, err
+	}
+	if declared != "" && declaredCharset(text) != declared {
+		return nil, fmt.Errorf(`line 1: the file is not in its declared character set %q: save it as UTF-8, and write encoding="UTF-8"`, declared)
 	}
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
-	return bytes.ReplaceAll(text, []byte("\r"), []byte("\n")), nil
+	text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	if err := java.CheckText(string(xmlComment.ReplaceAllFunc(text, lineBreaks)), 1); err != nil {
+		return nil, fmt.Errorf(`%w, and begin it with <?xml version="1.0" encoding="UTF-8"?>`, err)
+	}
+	return text, nil
+}
+
+// lineBreaks returns text without anything but its line breaks.
+func lineBreaks(text []byte) []byte {
+	return bytes.Repeat([]byte("\n"), bytes.Count(text, []byte("\n")))
+}
+
+// misdeclaredCharset returns the declared character set of a file that is also valid UTF-8, with
+// another meaning. Otherwise it returns "". Most character sets accept any bytes, so that decoding
+// cannot reveal this mistake.
+func misdeclaredCharset(data []byte) string {
+	declared := declaredCharset(data)
+	charset, err := htmlindex.Get(declared)
+	if err != nil || charset == unicode.UTF8 {
+		return ""
+	}
+	if ascii := utf8.RuneCount(data) == len(data); ascii || !utf8.Valid(data) {
+		return ""
+	}
+	return declared
 }

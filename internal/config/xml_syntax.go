@@ -55,9 +55,6 @@ func (r *treeReader) explain(err *xml.SyntaxError) error {
 		// The message omits the name, because the text after a literal & may be the rest of a password.
 		return fmt.Errorf("line %d: invalid character entity: %s", err.Line, r.explainEntity(strings.TrimSuffix(name, ";"), strings.HasSuffix(name, ";")))
 	}
-	if strings.Contains(err.Msg, "invalid UTF-8") {
-		return fmt.Errorf("%s: save the file as UTF-8, or declare its character set in the first line, as in <?xml version=\"1.0\" encoding=\"ISO-8859-1\"?>", text)
-	}
 	lines := bytes.Split(r.data, []byte("\n"))
 	if err.Line < 1 || err.Line > len(lines) {
 		return fmt.Errorf("%s", text)

@@ -1,2 +1,3 @@
-// Package java reads the formats that ActiveMQ takes from Java: property files and regular expressions.
+// Package java reads the formats that ActiveMQ takes from Java: text files, property files and
+// regular expressions.
 package java

@@ -1,12 +1,11 @@
 package java
 
 import (
+	"iter"
 	"strconv"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
-
-	"github.com/quorate/quorate/internal/base/bom"
 )
 
 // This file parses Java property files. Each line has the form name=value, name: value, or
@@ -27,43 +26,56 @@ type Property struct {
 
 const whitespace = " \t\f"
 
-// ParseProperties parses a file by the rules of java.util.Properties. Unlike Java, which rejects a \u without
-// four hexadecimal digits, Parse reads it as the letter u.
-func ParseProperties(data []byte) []Property {
+// ReadProperties parses a property file in the encoding of [FileText]. Java assumes ISO 8859-1, in
+// which any bytes are valid, so that a password that was saved as UTF-8 would silently change.
+func ReadProperties(data []byte) ([]Property, error) {
+	text, err := FileText(data)
+	if err != nil {
+		return nil, err
+	}
+	for line, entry := range entries(text) {
+		if err := CheckText(entry, line); err != nil {
+			return nil, err
+		}
+	}
+	return ParseProperties(text), nil
+}
+
+// ParseProperties parses a text by the rules of java.util.Properties. Unlike Java, which rejects a
+// \u without four hexadecimal digits, it reads that as the letter u.
+func ParseProperties(text string) []Property {
 	var all []Property
-	lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(decodeText(data)), "\n")
-	for i := 0; i < len(lines); i++ {
-		line, at := strings.TrimLeft(lines[i], whitespace), i+1
-		if line == "" || line == `\` || line[0] == '#' || line[0] == '!' { // a lone backslash continues nothing
-			continue
-		}
-		var whole strings.Builder
-		for continues(line) {
-			whole.WriteString(line[:len(line)-1])
-			line = ""
-			if i++; i < len(lines) {
-				line = strings.TrimLeft(lines[i], whitespace)
-			}
-		}
-		whole.WriteString(line)
-		p := split(whole.String())
-		p.Line = at
+	for line, entry := range entries(text) {
+		p := split(entry)
+		p.Line = line
 		all = append(all, p)
 	}
 	return all
 }
 
-// decodeText converts a file to UTF-8. Java assumes ISO 8859-1, but many editors write UTF-8, and
-// some write a byte order mark.
-func decodeText(data []byte) string {
-	if text, marked := bom.Decode(data); marked || utf8.Valid(text) {
-		return string(text)
+// entries yields the number of the first line of each entry, and its joined lines.
+func entries(text string) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		lines := strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n")
+		for i := 0; i < len(lines); i++ {
+			line, at := strings.TrimLeft(lines[i], whitespace), i+1
+			if line == "" || line == `\` || line[0] == '#' || line[0] == '!' { // a lone backslash continues nothing
+				continue
+			}
+			var whole strings.Builder
+			for continues(line) {
+				whole.WriteString(line[:len(line)-1])
+				line = ""
+				if i++; i < len(lines) {
+					line = strings.TrimLeft(lines[i], whitespace)
+				}
+			}
+			whole.WriteString(line)
+			if !yield(at, whole.String()) {
+				return
+			}
+		}
 	}
-	runes := make([]rune, len(data))
-	for i, b := range data {
-		runes[i] = rune(b)
-	}
-	return string(runes)
 }
 
 // continues reports whether a line ends in an odd number of backslashes.

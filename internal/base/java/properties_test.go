@@ -17,7 +17,7 @@ func TestParse(t *testing.T) {
 		"\xef\xbb\xbfa=1":                         {{"a", "1", 1}},
 		"\xff\xfea\x00=\x00\xfc\x00\n\x00b\x00":   {{"a", "ü", 1}, {"b", "", 2}},
 		"\xfe\xff\x00a\x00=\x00\xfc":              {{"a", "ü", 1}},
-		"a=\xfc":                                  {{"a", "ü", 1}},
+		"# M\xfcller\na=\\u00fc":                  {{"a", "ü", 2}},
 		"a=ü":                                     {{"a", "ü", 1}},
 		"a=1\na=2":                                {{"a", "1", 1}, {"a", "2", 2}},
 		"=x\n:y":                                  {{"", "x", 1}, {"", "y", 2}},
@@ -28,8 +28,23 @@ func TestParse(t *testing.T) {
 		"\\\n#a=1\n \\\r\n !b=2\n\\\n\nc=3": {{"c", "3", 7}},
 		"a=\\\n\\\n#b":                      {{"a", "#b", 1}},
 	} {
-		if got := ParseProperties([]byte(text)); !reflect.DeepEqual(got, want) {
-			t.Errorf("%q:\n got %+v\nwant %+v", text, got, want)
+		if got, err := ReadProperties([]byte(text)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%q:\n got %+v, %v\nwant %+v", text, got, err, want)
+		}
+	}
+}
+
+func TestWrongEncodingIsRefused(t *testing.T) {
+	for name, data := range map[string]string{
+		"ISO 8859-1":                "a=1\r\nb=secr\xe9t",
+		"marked as UTF-8":           "\xef\xbb\xbfa=1\nsecr\xe9t=b",
+		"UTF-16 without a mark":     "#\x00\n\x00a\x00=\x00b\x00",
+		"UTF-16 with a surrogate":   "\xff\xfe\n\x00a\x00=\x00\x00\xd8b\x00",
+		"UTF-16 with an extra byte": "\xff\xfe\n\x00a\x00=\x00b",
+	} {
+		_, err := ReadProperties([]byte(data))
+		if want := "line 2: a character is not valid in the file's encoding: save the file as UTF-8"; err == nil || err.Error() != want {
+			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }
@@ -43,7 +58,8 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte(`\ud83d\ude00=\`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		line := 0
-		for _, p := range ParseProperties(data) {
+		all, _ := ReadProperties(data) // a refused file has no properties
+		for _, p := range all {
 			if p.Line <= line {
 				t.Fatalf("line %d comes after %d", p.Line, line)
 			}
@@ -51,7 +67,7 @@ func FuzzParse(f *testing.F) {
 			if p.Name == "" {
 				continue
 			}
-			again := ParseProperties([]byte(escape(p.Name) + "=" + escape(p.Value)))
+			again := ParseProperties(escape(p.Name) + "=" + escape(p.Value))
 			if len(again) != 1 || again[0].Name != p.Name || again[0].Value != p.Value {
 				t.Fatalf("%q = %q comes back as %+v", p.Name, p.Value, again)
 			}
@@ -71,8 +87,6 @@ func escape(s string) string {
 			b.WriteString(`\t`)
 		case r == '\f':
 			b.WriteString(`\f`)
-		case r == '\ufeff': // it would be a byte order mark
-			b.WriteString(`\ufeff`)
 		case strings.ContainsRune(`\ =:#!`, r):
 			b.WriteString(`\` + string(r))
 		default:

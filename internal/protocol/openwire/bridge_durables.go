@@ -35,7 +35,7 @@ type durablesRequest struct {
 // request the list of durable subscriptions.
 func parseDurablesRequest(connectorProperties string) (topics durablesRequest, requested bool) {
 	values := map[string]string{}
-	for _, p := range java.ParseProperties([]byte(connectorProperties)) {
+	for _, p := range java.ParseProperties(connectorProperties) {
 		values[p.Name] = p.Value
 	}
 	for entry := range strings.SplitSeq(strings.Trim(values["dynamicallyIncludedDestinations"], "[]"), ",") {

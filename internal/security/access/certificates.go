@@ -168,7 +168,10 @@ func NewCertificates(usersFile string, users []byte, groupsFile string, groups [
 		remarks = append(remarks, Remark{usersFile, p.Line, fmt.Sprintf(text, args...)})
 	}
 	last := map[string]int{} // for each user, the last line that defines the user
-	all := java.ParseProperties(users)
+	all, err := java.ReadProperties(users)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", usersFile, err)
+	}
 	for _, p := range all {
 		last[p.Name] = p.Line
 	}
@@ -205,7 +208,10 @@ func NewCertificates(usersFile string, users []byte, groupsFile string, groups [
 		}
 		c.users[subject] = p.Name
 	}
-	groupsOf, more := groupsIn(groupsFile, groups, c.has)
+	groupsOf, more, err := groupsIn(groupsFile, groups, c.has)
+	if err != nil {
+		return nil, nil, err
+	}
 	c.groupsOf = groupsOf
 	return c, append(remarks, more...), nil
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/quorate/quorate/internal/base/bom"
+	"github.com/quorate/quorate/internal/base/java"
 )
 
 // A Realm is an entry of login.config:
@@ -51,8 +51,11 @@ func (c *Configured) Option(name string) (value string, ok bool) {
 // ParseRealms parses a login.config file with Java's syntax. Comments use // or /* */, values may
 // be quoted, and each module and each entry ends with a semicolon.
 func ParseRealms(data []byte) ([]Realm, error) {
-	text, _ := bom.Decode(data)
-	s := &scanner{text: strings.ToValidUTF8(string(text), "\ufffd"), line: 1}
+	text, err := java.FileText(data)
+	if err != nil {
+		return nil, err
+	}
+	s := &scanner{text: text, line: 1}
 	var all []Realm
 	for {
 		t, err := s.next()
@@ -197,7 +200,7 @@ func (s *scanner) next() (token, error) {
 	}
 	t := token{kind, s.text[:n], s.line}
 	s.text = s.text[n:]
-	return t, nil
+	return t, java.CheckText(t.text, t.line)
 }
 
 func inWord(r rune) bool {
@@ -211,7 +214,7 @@ func (s *scanner) skip() error {
 		case s.text[0] == '\n':
 			s.line++
 			s.text = s.text[1:]
-		case s.text[0] <= ' ':
+		case s.text[0] <= ' ' && s.text[0] != 0: // a NUL reveals a wrong encoding
 			s.text = s.text[1:]
 		case strings.HasPrefix(s.text, "/*"):
 			n := strings.Index(s.text[2:], "*/")
@@ -240,8 +243,9 @@ func (s *scanner) quoted(quote byte) (token, error) {
 	for i := 1; i < len(s.text); i++ {
 		switch c := s.text[i]; c {
 		case quote:
+			written := s.text[:i]
 			s.text = s.text[i+1:]
-			return token{word, b.String(), s.line}, nil
+			return token{word, b.String(), s.line}, java.CheckText(written, s.line)
 		case '\n', '\r':
 			return token{}, fmt.Errorf("line %d: the quoted string is not closed before the end of the line", s.line)
 		case '\\':

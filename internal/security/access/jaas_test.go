@@ -103,20 +103,37 @@ func TestParseRealms(t *testing.T) {
 		t.Errorf("got %q", v)
 	}
 	for text, want := range map[string]string{
-		"a { x required; }":            "line 1: unexpected end of file: expected ;",
-		"a { x\nrequired };":           `line 2: unexpected "}": expected an option, or ;`,
-		"a { x must; };":               "expected required, requisite, sufficient or optional",
-		"a { x required k v; };":       `"v": expected =`,
-		"a { x required k=; };":        "expected the value of k",
-		"a { x required k=\"v\n\"; };": "not closed before the end of the line",
-		"a {}; \n a {};":               `line 2: entry "a" is already defined on line 1`,
-		"# a\na {};":                   `line 1: unexpected "#": expected the name of an entry`,
-		"/* a":                         "unterminated comment",
-		"a { x required; };;":          `";": expected the name of an entry`,
-		"a { x required k=\"v; };":     "is not closed",
+		"a { x required; }":                      "line 1: unexpected end of file: expected ;",
+		"a { x\nrequired };":                     `line 2: unexpected "}": expected an option, or ;`,
+		"a { x must; };":                         "expected required, requisite, sufficient or optional",
+		"a { x required k v; };":                 `"v": expected =`,
+		"a { x required k=; };":                  "expected the value of k",
+		"a { x required k=\"v\n\"; };":           "not closed before the end of the line",
+		"a {}; \n a {};":                         `line 2: entry "a" is already defined on line 1`,
+		"# a\na {};":                             `line 1: unexpected "#": expected the name of an entry`,
+		"// \xfc\na { x required k=\"\xfc\"; };": "line 2: a character is not valid",
+		"a {\nx required k=\xfc; };":             "line 2: a character is not valid",
+		"a\x00 \x00{\x00}\x00;\x00":              "line 1: a character is not valid",
+		"/* a":                                   "unterminated comment",
+		"a { x required; };;":                    `";": expected the name of an entry`,
+		"a { x required k=\"v; };":               "is not closed",
 	} {
 		if _, err := ParseRealms([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
+		}
+	}
+}
+
+func TestFileInWrongEncodingIsNamed(t *testing.T) {
+	plain := func(s string) (string, error) { return s, nil }
+	good, bad := []byte("ann=a"), []byte("\nann=\xfc")
+	for want, files := range map[string][2][]byte{"users: line 2: ": {bad, good}, "groups: line 2: ": {good, bad}} {
+		_, _, ofPasswords := NewFiles("users", files[0], "groups", files[1], plain)
+		_, _, ofCertificates := NewCertificates("users", files[0], "groups", files[1], plain)
+		for _, err := range []error{ofPasswords, ofCertificates} {
+			if err == nil || !strings.HasPrefix(err.Error(), want) {
+				t.Errorf("got %v, want %s", err, want)
+			}
 		}
 	}
 }
@@ -155,7 +172,7 @@ func FuzzParseRealms(f *testing.F) {
 			return
 		}
 		quote := func(s string) string {
-			return `"` + strings.NewReplacer("\\", `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`).Replace(s) + `"`
+			return `"` + strings.NewReplacer("\\", `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`, "\x00", `\000`).Replace(s) + `"`
 		}
 		var b strings.Builder
 		for _, r := range all {

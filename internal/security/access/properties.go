@@ -22,7 +22,11 @@ type Remark struct {
 func NewFiles(usersFile string, users []byte, groupsFile string, groups []byte, open func(string) (string, error)) (*Files, []Remark, error) {
 	f := &Files{file: usersFile, passwords: map[string]secret{}}
 	var remarks []Remark
-	for _, p := range java.ParseProperties(users) {
+	all, err := java.ReadProperties(users)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", usersFile, err)
+	}
+	for _, p := range all {
 		password, err := open(p.Value)
 		if err == nil {
 			err = CheckHash(password)
@@ -42,16 +46,23 @@ func NewFiles(usersFile string, users []byte, groupsFile string, groups []byte, 
 		f.passwords[p.Name] = secretOf(password)
 		f.decoy.matchCost(f.passwords[p.Name])
 	}
-	groupsOf, more := groupsIn(groupsFile, groups, f.has)
+	groupsOf, more, err := groupsIn(groupsFile, groups, f.has)
+	if err != nil {
+		return nil, nil, err
+	}
 	f.groupsOf = groupsOf
 	return f, append(remarks, more...), nil
 }
 
 // groupsIn parses a file that maps groups to users, and returns the groups of each user.
-func groupsIn(file string, data []byte, known func(user string) bool) (map[string][]string, []Remark) {
+func groupsIn(file string, data []byte, known func(user string) bool) (map[string][]string, []Remark, error) {
+	all, err := java.ReadProperties(data)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", file, err)
+	}
 	var remarks []Remark
 	last := map[string]java.Property{} // by group
-	for _, p := range java.ParseProperties(data) {
+	for _, p := range all {
 		if before, twice := last[p.Name]; twice {
 			remarks = append(remarks, Remark{file, before.Line, fmt.Sprintf("group %q is defined again on line %d, which overrides this line", p.Name, p.Line)})
 		}
@@ -72,7 +83,7 @@ func groupsIn(file string, data []byte, known func(user string) bool) (map[strin
 		slices.Sort(of)
 	}
 	slices.SortStableFunc(remarks, func(a, b Remark) int { return a.Line - b.Line })
-	return groupsOf, remarks
+	return groupsOf, remarks, nil
 }
 
 func (f *Files) has(user string) bool {
