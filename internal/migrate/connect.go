@@ -152,6 +152,10 @@ func (b *Broker) dial(ctx context.Context, t *client.Target, address string, o p
 		}
 		return nil, err
 	}
+	if err := conn.checkRelease(); err != nil {
+		conn.disconnect()
+		return nil, err
+	}
 	conn.producer = conn.Producer(1)
 	if err := conn.Ask(ctx, &wire.ProducerInfo{ProducerID: conn.producer}); err != nil {
 		conn.Break(err)

@@ -19,7 +19,7 @@ type Limit struct {
 	// Value is the figure, given as a constant of this package.
 	Value int64
 	// Source names the figure in another package. "broker.maxTemps" is a constant.
-	// "stomp/frame.Default.Headers" is the value that the function Default assigns to the field
+	// "codec/stomp.Default.Headers" is the value that the function Default assigns to the field
 	// Headers. * matches any function.
 	Source string
 	// Key is the configuration key that changes the limit. Its default is the

@@ -118,7 +118,7 @@ func (s source) evaluate(e ast.Expr) constant.Value {
 		if d, ok := durations[e.Sel.Name]; ok {
 			return constant.MakeInt64(int64(d))
 		}
-		if n, err := figureAt("internal/limits." + e.Sel.Name); err == nil {
+		if n, err := figureAt("base/limits." + e.Sel.Name); err == nil {
 			return constant.MakeInt64(n)
 		}
 	case *ast.BinaryExpr:
