@@ -16,7 +16,6 @@ import (
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/config"
 	"github.com/quorate/quorate/internal/console"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/testkit/balances"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
@@ -183,7 +182,8 @@ func byRole[M member](all []M) []M {
 		}
 		r := all[master].base().replica
 		leader = r.Status()
-		return versionsOf(replica.Status{Peers: leader.Peers}).Check(feature.Handover, false) == nil && !slices.ContainsFunc(all, func(m M) bool {
+		reported := !slices.ContainsFunc(leader.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Reads == 0 })
+		return reported && !slices.ContainsFunc(all, func(m M) bool {
 			st := m.base().replica.Status()
 			return st.Leader != leader.ID || st.Term != leader.Term || r.CanTransfer(st.ID) != nil
 		})

@@ -133,7 +133,7 @@ func (r *master) awaitSuccessorURLs() string {
 // known is false if no such master has published its URLs yet but one still may.
 func successorURLs(st replica.Status, term uint64) (where string, known bool) {
 	for _, p := range st.Peers {
-		if p.Up && p.Role == replica.Leader && p.Term > term && (p.Serving != "" || p.Reads == 0) {
+		if succeeds := p.Role == replica.Leader && p.Term > term; succeeds && p.Up && p.Serving != "" {
 			return p.Serving, true
 		}
 	}

@@ -94,9 +94,9 @@ func TestClientAddress(t *testing.T) {
 // master again.
 func TestNextMaster(t *testing.T) {
 	const term = 4
-	leader := replica.PeerStatus{Up: true, Role: replica.Leader, Term: term + 1, Reads: 1}
-	serving, earlier, former := leader, leader, leader
-	serving.Serving, earlier.Reads, former.Term = "there", 0, term
+	leader := replica.PeerStatus{Up: true, Role: replica.Leader, Term: term + 1}
+	serving, former := leader, leader
+	serving.Serving, former.Term = "there", term
 	for name, c := range map[string]struct {
 		st    replica.Status
 		where string
@@ -105,7 +105,6 @@ func TestNextMaster(t *testing.T) {
 		"no successor yet":         {replica.Status{Role: replica.Follower, Term: term + 1}, "", false},
 		"successor is not serving": {replica.Status{Peers: []replica.PeerStatus{leader}}, "", false},
 		"successor is serving":     {replica.Status{Peers: []replica.PeerStatus{serving}}, "there", true},
-		"successor is older":       {replica.Status{Peers: []replica.PeerStatus{earlier}}, "", true},
 		"leader of the same term":  {replica.Status{Peers: []replica.PeerStatus{former}}, "", false},
 		"this node, stepping down": {replica.Status{Role: replica.Leader, Term: term}, "", false},
 		"this node, elected again": {replica.Status{Role: replica.Leader, Term: term + 1}, "", true},

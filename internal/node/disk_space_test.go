@@ -40,7 +40,7 @@ func TestLimitingDisk(t *testing.T) {
 		{own: 500, others: []int64{0, 90}, quorum: 2, of: "a", left: 0},
 		{own: 500, others: []int64{0, 0}, quorum: 2, of: "a", left: 0},
 		{own: 0, others: []int64{500, 600}, quorum: 2, of: "own", left: 0},
-		{own: 500, others: []int64{unknown, unknown}, quorum: 2, of: "own", left: 500}, // earlier versions do not report their space
+		{own: 500, others: []int64{unknown, unknown}, quorum: 2, of: "own", left: 500}, // the other nodes have not reported their space yet
 		{own: 500, others: []int64{300}, quorum: 2, of: "a", left: 300},
 		{own: 500, others: []int64{0, 0, 300, 400}, quorum: 3, of: "c", left: 300},
 		{own: 500, others: []int64{0, 0, 0, 400}, quorum: 3, of: "a", left: 0},

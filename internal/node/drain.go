@@ -14,7 +14,6 @@ import (
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
-	"github.com/quorate/quorate/internal/storage/feature"
 )
 
 const (
@@ -116,11 +115,6 @@ func (n *Node) drainOwn(ctx context.Context, undo bool) error {
 
 // checkBacklog returns an error unless the master confirms that a drain would discard no undelivered message.
 func (e *edge) checkBacklog(ctx context.Context) error {
-	st := e.n.replica.Status()
-	if slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == st.Leader && lacks(p, feature.DrainCheck) }) {
-		e.n.log.Warn("Cannot check whether the drain discards messages: the master runs an earlier version")
-		return nil // an upgrade may need the drain
-	}
 	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(3*backlogTimeout))
 	defer cancel()
 	switch n, err := e.relay.Backlog(ctx, backlogTimeout); {
@@ -175,7 +169,7 @@ func (n *Node) isStaying(ctx context.Context, peer replica.ID) bool {
 	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(drainRequestTimeout/4))
 	defer cancel()
 	_, err := n.replica.Call(ctx, peer, streamStaying, nil)
-	return err == nil || errors.Is(err, replica.ErrNotServed) // an earlier release has only its report
+	return err == nil
 }
 
 // confirmStaying returns an error if this node is being drained, or is about to be. Each node counts its own check

@@ -3,15 +3,12 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/quorate/quorate/internal/base/timing"
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/storage/feature"
 )
 
 // The delay before an edge attaches again doubles with each failure. Any change in the cluster ends
@@ -35,23 +32,13 @@ var (
 
 // masterForEdge returns the leader to which the edge has to attach, or the reason why there is none.
 func (n *Node) masterForEdge(st *replica.Status) (leadership, error) {
-	accepts := func(p replica.PeerStatus) bool { return p.ID == st.Leader && (!p.Up || !lacks(p, feature.Edges)) }
 	switch {
 	case n.hasFailed(st):
 		return leadership{}, errNodeFailed
 	case st.Leader == 0:
 		return leadership{}, errNoMaster
-	case st.Leader != st.ID && !slices.ContainsFunc(st.Peers, accepts):
-		return leadership{}, olderMasterError{masterOf(st)}
 	}
 	return leadership{st.Leader, st.Term}, nil
-}
-
-// An olderMasterError reports a master that does not know edges.
-type olderMasterError struct{ member string }
-
-func (e olderMasterError) Error() string {
-	return fmt.Sprintf("the master %s runs an earlier version, which accepts clients only on its own ports", e.member)
 }
 
 // followMaster keeps the edge attached to the current master until ctx is done.

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -70,7 +69,7 @@ func edgeState(r replica.Edge) console.EdgeState {
 }
 
 // addEdges adds the state of the edges to s. A node with an edge is ready only once its ports are
-// open, unless they are closed on purpose: by a drain, or under a master of an earlier version.
+// open, unless a drain has closed them.
 func (n *Node) addEdges(s *console.Status, st *replica.Status) {
 	own := n.edgeReport()
 	s.Edge = edgeState(own)
@@ -89,10 +88,6 @@ func (n *Node) addEdges(s *console.Status, st *replica.Status) {
 		s.Notes = append(s.Notes, n.edge.Load().drainNotes()...)
 	}
 	if s.Edge != console.EdgeClosed || !s.Ready {
-		return
-	}
-	if _, err := n.masterForEdge(st); errors.As(err, new(olderMasterError)) {
-		s.Notes = append(s.Notes, "the client ports of this node are closed: "+err.Error())
 		return
 	}
 	if s.Ready, s.Reason = false, n.edge.Load().whyUnserved(st); s.Reason == "" {

@@ -184,22 +184,10 @@ func TestExpectedEdges(t *testing.T) {
 		{Seat: "silent", Up: true, Heard: timing.Timeout(edgeExpiry), Edge: holding},
 		{Seat: "down", Edge: holding},
 		{Seat: "closed", Up: true, Edge: replica.Edge{Runs: true}},
-		{Seat: "earlier version", Up: true},
+		{Seat: "without an edge", Up: true},
 	}}
 	if got := expectedEdges(st, true); !slices.Equal(got, []string{"own", "holding"}) {
 		t.Errorf("the master waits for %v", got)
-	}
-}
-
-// An edge does not attach to a master whose report lacks the edge flags.
-func TestMasterOfEarlierVersion(t *testing.T) {
-	st := &replica.Status{ID: 1, Leader: 2, Term: 7, Peers: []replica.PeerStatus{{ID: 2, Up: true, Reported: true}}}
-	if _, err := new(Node).masterForEdge(st); !errors.As(err, new(olderMasterError)) {
-		t.Errorf("got %v", err)
-	}
-	st.Peers[0].Reads = 6 // release 0.3
-	if to, err := new(Node).masterForEdge(st); err != nil || to != (leadership{2, 7}) {
-		t.Errorf("got %v, %v", to, err)
 	}
 }
 

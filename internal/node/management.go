@@ -141,9 +141,6 @@ func (m *management) dialOnce(ctx context.Context, member string) (stream net.Co
 	if toMaster {
 		name = "the master " + name
 	}
-	if p.Reads != 0 && reported(p.Settings, partVersion) == "" {
-		return nil, false, fmt.Errorf("%s runs an earlier version, which takes no requests from other nodes: use its own console, or run the command on its machine", name)
-	}
 	if stream, err = m.open(ctx, p, toMaster); err != nil {
 		return nil, toMaster || errors.Is(err, errManagementBusy), fmt.Errorf("%s does not accept it: %w", name, err)
 	}
@@ -169,7 +166,7 @@ func (m *management) open(ctx context.Context, p *replica.PeerStatus, toMaster b
 	case !inTime():
 		err = ctx.Err()
 	case err != nil:
-		err = errors.New("it has failed, runs an earlier version, or does not count this node as a member")
+		err = errors.New("it has failed, or does not count this node as a member")
 	case greeting[0] == greetBusy:
 		err = errManagementBusy
 	case toMaster && greeting[0] != greetMaster:

@@ -127,7 +127,7 @@ const (
 )
 
 // raiseLimits adds operations to b that raise the store's duplicate detection limits to the
-// minimums. The limits are replicated state, so nodes that run earlier versions apply them too.
+// minimums. The limits are replicated state.
 func (n *Node) raiseLimits(b *store.Batch) {
 	names, ids := n.store.Limits()
 	if names < minTrackedProducers {

@@ -31,7 +31,6 @@ import (
 	"github.com/quorate/quorate/internal/security/oauth"
 	"github.com/quorate/quorate/internal/security/webaccess"
 	"github.com/quorate/quorate/internal/storage/disk"
-	"github.com/quorate/quorate/internal/storage/feature"
 	"github.com/quorate/quorate/internal/storage/store"
 )
 
@@ -52,8 +51,6 @@ type Node struct {
 	latestPolicy atomic.Pointer[webaccess.Policy] // see web.Config.LatestPolicy
 	ldapQueried  chan struct{}                    // closed after the first LDAP query for permissions
 	space        diskSpace
-	versions     atomic.Pointer[versions] // nil until the first reading
-	retention    retention
 	repair       repairState
 	metrics      metrics
 	model        *model.Model // shared by all management interfaces
@@ -129,7 +126,6 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 		ldapQueried: make(chan struct{}), stopAsked: make(chan struct{}), stop: make(chan struct{}), halted: make(chan struct{}),
 		restart: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1),
 	}
-	n.retention.init(cfg)
 	n.transfers = make(chan transferRequest)
 	n.running.Store(&running{cfg: cfg, report: report, messaging: messaging})
 	n.fingerprint.update(cfg.Fingerprints())
@@ -192,7 +188,6 @@ func (n *Node) Run(ctx context.Context) error {
 	run("disk space", n.watchDiskSpace)
 	run("scrubber", func(ctx context.Context) error { return n.runScrubber(ctx, n) })
 	run("daily verification", n.verifyDaily)
-	run("member versions", n.watchVersions)
 	run("copies", n.backups.Run)
 	run("logins and permissions", n.watchAccess)
 	for _, c := range n.certificates() {
@@ -264,7 +259,7 @@ func (n *Node) open() error {
 	options := store.Options{
 		FS: n.env.FS, GenerationLog: s.GenerationSize, Spare: n.logHeadroom, Cache: indexCache(n.cfg), OpenTables: n.files.index, Logger: n.log, Fatal: n.fail,
 		GenerationBodies: -1, // the log keeps its recent entries in memory
-		RetainedLog:      n.retention.limit,
+		RetainedLog:      func() int64 { return retainedLogLimit(n.cfg) },
 		Peers:            n.repairPeers,
 		Memory:           n.cfg.MemoryLimit,
 	}
@@ -285,8 +280,8 @@ func (n *Node) open() error {
 		Dir: s.Dir, Seat: s.MemberName(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
 		Token: replicationToken(s), Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
-		Streams: n.streamHandlers(), Machine: n.store, Reads: feature.Latest, Settings: n.reportedSettings, Logger: n.log, FS: n.env.FS,
-		Limits: replicaLimits(n.cfg), Gossip: n.model.HistoryExchange(), SegmentReads: feature.RetainedLog.Version,
+		Streams: n.streamHandlers(), Machine: n.store, Settings: n.reportedSettings, Logger: n.log, FS: n.env.FS,
+		Limits: replicaLimits(n.cfg), Gossip: n.model.HistoryExchange(), Reads: store.FormatLevel, MinReads: store.FormatLevel,
 		Suspect: func() { n.repair.suspect.Store(true) },
 	})
 	if err != nil {

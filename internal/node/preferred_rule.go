@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/storage/feature"
 )
 
 // preferenceTimes are the periods of a preferenceRule.
@@ -162,9 +161,6 @@ func nodeObstacle(st *replica.Status, p *replica.PeerStatus) string {
 func clusterObstacle(st *replica.Status) string {
 	if st.Joining != 0 {
 		return "the membership is changing"
-	}
-	if err := versionsOf(*st).Check(feature.Handover, false); err != nil {
-		return err.Error() + ", so a transfer would discard the non-persistent messages"
 	}
 	return ""
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/cluster/replica"
-	"github.com/quorate/quorate/internal/storage/store"
 )
 
 // A preferenceScene evaluates the rule of node a once per second of virtual time. At first, a is the
@@ -24,7 +23,7 @@ func newPreferenceScene() *preferenceScene {
 	s := &preferenceScene{rule: preferenceRule{times: defaultPreferenceTimes}}
 	s.st = replica.Status{ID: 1, Seat: "a", Role: replica.Leader, Leader: 1, Term: 1}
 	for i, name := range []string{"b", "c"} {
-		s.st.Peers = append(s.st.Peers, replica.PeerStatus{ID: replica.ID(i + 2), Seat: name, Up: true, Leader: 1, Reads: store.FormatLevel, Disk: replica.Disk{Room: 1}})
+		s.st.Peers = append(s.st.Peers, replica.PeerStatus{ID: replica.ID(i + 2), Seat: name, Up: true, Leader: 1, Disk: replica.Disk{Room: 1}})
 	}
 	s.b, s.c = &s.st.Peers[0], &s.st.Peers[1]
 	s.b.Preference = replica.Preferred
@@ -66,7 +65,7 @@ func TestPreferenceObstacles(t *testing.T) {
 		delay  string
 	}{
 		"down":                  {func(s *preferenceScene) { s.b.Up = false }, ""},
-		"earlier release":       {func(s *preferenceScene) { s.b.Preference, s.b.Reads = replica.NotPreferred, 0 }, ""},
+		"not preferred":         {func(s *preferenceScene) { s.b.Preference = replica.NotPreferred }, ""},
 		"suspended":             {func(s *preferenceScene) { s.b.Preference = replica.PreferenceSuspended }, ""},
 		"another is suspended":  {func(s *preferenceScene) { s.c.Preference = replica.PreferenceSuspended }, ""},
 		"master also preferred": {func(s *preferenceScene) { s.st.Preference = replica.Preferred }, ""},
@@ -81,7 +80,6 @@ func TestPreferenceObstacles(t *testing.T) {
 		"silent":                {func(s *preferenceScene) { s.b.Heard = 3 * time.Second }, "not caught up"},
 		"disk full":             {func(s *preferenceScene) { s.b.Disk.Room = 0 }, "disk is full"},
 		"membership change":     {func(s *preferenceScene) { s.st.Joining = 3 }, "membership"},
-		"old third node":        {func(s *preferenceScene) { s.c.Reads = 0 }, "node c runs an earlier version"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, lasts := range []time.Duration{time.Second, time.Hour} {

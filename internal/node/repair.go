@@ -281,9 +281,6 @@ func (n *Node) mayReplaceState(ctx context.Context, st *replica.Status) error {
 	}
 	intact := func(id replica.ID) error {
 		_, err := n.replica.Call(ctx, id, streamIntact, nil)
-		if errors.Is(err, replica.ErrNotServed) && timing.Sleep(ctx, repairPoll) == nil {
-			err = nil // an earlier release, unless the master has changed meanwhile
-		}
 		if err == nil && n.replica.Status().Term != st.Term {
 			return errors.New("the master has changed")
 		}

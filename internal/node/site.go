@@ -248,7 +248,7 @@ func (f *standbySite) Promote(ctx context.Context, force bool) error {
 // know of a bridge, so the check does not depend on this node's connectors.
 func (f *standbySite) checkName() error {
 	file := f.copiedFile(disk.BrokerNameFile)
-	primary, _ := os.ReadFile(file) // release 0.3 has no such file
+	primary, _ := os.ReadFile(file) // an old checkpoint has no such file
 	if len(primary) == 0 || string(primary) == f.cfg.BrokerName {
 		return nil
 	}

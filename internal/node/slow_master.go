@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
-	"github.com/quorate/quorate/internal/storage/feature"
 )
 
 const (
@@ -61,7 +60,7 @@ func (n *Node) transferLoss(st *replica.Status) string {
 func describeLoss(st *replica.Status, handoverSize func() (int64, bool)) string {
 	size, complete := handoverSize()
 	tooSlow := time.Duration(fixedFlushes+size/bytesPerFlush)*st.Flush > exportTimeout
-	if !complete || size > 0 && (tooSlow || versionsOf(*st).Check(feature.Handover, false) != nil) {
+	if !complete || size > 0 && tooSlow {
 		return "a transfer would discard non-persistent messages, or the backlog of a temporary queue or non-durable subscription; " +
 			"consume them first (see usage.handoverLimit), or accept that loss with 'quorate cluster transfer --force'"
 	}

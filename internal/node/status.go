@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/internal/base/logging"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
+	"github.com/quorate/quorate/internal/migrate/amqstore"
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
@@ -248,3 +249,11 @@ func (n *Node) awaitSuccessor(ctx context.Context) error {
 }
 
 func masterName(st replica.Status) string { return cmp.Or(masterOf(&st), "unknown") }
+
+// warnActiveMQStore logs import instructions if the node's directories contain an ActiveMQ store.
+func (n *Node) warnActiveMQStore() {
+	if dir, command := amqstore.Leftover(n.cfg.Store.Dir, n.cfg.DataDir); command != "" {
+		n.log.Warn("Found an ActiveMQ store. Its messages are not delivered until you import them; see docs/importing.md. "+
+			"Do not delete the directory: it also holds this node's store", "directory", dir, "command", command)
+	}
+}

@@ -45,7 +45,7 @@ func isSpare(refusal string) bool {
 }
 
 // clientsConnectTo returns the URLs of this node's ports if they accept clients, and otherwise those
-// that the master reports. A master of an earlier version reports none.
+// that the master reports.
 func (n *Node) clientsConnectTo(st *replica.Status, serving bool) []string {
 	if edge := edgeState(n.edgeReport()); edge != "" {
 		serving = edge == console.EdgeAccepting

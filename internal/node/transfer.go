@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/quorate/quorate/internal/broker"
 	"github.com/quorate/quorate/internal/cluster/replica"
 	"github.com/quorate/quorate/internal/console"
-	"github.com/quorate/quorate/internal/storage/feature"
 )
 
 const (
@@ -28,8 +26,6 @@ const (
 	exportStall = time.Minute
 	// backlogTimeout limits the wait for consumers to take the messages that a transfer would discard.
 	backlogTimeout = time.Second
-	// versionTimeout limits the wait for the version of a node that has just connected.
-	versionTimeout = 500 * time.Millisecond
 )
 
 // A transferRequest asks the role loop for a planned transfer.
@@ -257,18 +253,14 @@ func (n *Node) outlastElection(ctx context.Context) {
 }
 
 // handOver disconnects the clients and writes the volatile state to the log. If it reports true,
-// the broker serves no more and must be stopped. It changes nothing if a node could not import the
-// state. r is nil if this node leads without serving. lossless is as in transferRequest, and excess is
+// the broker serves no more and must be stopped.
+// r is nil if this node leads without serving, and nothing then changes. lossless is as in transferRequest, and excess is
 // broker.HandoverReport.Excess.
 func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool) (report console.Handover, excess int64, begun bool) {
 	if r == nil {
 		return report, 0, false
 	}
 	n := r.n
-	if err := n.awaitHandoverSupport(ctx); err != nil {
-		report = r.withoutHandover(err)
-		return report, report.Discarded, false
-	}
 	available := time.Until(deadline)
 	step := func(limit time.Duration, share int, run func(context.Context)) {
 		if !deadline.IsZero() {
@@ -388,19 +380,6 @@ func (r *master) withoutHandover(why error) console.Handover {
 		return console.Handover{}
 	}
 	return console.Handover{Discarded: r.broker.VolatileMessages(), Reason: why.Error()}
-}
-
-// awaitHandoverSupport returns an error if a reachable node cannot import a handover.
-func (n *Node) awaitHandoverSupport(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, timing.Timeout(versionTimeout))
-	defer cancel()
-	for {
-		st := n.replica.Status()
-		unknown := slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Reads == 0 })
-		if !unknown || timing.Sleep(ctx, 10*time.Millisecond) != nil {
-			return versionsOf(st).Check(feature.Handover, false)
-		}
-	}
 }
 
 // addLoss adds discarded messages to a report.

@@ -46,7 +46,7 @@ func (n *Node) checkReceipt(ctx context.Context, term uint64) error {
 	if err == nil && next.Term != term+1 {
 		err = errors.New("another election has followed")
 	} else if err == nil && next.Inherited == nil {
-		err = errors.New("it runs release 0.3, or no longer serves")
+		err = errors.New("it no longer serves")
 	}
 	if err != nil {
 		report.Unconfirmed = err.Error()

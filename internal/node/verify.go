@@ -18,8 +18,8 @@ import (
 	"github.com/quorate/quorate/internal/storage/wal"
 )
 
-// A verification compares the states of all members at one log entry. It adds nothing to the log, so it
-// does not prevent a downgrade. Any member can coordinate it, over one stream to each member:
+// A verification compares the states of all members at one log entry. It adds nothing to the log.
+// Any member can coordinate it, over one stream to each member:
 //
 //  1. Each member accepts the request.
 //  2. Each slave suspends applying and reports its position. It still stores and acknowledges entries.
@@ -102,7 +102,7 @@ func (m *verifiedMember) ask(request verifyMessage, timeout time.Duration) {
 	case err == nil:
 		m.position, m.Digest, m.Problem = response.Position, response.Digest, response.Problem
 	case request.Version != 0:
-		m.Problem = "does not respond: it has failed, or runs an earlier release"
+		m.Problem = "does not respond: it has failed"
 	default:
 		m.Problem = "stopped responding: " + err.Error()
 	}

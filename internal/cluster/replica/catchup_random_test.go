@@ -24,7 +24,7 @@ func randomCatchUp(t *testing.T, seed uint64, absences int) {
 	c := newCluster(t, seed, 3+2*int(seed%2))
 	defer c.closeAll()
 	defer c.checkRestores()
-	released := c.rng.IntN(2 * len(c.hosts)) // index of the host that loads snapshots like the first releases; out of range if there is none
+	released := c.rng.IntN(2 * len(c.hosts)) // index of the host that loads snapshots in Restore; out of range if there is none
 	delay := time.Duration(c.rng.Int64N(int64(20 * time.Second)))
 	begun := new(atomic.Int32)
 	for i, h := range c.hosts {

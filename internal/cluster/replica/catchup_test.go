@@ -15,7 +15,7 @@ import (
 )
 
 // slowMachine is a Machine that is slow to load a snapshot and does all the work in Restore, like
-// the store of the first releases.
+// a Machine without Prepare.
 type slowMachine struct {
 	Machine
 	delay     time.Duration
@@ -135,7 +135,7 @@ func (h *host) caughtUp() bool {
 // load. The master must keep these entries, although they exceed the log retention for members that
 // are down. Otherwise the slave would need one snapshot after another under load. One snapshot must
 // be enough, whether the slave was wiped or down for too long, and whether it loads the snapshot in
-// Prepare or, like the first releases, in Restore.
+// Prepare or in Restore.
 func TestLogWaitsForInstallation(t *testing.T) {
 	for _, released := range []bool{false, true} {
 		for _, wiped := range []bool{false, true} {

@@ -48,7 +48,7 @@ func FuzzMessage(f *testing.F) {
 }
 
 func FuzzReport(f *testing.F) {
-	r := report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Weight: -1, Unfit: "c", Founded: true, LogBytes: 9, Coming: 17, Disk: Disk{5, 6}, Reads: 3, Settled: true, Serving: "d", Edge: Edge{Runs: true, Connections: 7}, Settings: "e", Preference: Preferred, Awaited: 4}
+	r := report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Weight: -1, Unfit: "c", Founded: true, LogBytes: 9, Coming: 17, Disk: Disk{5, 6}, Reads: 3, Serving: "d", Edge: Edge{Runs: true, Connections: 7}, Settings: "e", Preference: Preferred, Awaited: 4}
 	f.Add(r.encode())
 	f.Fuzz(func(t *testing.T, p []byte) {
 		r, err := decodeReport(p)
@@ -59,28 +59,6 @@ func FuzzReport(f *testing.F) {
 			t.Errorf("%v: %+v is not %+v", err, again, r)
 		}
 	})
-}
-
-// Reports from earlier versions are shorter. The missing fields decode as unknown.
-func TestShortReport(t *testing.T) {
-	r := report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: 17, Disk: Disk{5, 6}, Reads: 3, Settled: true, Serving: "d"}
-	b := r.encode()
-	b = b[:bytes.LastIndexByte(b, 'd')+1] // the report of release 0.2 ends with Serving
-	for _, c := range []struct {
-		less int
-		want report
-	}{
-		{0, r},
-		{2, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: 17, Disk: Disk{5, 6}, Reads: 3, Settled: true}},
-		{3, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: 17, Disk: Disk{5, 6}, Reads: 3}},
-		{4, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: 17, Disk: Disk{5, 6}}},
-		{6, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: 17, Disk: Disk{Room: spaceUnknown}}},
-		{7, report{Seat: "a", Address: "b:1", Role: Leader, Term: 3, Coming: noIndex, Disk: Disk{Room: spaceUnknown}}},
-	} {
-		if got, err := decodeReport(b[:len(b)-c.less]); err != nil || got != c.want {
-			t.Errorf("without the last %d bytes: %+v, %v", c.less, got, err)
-		}
-	}
 }
 
 func FuzzEntry(f *testing.F) {

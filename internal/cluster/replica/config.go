@@ -124,14 +124,13 @@ type Config struct {
 	Streams map[string]StreamHandler // handlers for the streams that peers open, by kind
 
 	Machine Machine
-	Reads   uint64 // newest batch format that Machine can read; reported to the other nodes
 	Gossip  Gossip // optional
 	Logger  *slog.Logger
 	Limits  Limits
 
-	// SegmentReads is the lowest Reads of a peer that can read a checkpoint with linked log segments.
-	// An earlier peer waits for a checkpoint that has none.
-	SegmentReads uint64
+	// Reads is the highest format level that Machine can read, which this node reports to the others.
+	// A peer that reports less than MinReads is refused.
+	Reads, MinReads uint64
 
 	// Suspect is called when a snapshot has failed in a way that damaged files of the Machine would
 	// explain. It must not block, and may be nil.

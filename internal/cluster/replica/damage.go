@@ -120,11 +120,6 @@ func (l *loop) checkHeartbeat(m *pb.Message) {
 		l.n.writer.push(writeTask{call: l.n.mark.save})
 		l.n.writer.push(writeTask{call: l.n.savePeers})
 	}
-	if m.GetTerm() >= l.term && l.n.isEarlierRelease(ID(m.GetFrom())) {
-		// That leader lacks resetProgress. Only a new term makes it forget the acknowledgements.
-		l.enterTerm(m.GetTerm() + 1)
-		l.damage.deafUntil = l.promise.until
-	}
 }
 
 // resetProgress makes the leader forget the acknowledgements of a member that rejects an append which

@@ -22,7 +22,7 @@ const (
 func (n *Node) checkWatermark() error {
 	m, st := n.mark.get(), n.wal.State()
 	if last := lastPosition(n.wal); last.Term >= m.Term && last.Term > m.Flushed.Term {
-		m.Flushed = last // the log is newer, and an earlier release may have replaced the recorded entry
+		m.Flushed = last // the log is newer, and a start without a watermark may have replaced the recorded entry
 	}
 	if term, err := n.wal.Term(m.Flushed.Index); !errors.Is(err, wal.ErrCompacted) && (err != nil || term != m.Flushed.Term) {
 		return lostLogf("%v", shortLog(n.wal.LastIndex(), m.Flushed))
@@ -69,7 +69,7 @@ func VerifyLog(fs vfs.FS, dir string) (wal.Report, error) {
 	record, _ := n.readMeta(fileBootstrap)
 	bootstrapping := len(record) > 0 && record[0] == bootstrapPending // the identity is written before the log
 
-	if r.Last == 0 && !bootstrapping { // the watermark shows nothing after a new identity, and release 0.3 has none
+	if r.Last == 0 && !bootstrapping { // the watermark shows nothing after a new identity, and an old store has none
 		if ident.ID == 0 || ident.Cluster != [16]byte{} { // a standby has no identity
 			return r, fmt.Errorf("%w: it is empty", wal.ErrCorrupt)
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/faultfs"
 )
 
-// refusesDowngrade reports whether PEERS has a version that all releases up to 0.3 refuse.
+// refusesDowngrade reports whether PEERS has guardVersion.
 func (h *host) refusesDowngrade() bool {
 	b, _ := readAll(h.mem, "/node/"+filePeers)
 	return b[4] > 1
@@ -32,19 +32,19 @@ func TestDamagePreventsDowngrade(t *testing.T) {
 			c.closeAll()
 			do(batches)
 			if l.start(); !l.refusesDowngrade() {
-				t.Error("an earlier release would open the damaged store")
+				t.Error("the damaged store has no guard")
 			}
 			for _, h := range others(c, l) {
 				h.start()
 			}
 			if c.healed(); l.refusesDowngrade() {
-				t.Error("an earlier release would refuse the repaired store")
+				t.Error("the repaired store keeps its guard")
 			}
 		}
 	})
 }
 
-// No combination of lost files makes a member look like the store of an earlier release, which has no watermark.
+// No combination of lost files makes a member look like an old store, which has no watermark.
 func TestLostWatermarkIsNoticed(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for i := range 4 {
@@ -112,7 +112,7 @@ func TestVerifyNoticesLostWatermark(t *testing.T) {
 		{1, []string{fileWatermark, filePeers}, false, true},
 		{3, []string{fileWatermark, filePeers, fileTerms}, false, true},
 		{3, []string{fileWatermark, filePeers, fileBootstrap}, false, true},
-		{1, []string{fileWatermark, filePeers, fileTerms}, false, false}, // like the store of an earlier release
+		{1, []string{fileWatermark, filePeers, fileTerms}, false, false}, // like an old store without a watermark
 		{3, []string{fileWatermark, filePeers}, true, false},
 	} {
 		inCluster(t, test.nodes, func(t *testing.T, c *cluster) {

@@ -29,7 +29,6 @@ type agreement struct {
 	differs map[ID]bool // connected nodes whose committed entries conflict with this node's
 
 	termStart wal.Index // leader only: the first entry of this term
-	appended  uint64    // the last entry that raft has passed to the writer
 }
 
 // A claim is a node's description of its log.
@@ -100,35 +99,8 @@ func (l *loop) handleClaim(from ID, c claim) {
 
 // agrees reports whether raft may process an append or a heartbeat.
 func (l *loop) agrees(m *pb.Message) bool {
-	from := ID(m.GetFrom())
-	if m.GetTerm() < l.term || l.agreement.leader == from && l.agreement.term == m.GetTerm() {
-		return true
-	}
-	if !l.n.isEarlierRelease(from) {
-		return false // the claim will follow
-	}
-	// That leader sends no claim, so only the entries in its messages can be compared.
-	var theirs history
-	theirs.add(spanAt(Position{m.GetLogTerm(), wal.Index(m.GetIndex())}))
-	for _, e := range m.GetEntries() {
-		theirs.add(spanAt(Position{e.GetTerm(), wal.Index(e.GetIndex())}))
-	}
-	common, conflict := l.n.history.get().compare(theirs)
-	if conflict {
-		l.diverge(common)
-	}
-	return !conflict
-}
-
-// acknowledgesTooMuch detects a diverged slave of an earlier release, which does not check claims. Such
-// a slave acknowledges its own commit index.
-func (l *loop) acknowledgesTooMuch(m *pb.Message) bool {
-	if m.GetIndex() <= l.agreement.appended {
-		return false
-	}
-	l.agreement.differs[ID(m.GetFrom())] = true
-	l.warnOnce(fmt.Sprintf("The store of %s has diverged: it has committed entries that the master lacks. Keep that store, and upgrade that node", l.n.seatOf(ID(m.GetFrom()))))
-	return true
+	claimed := l.agreement.leader == ID(m.GetFrom()) && l.agreement.term == m.GetTerm()
+	return claimed || m.GetTerm() < l.term // otherwise the claim will follow
 }
 
 // inheritHistory adopts the leader's history up to an installed snapshot.

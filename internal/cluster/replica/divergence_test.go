@@ -62,7 +62,7 @@ func TestDivergedNodeKeepsItsData(t *testing.T) {
 				c.closeAll()
 				refused := former.refusesDowngrade()
 				if former.start(); !refused || !former.refusesDowngrade() {
-					t.Error("an earlier release would open the diverged store")
+					t.Error("the diverged store has no guard")
 				}
 				if st := former.node.Status(); !errors.Is(st.Failed, ErrDiverged) || st.LastIndex != want.Last || st.LastTerm != want.Term {
 					t.Errorf("after a restart: %+v", st)

@@ -14,7 +14,7 @@ type Edge struct {
 	Admitted    bool   // the edge may hold connections that a new master has to resume
 	Draining    bool   // the node is moving its clients to other nodes, or has done so
 	Connections uint64 // client connections on the node's ports
-	Discarded   uint64 // messages that the finished drain has discarded; 0 from an earlier release
+	Discarded   uint64 // messages that the finished drain has discarded
 }
 
 // SetEdge sets the report that other nodes see in PeerStatus. A changed flag is sent at once, and a

@@ -53,8 +53,8 @@ func TestSlowCandidateCausesNoDivergence(t *testing.T) {
 	})
 }
 
-// An earlier release replaces uncommitted entries without updating the watermark.
-func TestDowngradeIsNoDamage(t *testing.T) {
+// A start without a watermark replaces uncommitted entries, and leaves the stored watermark as it is.
+func TestOutdatedWatermarkIsNoDamage(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		c.closeWithTail(l)
 		if err := l.open(); err != nil {

@@ -3,7 +3,7 @@ package replica
 import "github.com/quorate/quorate/internal/cluster/replica/link"
 
 // A Gossip exchanges opaque payloads with the other nodes, outside the replicated log. Payloads
-// have the lowest priority and may be lost. Nodes of earlier versions ignore them. The methods run
+// have the lowest priority and may be lost. The methods run
 // on the goroutines of the replication connections, so they must return quickly.
 type Gossip interface {
 	// Greeting returns the payload for a node that has just connected.

@@ -32,7 +32,8 @@ func (n *Node) hello() link.Hello {
 	}
 }
 
-// Admit rejects nodes of other clusters, cloned directories and restored copies [S8].
+// Admit rejects nodes of other clusters, cloned directories and restored copies [S8], and nodes that have
+// reported an outdated format level.
 func (h *handler) Admit(p link.Hello) error {
 	n := (*Node)(h)
 	self := n.self.get()
@@ -67,7 +68,14 @@ func (h *handler) Admit(p link.Hello) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if q := n.mu.peers[p.ID]; q != nil && q.up && (q.hello.Incarnation != p.Incarnation || q.hello.Address != p.Address) {
+	q := n.mu.peers[p.ID]
+	if q == nil {
+		return nil
+	}
+	if q.outdated.err != nil && q.outdated.incarnation == p.Incarnation {
+		return q.outdated.err
+	}
+	if q.up && (q.hello.Incarnation != p.Incarnation || q.hello.Address != p.Address) {
 		return fmt.Errorf("identity %s is in use by a running node at %s and by another node at %s", idText(p.ID), q.hello.Address, p.Address)
 	}
 	return nil
@@ -157,11 +165,15 @@ func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 		}
 	case kindReport:
 		r, err := decodeReport(payload)
-		if err != nil {
+		hasLevel := err == nil || errors.Is(err, errShortReport)
+		switch {
+		case hasLevel && r.Reads < n.cfg.MinReads:
+			n.refuseOutdated(peer, r.Reads)
+		case err != nil:
 			n.log.Warn("Dropped an invalid status report", "peer", idText(peer), "error", err)
-			return
+		default:
+			n.handleReport(peer, r)
 		}
-		n.handleReport(peer, r)
 	case kindBootstrap:
 		n.handleBootstrap(peer, payload[1:])
 	case kindBootstrapAck:

@@ -159,7 +159,7 @@ func Conflicts(log *wal.Log, earlier, encoded []byte) (common wal.Index, conflic
 }
 
 // HasGap reports whether encoded lacks the leader of the last entry, so that Conflicts proves nothing. The
-// arguments are those of Conflicts. An empty history, as from release 0.3, has no gap.
+// arguments are those of Conflicts. An empty history has no gap.
 func HasGap(log *wal.Log, earlier, encoded []byte) bool {
 	h := joined(log, earlier)
 	if len(h) == 0 || len(encoded) == 0 {

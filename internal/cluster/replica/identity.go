@@ -50,7 +50,7 @@ func (n *Node) openIdentity() (watermark, error) {
 	if m.ID != ident.ID {
 		m = watermark{}
 	}
-	m.Stopped = m.Stopped && m.Incarnation == ident.Incarnation // an earlier release may have run since
+	m.Stopped = m.Stopped && m.Incarnation == ident.Incarnation // a start without a watermark may have followed
 	n.mark.update(func(w *watermark) { *w = m })
 	ident.Begin()
 	ident.Seat = n.cfg.Seat

@@ -257,13 +257,9 @@ func (l *loop) accepts(m *pb.Message) bool {
 		}
 		l.checkHeartbeat(m)
 	case pb.MsgAppResp:
-		if l.leaderTerm == nil || m.GetTerm() != l.term {
-			break
+		if l.leaderTerm != nil && m.GetTerm() == l.term && m.GetReject() {
+			l.resetProgress(m)
 		}
-		if !m.GetReject() {
-			return !l.acknowledgesTooMuch(m)
-		}
-		l.resetProgress(m)
 	}
 	return true
 }
@@ -360,9 +356,8 @@ func (l *loop) dispatch(m *pb.Message) (write bool) {
 	case m.GetTo() == raft.LocalAppendThread:
 		l.installing = l.installing || m.GetSnapshot() != nil
 		if es := m.GetEntries(); len(es) > 0 {
-			l.agreement.appended = es[len(es)-1].GetIndex()
 			if l.leaderTerm != nil {
-				l.race.appended(l.agreement.appended, l.lastTurn)
+				l.race.appended(es[len(es)-1].GetIndex(), l.lastTurn)
 			}
 		}
 		if write = !l.notifier.holdWrite(m); write {

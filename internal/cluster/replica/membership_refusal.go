@@ -65,7 +65,7 @@ func (r *refusals) list(own [16]byte) []Stranger {
 }
 
 // sendRefusals sends each rejected node the reason why it gets no seat, so that the node can log
-// it. This node logs each reason once. Earlier versions ignore the payload.
+// it. This node logs each reason once.
 func (l *loop) sendRefusals(all []seat.Action) {
 	reasons := make(map[uint64]string, len(all))
 	for _, a := range all {

@@ -33,7 +33,7 @@ const (
 	fileIdentity = "IDENTITY" // has a format of its own; see package seat
 
 	metaVersion  = 1
-	guardVersion = 2 // the same format, but releases up to 0.3 refuse it; see savePeers
+	guardVersion = 2 // the same format, for a damaged or diverged store; see savePeers
 	diskCategory = vfs.DiskWriteCategory("replica")
 )
 

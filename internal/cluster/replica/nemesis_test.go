@@ -26,7 +26,7 @@ func nemesis(t *testing.T, seed uint64, steps int) {
 		h.tweak = func(cfg *Config) {
 			cfg.Limits = Limits{SegmentBytes: 16 << 10, LogBytes: 48 << 10, CatchUpBytes: 256 << 10}
 			slow := slowMachine{Machine: cfg.Machine, delay: time.Duration(c.rng.Int64N(int64(3 * time.Second))), begun: new(atomic.Int32)}
-			if cfg.Machine = slow; i > 0 { // the first host loads snapshots like the first releases
+			if cfg.Machine = slow; i > 0 { // the first host loads snapshots in Restore
 				cfg.Machine = preparingMachine{slow}
 			}
 		}

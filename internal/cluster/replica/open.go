@@ -321,8 +321,8 @@ func (n *Node) readPeers() (map[ID]uint64, error) {
 // savePeers saves the incarnations of the peers. A write error does not fail the node, because the
 // incarnations stay in memory until the process exits.
 //
-// Releases up to 0.3 would take a damaged or diverged store for intact. They read this file at each
-// start, so its version keeps them from opening such a store.
+// A program that knows no watermark would take a damaged or diverged store for intact. The version of
+// this file keeps it from opening such a store.
 func (n *Node) savePeers() error {
 	version := byte(metaVersion)
 	if diverged, _ := n.hasMarker(fileDiverged); diverged || errors.Is(n.failure(), ErrDiverged) || n.mark.get().Damaged {

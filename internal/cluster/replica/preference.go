@@ -6,7 +6,7 @@ import "github.com/quorate/quorate/internal/base/varint"
 // carries the report.
 type Preference uint8
 
-// The preferences. A node of an earlier version counts as NotPreferred.
+// The preferences.
 const (
 	NotPreferred        Preference = iota
 	Preferred                      // the master should transfer leadership to this node

@@ -31,9 +31,6 @@ func (n *Node) echoFor(id ID) time.Duration {
 
 func (n *Node) recordLeaderEnd(r *report) {
 	end := reportedEnd{r.LastIndex, r.Echo}
-	if r.Sent == 0 { // an earlier release echoes nothing
-		end.at = link.Now()
-	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.leaderEnds = append(slices.DeleteFunc(n.mu.leaderEnds, reportedEnd.outdated), end)

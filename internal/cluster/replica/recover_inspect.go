@@ -129,10 +129,3 @@ func decodeLoss(b []byte) *Loss {
 	}
 	return &Loss{At: time.UnixMilli(int64(at)), Master: Position{Term: term, Index: wal.Index(index)}}
 }
-
-// SeatsOf is the former name of MemberTable.
-//
-// Deprecated: Use MemberTable.
-func SeatsOf(fs vfs.FS, dir string, log *wal.Log, from wal.Index, membership []byte) (*seat.Table, error) {
-	return MemberTable(fs, dir, log, from, membership)
-}

@@ -3,6 +3,7 @@ package replica
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math"
 	"time"
 
@@ -28,13 +29,12 @@ type report struct {
 	LogEntries    uint64
 	Coming        wal.Index  // leader only: slaves that are catching up need the entries after this index
 	Disk          Disk       // Room is -1 if the node has failed
-	Reads         uint64     // see Config.Reads; 0 if the node does not report it
-	Settled       bool       // only earlier releases set it
+	Reads         uint64     // see Config.Reads
 	Serving       string     // see SetServing
 	Edge          Edge       // see SetEdge
 	Settings      string     // see Config.Settings
 	Preference    Preference // see SetPreference
-	Awaited       uint64     // see durableAwaitedVersion; 0 if the node does not report it
+	Awaited       uint64     // see durableAwaitedVersion
 	Condition     condition
 	Commit        wal.Index
 	Unrepaired    bool     // see SetUnrepaired
@@ -42,7 +42,7 @@ type report struct {
 
 	Flush, RoundTrip time.Duration // see Status
 
-	Sent time.Duration // the sender's link.Now(); 0 from an earlier release
+	Sent time.Duration // the sender's link.Now()
 	Echo time.Duration // the Sent of the receiver's latest report; 0 unless the sender has the lease
 }
 
@@ -50,7 +50,7 @@ type report struct {
 type condition uint64
 
 const (
-	conditionUnknown condition = iota // the node runs an earlier release
+	conditionUnknown condition = iota // the node has not reported yet
 	conditionIntact
 	conditionDamaged
 	conditionDiverged
@@ -69,20 +69,15 @@ func conditionOf(s *Status) condition {
 	return conditionIntact
 }
 
-// isEarlierRelease reports whether a peer is known to run a release without claims and watermarks.
-func (n *Node) isEarlierRelease(id ID) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	q := n.mu.peers[id]
-	return q != nil && q.reportedAt >= q.since && q.report.Address != "" && q.report.Condition == conditionUnknown
-}
-
-// spaceUnknown is the Disk.Room of a node that does not report its free space.
+// spaceUnknown is the Disk.Room of a node whose free space is not known yet.
 const spaceUnknown = math.MaxInt64
 
 const reportFormat = 1
 
-var errReport = errors.New("malformed report")
+var (
+	errReport      = errors.New("malformed report")
+	errShortReport = fmt.Errorf("%w: it ends early", errReport)
+)
 
 func (r *report) encode() []byte {
 	b := []byte{kindReport, reportFormat, byte(r.Role)}
@@ -96,11 +91,10 @@ func (r *report) encode() []byte {
 	for _, s := range [...]string{r.Seat, r.Address, r.Unfit} {
 		b = appendText(b, s)
 	}
-	// Earlier releases stop decoding here and ignore the remaining fields.
 	for _, v := range [...]uint64{uint64(r.Coming), uint64(max(r.Disk.Room, -1)) + 1, uint64(r.Disk.Used), r.Reads} {
 		b = binary.AppendUvarint(b, v)
 	}
-	b = appendText(appendBool(b, r.Settled), r.Serving)
+	b = appendText(append(b, 0), r.Serving) // the zero is an unused field
 	b = appendText(appendEdge(b, r.Edge), r.Settings)
 	for _, v := range [...]uint64{uint64(r.Preference), r.Awaited, uint64(r.Condition), uint64(r.Commit)} {
 		b = binary.AppendUvarint(b, v)
@@ -112,6 +106,8 @@ func (r *report) encode() []byte {
 	return b
 }
 
+// decodeReport ignores the fields that a later version appends. With errShortReport, it returns the
+// fields that p has, because a node with an outdated format level sends fewer.
 func decodeReport(p []byte) (report, error) {
 	if len(p) < 3 || p[0] != kindReport || p[1] != reportFormat || Role(p[2]) > Learner {
 		return report{}, errReport
@@ -124,57 +120,21 @@ func decodeReport(p []byte) (report, error) {
 	r.Weight = int(d.Varint())
 	r.Founded = d.Uvarint() == 1
 	r.Seat, r.Address, r.Unfit = d.Text(), d.Text(), d.Text()
-	r.Coming, r.Disk.Room = noIndex, spaceUnknown
-	if len(d.B) > 0 {
-		r.Coming = wal.Index(d.Uvarint())
-	}
-	if len(d.B) > 0 {
-		if v := d.Uvarint(); v <= spaceUnknown {
-			r.Disk.Room = int64(v) - 1
-		}
-		r.Disk.Used = int64(min(d.Uvarint(), math.MaxInt64))
-	}
-	if len(d.B) > 0 {
-		r.Reads = d.Uvarint()
-	}
-	if len(d.B) > 0 {
-		r.Settled = d.Uvarint() == 1
-	}
-	if len(d.B) > 0 {
-		r.Serving = d.Text()
-	}
-	if len(d.B) > 0 {
-		r.Edge = readEdge(&d)
-	}
-	if len(d.B) > 0 {
-		r.Settings = d.Text()
-	}
-	if len(d.B) > 0 {
-		r.Preference = readPreference(&d)
-	}
-	if len(d.B) > 0 {
-		r.Awaited = d.Uvarint()
-	}
-	if len(d.B) > 0 {
-		r.Condition, r.Commit = condition(d.Uvarint()), wal.Index(d.Uvarint())
-	}
-	if len(d.B) > 0 {
-		r.Unrepaired = d.Uvarint() == 1
-	}
-	if len(d.B) > 0 {
-		r.Lost = Position{d.Uvarint(), wal.Index(d.Uvarint())}
-	}
-	if len(d.B) > 0 {
-		r.Flush, r.RoundTrip = time.Duration(min(d.Uvarint(), uint64(time.Hour))), time.Duration(min(d.Uvarint(), uint64(leaseDuration)))
-	}
-	if len(d.B) > 0 {
-		r.Sent, r.Echo = time.Duration(d.Uvarint()), time.Duration(d.Uvarint())
-	}
-	if len(d.B) > 0 {
-		r.Edge.Discarded = d.Uvarint()
-	}
+	r.Coming = wal.Index(d.Uvarint())
+	r.Disk.Room = int64(min(d.Uvarint(), spaceUnknown+1) - 1) // the encoding adds 1
+	r.Disk.Used = int64(min(d.Uvarint(), math.MaxInt64))
+	r.Reads = d.Uvarint()
+	d.Uvarint() // unused
+	r.Serving, r.Edge, r.Settings = d.Text(), readEdge(&d), d.Text()
+	r.Preference, r.Awaited = readPreference(&d), d.Uvarint()
+	r.Condition, r.Commit = condition(d.Uvarint()), wal.Index(d.Uvarint())
+	r.Unrepaired = d.Uvarint() == 1
+	r.Lost = Position{d.Uvarint(), wal.Index(d.Uvarint())}
+	r.Flush, r.RoundTrip = time.Duration(min(d.Uvarint(), uint64(time.Hour))), time.Duration(min(d.Uvarint(), uint64(leaseDuration)))
+	r.Sent, r.Echo = time.Duration(d.Uvarint()), time.Duration(d.Uvarint())
+	r.Edge.Discarded = d.Uvarint()
 	if d.Bad {
-		return report{}, errReport
+		return r, errShortReport
 	}
 	return r, nil
 }
@@ -252,9 +212,10 @@ type peer struct {
 	since      time.Duration // link.Now() when up changed
 	report     report
 	reportedAt time.Duration
-	match      wal.Index  // valid only while this node leads
-	behind     bool       // valid only while this node leads
-	lag        lagTracker // valid only while this node leads
+	outdated   outdatedPeer // see refuseOutdated
+	match      wal.Index    // valid only while this node leads
+	behind     bool         // valid only while this node leads
+	lag        lagTracker   // valid only while this node leads
 }
 
 func (n *Node) peerLocked(id ID) *peer {

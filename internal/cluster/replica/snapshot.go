@@ -186,16 +186,20 @@ func (s *checkpoints) end() {
 	}
 }
 
+// discard drops the current checkpoint because a slave has refused it or cannot use it. Otherwise
+// the slave's requests would keep that checkpoint in use forever. The delay gives the Machine time to
+// release its linked segments before the next checkpoint.
+func (s *checkpoints) discard() {
+	s.old, s.current = append(s.old, s.current), nil
+	s.next = link.Now() + checkpointRetry
+	s.expire()
+}
+
 // sendSnapshot sends the checkpoint for a MsgSnap over a separate connection. The result of every
 // transfer is reported to raft.
 func (l *loop) sendSnapshot(m *pb.Message) {
 	to, c := ID(m.GetTo()), l.checkpoints.current
 	if c == nil || uint64(c.index) != m.GetSnapshot().GetMetadata().GetIndex() {
-		l.rn.ReportSnapshot(uint64(to), raft.SnapshotFailure)
-		return
-	}
-	if !l.n.canRead(to, c) {
-		l.checkpoints.discard()
 		l.rn.ReportSnapshot(uint64(to), raft.SnapshotFailure)
 		return
 	}

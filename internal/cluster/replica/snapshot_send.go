@@ -24,7 +24,7 @@ import (
 // CRC-32C (4).
 //
 //	sender    record: format, term, from, to, index, term of index, ConfState, files (name, size),
-//	          tail hashes (8 bytes each; the first releases neither send nor read them)
+//	          tail hashes (8 bytes each)
 //	receiver  record: refusal (empty to continue), files that it already has (name, SHA-256)
 //	sender    for each file: record: 1 if the receiver has the file; otherwise record: 0,
 //	          then the file's bytes, then record: SHA-256

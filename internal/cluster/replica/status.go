@@ -91,15 +91,15 @@ type PeerStatus struct {
 	Damaged   bool   // see Status.Damage
 	Diverged  bool   // the peer has failed with ErrDiverged
 	Disk      Disk   // Room is -1 if the peer has failed
-	Reads     uint64 // the peer's Config.Reads; 0 for earlier versions, and until its first report on this connection
+	Reads     uint64 // the peer's Config.Reads; 0 until its first report on this connection
 	Role      Role
 	Term      uint64
 	Leader    ID
 	Founded   bool
 	Empty     bool   // the peer had no store when it connected
-	Serving   string // see SetServing; empty for earlier versions
-	Settings  string // see Config.Settings; empty for earlier versions, and until the first report on this connection
-	Edge      Edge   // see SetEdge; zero for earlier versions, and until the first report on this connection
+	Serving   string // see SetServing
+	Settings  string // see Config.Settings; empty until the first report on this connection
+	Edge      Edge   // see SetEdge; zero until the first report on this connection
 
 	// Outdated is true if the peer has not yet completed a membership change that this node has
 	// completed. After a replacement, an outdated peer still needs the old voters for an election.
@@ -108,7 +108,7 @@ type PeerStatus struct {
 	Unrepaired bool       // see SetUnrepaired
 	Preference Preference // see SetPreference; NotPreferred until the first report on this connection
 
-	Flush time.Duration // see Status; 0 for earlier versions, and while the peer is not connected
+	Flush time.Duration // see Status; 0 while the peer is not connected
 	Slow  bool
 }
 

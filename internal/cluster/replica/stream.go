@@ -16,13 +16,13 @@ type StreamHandler func(member string, conn net.Conn)
 
 // OpenStream opens a separate connection to a peer whose replication connections are up. The
 // connection has the same authentication and encryption as those, and no deadline. A peer that has
-// failed, or has no handler for kind in Config.Streams, closes it. So do all earlier releases.
+// failed, or has no handler for kind in Config.Streams, closes it.
 func (n *Node) OpenStream(ctx context.Context, to ID, kind string) (net.Conn, error) {
 	return n.mesh.Open(ctx, to, kind)
 }
 
 // ErrNotServed means that a peer has closed a stream without reading the request; see OpenStream.
-var ErrNotServed = errors.New("the node has failed or runs an earlier release")
+var ErrNotServed = errors.New("the node has failed or does not know the request")
 
 // Call sends one request to the handler that a peer has made with Serve, and returns the answer.
 // Both have a checksum, and must be smaller than 16 MiB. The peer may take any time to answer.

@@ -52,7 +52,6 @@ type connection struct {
 	changing     chan struct{} // holds a token while subscriptions change or the session ends
 	detached     chan struct{} // closed by detachSession
 	sessionEnded atomic.Bool
-	oldMaster    atomic.Bool // the master needs commitInSteps
 
 	sequence        uint64 // sequence number of the last published message
 	lastDestination message.Destination

@@ -19,7 +19,7 @@ type cluster struct {
 	a, b *solo.Edge
 
 	virtual  bool       // Options.VirtualTopics of new connections
-	stepwise bool       // Options.stepwise of new connections
+	stepwise bool       // Options.endInSteps of new connections
 	refuse   bool       // Options.Refuse of new connections
 	prefetch int        // Options.Prefetch of new connections
 	via      *solo.Edge // the edge of recorders, or nil
@@ -72,7 +72,7 @@ func (c *cluster) begin(at *solo.Edge, client string, change ...func(*wire.Conne
 	if at != nil {
 		b = at.Broker()
 	}
-	o := Options{Leased: b.Leased, VirtualTopics: c.virtual, Prefetch: c.prefetch, Refuse: c.refuse, stepwise: c.stepwise}
+	o := Options{Leased: b.Leased, VirtualTopics: c.virtual, Prefetch: c.prefetch, Refuse: c.refuse, endInSteps: c.stepwise}
 	near, far := net.Pipe()
 	c.t.Cleanup(func() { near.Close() })
 	c.Handle(far, func(ctx context.Context, conn net.Conn) {

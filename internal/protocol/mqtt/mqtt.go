@@ -33,8 +33,6 @@ import (
 // Broker is the part of the broker that a connection uses.
 type Broker interface {
 	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
-	// Post is unused by this package. The broker publishes wills itself; see broker.Will.
-	Post(context.Context, *message.Message) (string, error)
 }
 
 // Options configure a connection. The zero value is usable.
@@ -82,7 +80,7 @@ type Options struct {
 	// Logger receives warnings and debug messages.
 	Logger *slog.Logger
 
-	stepwise bool // treat the master as one of release 0.3; for tests
+	endInSteps bool // end each session as if it were too large for one log entry; for tests
 }
 
 func (o Options) withDefaults() Options {

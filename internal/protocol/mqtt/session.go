@@ -109,21 +109,15 @@ func (c *connection) commit(change session.Change, ends bool) (refused []error, 
 	if change.Empty() {
 		return nil, nil
 	}
-	if ends && 3*len(change.Targets)+2*len(change.Add)+len(change.Remove) > maxChangeOps {
-		return c.commitInSteps(change, ends)
-	}
-	if c.opt.stepwise {
-		c.oldMaster.Store(true)
-		return c.commitInSteps(change, ends)
+	ops := 3*len(change.Targets) + 2*len(change.Add) + len(change.Remove)
+	if ends && (ops > maxChangeOps || c.opt.endInSteps) {
+		return c.endInSteps(change)
 	}
 	result := make(chan []error, 1)
 	err = c.awaitResult(func(done func(error)) {
 		c.bc.ChangeSession(change, func(refused []error, err error) { result <- refused; done(err) })
 	})
-	if errors.Is(err, errors.ErrUnsupported) {
-		c.oldMaster.Store(true)
-		return c.commitInSteps(change, ends)
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	return <-result, nil

@@ -352,7 +352,7 @@ func TestReplacementKeepsBacklog(t *testing.T) {
 				sender.publish("t/1", large)
 			}
 			p.send(subscribeWithID(7, wire.Filter{Topic: "t/+", QoS: 1}))
-			pass(2 * backlogTimeout)
+			pass(4 * time.Second)
 			sender.publish("t/1", "later")
 			for range 4 {
 				p.receive("t/1", large)

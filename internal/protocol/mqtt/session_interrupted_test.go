@@ -420,3 +420,27 @@ func TestSubscriptionThatFailsToResume(t *testing.T) {
 		})
 	}
 }
+
+// A stored session can have a subscription whose deletion was interrupted. The next connection completes it.
+func TestStoredSubscriptionThatWasEnding(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		s := newFixture(t, wire.V311, Options{})
+		sub := s.client("sub", persistent)
+		sub.subscribe(1, "t")
+		s.Failover()
+		c, err := s.Broker.Connect(broker.ConnInfo{ClientID: "sub", Protocol: "mqtt"}, solo.Idle{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		stored := make(chan error, 1)
+		if err := c.Note("sub", session.EndingNote("t"), func(err error) { stored <- err }); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-stored; err != nil {
+			t.Fatal(err)
+		}
+		c.Close()
+		s.client("sub", persistent).sync()
+		s.equal("durable subscriptions and notes", []int{durables(s.Node, "sub"), len(s.Broker.Noted(subscriptionNote))}, []int{0, 0})
+	})
+}

@@ -37,7 +37,7 @@ type startingState struct {
 	name     string
 	virtual  bool
 	edge     bool
-	stepwise bool // the master is of release 0.3, so an operation takes several entries
+	stepwise bool // the end of the session takes several entries
 	subs     map[string]modelOptions
 	crashed  bool // a failover ended the previous connection, so no disconnection time is stored
 }
@@ -105,7 +105,7 @@ const (
 // TestInterruptedSessionOperations runs each operation from each starting state, and replaces the
 // master after each prefix of the operation's log entries. The session must then be in the state
 // after the operation. If the operation was not acknowledged, the earlier state is also correct. An
-// operation takes one entry, unless the master is of release 0.3.
+// operation takes one entry, unless it ends a session that is too large for that.
 func TestInterruptedSessionOperations(t *testing.T) {
 	all := map[string]modelOptions{"q0": {qos: 0}, "q1": {qos: 1}, "q2": {qos: 2}, "$share/g/old": {qos: 1}}
 	for _, start := range []startingState{
@@ -113,7 +113,7 @@ func TestInterruptedSessionOperations(t *testing.T) {
 		{name: "durable", subs: all},
 		{name: "virtual topics after a crash", subs: all, virtual: true, crashed: true},
 		{name: "through a slave", subs: all, edge: true},
-		{name: "old master", subs: all, stepwise: true},
+		{name: "too large for one entry", subs: all, stepwise: true},
 	} {
 		t.Run(start.name, func(t *testing.T) {
 			t.Parallel()

@@ -117,7 +117,7 @@ func TestSessionOwner(t *testing.T) {
 		solo.Run(t, name, func(t *testing.T) {
 			g := serveGuarded(t, c.options)
 			g.visit("ann", 7200, c.qos, c.filter)
-			if c.ownerless { // an earlier version stores sessions without an owner
+			if c.ownerless { // a stored session can lack an owner
 				asClient(t.Context(), g.Broker, Options{}.withDefaults(), "", asBroker, func(c *connection) {
 					owners := g.Broker.Noted("owner ")["till"]
 					_ = c.awaitResult(func(done func(error)) { c.bc.Forget("till", owners, done) })

@@ -2,7 +2,6 @@ package mqtt
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/quorate/quorate/internal/broker"
@@ -10,33 +9,23 @@ import (
 	"github.com/quorate/quorate/internal/message"
 )
 
-// commitInSteps is commit through a master of release 0.3, which needs one log entry for each step. The new
-// notes come first and the old notes go last, so loadSession finds every subscription after an interruption.
-// A session or subscription that ends is marked during the steps. After a refusal, the caller repeats the rest of
-// the change. A session that is too large for one log entry also ends in steps.
-func (c *connection) commitInSteps(change session.Change, ends bool) (refused []error, err error) {
+// endInSteps is commit for the end of a session that is too large for one log entry. It first marks the
+// session as expired and deletes the notes last, so loadSession finds every subscription after an
+// interruption. After a refusal, the caller repeats the rest of the change.
+func (c *connection) endInSteps(change session.Change) (refused []error, err error) {
 	if c.bc.TakenOver() {
 		return nil, broker.ErrNotMaster
 	}
 	if refused, err = eachTarget(change.Targets, c.checkTarget); refused != nil || err != nil {
 		return refused, err
 	}
-	c.mu.Lock()
-	notes, connected := change.Add, c.mu.connackQueued
-	c.mu.Unlock()
-	if ends {
-		at := c.opt.Now().UnixMilli()
-		if left := session.Parse(change.Remove).Left; left != nil {
-			at = max(at, left.At+1)
-		}
-		mark := session.Departure{At: at}.Note()
-		notes, change.Remove = append([]string{mark}, notes...), append(change.Remove, mark)
-	} else if connected && len(change.Targets) > 0 && change.Targets[0].Action == session.Delete { // an UNSUBSCRIBE
-		for _, filter := range slices.Sorted(maps.Keys(session.Parse(change.Remove).Subscriptions)) {
-			notes = append(notes, session.EndingNote(filter))
-		}
-		change.Remove = append(change.Remove, notes...)
+	at := c.opt.Now().UnixMilli()
+	if left := session.Parse(change.Remove).Left; left != nil {
+		at = max(at, left.At+1)
 	}
+	mark := session.Departure{At: at}.Note()
+	notes := append([]string{mark}, change.Add...)
+	change.Remove = append(change.Remove, mark)
 	for _, n := range notes {
 		if session.Parse([]string{n}).Left != nil { // the client's next connection must not miss a departure
 			err = cmp.Or(err, c.bc.NoteUnlessTakenOver(n, nil))
@@ -47,7 +36,7 @@ func (c *connection) commitInSteps(change session.Change, ends bool) (refused []
 	if err = cmp.Or(err, c.forget(c.clientID)); err != nil {
 		return nil, err
 	}
-	if ends && c.bc.TakenOver() {
+	if c.bc.TakenOver() {
 		return nil, broker.ErrNotMaster
 	}
 	if refused, err = eachTarget(change.Targets, c.changeTarget); err != nil {

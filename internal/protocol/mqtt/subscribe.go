@@ -190,7 +190,7 @@ func (c *connection) startFilters(edits []*filterEdit) (starts []subscriptionSta
 			if in.retained != nil && !s.live() && !e.owed {
 				c.oweRetained(e, &correction.Change)
 			}
-			if s.member == session.TransientMember && s != e.old && !c.oldMaster.Load() {
+			if s.member == session.TransientMember && s != e.old {
 				correction.Targets = []session.Target{c.targetOf(s, session.Resume)} // the last other member may have deleted the note before open
 			}
 			in.owed = e.owed

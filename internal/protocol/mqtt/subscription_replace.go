@@ -1,8 +1,6 @@
 package mqtt
 
 import (
-	"time"
-
 	"github.com/quorate/quorate/internal/broker"
 )
 
@@ -24,23 +22,15 @@ func (c *connection) beginOverlap(old, s *subscription) {
 	old.overlap = s.overlap
 }
 
-// backlogTimeout limits the wait of retire at a master of release 0.3, which keeps adding to the backlog.
-const backlogTimeout = 2 * time.Second
-
 // retire delivers the backlog of a replaced subscription, and then ends its consumer.
 func (c *connection) retire(s *subscription) {
 	empty := make(chan struct{})
 	if s.sub.Flow(1<<30, 0, func() { close(empty) }) == nil { // otherwise the consumer has ended
-		var timeout <-chan time.Time
-		if c.oldMaster.Load() {
-			timeout = time.After(backlogTimeout)
-		}
 		c.mu.Lock()
 		c.dispatchDeferred(s)
 		c.mu.Unlock()
 		select {
 		case <-empty:
-		case <-timeout:
 		case <-c.detached:
 		case <-c.Over:
 		}

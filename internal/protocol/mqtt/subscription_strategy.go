@@ -83,9 +83,9 @@ func (s strategy) bypasses(sub *subscription) bool {
 // dotLeader replaces a dot of a client identifier; see session.QueuePrefix.
 const dotLeader = "\u2024"
 
-// splitSuffix is appended to the filter of a durable subscription that an earlier version or
-// ActiveMQ created for a filter with a comma. Those brokers split the filter at the comma, so the
-// subscription reads two different topics. It keeps running alongside the correct subscription for
+// splitSuffix is appended to the filter of a stored or imported durable subscription
+// whose filter was split at a comma, as ActiveMQ does. Such a subscription reads two different
+// topics. It keeps running alongside the correct subscription for
 // the whole filter, and both end together. The suffix keeps the two apart, because a client's
 // filter cannot contain this character.
 const splitSuffix = "\x00"

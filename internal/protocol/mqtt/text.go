@@ -11,7 +11,7 @@ import (
 // [MQTT5 1.5.4]. Such a receiver would disconnect and then get the same message on every new
 // connection, so the server never sends these characters. An MQTT message that contains them is
 // refused, because the server must not change its strings. In messages from other protocols and
-// from earlier versions, the characters are replaced.
+// in stored messages, the characters are replaced.
 
 // maxString is the length of the longest string or binary value of MQTT, in bytes.
 const maxString = math.MaxUint16

@@ -91,7 +91,7 @@ func TestCommaInNames(t *testing.T) {
 	})
 }
 
-// TestStoredSubscriptionWithComma covers a filter with a comma that an earlier version stored as a
+// TestStoredSubscriptionWithComma covers a filter with a comma that was stored as a
 // subscription to two topics.
 func TestStoredSubscriptionWithComma(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {

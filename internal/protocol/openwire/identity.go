@@ -62,7 +62,7 @@ func textOnly(id *wire.MessageID) bool {
 // values of duplicate-id headers.
 //
 // unnumberedKey returns "" for a message ID that an AMQP sender chose. The sender may reuse such an
-// ID, and earlier releases stored it without a separate identity, so it cannot identify a resend.
+// ID, and a stored message can have it without a separate identity, so it cannot identify a resend.
 func unnumberedKey(id *wire.MessageID) string {
 	if strings.HasPrefix(id.Untagged().ProducerID.ConnectionID, "ID:AMQP_") {
 		return ""

@@ -105,7 +105,7 @@ func (o *outgoing) releaseProperties() {
 // with maximumRedeliveries=0 would reject the whole queue.
 func (o *outgoing) setProperties(m *message.Message, d *broker.Delivery) {
 	delay := d.RedeliveryDelay()
-	_, marked := m.Property("redeliveryDelay") // a master of an earlier release does not set it
+	_, marked := m.Property("redeliveryDelay") // the broker does not always set it
 	markDelayed := !marked && (delay > 0 || d.Inherited && !o.quorateClient)
 	if len(m.Properties) == 0 && !markDelayed {
 		return

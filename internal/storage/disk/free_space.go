@@ -22,8 +22,3 @@ func DiskUsage(disk vfs.FS, dir string) (u vfs.DiskUsage, known bool) {
 	}
 	return vfs.DiskUsage{}, false
 }
-
-// Room is the former name of DiskUsage.
-//
-// Deprecated: Use DiskUsage.
-func Room(disk vfs.FS, dir string) (u vfs.DiskUsage, known bool) { return DiskUsage(disk, dir) }

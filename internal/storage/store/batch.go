@@ -373,13 +373,12 @@ func (b *Batch) LimitIDs(ids uint64) {
 	b.end()
 }
 
-// Level raises the format version. It records that all members can read batches up to version, and
-// Propose then accepts such batches. The change is irreversible: a node that runs an earlier
-// release stops at this log entry.
-func (b *Batch) Level(version uint64) {
+// Level raises the format level of the log, after which Propose accepts batches up to that version.
+// The change is irreversible, so every member must be able to read that level.
+func (b *Batch) Level(level uint64) {
 	b.raisesLevel = true
-	b.begin(opLevel, uvarintLen(version))
-	b.uvarint(version)
+	b.begin(opLevel, uvarintLen(level))
+	b.uvarint(level)
 	b.end()
 }
 
@@ -415,8 +414,7 @@ func appendWide(b []byte, v uint64) []byte {
 
 // frame writes the magic byte, the version and the number of operations into the space reserved at
 // the start of buf, and returns the complete batch. A batch carries the lowest version that
-// supports its operations, so that nodes with an older release can keep applying the log for as
-// long as possible.
+// supports its operations.
 func frame(buf []byte, version byte, n int) []byte {
 	var head [batchHeadSize]byte
 	h := append(head[:0], batchMagic, max(version, 1))

@@ -110,12 +110,6 @@ type noLockFS struct{ vfs.FS }
 
 func (noLockFS) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
 
-// Membership returns the membership that the checkpoint in dir was made with.
-func Membership(fs vfs.FS, dir string) ([]byte, error) {
-	meta, err := readCheckpointMeta(fs, dir)
-	return meta.membership, err
-}
-
 // IsImmutable reports whether a checkpoint file is immutable. Within one index, two such files with the
 // same name have the same contents.
 func IsImmutable(name string) bool { return isTable(name) }

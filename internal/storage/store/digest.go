@@ -113,7 +113,7 @@ func (d *digester) run() error {
 	d.numbers(uint64(st.applied), st.term, uint64(st.leaderTerm.index), st.leaderTerm.term, st.leaderTerm.node, uint64(st.leaderTerm.wall),
 		uint64(st.lastQueue), st.producers.clock, st.producers.limit,
 		uint64(st.lastJob), st.jobs, st.jobBytes, st.sentIDs.first, st.sentIDs.next, st.sentIDs.limit)
-	if st.level != 0 || st.branchOutcomes.next != 0 { // omitted when zero, to match the digest of earlier releases
+	if st.level != 0 || st.branchOutcomes.next != 0 { // omitted when zero, to match recorded digests
 		d.numbers(st.level, st.branchOutcomes.next)
 		for _, list := range [][]*branchOutcome{st.branchOutcomes.recent, st.branchOutcomes.forced} {
 			for _, e := range list {

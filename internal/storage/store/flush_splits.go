@@ -45,8 +45,8 @@ func kindSplits() [][]byte {
 	return [][]byte{{keyJobPos + 1}, {keyChunk}, {keyChunk + 1}, {inEntries}, {inEntries + 1}, {keyLocations}, {inBodies}}
 }
 
-// separateKinds moves the records out of the tables that they share with messages, as earlier releases
-// wrote them. It copies no entry or body: Pebble narrows the old tables to one kind of key each.
+// separateKinds moves the records out of the tables that they share with messages, which an old
+// index can have. It copies no entry or body: Pebble narrows the old tables to one kind of key each.
 func (w *writer) separateKinds(ctx context.Context) error {
 	r := fileRepair{ctx: ctx, s: w.s, ix: w.s.currentIndex()}
 	levels, err := r.ix.db.SSTables()

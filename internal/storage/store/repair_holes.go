@@ -319,7 +319,7 @@ func listsAnyHole(r indexReader) (bool, error) {
 	return false, err
 }
 
-// markHoles records whether the index has holes, which earlier releases would take for bodies.
+// markHoles records whether the index has holes, which a reader that does not know them would take for bodies.
 func (ix *index) markHoles(holes bool) error {
 	value, err := ix.get([]byte{keyMeta})
 	if err != nil {

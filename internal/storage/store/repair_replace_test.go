@@ -47,7 +47,7 @@ func TestLastGoodCopyWasSetAside(t *testing.T) {
 	}
 }
 
-// mixKinds puts all keys into one table, as earlier releases did.
+// mixKinds puts all keys into one table, as an old index has them.
 func (m *member) mixKinds() {
 	m.onWriter(func(ix *index) {
 		t, all := &tables{ix: ix}, pebble.KeyRange{Start: []byte{0}, End: []byte{inBodies + 1}}
@@ -63,7 +63,7 @@ func (m *member) mixKinds() {
 }
 
 // The first and last messages of each kind share their blocks with other kinds.
-func TestDamageInTablesOfEarlierRelease(t *testing.T) {
+func TestDamageInMixedTables(t *testing.T) {
 	for _, shared := range []bool{true, false}[:large(1, 2)] {
 		synctest.Test(t, func(t *testing.T) {
 			all := newMembers(t, 3, layout{shared: shared})
@@ -82,7 +82,7 @@ func TestDamageInTablesOfEarlierRelease(t *testing.T) {
 	}
 }
 
-func TestHoleStopsEarlierReleasesAndBackups(t *testing.T) {
+func TestHoleIsMarkedAndStopsBackups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMembers(t, 1, layout{})[0]
 		expect := func(version byte) {

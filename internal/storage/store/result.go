@@ -18,8 +18,8 @@ var (
 	ErrTooLarge = errors.New("too large")
 	// ErrInvalid indicates an invalid argument in a batch, such as an unknown lane or kind.
 	ErrInvalid = errors.New("invalid operation")
-	// ErrLevel indicates that the batch needs a higher format version than all members are known to
-	// support. See Batch.Level.
+	// ErrLevel indicates that the batch needs a higher format level than the log has
+	// recorded. See Batch.Level.
 	ErrLevel = errors.New("not yet supported by all nodes of the cluster")
 	// ErrNotFound indicates that the message does not exist.
 	ErrNotFound = errors.New("no such message")

@@ -215,7 +215,7 @@ func (s *Store) copyLive(ctx context.Context, ix *index, g *retainedGeneration, 
 }
 
 // deleteRetained removes generations from memory and deletes their records. When the last one is
-// gone, it lowers the version of the meta record, so that earlier releases can open the index.
+// gone, it lowers the version of the meta record.
 func (s *Store) deleteRetained(ctx context.Context, ix *index, generations []*retainedGeneration) error {
 	value, err := ix.get([]byte{keyMeta})
 	if err != nil {

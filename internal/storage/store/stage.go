@@ -241,7 +241,7 @@ func (s *Store) applyTermRecord(at wal.Index, o *op) Outcome {
 
 // append encodes a staged operation for the index: the version, the type, the flags, and then the
 // fields of all operation types. Version 2 adds the fields for jobs and pauses, and the message ID
-// for duplicate detection. Version 3 has the same fields, and makes earlier releases reject opTargets.
+// for duplicate detection. Version 3 has the same fields, and marks opTargets.
 func (so *stagedOp) append(b []byte) []byte {
 	b = append(b, so.version(), byte(so.typ), byte(so.kind), bit(so.bodyMissing), bit(so.sub != nil))
 	b = binary.AppendUvarint(b, uint64(so.queue))

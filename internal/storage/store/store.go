@@ -269,8 +269,7 @@ func (s *Store) Applied() (index wal.Index, term uint64, membership []byte) {
 // large commit.
 func (s *Store) Low() wal.Index { return wal.Index(s.low.Load()) }
 
-// Level returns the format version: the highest batch version that all members are known to
-// support.
+// Level returns the format level that the log has recorded; see Batch.Level.
 func (s *Store) Level() uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

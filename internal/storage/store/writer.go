@@ -49,7 +49,7 @@ func (w *writer) start(s *Store) {
 func (w *writer) run(ctx context.Context) {
 	if w.s.o.Peers != nil {
 		if err := w.separateKinds(ctx); err != nil && ctx.Err() == nil {
-			w.s.log.Warn("Cannot split the tables of an earlier release; the next start tries again", "error", err)
+			w.s.log.Warn("Cannot split the tables that mix records and messages; the next start tries again", "error", err)
 		}
 	}
 	tick := time.NewTicker(compactInterval)

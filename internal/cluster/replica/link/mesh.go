@@ -148,7 +148,8 @@ func (m *Mesh) begin(c net.Conn) *list.Element {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.mu.halfOpen.Len() >= m.cfg.HalfOpen {
-		_ = m.mu.halfOpen.Front().Value.(net.Conn).Close()
+		oldest := m.mu.halfOpen.Remove(m.mu.halfOpen.Front()) // now, or a burst would close the same one again
+		_ = oldest.(net.Conn).Close()
 	}
 	if m.mu.ctx != nil && m.mu.ctx.Err() != nil {
 		_ = c.Close()

@@ -532,3 +532,22 @@ func TestRunLeavesNothing(t *testing.T) {
 		}
 	})
 }
+
+// Each handshake beyond the limit closes another one, even before the goroutines of the closed ones have ended.
+func TestBurstOfHandshakesKeepsTheLimit(t *testing.T) {
+	const limit, burst = 4, 20
+	m := New(Config{HalfOpen: limit})
+	var conns []net.Conn
+	for range burst {
+		near, far := net.Pipe()
+		t.Cleanup(func() { _ = far.Close() })
+		m.begin(near)
+		conns = append(conns, near)
+	}
+	for i, c := range conns {
+		open := c.SetDeadline(time.Time{}) == nil // a closed pipe has no deadline
+		if want := i >= burst-limit; open != want {
+			t.Errorf("connection %d is open: %t, want %t", i, open, want)
+		}
+	}
+}

@@ -82,6 +82,13 @@ func (p *peer) joinLocked() {
 	}
 }
 
+// Drop closes the link to a peer. The dialers connect again, unless Handler.Admit refuses the peer.
+func (m *Mesh) Drop(id ID, reason error) {
+	if p := m.lookup(id); p != nil {
+		p.drop(nil, reason)
+	}
+}
+
 // drop closes a connection. If the link was up, it also closes the other direction and calls Down.
 // If which is nil, drop closes both. A connection that has been replaced does not affect the link.
 func (p *peer) drop(which any, err error) {

@@ -175,13 +175,3 @@ func readFlag(r *varint.Reader) bool {
 	r.Bad = r.Bad || v > 1
 	return v == 1
 }
-
-// Seat is the former name of Member.
-//
-// Deprecated: Use Member.
-type Seat = Member
-
-// Seat is the former name of Member.
-//
-// Deprecated: Use Member.
-func (t *Table) Seat(id uint64) *Member { return t.Member(id) }

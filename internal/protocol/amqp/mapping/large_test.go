@@ -132,8 +132,8 @@ func TestUndecodableValueAffectsNoOtherValue(t *testing.T) {
 	transformRouted(t, JMS, with(func(w *wire.Message) { w.Body = wire.Value{Value: deep} }), message.Bytes)
 }
 
-// Large messages in the forms that earlier versions stored must remain readable.
-func TestStoredByEarlierVersion(t *testing.T) {
+// Stores can have large messages in forms that Accept does not choose. They must remain readable.
+func TestOtherStoredFormsOfLargeMessages(t *testing.T) {
 	before := wire.AppendMessage(nil, &wire.Message{ApplicationProperties: wire.Map{{Key: "p", Value: uint32(1)}}})
 	data := wire.AppendMessage(nil, &wire.Message{Body: wire.Data{[]byte("ab")}})
 	properties := []message.Property{{Name: propEncoding, Value: int16(2)}, {Name: "p", Value: int32(1)}}
