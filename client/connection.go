@@ -2,13 +2,14 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/tcp"
 )
 
 // A connection is one logged-in network connection to a broker.
@@ -207,8 +208,7 @@ func (l *connection) read() {
 			err = *cause
 		}
 		if err != nil {
-			var ne net.Error
-			if errors.As(err, &ne) && ne.Timeout() {
+			if tcp.IsTimeout(err) {
 				err = fmt.Errorf("the broker was silent for %v", l.readTimeout)
 			}
 			l.fail(err)

@@ -27,8 +27,7 @@ func (c *Client) connect(ctx context.Context, rounds int, startup bool) (*connec
 		if err == nil {
 			return l, nil
 		}
-		var refused *ServerError
-		if startup && errors.As(err, &refused) {
+		if _, refused := errors.AsType[*ServerError](err); startup && refused {
 			return nil, err
 		}
 		if ctx.Err() != nil {

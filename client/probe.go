@@ -70,8 +70,8 @@ func (c *Client) advanceProbe(s *send) {
 // send is not known yet. mu is held.
 func (c *Client) identifyRefused(l *connection) *send {
 	p := &c.mu.probe
-	var refused *ServerError
-	if l.errorNamedRequest || !errors.As(l.cause, &refused) {
+	refused, ok := errors.AsType[*ServerError](l.cause)
+	if l.errorNamedRequest || !ok {
 		return nil
 	}
 	p.needed = true

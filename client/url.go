@@ -203,14 +203,14 @@ var password = regexp.MustCompile(`(?is)(password=).*?(&|,\s*[a-z+]+://|\)\?|\)?
 // may contain any delimiter, so a login extends to the last @.
 func redact(s string) string {
 	s = password.ReplaceAllString(s, "$1…$2")
-	end := strings.LastIndexByte(s, '@')
-	if end < 0 {
+	login, host, found := strings.CutLast(s, "@")
+	if !found {
 		return s
 	}
-	if scheme, _, found := strings.Cut(s[:end], "://"); found {
-		return scheme + "://…" + s[end:]
+	if scheme, _, found := strings.Cut(login, "://"); found {
+		return scheme + "://…@" + host
 	}
-	return "…" + s[end:]
+	return "…@" + host
 }
 
 // tlsOptions are the TLS options of an address.

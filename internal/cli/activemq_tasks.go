@@ -58,12 +58,12 @@ func runTask(c *cobra.Command, task amqtask.Task, args []string) error {
 		err := s.requireAddress(c.Context(), addresses, opts.PID != 0 || s.file != "" || len(s.data) > 0)
 		if err != nil && task.Changes(opts) {
 			return err
-		} else if errors.As(err, new(usageError)) {
+		} else if _, ok := errors.AsType[usageError](err); ok {
 			fmt.Fprintf(c.ErrOrStderr(), "warning: %v\n", err)
 		}
 	}
 	err = task.Run(c.Context(), taskEnv(s, c.OutOrStdout()), opts)
-	if errors.As(err, new(amqtask.UsageError)) {
+	if _, ok := errors.AsType[amqtask.UsageError](err); ok {
 		return usageError{err}
 	}
 	return err

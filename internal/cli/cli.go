@@ -44,18 +44,18 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 	rejectUnknownCommands(root)
 	checkUsage(root, args)
 	err := root.ExecuteContext(ctx)
-	var code exit
-	var misused usageError
-	var refused *config.RefusedError
+	code, exited := errors.AsType[exit](err)
+	_, misused := errors.AsType[usageError](err)
+	_, refused := errors.AsType[*config.RefusedError](err)
 	switch {
 	case err == nil:
 		return 0
-	case errors.As(err, &code):
+	case exited:
 		return int(code)
 	case errors.Is(err, context.Canceled):
 		fmt.Fprintln(stderr, "quorate: "+printable(strings.NewReplacer(context.Canceled.Error(), "interrupted", "\n", "; ").Replace(err.Error())))
 		return int(exitInterrupted)
-	case errors.As(err, &refused):
+	case refused:
 		fmt.Fprintf(stderr, "%v\nquorate: a node cannot start with this configuration\n", err)
 		return 1
 	}
@@ -74,7 +74,7 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 	if switchedUser != "" && errors.Is(err, fs.ErrPermission) {
 		fmt.Fprintf(stderr, "the command ran as the user %s instead of root, because ACTIVEMQ_USER is set in the environment or in a file such as /etc/default/activemq\n", switchedUser)
 	}
-	if errors.As(err, &misused) || strings.HasPrefix(err.Error(), "unknown command") {
+	if misused || strings.HasPrefix(err.Error(), "unknown command") {
 		return 2
 	}
 	return 1

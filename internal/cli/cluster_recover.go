@@ -172,8 +172,8 @@ func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
 // explainLock returns err. If err reports that a running node has locked a store, explainLock first
 // prints that node's cluster status.
 func (r *recoverRun) explainLock(err error) error {
-	var locked *recovery.LockError
-	if !errors.As(err, &locked) {
+	locked, ok := errors.AsType[*recovery.LockError](err)
+	if !ok {
 		return err
 	}
 	return errors.Join(err, r.printRunningNode(locked.Dir))

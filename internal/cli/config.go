@@ -46,8 +46,8 @@ it is also 1 if a setting is ignored, as a misspelt one is, or has a warning.`,
 
 func configCheck(out io.Writer, s *settings, quiet, strict bool) error {
 	cfg, report, err := s.load(nil)
-	var refused *config.RefusedError
-	if err != nil && !errors.As(err, &refused) {
+	_, refused := errors.AsType[*config.RefusedError](err)
+	if err != nil && !refused {
 		return err
 	}
 	paint := paintFor(out)
@@ -67,7 +67,7 @@ func configCheck(out io.Writer, s *settings, quiet, strict bool) error {
 	}
 	fmt.Fprintf(out, "%d honoured, %d mapped, %d ignored, %d refused\n", report.Count(config.Honoured),
 		report.Count(config.Mapped), report.Count(config.Ignored), report.Count(config.Refused))
-	if refused != nil {
+	if refused {
 		fmt.Fprintln(out, paint.colour(red, "a node cannot start with this configuration"))
 		return exit(1)
 	}

@@ -116,7 +116,10 @@ func completeWithScript(src *config.Sources, h home.Home, missing error) (*insta
 type runningNodeError struct{ error }
 
 // locatesNode reports whether the sources locate a node after applyInstallation has returned err.
-func locatesNode(err error) bool { return err == nil || errors.As(err, new(runningNodeError)) }
+func locatesNode(err error) bool {
+	_, running := errors.AsType[runningNodeError](err)
+	return err == nil || running
+}
 
 // refuseMissingFile returns the error for a selected activemq.xml that is missing. If the node is running, it changes
 // src to that node's directories: ActiveMQ's stop and status need no file name.

@@ -128,8 +128,7 @@ func (l *launch) startIn(ctx context.Context, dir string, out, errs io.Writer, f
 	cmd.Args[0] = l.name
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, l.environ, out, errs
 	err = cmd.Run()
-	var ended *exec.ExitError
-	if errors.As(err, &ended) && ended.Exited() {
+	if ended, ok := errors.AsType[*exec.ExitError](err); ok && ended.Exited() {
 		return exit(ended.ExitCode())
 	}
 	return err

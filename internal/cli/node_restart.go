@@ -68,7 +68,7 @@ The exit status is that of 'quorate start'.`,
 		unknown := err
 		var next *config.Config // nil if the node keeps its configuration file
 		if !s.named {
-			if errors.As(err, new(usageError)) {
+			if _, ok := errors.AsType[usageError](err); ok {
 				return err
 			} else if err != nil {
 				return fmt.Errorf("cannot repeat the node's original command line; specify its flags or --config: %w", err)
@@ -83,8 +83,8 @@ The exit status is that of 'quorate start'.`,
 			next.AdminSocket = cmp.Or(old.Socket, cfg.AdminSocket) // the checks ask the running node
 			err = checkStart(ctx, next)
 		}
-		switch {
-		case errors.As(err, new(exit)): // the check has printed the reason
+		switch _, exited := errors.AsType[exit](err); {
+		case exited: // the check has printed the reason
 			err = errors.New("the configuration is invalid")
 		case err != nil || *force:
 		case next == nil: // the files are read in the node's directory and environment

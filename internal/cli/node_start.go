@@ -321,8 +321,8 @@ func (e *notReadyError) Error() string { return "the node is not ready yet: " + 
 // would kill the node, although the node may only be waiting for a ZooKeeper that becomes available
 // a minute later.
 func startResult(err error, ready bool) error {
-	var notReady *notReadyError
-	if !errors.As(err, &notReady) {
+	notReady, ok := errors.AsType[*notReadyError](err)
+	if !ok {
 		return err
 	}
 	service := os.Getenv("INVOCATION_ID") != "" && !isTerminal(os.Stdout)

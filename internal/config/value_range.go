@@ -34,7 +34,7 @@ var tuning = strings.Fields(`maxExpirePageSize expireMessagesPeriod queuePrefetc
 func (k *Key) setFromFile(t *target, text string) (note string, err error) {
 	note, err = k.set(t, text)
 	isTuning := func(path string) bool { return slices.Contains(tuning, path[strings.LastIndexAny(path, "@?.")+1:]) }
-	if r := (rangeError{}); errors.As(err, &r) && slices.ContainsFunc(k.XML, isTuning) {
+	if r, ok := errors.AsType[rangeError](err); ok && slices.ContainsFunc(k.XML, isTuning) {
 		_, err = k.set(t, r.nearest)
 		note = r.Error() + ", so " + r.nearest + " applies"
 	}

@@ -31,8 +31,8 @@ var vocabulary = sync.OnceValue(func() map[string]*names {
 			if isAttribute && !strings.ContainsAny(attr, "?*") {
 				at(element).attrs[strings.ToLower(attr)] = attr
 			}
-			if i := strings.LastIndexByte(element, '/'); i >= 0 {
-				at(element[:i]).children[strings.ToLower(element[i+1:])] = element[i+1:]
+			if parent, child, ok := strings.CutLast(element, "/"); ok {
+				at(parent).children[strings.ToLower(child)] = child
 			}
 		}
 	}
@@ -52,12 +52,12 @@ func lower(names ...string) map[string]string {
 var validParents = sync.OnceValue(func() map[string][]string {
 	m := map[string][]string{}
 	for p, r := range elements {
-		i := strings.LastIndexByte(p, '/')
-		if i < 0 || r.verdict == Ignored || slices.Contains([]string{"bean", "ref", "locker"}, p[i+1:]) {
+		above, child, nested := strings.CutLast(p, "/")
+		if !nested || r.verdict == Ignored || slices.Contains([]string{"bean", "ref", "locker"}, child) {
 			continue
 		}
-		parent := p[strings.LastIndexByte(p[:i], '/')+1 : i]
-		if name := strings.ToLower(p[i+1:]); !slices.Contains(m[name], parent) {
+		parent := above[strings.LastIndexByte(above, '/')+1:]
+		if name := strings.ToLower(child); !slices.Contains(m[name], parent) {
 			m[name] = append(m[name], parent)
 		}
 	}

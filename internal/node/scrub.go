@@ -129,7 +129,7 @@ func (n *Node) runScrubber(ctx context.Context, target scrubTarget) error {
 		if err != nil && ctx.Err() == nil && err.Error() != lastProblem {
 			lastProblem = err.Error()
 			log := n.log.Info
-			if errors.As(err, new(*fs.PathError)) { // the next pass will probably stop at the same file
+			if _, ok := errors.AsType[*fs.PathError](err); ok { // the next pass will probably stop at the same file
 				log = n.log.Warn
 			}
 			log("The scrubber did not complete its pass, and will start again", "reason", err)

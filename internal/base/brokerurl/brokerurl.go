@@ -71,11 +71,11 @@ func SplitNested(text string) (addresses []string, query string, err error) {
 func SplitFlat(text string) (addresses []string, query string, err error) {
 	list := strings.TrimPrefix(text, "//")
 	if strings.HasPrefix(list, "(") {
-		end := strings.LastIndexByte(list, ')')
-		if end < 0 {
+		inside, rest, closed := strings.CutLast(list[1:], ")")
+		if !closed {
 			return nil, "", ErrUnclosed
 		}
-		list, query = list[1:end], strings.TrimPrefix(list[end+1:], "?")
+		list, query = inside, strings.TrimPrefix(rest, "?")
 	} else {
 		list, query, _ = strings.Cut(list, "?")
 	}

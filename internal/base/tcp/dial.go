@@ -108,7 +108,9 @@ func (d *Dialer) resolve(ctx context.Context, network, host string) lookupResult
 func (d *Dialer) dialResult(ctx context.Context, network, host, port string, a lookupResult) (net.Conn, error) {
 	if a.err != nil {
 		p, ok := d.cached(host)
-		if dnsErr := new(net.DNSError); !ok || ctx.Err() != nil || errors.As(a.err, &dnsErr) && dnsErr.IsNotFound {
+		dnsErr, isDNS := errors.AsType[*net.DNSError](a.err)
+		unknownHost := isDNS && dnsErr.IsNotFound
+		if !ok || ctx.Err() != nil || unknownHost {
 			return nil, a.err
 		}
 		c, err := d.race(ctx, network, port, p.addrs)

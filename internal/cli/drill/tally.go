@@ -66,8 +66,7 @@ func (t *tally) settled(n int, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	state := &t.mu.states[n-1]
-	var refused *client.ServerError
-	switch {
+	switch _, refused := errors.AsType[*client.ServerError](err); {
 	case err == nil:
 		*state |= stateConfirmed
 		t.mu.confirmed++
@@ -75,7 +74,7 @@ func (t *tally) settled(n int, err error) {
 		if *state&stateDelivered == 0 {
 			t.mu.missing++
 		}
-	case errors.As(err, &refused):
+	case refused:
 		*state |= stateRefused
 		t.mu.refused++
 		t.mu.refusal = err

@@ -91,12 +91,12 @@ func (c *Copy) decrypt(r io.Reader) (io.Reader, error) {
 	if len(c.Recipients) == 0 {
 		return r, nil
 	}
-	var other *age.NoIdentityMatchError
 	plain, err := age.Decrypt(r, c.Identities...)
+	_, otherKey := errors.AsType[*age.NoIdentityMatchError](err)
 	switch keys := strings.Join(c.Recipients, " or "); {
 	case len(c.Identities) == 0:
 		return nil, fmt.Errorf("the backup is encrypted: specify --identity with the private key of %s", keys)
-	case errors.As(err, &other):
+	case otherKey:
 		return nil, fmt.Errorf("the key in --identity does not fit: the backup needs the private key of %s", keys)
 	}
 	return plain, err

@@ -86,7 +86,7 @@ func Open(fsys vfs.FS, dir string) (*Repository, error) {
 		return nil, err
 	}
 	lock, err := fsys.Lock(fsys.PathJoin(dir, lockFile))
-	if path := (*fs.PathError)(nil); errors.As(err, &path) {
+	if _, ok := errors.AsType[*fs.PathError](err); ok {
 		return nil, err // a file error, not a locking conflict
 	}
 	if errors.Is(err, syscall.ENOLCK) || errors.Is(err, errors.ErrUnsupported) {

@@ -76,7 +76,7 @@ func (r *Remote) send(ctx context.Context, method, path string, body io.Reader) 
 		req.SetBasicAuth(r.User, r.Password)
 	}
 	resp, err := r.Client.Do(req)
-	if failed := (*url.Error)(nil); errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err // the caller knows the URL
 	}
 	if err != nil {

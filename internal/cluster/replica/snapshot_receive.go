@@ -267,7 +267,7 @@ func (d *download) file(f snapshotFile) error {
 	d.n.slave.Info("Slave requested: " + f.name)
 	fs := d.n.fs
 	path := fs.PathJoin(d.n.path(dirStaging), f.name)
-	if i := strings.LastIndexByte(f.name, '/'); i >= 0 {
+	if strings.Contains(f.name, "/") {
 		if err := fs.MkdirAll(fs.PathDir(path), 0o750); err != nil {
 			return err
 		}

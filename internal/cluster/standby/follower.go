@@ -328,9 +328,8 @@ func (f *Follower) Run(ctx context.Context) error {
 	for i := 0; ctx.Err() == nil; {
 		l := &f.cfg.Leaders[i%len(f.cfg.Leaders)]
 		end, err := f.step(ctx, l)
-		var own *localError
-		switch {
-		case errors.As(err, &own):
+		switch own, isOwn := errors.AsType[*localError](err); {
+		case isOwn:
 			if f.log == nil || f.unlessDamage(own.error) != nil {
 				return own.error
 			}

@@ -141,15 +141,15 @@ func join(s string, numbers ...int64) string {
 // other string.
 func ParseMessageID(s string) (producer ProducerID, sequence int64, ok bool) {
 	for _, n := range []*int64{&sequence, &producer.Value, &producer.SessionID} {
-		colon := strings.LastIndexByte(s, ':')
-		if colon < 0 {
+		rest, digits, found := strings.CutLast(s, ":")
+		if !found {
 			return ProducerID{}, 0, false
 		}
-		v, err := strconv.ParseInt(s[colon+1:], 10, 64)
-		if err != nil || s[colon+1] == '+' {
+		v, err := strconv.ParseInt(digits, 10, 64)
+		if err != nil || digits[0] == '+' {
 			return ProducerID{}, 0, false
 		}
-		*n, s = v, s[:colon]
+		*n, s = v, rest
 	}
 	producer.ConnectionID = s
 	return producer, sequence, true

@@ -52,15 +52,15 @@ func (a Advisory) Class(about *message.Message) string {
 // SplitID splits an ID of the form connection:session:value. An ID of any other form is returned as
 // the connection.
 func SplitID(id string) (connection string, session, value int64) {
-	second := strings.LastIndexByte(id, ':')
-	first := strings.LastIndexByte(id[:max(second, 0)], ':')
-	if first < 0 {
+	rest, valueText, _ := strings.CutLast(id, ":")
+	connection, sessionText, ok := strings.CutLast(rest, ":")
+	if !ok {
 		return id, 0, 0
 	}
-	session, err1 := strconv.ParseInt(id[first+1:second], 10, 64)
-	value, err2 := strconv.ParseInt(id[second+1:], 10, 64)
+	session, err1 := strconv.ParseInt(sessionText, 10, 64)
+	value, err2 := strconv.ParseInt(valueText, 10, 64)
 	if err1 != nil || err2 != nil {
 		return id, 0, 0
 	}
-	return id[:first], session, value
+	return connection, session, value
 }

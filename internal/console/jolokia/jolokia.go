@@ -243,8 +243,8 @@ func missingBean(n string) error {
 
 // failure builds the response to a failed request.
 func (a *responder) failure(echo object, err error, status int) object {
-	var p *javaError
-	if !errors.As(err, &p) {
+	p, ok := errors.AsType[*javaError](err)
+	if !ok {
 		p = &javaError{"java.lang.Exception", err.Error(), status}
 		if status == 0 {
 			p.status = model.Status(err)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 
+	"github.com/quorate/quorate/internal/base/tcp"
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/protocol/duplex"
 )
@@ -16,7 +17,6 @@ var errIdleTimeout = errors.New("idle timeout expired: no data received from the
 // A disconnect without a Close is reported only with WarnOnClose, because many programs exit that
 // way.
 func (c *connection) readFailed(err error) {
-	var timeout net.Error
 	c.mu.Lock()
 	closeReceived, ending := c.mu.closeReceived, c.Ending
 	c.mu.Unlock()
@@ -37,7 +37,7 @@ func (c *connection) readFailed(err error) {
 		if err = nil; c.opt.WarnOnClose {
 			c.Blame(duplex.ErrGone)
 		}
-	case errors.As(err, &timeout) && timeout.Timeout():
+	case tcp.IsTimeout(err):
 		err = errIdleTimeout
 		c.Blame(err)
 		if !c.Turns.Blocked() { // otherwise the Close would precede the outcomes of blocked messages

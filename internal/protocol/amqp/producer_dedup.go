@@ -35,10 +35,10 @@ func (p *producer) dedupIdentity(id string) broker.Producer {
 
 // cutLast splits s at the last separator and parses the rest as a number.
 func cutLast(s string, separator byte) (before string, n int64, ok bool) {
-	i := strings.LastIndexByte(s, separator)
-	if i < 0 {
+	before, digits, found := strings.CutLast(s, string(separator))
+	if !found {
 		return s, 0, false
 	}
-	n, err := strconv.ParseInt(s[i+1:], 10, 64)
-	return s[:i], n, err == nil && n >= 0
+	n, err := strconv.ParseInt(digits, 10, 64)
+	return before, n, err == nil && n >= 0
 }

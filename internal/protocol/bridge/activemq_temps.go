@@ -13,8 +13,8 @@ import (
 
 // tempOwner returns the connection ID in the name of a temporary destination, or "".
 func tempOwner(d *wire.Destination) string {
-	if i := strings.LastIndexByte(d.Name, ':'); i > 0 && destination(d).Kind.IsTemp() {
-		return d.Name[:i]
+	if owner, _, found := strings.CutLast(d.Name, ":"); found && destination(d).Kind.IsTemp() {
+		return owner
 	}
 	return ""
 }

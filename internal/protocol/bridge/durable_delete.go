@@ -208,7 +208,7 @@ func (f *flow) delete(d *demand) {
 		if d.phase, d.drained = closed, false; err != nil {
 			// Only the next probe waits. During a pause, the successors would overtake the remaining messages.
 			f.reportProblemLocked(destination(d.info.Destination).String() + ": " + err.Error())
-			d.delay = nextDelay(d.delay)
+			d.delay = retryBackoff.Next(d.delay)
 		} else {
 			d.exists, d.restored = false, false
 			if strings.HasPrefix(f.mu.problem, destination(d.info.Destination).String()+": ") && d.delay != 0 {

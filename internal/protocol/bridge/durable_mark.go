@@ -109,11 +109,11 @@ func (b *Bridge) place() string {
 // brokerName returns the target's name in the client ID of a marked subscription. It returns "" unless the target was the
 // cluster with this ID, or a copy of its store. Names may contain underscores, so the digest selects the split.
 func (m mark) brokerName(cluster, client string) string {
-	end := strings.LastIndex(client, inbound)
-	if m.cluster == "" || cluster == "" || end < 0 {
+	prefix, _, found := strings.CutLast(client, inbound)
+	if m.cluster == "" || cluster == "" || !found {
 		return ""
 	}
-	for name, ok := client[:end], true; ok; {
+	for name, ok := prefix, true; ok; {
 		if _, name, ok = strings.Cut(name, "_"); ok && message.BrokerMark(cluster, name) == m.cluster {
 			return name
 		}

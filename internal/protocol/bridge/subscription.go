@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/quorate/quorate/internal/base/timing"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/codec/openwire/peer"
 	"github.com/quorate/quorate/internal/message/wildcard"
@@ -50,9 +51,7 @@ const (
 	maxRetryDelay = 30 * time.Second
 )
 
-func nextDelay(last time.Duration) time.Duration {
-	return min(max(2*last, minRetryDelay), maxRetryDelay)
-}
+var retryBackoff = timing.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
 
 // refusalSpacing is the least time between the retries of two refused requests, because each one scans the flow's demands.
 const refusalSpacing = 15 * time.Millisecond
@@ -60,7 +59,7 @@ const refusalSpacing = 15 * time.Millisecond
 // afterRefusal returns the delay until a refused request is repeated. It stays short unless many are refused, because
 // nothing collects the messages that have become readable meanwhile. mu is held.
 func (f *flow) afterRefusal(last time.Duration) time.Duration {
-	delay := min(max(nextDelay(min(last, minRetryDelay)), time.Until(f.mu.lastRetry)+refusalSpacing), maxRetryDelay)
+	delay := min(max(retryBackoff.Next(min(last, minRetryDelay)), time.Until(f.mu.lastRetry)+refusalSpacing), maxRetryDelay)
 	f.mu.lastRetry = time.Now().Add(delay)
 	return delay
 }
@@ -400,7 +399,7 @@ func (f *flow) pause(d *demand, cause error) {
 	if d.paused = true; d.refused {
 		d.delay = f.afterRefusal(d.delay)
 	} else {
-		d.delay = nextDelay(d.delay)
+		d.delay = retryBackoff.Next(d.delay)
 	}
 	f.later(d.delay, d, func() { d.paused = false })
 }

@@ -72,11 +72,11 @@ var codes = struct {
 
 // codeOf returns the MQTT 5 reason code for an error.
 func codeOf(err error) wire.Code {
-	var p *protocolError
+	p, violation := errors.AsType[*protocolError](err)
 	switch {
 	case err == nil:
 		return wire.Success
-	case errors.As(err, &p):
+	case violation:
 		return codes.fault[p.fault]
 	case errors.Is(err, wire.ErrTooLarge):
 		return wire.PacketTooLarge
@@ -116,15 +116,14 @@ func codeIn(t wire.Type, err error) wire.Code {
 // refusesMessage reports whether an error from checkPublish rejects only the message and is not a
 // protocol error.
 func refusesMessage(err error) bool {
-	var p *protocolError
-	return errors.As(err, &p) && (p.fault == badTopicText || p.fault == badText)
+	p, ok := errors.AsType[*protocolError](err)
+	return ok && (p.fault == badTopicText || p.fault == badText)
 }
 
 // connackCodeV3 returns the MQTT 3.1 and 3.1.1 CONNACK return code for an error. The mapping
 // follows ActiveMQ.
 func connackCodeV3(err error) wire.Code {
-	var p *protocolError
-	if errors.As(err, &p) && p.fault == badClientID {
+	if p, ok := errors.AsType[*protocolError](err); ok && p.fault == badClientID {
 		return wire.RefusedIdentifier
 	}
 	if errors.Is(err, wire.ErrVersion) {

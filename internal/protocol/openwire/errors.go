@@ -58,9 +58,8 @@ const maxExceptionText = 4096
 
 func throwable(err error) *wire.Throwable {
 	t := &wire.Throwable{Message: err.Error(), Class: exceptionClasses[broker.KindOf(err)]}
-	var brokerErr *broker.Error // takes precedence over an exception that it wraps
-	var e *exception
-	if !errors.As(err, &brokerErr) && errors.As(err, &e) {
+	_, fromBroker := errors.AsType[*broker.Error](err) // takes precedence over an exception that it wraps
+	if e, ok := errors.AsType[*exception](err); ok && !fromBroker {
 		t.Class = e.class
 	}
 	if len(t.Message) > maxExceptionText {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 
+	"github.com/quorate/quorate/internal/base/tcp"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 	"github.com/quorate/quorate/internal/protocol/duplex"
 )
@@ -16,7 +17,6 @@ var errInactive = errors.New("no data received from the client within the negoti
 // disconnect without a ShutdownInfo is reported only with WarnOnClose, because many programs exit
 // that way.
 func (c *connection) readFailed(err error) {
-	var timeout net.Error
 	halfClosed := err == io.EOF // the client may still read its responses
 	switch {
 	case c.IsEnding():
@@ -25,7 +25,7 @@ func (c *connection) readFailed(err error) {
 		if err = nil; c.opt.WarnOnClose {
 			c.Blame(duplex.ErrGone)
 		}
-	case errors.As(err, &timeout) && timeout.Timeout():
+	case tcp.IsTimeout(err):
 		err = errInactive
 		c.Blame(err)
 	case errors.Is(err, io.ErrUnexpectedEOF):

@@ -40,8 +40,8 @@ func (c *connection) answer(r request, err error) {
 	}
 	t := throwable(err)
 	c.opt.Logger.Debug("OpenWire command refused", "remote", c.remote, "class", t.Class, "error", err)
-	var e *exception
-	last := errors.As(err, &e) && e.fatal
+	e, ok := errors.AsType[*exception](err)
+	last := ok && e.fatal
 	if last && t.Class != exceptionClasses[broker.KindSecurity] { // refused logins are logged separately
 		c.Blame(err)
 	}

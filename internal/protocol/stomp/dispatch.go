@@ -33,8 +33,8 @@ func (s *session) failTransaction(f *frame.Frame, err error) {
 		// A frame without a transaction must not read txs: it may have overtaken frames that are
 		// about to change the map.
 		name, inTx := f.Get("transaction")
-		var pe *protocolError
-		if inTx && (!errors.As(err, &pe) || pe.fault != alreadyAcknowledged) {
+		pe, ok := errors.AsType[*protocolError](err)
+		if repeated := ok && pe.fault == alreadyAcknowledged; inTx && !repeated {
 			s.txs[strings.TrimSpace(name)].fail(err)
 		}
 	}

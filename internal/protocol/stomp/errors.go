@@ -150,8 +150,7 @@ func (s *session) errorFrame(receipt string, err error) []byte {
 	if receipt != "" {
 		f.Headers = append(f.Headers, frame.Header{Name: "receipt-id", Value: receipt})
 	}
-	var pe *protocolError
-	if errors.As(err, &pe) && pe.fault == badVersion {
+	if pe, ok := errors.AsType[*protocolError](err); ok && pe.fault == badVersion {
 		f.Headers = append(f.Headers, frame.Header{Name: "version", Value: "1.2,1.1,1.0"})
 	}
 	return f.Append(nil, s.version)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/base/tcp"
 	"github.com/quorate/quorate/internal/broker"
 	frame "github.com/quorate/quorate/internal/codec/stomp"
 	"github.com/quorate/quorate/internal/message"
@@ -187,7 +188,7 @@ func (s *session) readFailed(err error) {
 		return
 	case s.IsEnding(), halfClosed:
 		err = nil
-	case isTimeout(err):
+	case tcp.IsTimeout(err):
 		err = errHeartBeatTimeout
 	}
 	if halfClosed {
@@ -207,11 +208,6 @@ func (s *session) notifyClosed() {
 }
 
 var errHeartBeatTimeout = errors.New("heart-beat timeout: the client sent nothing within the negotiated interval")
-
-func isTimeout(err error) bool {
-	var ne net.Error
-	return errors.As(err, &ne) && ne.Timeout()
-}
 
 // Close ends the connection at the broker's request. It does not block. If the outcome of requests
 // in flight is unknown, the client gets no response.

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/quorate/quorate/internal/base/tcp"
 )
 
 // serve starts a server on a free loopback port and closes it when the test ends.
@@ -108,14 +110,9 @@ func roundTrip(t *testing.T, c net.Conn) {
 func expectClosed(t *testing.T, c net.Conn) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(time.Minute))
-	if _, err := c.Read(make([]byte, 1)); err == nil || errors.Is(err, syscall.ETIMEDOUT) || isTimeout(err) {
+	if _, err := c.Read(make([]byte, 1)); err == nil || errors.Is(err, syscall.ETIMEDOUT) || tcp.IsTimeout(err) {
 		t.Fatalf("the connection is open: %v", err)
 	}
-}
-
-func isTimeout(err error) bool {
-	var ne net.Error
-	return errors.As(err, &ne) && ne.Timeout()
 }
 
 func TestOldestHalfOpenIsEvicted(t *testing.T) {

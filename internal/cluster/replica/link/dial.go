@@ -108,16 +108,23 @@ func (m *Mesh) dial(ctx context.Context, d *dialer) {
 
 // reason returns the text of an error without the local port, which differs for each attempt.
 func reason(err error) string {
-	if op := new(net.OpError); errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Op + ": " + op.Err.Error()
 	}
 	return err.Error()
 }
 
+// isRefusedOrTLS reports whether the peer has refused the connection, or TLS has failed.
+func isRefusedOrTLS(err error) bool {
+	_, refused := errors.AsType[refusal](err)
+	_, failedTLS := errors.AsType[errTLS](err)
+	return refused || failedTLS
+}
+
 // severity returns the warning level for errors that an operator must fix, and the debug level for
 // all others.
 func severity(err error) slog.Level {
-	if errors.Is(err, ErrToken) || errors.Is(err, ErrProtocol) || errors.As(err, new(refusal)) || errors.As(err, new(errTLS)) {
+	if errors.Is(err, ErrToken) || errors.Is(err, ErrProtocol) || isRefusedOrTLS(err) {
 		return slog.LevelWarn
 	}
 	return slog.LevelDebug
@@ -178,12 +185,12 @@ func (m *Mesh) connectPeer(ctx context.Context, d *dialer) (hello Hello, c net.C
 	} else if d.silentCloses++; d.silentCloses > 1 { // one close proves nothing, because a process that is exiting also closes the connection
 		err = errTLS{err}
 	}
-	if !m.cfg.TLSOptional || !errors.As(err, new(errTLS)) && !errors.As(err, new(refusal)) {
+	if !m.cfg.TLSOptional || !isRefusedOrTLS(err) {
 		return hello, c, nil, err
 	}
 	tlsErr = err
 	hello, c, err = m.connect(ctx, d.addr, "", false)
-	if errors.As(err, new(refusal)) && err.Error() != tlsErr.Error() {
+	if _, refused := errors.AsType[refusal](err); refused && err.Error() != tlsErr.Error() {
 		err = fmt.Errorf("%w; without TLS: %w", tlsErr, err) // the peer may require TLS
 	}
 	return hello, c, tlsErr, err

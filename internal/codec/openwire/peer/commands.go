@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
 	"github.com/quorate/quorate/internal/base/budget"
+	"github.com/quorate/quorate/internal/base/tcp"
 	wire "github.com/quorate/quorate/internal/codec/openwire"
 )
 
@@ -163,8 +163,7 @@ func (p *Peer) readLoop() {
 		if err == nil {
 			continue
 		}
-		var netErr net.Error
-		if errors.As(err, &netErr) && netErr.Timeout() {
+		if tcp.IsTimeout(err) {
 			err = fmt.Errorf("no data received from the broker for %v", p.readTimeout)
 		}
 		p.fail(err)

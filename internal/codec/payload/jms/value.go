@@ -1,10 +1,10 @@
 package jms
 
 import (
-	"encoding/hex"
 	"fmt"
 	"math"
 	"strings"
+	"uuid"
 
 	wire "github.com/quorate/quorate/internal/codec/amqp"
 	"github.com/quorate/quorate/internal/message"
@@ -22,12 +22,6 @@ func Text(v any) string {
 	}
 	s, _ := v.(string)
 	return s
-}
-
-// UUIDText returns a UUID in the notation of RFC 4122.
-func UUIDText(id wire.UUID) string {
-	h := hex.EncodeToString(id[:])
-	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
 // maxDepth limits the nesting of lists and maps in a stored property.
@@ -61,7 +55,7 @@ func Property(v any) (any, bool) {
 	case wire.Timestamp:
 		return int64(v), true
 	case wire.UUID:
-		return UUIDText(v), true
+		return uuid.UUID(v).String(), true
 	case wire.Decimal32:
 		return float32(0), true // as in ActiveMQ, which cannot convert decimals
 	case wire.Decimal64, wire.Decimal128:

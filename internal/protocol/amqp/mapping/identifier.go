@@ -4,9 +4,9 @@ import (
 	"encoding/hex"
 	"strconv"
 	"strings"
+	"uuid"
 
 	wire "github.com/quorate/quorate/internal/codec/amqp"
-	"github.com/quorate/quorate/internal/codec/payload/jms"
 )
 
 // JMS message ids and correlation ids are strings. An AMQP id of another type is written with one
@@ -31,7 +31,7 @@ func idText(id any) (string, bool) {
 		}
 		return id, true
 	case wire.UUID:
-		return idUUID + jms.UUIDText(id), true
+		return idUUID + uuid.UUID(id).String(), true
 	case uint64:
 		return idUlong + strconv.FormatUint(id, 10), true
 	case []byte:
@@ -57,8 +57,8 @@ func idValue(text string) any {
 		}
 	}
 	if s, ok := strings.CutPrefix(text, idUUID); ok && len(s) == 36 {
-		if b, err := hex.DecodeString(strings.ReplaceAll(s, "-", "")); len(b) == len(wire.UUID{}) && err == nil {
-			return wire.UUID(b)
+		if id, err := uuid.Parse(s); err == nil {
+			return wire.UUID(id)
 		}
 	}
 	return text
