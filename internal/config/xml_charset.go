@@ -32,14 +32,14 @@ func xmlText(data []byte) ([]byte, error) {
 	declared := declaredCharset(data)
 	charset, err := htmlindex.Get(cmp.Or(declared, "UTF-8"))
 	if err != nil {
-		return nil, fmt.Errorf(`line 1: unknown character set %q: save the file as UTF-8, and write encoding="UTF-8"`, declared)
+		return nil, fmt.Errorf(`line 1: unknown character set %q: %w, and write encoding="UTF-8"`, declared, java.ErrEncoding)
 	}
 	text, _, err := transform.Bytes(unicode.BOMOverride(charset.NewDecoder()), data)
 	if err != nil {
 		return nil, err
 	}
 	if declared != "" && declaredCharset(text) != declared {
-		return nil, fmt.Errorf(`line 1: the file is not in its declared character set %q: save it as UTF-8, and write encoding="UTF-8"`, declared)
+		return nil, fmt.Errorf(`line 1: the file is not in its declared character set %q: %w, and write encoding="UTF-8"`, declared, java.ErrEncoding)
 	}
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
 	text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))

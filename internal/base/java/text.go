@@ -1,12 +1,16 @@
 package java
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
+
+// ErrEncoding is wrapped by the errors for a file that is not in its encoding. Its text is the remedy.
+var ErrEncoding = errors.New("save the file as UTF-8")
 
 // FileText returns the text of a file in UTF-8, or in the encoding that its byte order mark names.
 // The caller passes all text outside comments to [CheckText], so that comments may be in any encoding.
@@ -23,5 +27,5 @@ func CheckText(text string, line int) error {
 	if i < 0 {
 		return nil
 	}
-	return fmt.Errorf("line %d: a character is not valid in the file's encoding: save the file as UTF-8", line+strings.Count(text[:i], "\n"))
+	return fmt.Errorf("line %d: a character is not valid in the file's encoding: %w", line+strings.Count(text[:i], "\n"), ErrEncoding)
 }
