@@ -317,8 +317,8 @@ func hasQuorum(st *console.Status) bool {
 
 // isUnreachable reports whether the error of a request that has not connected means that no server responded.
 func isUnreachable(err error) bool {
-	var failed net.Error
-	return errors.As(err, &failed) && !errors.Is(err, syscall.ECONNRESET) // a quick reset fails the dial
+	_, failed := errors.AsType[net.Error](err)
+	return failed && !errors.Is(err, syscall.ECONNRESET) // a quick reset fails the dial
 }
 
 // siteTimeout is the time without a response after which the replication lag is unknown. An idle

@@ -78,17 +78,16 @@ func (n *Node) loadState() (startState, error) {
 	}
 	member := n.self.get().Cluster != [16]byte{}
 	s, err := n.openMember()
-	var lost *lostLogError
-	switch {
+	switch lost, isLost := errors.AsType[*lostLogError](err); {
 	case !member:
-	case errors.As(err, &lost) && !lost.replaced && mark.ID != 0:
+	case isLost && !lost.replaced && mark.ID != 0:
 		s, err = n.rebuildLog(lost, mark.Stopped)
 	case err == nil && mark.ID == 0 && n.expectsWatermark(n.self.id(), s.hasPeers()):
 		n.log.Error("A damaged or missing file keeps this node from checking that its log is complete", "file", n.path(fileWatermark))
 		s.termLost = n.cfg.Replicas > 1 || s.hasPeers()
 		n.mark.update(func(m *watermark) { m.Damaged, m.Unknown = s.termLost, s.termLost })
 	}
-	if errors.As(err, &lost) {
+	if lost, ok := errors.AsType[*lostLogError](err); ok {
 		if n.cfg.Replicas == 1 && isUnreadable(lost.cause) {
 			return s, fmt.Errorf("%w; no other node has a copy: repair the disk, or copy the store to another one", lost.cause)
 		}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/base/tcp"
 	"github.com/quorate/quorate/internal/broker"
 	wire "github.com/quorate/quorate/internal/codec/mqtt"
 	"github.com/quorate/quorate/internal/message"
@@ -170,7 +171,6 @@ func (c *connection) route(p wire.Packet) bool {
 // packets that it sent are handled first.
 func (c *connection) readFailed(err error) {
 	ending := c.IsEnding()
-	var ne net.Error
 	switch {
 	case !ending && errors.Is(err, wire.ErrVersion):
 		_ = c.refuse(err)
@@ -180,7 +180,7 @@ func (c *connection) readFailed(err error) {
 	case errors.Is(err, wire.ErrMalformed), errors.Is(err, wire.ErrTooLarge):
 		c.reject(err)
 		c.closeAfterLastPacket()
-	case errors.As(err, &ne) && ne.Timeout():
+	case tcp.IsTimeout(err):
 		c.detachSession()
 		c.fail(protocolErrorf(keepAliveTimeout, "keep-alive timeout: no packet from the client for %s (1.5 times its keep-alive)", c.Silence))
 		if c.version >= wire.V5 { // only MQTT 5 has a DISCONNECT for the timeout
