@@ -379,6 +379,7 @@ func (r *master) withoutHandover(why error) console.Handover {
 	if r == nil {
 		return console.Handover{}
 	}
+	r.broker.HandoverSize() // waits until the broker has counted the confirmed messages
 	return console.Handover{Discarded: r.broker.VolatileMessages(), Reason: why.Error()}
 }
 
