@@ -38,7 +38,11 @@ func applyInstallation(src *config.Sources) (*installation, error) {
 	if err != nil && !errors.Is(err, home.ErrNoConfiguration) {
 		return nil, err
 	}
+	given := *src
 	in, err := completeSources(src, h, err)
+	if err == nil {
+		err = checkNoStoreElsewhere(src, otherSources(given, *src, h))
+	}
 	if !locatesNode(err) {
 		return nil, err
 	}
@@ -52,22 +56,14 @@ func applyInstallation(src *config.Sources) (*installation, error) {
 // completeSources selects the configuration file and its environment. missing is the error for an
 // installation that is named, but has no activemq.xml.
 func completeSources(src *config.Sources, h *home.Home, missing error) (*installation, error) {
-	if h.Former != nil && h.Former.Settings != h.Settings {
-		return completeWithScript(src, *h, missing)
-	}
 	in := &installation{}
 	if src.File != "" {
-		given := *src
 		if err := in.completeNamed(src, h); err != nil {
 			return nil, err
 		}
-		if h.Former != nil && !hasStore(src) {
-			keepFormerStore(src, given, h)
-		}
 		return in, useService(src)
 	}
-	bare := *src
-	bare.Options = h.Options
+	src.Options = h.Options
 	switch {
 	case configuredByFlags(src) && !asActiveMQ() && !inImage(src):
 		if h.Config != "" {
@@ -76,43 +72,19 @@ func completeSources(src *config.Sources, h *home.Home, missing error) (*install
 				in.hidden = &config.Sources{File: h.Config, Environ: h.Environ, Options: h.Options, Define: src.Define}
 			}
 		}
-		*src = bare
 		return in, nil
-	case missing != nil && !hasStore(&bare):
+	case missing != nil && !hasStore(src):
 		return nil, missing
 	case h.Config == "":
-		*src = bare
 		return in, useService(src)
-	case h.Former != nil:
-		*src = bare
+	case h.Missing:
 		return nil, refuseMissingFile(src, h)
 	}
-	full := bare
-	full.File, full.Environ = h.Config, h.Environ
-	if _, err := config.Locate(full); err == nil && !inImage(src) && !hasStore(&full) && hasStore(&bare) { // keep a store from an earlier version, which read a file only if it was named
-		in.unread = h.Config + ": the node continues with its existing store, which was created without a configuration file. To read this file, use --config"
-		*src = bare
-		return in, nil
-	}
-	*src, in.settings = full, h.Settings
+	src.File, src.Environ, in.settings = h.Config, h.Environ, h.Settings
 	return in, nil
 }
 
-// completeWithScript is completeSources for a settings file that release 0.3 skips, and that must not replace its store.
-func completeWithScript(src *config.Sources, h home.Home, missing error) (*installation, error) {
-	former := *src
-	_, errFormer := completeSources(&former, h.Former, nil)
-	h.Former = nil
-	in, err := completeSources(src, &h, missing)
-	if errFormer != nil || !hasStore(&former) || hasStore(src) && (src.File != "" || former.File == "") {
-		return in, err
-	}
-	*src = former
-	return nil, runningNodeError{fmt.Errorf("%s selects another store, although the node has a store without this script: correct the script, or move that store", h.Settings)}
-}
-
-// A runningNodeError reports a missing activemq.xml of a node that is running, usually with a named file.
-// The sources then locate that node, but must not configure one.
+// A runningNodeError refuses a start. The sources still locate a node that may be running, so that it can be stopped.
 type runningNodeError struct{ error }
 
 // locatesNode reports whether the sources locate a node after applyInstallation has returned err.
@@ -121,30 +93,21 @@ func locatesNode(err error) bool {
 	return err == nil || running
 }
 
-// refuseMissingFile returns the error for a selected activemq.xml that is missing. If the node is running, it changes
-// src to that node's directories: ActiveMQ's stop and status need no file name.
+// refuseMissingFile returns the error for a selected activemq.xml that is missing. If the node is running with a named
+// file, it changes src to that node's directories: ActiveMQ's stop and status need no file name.
 func refuseMissingFile(src *config.Sources, h *home.Home) error {
-	own, former := *src, *src
-	own.File, own.Environ = h.Former.Config, h.Environ
-	former.File, former.Environ = h.Former.Config, h.Former.Environ
+	own, other := *src, *src
+	own.File, own.Environ = h.Other.Config, h.Environ
+	other.File, other.Environ = h.Other.Config, h.Other.Environ
 	refusal := fmt.Errorf("%s is missing: restore it", h.Config)
-	if cfg, err := config.Locate(former); err == nil && hasStore(&former) { // a copy of that file may select an empty store
-		refusal = fmt.Errorf("%w. If this node ran with %s instead, as release 0.3 does, and with the store in %s, unset ACTIVEMQ_CONF, ACTIVEMQ_BASE and ACTIVEMQ_DATA",
-			refusal, former.File, cfg.Store.Dir)
+	if cfg, err := config.Locate(other); err == nil && isStore(cfg.Store.Dir) { // a copy of that file may select an empty store
+		refusal = fmt.Errorf("%w. To use %s instead, with the store in %s, unset ACTIVEMQ_CONF, ACTIVEMQ_BASE and ACTIVEMQ_DATA",
+			refusal, other.File, cfg.Store.Dir)
 	}
-	for _, place := range []config.Sources{own, former} {
-		cfg, err := config.Locate(place)
-		if err != nil {
-			break
-		}
+	if cfg, err := config.Locate(own); err == nil {
 		if _, running := daemon.RunningPID(cfg.PIDFile); running {
-			*src = place
+			*src = own
 			return runningNodeError{refusal}
-		}
-		stores, _ := filepath.Glob(filepath.Join(cfg.DataDir, "*", "IDENTITY"))
-		hasRun := stores != nil || exists(cfg.AdminSocket+".lock") // the store may be on another disk
-		if hasRun || !exists(filepath.Dir(h.Config)) {
-			break // the node in the former directories is another broker
 		}
 	}
 	return refusal
@@ -164,16 +127,7 @@ func (in *installation) completeNamed(src *config.Sources, h *home.Home) error {
 		src.Options = options
 		return err
 	}
-	full := *src
-	full.Environ, full.Options = h.Environ, h.Options
-	if before := *src; !hasStore(&full) && hasStore(&before) { // keep a store from an earlier version, which ignored the installation's settings
-		if src.Options = h.Options; hasStore(src) {
-			return nil
-		}
-		*src = before
-		return runningNodeError{fmt.Errorf("the -D options in ACTIVEMQ_OPTS select a new store, although %s has a store without them: correct the options, or move that store", src.File)}
-	}
-	*src, in.settings = full, h.Settings
+	src.Environ, src.Options, in.settings = h.Environ, h.Options, h.Settings
 	return nil
 }
 
@@ -181,23 +135,6 @@ func isSameFile(a, b string) bool {
 	x, errX := os.Stat(a)
 	y, errY := os.Stat(b)
 	return errX == nil && errY == nil && os.SameFile(x, y)
-}
-
-// keepFormerStore changes src to the directories that release 0.3 selects for a named file, if they have a store.
-func keepFormerStore(src *config.Sources, given config.Sources, h *home.Home) {
-	former := given
-	if new(installation).completeNamed(&former, h.Former) != nil || !hasStore(&former) {
-		return
-	}
-	if former.File == h.Former.Config && former.File != given.File { // xbean:activemq.xml names the missing file
-		return
-	}
-	*src = former
-	conf := filepath.Dir(h.Config)
-	former.Environ = append(slices.Clone(former.Environ), "ACTIVEMQ_CONF="+conf)
-	if exists(conf) && hasStore(&former) { // the users of the other directory must not apply
-		*src = former
-	}
 }
 
 // configuredByFlags reports whether flags or environment variables set the node's addresses, so
@@ -211,12 +148,6 @@ func configuredByFlags(src *config.Sources) bool {
 			return strings.HasPrefix(v, k.Env+"=") && len(v) > len(k.Env)+1
 		})
 	})
-}
-
-// hasStore reports whether a node with this configuration has run before.
-func hasStore(src *config.Sources) bool {
-	cfg, err := config.Locate(*src)
-	return err == nil && exists(filepath.Join(cfg.Store.Dir, "IDENTITY"))
 }
 
 // switchedUser is the user that switchUser has changed this process to, or "".

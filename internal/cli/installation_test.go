@@ -147,10 +147,9 @@ func TestTaskChecksThePortOfItsURL(t *testing.T) {
 	}
 }
 
-// Version 0.1 read a configuration file only if it was named, and kept its store in the working
-// directory. Such a store must still be found. A node that is configured by flags must not read a
-// file either.
-func TestEarlierStore(t *testing.T) {
+// A node that has run without the installation's file has its store in the working directory, where status
+// must find it. A node that is configured by flags must not read the file.
+func TestStoreInTheWorkingDirectory(t *testing.T) {
 	a := newAMQ(t)
 	for _, c := range []struct{ args, want string }{
 		{"status --data " + a.workDir + "/new", a.workDir + "/new"},

@@ -27,47 +27,13 @@ func TestUnreadableInstallationIsNotSkipped(t *testing.T) {
 	}
 }
 
-// Release 0.3 keeps its store in ACTIVEMQ_HOME if the selected directory has no activemq.xml.
-func TestFormerStoreIsKept(t *testing.T) {
-	root, program := t.TempDir(), os.Args[0]
-	t.Chdir(root)
-	os.Args[0] = "activemq"
-	defer func() { os.Args[0] = program }()
-	for _, name := range []string{"mq/conf/activemq.xml", "mq/conf/b.xml", "mq/data/store/IDENTITY", "a/conf/a.xml", "own/data/store/IDENTITY"} {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte("<broker/>"), 0o600)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, c := range []struct{ base, file, want string }{
-		{"a", "xbean:file:a/conf/a.xml", "/mq/data/store /a/conf"},
-		{"gone", "xbean:b.xml", "/mq/data/store /mq/conf"},
-		{"own", "a/conf/a.xml", "/own/data/store /own/conf"},
-		{"gone", "xbean:activemq.xml", "open activemq.xml"},
-		{"gone", "", "with the store in /mq/data/store"},
-	} {
-		src := config.Sources{File: c.file, Environ: []string{"ACTIVEMQ_HOME=" + filepath.Join(root, "mq"), "ACTIVEMQ_BASE=" + filepath.Join(root, c.base)}}
-		var got string
-		if _, err := applyInstallation(&src); err != nil {
-			got = err.Error()
-		} else if cfg, err := config.Locate(src); err != nil {
-			got = err.Error()
-		} else {
-			got = cfg.Store.Dir + " " + variable(src.Environ, "ACTIVEMQ_CONF")
-		}
-		if got = filepath.ToSlash(strings.ReplaceAll(got, root, "")); !strings.Contains(got, c.want) {
-			t.Errorf("%+v: got %s", c, got)
-		}
-	}
-}
-
 // ActiveMQ's stop and status need no file name, even if the broker was started with one.
 func TestNodeOfNamedFileIsFound(t *testing.T) {
 	root, program := t.TempDir(), os.Args[0]
 	t.Chdir(root)
 	os.Args[0] = "activemq"
 	defer func() { os.Args[0] = program }()
-	for _, name := range []string{"mq/conf/activemq.xml", "mq/data/store/IDENTITY", "a/conf/a.xml", "own/conf/a.xml", "own/data/kahadb/IDENTITY",
-		"far/conf/a.xml", "far/data/quorate.sock.lock"} { // the store of far is on another disk
+	for _, name := range []string{"mq/conf/activemq.xml", "mq/data/store/IDENTITY", "a/conf/a.xml", "own/conf/a.xml", "own/data/kahadb/IDENTITY"} {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte("<broker/>"), 0o600)); err != nil {
 			t.Fatal(err)
 		}
@@ -76,7 +42,7 @@ func TestNodeOfNamedFileIsFound(t *testing.T) {
 	for _, c := range []struct {
 		base, running string
 		found         bool
-	}{{"a", "mq", true}, {"own", "own", true}, {"own", "mq", false}, {"gone", "mq", false}, {"far", "mq", false}} {
+	}{{"a", "mq", false}, {"own", "own", true}, {"own", "mq", false}, {"gone", "mq", false}} {
 		t.Setenv("ACTIVEMQ_BASE", filepath.Join(root, c.base))
 		data := filepath.Join(root, c.running, "data")
 		pid, err := daemon.LockPIDFile(filepath.Join(data, "quorate.pid"))
@@ -117,22 +83,7 @@ func TestStoreKeepsItsLoginsWithoutItsFile(t *testing.T) {
 	must(t, append(start, "--dry-run")...)
 }
 
-func TestOptionsDoNotAbandonAStore(t *testing.T) {
-	t.Chdir(t.TempDir())
-	const xml = `<broker><persistenceAdapter><replicatedLevelDB replicas="1" directory="${db:old}"/></persistenceAdapter></broker>`
-	if err := errors.Join(os.Mkdir("old", 0o700), os.WriteFile("old/IDENTITY", nil, 0o600), os.WriteFile("a.xml", []byte(xml), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	for option, refused := range map[string]bool{"-Ddb=new": true, "-Dother=new": false} {
-		src := config.Sources{File: "a.xml"}
-		_, err := completeSources(&src, &home.Home{Config: "a.xml", Options: []string{option}}, nil)
-		if (err != nil) != refused || !locatesNode(err) || !hasStore(&src) {
-			t.Errorf("%s: got %v", option, err)
-		}
-	}
-}
-
-// Release 0.3 skips the bin/env of a home without activemq.xml.
+// The bin/env of a home without activemq.xml applies, unless it would replace the store.
 func TestScriptAppliesWithExportedConf(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("bin/env is a shell script")

@@ -344,7 +344,7 @@ func (j *jetty) consoleAddress() {
 		j.create(o, true)
 		for _, name := range []string{"host", "port"} {
 			property := "jetty." + name
-			given, _ := j.l.props.find(property)
+			given, _ := j.l.props.peek(property)
 			if o.take(name) == nil || given != "" && (name == "port" || j.overridesHost(given)) {
 				continue
 			}

@@ -110,11 +110,12 @@ func TestValues(t *testing.T) {
 
 func TestPlaceholders(t *testing.T) {
 	p := &placeholders{
-		define:  map[string]string{"a": "defined", "bomb": "${b1}${b1}"},
-		files:   map[string]string{"a": "file", "b": "${a}!", "b1": strings.Repeat("x", maxExpanded)},
-		environ: func(name string) (string, bool) { return "env", name == "c" },
-		builtin: map[string]string{"c": "builtin", "d": "builtin"},
-		used:    map[string]bool{},
+		define:      map[string]string{"a": "defined", "bomb": "${b1}${b1}"},
+		configurers: []*configurer{{propertySet: &propertySet{files: map[string]string{"a": "file", "b": "${a}!", "b1": strings.Repeat("x", maxExpanded)}}}},
+		environ:     func(name string) (string, bool) { return "env", name == "c" },
+		builtin:     map[string]string{"c": "builtin", "d": "builtin"},
+		used:        map[string]bool{},
+		otherValues: map[string]string{},
 	}
 	for text, want := range map[string]string{
 		"${a}": "defined", "${b}": "defined!", "${c}/${d}": "env/builtin", "${e:x:y}": "x:y", "${e:${a}}": "defined",
@@ -194,9 +195,9 @@ func TestMessagingAttributes(t *testing.T) {
 
 // Expansion terminates quickly for nested placeholders that all expand to nothing.
 func TestEmptyPlaceholders(t *testing.T) {
-	p := &placeholders{files: map[string]string{"a9": ""}, environ: func(string) (string, bool) { return "", false }, used: map[string]bool{}}
+	p := &placeholders{define: map[string]string{"a9": ""}, environ: noVariables, used: map[string]bool{}}
 	for i := range 9 {
-		p.files[fmt.Sprint("a", i)] = strings.Repeat(fmt.Sprintf("${a%d}", i+1), 10)
+		p.define[fmt.Sprint("a", i)] = strings.Repeat(fmt.Sprintf("${a%d}", i+1), 10)
 	}
 	if got, err := p.expand("${a0}"); err == nil {
 		t.Errorf("got %q", got)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -58,41 +57,18 @@ func Expand(src Sources, text string) (string, error) {
 	return l.expand(text)
 }
 
-// readSources applies all sources. With the newer configurers, release 0.3 reads an empty ACTIVEMQ_DATA as the value
-// of ${activemq.data}, and so puts the store into the root directory. Such a store stays in use.
+// readSources applies all sources. The loader has a report even after an error.
 func readSources(src Sources) (*loader, error) {
 	l := newLoader(src)
-	if err := l.read(); err != nil || l.props == nil || !l.props.emptyData && l.props.respelt == "" {
-		return l, err
-	}
-	former := newLoader(src)
-	former.keepEmptyData = true
-	if former.read() == nil {
-		if old, dir := former.target.cfg.Store.Dir, l.target.cfg.Store.Dir; old != dir && exists(filepath.Join(old, "IDENTITY")) {
-			former.report.add(Finding{What: "${activemq.data}", Warning: true,
-				Reason: fmt.Sprintf("an earlier release has created the store in %s, which stays in use: stop the node, and move the store to %s", old, dir)})
-			return former, nil
-		}
-	}
-	return l.keepStoreOfExactNames(), nil
+	return l, l.read()
 }
 
-// keepStoreOfExactNames returns l, unless a variable that release 0.3 ignores would replace an existing store with a new
-// one. The result then locates the existing store, but refuses a start, because the variable may also select the logins.
-func (l *loader) keepStoreOfExactNames() *loader {
-	name, dir := l.props.respelt, l.target.cfg.Store.Dir
-	if name == "" || exists(filepath.Join(dir, "IDENTITY")) {
-		return l
-	}
-	former := newLoader(l.src)
-	former.keepEmptyData, former.exactNames = true, true
-	if former.read() != nil || !exists(filepath.Join(former.target.cfg.Store.Dir, "IDENTITY")) {
-		return l
-	}
-	former.report.add(Finding{What: "${" + name + "}", Verdict: Refused,
-		Reason: fmt.Sprintf("its environment variable selects a new store in %s, but release 0.3 uses the store in %s: move that store, or select one with -D%s=…",
-			dir, former.target.cfg.Store.Dir, name)})
-	return former
+// silent returns a loader for the same beans, whose findings are discarded.
+func (l *loader) silent() *loader {
+	x := newLoader(l.src)
+	x.properties, x.beansByID = l.properties, l.beansByID
+	x.preparePlaceholders()
+	return x
 }
 
 func newLoader(src Sources) *loader {
@@ -160,10 +136,6 @@ type loader struct {
 	encrypted encryption
 	tlsUses   []tlsUse
 
-	keepEmptyData bool // see readSources
-	exactNames    bool // see keepStoreOfExactNames
-	exact         bool // properties beans have the precedence that Spring gives them; see exactLoader
-
 	stages           int // the <virtualDestinationInterceptor> elements that were read
 	interceptorsLine int // line of <destinationInterceptors>, 0 if there are none
 }
@@ -212,7 +184,7 @@ func (l *loader) file() error {
 // preparePlaceholders defines the properties that ActiveMQ's start script sets.
 func (l *loader) preparePlaceholders() {
 	conf := l.conf()
-	base := installationDir(conf)
+	base := filepath.Dir(conf)
 	builtin := map[string]string{
 		"activemq.base": base, "activemq.home": base, "activemq.conf": conf,
 		"activemq.data": l.dataDirectory(), "user.dir": ".", "java.io.tmpdir": "/tmp", "file.separator": "/",
@@ -227,8 +199,8 @@ func (l *loader) preparePlaceholders() {
 			builtin[name] = v
 		}
 	}
-	l.props = &placeholders{define: l.src.Define, files: map[string]string{}, local: map[string]string{}, system: l.properties, environ: l.env, builtin: builtin, used: map[string]bool{},
-		differences: map[string]difference{}, keepEmptyData: l.keepEmptyData, exactNames: l.exactNames, decrypt: func(v string) (string, error) { return l.decrypt("", v) }}
+	l.props = &placeholders{define: l.src.Define, system: l.properties, environ: l.env, builtin: builtin, used: map[string]bool{},
+		differences: map[string]difference{}, otherValues: map[string]string{}, decrypt: func(v string) (string, error) { return l.decrypt("", v) }}
 }
 
 // conf returns the directory of the configuration file. If that directory is "." or "..", conf
@@ -243,17 +215,6 @@ func (l *loader) conf() string {
 		return dir
 	}
 	return abs
-}
-
-// installationDir returns the installation directory, which is normally the parent of conf. It
-// returns conf itself if only conf/data holds a store, because earlier versions put their data
-// there when they were started from inside conf.
-func installationDir(conf string) string {
-	base := filepath.Dir(conf)
-	if hasStores(filepath.Join(conf, "data")) && !hasStores(filepath.Join(base, "data")) {
-		return conf
-	}
-	return base
 }
 
 // dataDirectory returns the data directory to use if the file sets none.
@@ -272,28 +233,19 @@ func (l *loader) dataDirectory() string {
 	return cmp.Or(t.cfg.DataDir, l.defaultData())
 }
 
-// defaultData returns the default data directory, which is next to conf, as in ActiveMQ's start
-// script. If only data in the working directory holds a store, defaultData returns that directory,
-// because earlier versions used it.
-func (l *loader) defaultData() string {
-	const here = "data"
-	base, _ := l.env("ACTIVEMQ_BASE")
-	if conf := l.conf(); base == "" && l.src.File != "" && filepath.Base(conf) == "conf" {
-		base = installationDir(conf)
-	}
-	if base == "" || l.src.File == "" {
-		return here
-	}
-	beside := filepath.Join(base, here)
-	if _, err := os.Stat(filepath.Join("conf", filepath.Base(l.src.File))); err == nil || !hasStores(here) || hasStores(beside) {
-		return beside // even if the working directory is another installation
-	}
-	return here
-}
+// localData is the data directory of a node that belongs to no installation.
+const localData = "data"
 
-func hasStores(dir string) bool {
-	stores, err := filepath.Glob(filepath.Join(dir, "*", "IDENTITY"))
-	return err == nil && len(stores) > 0
+// defaultData returns the default data directory, which is next to conf, as in ActiveMQ's start script.
+func (l *loader) defaultData() string {
+	if l.src.File == "" {
+		return localData
+	}
+	base, _ := l.env("ACTIVEMQ_BASE")
+	if conf := l.conf(); base == "" && filepath.Base(conf) == "conf" {
+		base = filepath.Dir(conf)
+	}
+	return filepath.Join(base, localData)
 }
 
 // environment applies the QUORATE_ variables.

@@ -17,42 +17,32 @@ const (
 )
 
 // placeholders resolves ${name} and ${name:default} as Spring's configurers do. A command-line
-// definition (-Dname=value) has the highest precedence. Next come property files, the configurer's
-// inline properties and the environment, in an order that depends on the configurer. Last come the
+// definition (-Dname=value) has the highest precedence. Next, one configurer after the other searches
+// its property files, its inline properties and the environment, in its own order. Last come the
 // properties that ActiveMQ's start script defines, such as activemq.data.
 type placeholders struct {
 	define  map[string]string
-	files   map[string]string
-	local   map[string]string // written inside the configurer
 	system  map[string]string // Java system properties, which have the same precedence as the environment
 	environ func(string) (string, bool)
 	builtin map[string]string
 
-	singles     []singleConfigurer
+	configurers []*configurer
+	relaxed     bool                  // one of them is relaxed
 	differences map[string]difference // by property
+	otherValues map[string]string     // see OtherReadings
 
 	unread      string            // a source of properties that Spring requires and the loader cannot read
 	credentials string            // such a source, if it is the file of ActiveMQ's distribution for logins
 	replaceable map[string]string // the properties that this source could replace
 	doubtful    bool              // the current text uses such a property, or a default
-	optional    bool              // the current configurer allows missing files
 
 	tunes    bool          // the current attribute neither grants access nor keeps messages
 	decisive []propertyUse // the lookups outside such attributes
 	empty    []string      // the blank values that were found there
 	unset    []string      // the undefined system properties that expressions read there
 
-	environFirst bool // the newer configurers check the environment before the files
-	localFirst   bool // localOverride
-	relaxed      bool // the newer configurers also find a.b-c as A_B_C in the environment
-
 	inEnvironment bool // see enterEnvironment
 	inJava        bool // see enterJava
-	emptyData     bool // the default has replaced an empty ACTIVEMQ_DATA
-	keepEmptyData bool // see readSources
-
-	respelt    string // the last property that only the Environment has found
-	exactNames bool   // see keepStoreOfExactNames
 
 	used     map[string]bool                // names that were looked up
 	replaced int                            // placeholders replaced in the current text
@@ -66,53 +56,42 @@ func (p *placeholders) lookup(name string) (string, bool) { return p.lookupOr(na
 
 // lookupOr returns fallback and false for a property that is not defined.
 func (p *placeholders) lookupOr(name, fallback string) (string, bool) {
+	value, ok := p.peek(name)
+	return p.use(name, value, ok, fallback), ok
+}
+
+// resolve is lookupOr for a placeholder, which may have a default.
+func (p *placeholders) resolve(name, fallback string, hasDefault bool) (string, bool) {
+	if p.inEnvironment || p.inJava { // no configurer replaces this placeholder
+		return p.lookupOr(name, fallback)
+	}
+	value, ok, asked := p.find(name, hasDefault)
+	value = p.use(name, value, ok, fallback)
+	if ok || hasDefault {
+		p.checkConfigurers(asked, name, value, ok)
+	}
+	return value, ok
+}
+
+// use records a lookup for the later checks, and returns the value that applies.
+func (p *placeholders) use(name, value string, found bool, fallback string) string {
 	p.used[name] = true
 	if use := (propertyUse{name, fallback}); !p.tunes && !slices.Contains(p.decisive, use) {
 		p.decisive = append(p.decisive, use)
 	}
-	if v, ok := p.find(name); ok {
-		p.noteIfEmpty(name, v)
-		return v, true
+	if found {
+		p.noteIfEmpty(name, value)
+	} else {
+		value = fallback
 	}
-	return fallback, false
+	p.noteOtherValue(name, value, fallback)
+	return value
 }
 
 func (p *placeholders) noteIfEmpty(name, value string) {
 	if !p.tunes && strings.TrimSpace(value) == "" && !slices.Contains(p.empty, name) {
 		p.empty = append(p.empty, name)
 	}
-}
-
-func (p *placeholders) find(name string) (string, bool) {
-	if v, ok := p.define[name]; ok {
-		return v, true
-	}
-	if v, ok := p.system[name]; ok && p.inJava {
-		return v, true
-	}
-	if v, ok := p.variable(name); ok && p.environFirst && !(p.relaxed && p.localFirst) { // the newer configurers also override the environment
-		return v, true
-	}
-	sources := []map[string]string{p.files, p.local}
-	if p.localFirst {
-		slices.Reverse(sources)
-	}
-	for _, s := range sources {
-		if v, ok := s[name]; ok {
-			return v, true
-		}
-	}
-	if v, ok := p.variable(name); ok {
-		return v, true
-	}
-	if v, ok := p.builtin[name]; ok || !p.inEnvironment || p.exactNames {
-		return v, ok
-	}
-	v, ok := p.relaxedVariable(name)
-	if ok {
-		p.respelt = name
-	}
-	return v, ok
 }
 
 // enterEnvironment applies the rules of Spring's Environment until leave is called. The Environment resolves profiles
@@ -128,30 +107,6 @@ func (p *placeholders) enterJava() (leave func()) {
 	before := p.inJava
 	p.inJava = true
 	return func() { p.inJava = before }
-}
-
-func (p *placeholders) variable(name string) (string, bool) {
-	if v, ok := p.system[name]; ok {
-		return v, true
-	}
-	if v, ok := p.environ(name); ok || !p.relaxed {
-		return v, ok
-	}
-	v, ok := p.relaxedVariable(name)
-	if ok && v == "" && name == "activemq.data" && !p.keepEmptyData { // package home passes the default as an empty variable
-		v, p.emptyData = p.builtin[name], true
-	}
-	return v, ok
-}
-
-func (p *placeholders) relaxedVariable(name string) (string, bool) {
-	under := strings.NewReplacer(".", "_", "-", "_").Replace(name)
-	for _, n := range []string{under, strings.ToUpper(name), strings.ToUpper(under)} {
-		if v, ok := p.environ(n); ok {
-			return v, true
-		}
-	}
-	return "", false
 }
 
 // A formError describes a malformed placeholder. It quotes text from the file, which may be a
@@ -220,10 +175,7 @@ func (p *placeholders) one(body string, depth int) (string, error) {
 		}
 		name, def, hasDefault = strings.Cut(whole, ":")
 	}
-	v, ok := p.lookupOr(strings.TrimSpace(name), def)
-	if ok || hasDefault {
-		p.compare(strings.TrimSpace(name), v, def, hasDefault)
-	}
+	v, ok := p.resolve(strings.TrimSpace(name), def, hasDefault)
 	if hasDefault && v != def && name != strings.TrimSpace(name) {
 		p.differs(name, v, "ActiveMQ uses the default, because the spaces are part of the name: remove them")
 	}

@@ -10,6 +10,52 @@ import (
 	"github.com/quorate/quorate/internal/security/sslcontext"
 )
 
+// A difference says why a property may have another value in ActiveMQ.
+type difference struct {
+	reason   string
+	decisive bool // see placeholders.tunes
+}
+
+func (p *placeholders) differs(name, value, reason string) {
+	p.differences[name] = difference{reason, p.differences[name].decisive || !p.tunes && !portDefinition.MatchString(name+"="+value)}
+}
+
+func (l *loader) checkDifferences() {
+	if l.props == nil {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.props.differences)) {
+		d := l.props.differences[name]
+		f := Finding{What: "${" + name + "}", Warning: !d.decisive, Reason: d.reason}
+		if d.decisive {
+			f.Verdict = Refused
+		}
+		l.report.add(f)
+	}
+}
+
+// checkConfigurers records a difference if a configurer that was asked for a placeholder may give it another value in
+// ActiveMQ. found is false if value is the placeholder's default.
+func (p *placeholders) checkConfigurers(asked []*configurer, name, value string, found bool) {
+	external := found && !p.isConfigured(name)
+	if external && p.builtin[name] != "" {
+		return
+	}
+	_, isProperty := p.system[name]
+	_, isVariable := p.variable(name, p.relaxed)
+	for i, c := range asked {
+		_, inFile := c.files[name]
+		certain := c.knownFiles && inFile && !isProperty && !isVariable
+		switch {
+		case c.unknown && !external && !certain:
+			p.differs(name, value, "the configurer on "+c.at+" is not fully supported, and may give it another value: write the value itself, or list the files in <context:property-placeholder location=…>")
+			return
+		case i == len(asked)-1 && c.null != "" && value == c.null:
+			p.differs(name, value, "in ActiveMQ, the nullValue of the configurer on "+c.at+" gives it another value: remove the setting that uses it")
+		}
+	}
+}
+
 // trailingComment matches a comment after a property value. Java treats such text as part of the
 // value.
 var trailingComment = regexp.MustCompile(`\s[#!]\s`)
@@ -90,8 +136,8 @@ func (l *loader) checkJavaVariables() {
 		}
 		java := *p
 		java.system = map[string]string{d.name: d.value}
-		ours, defined := p.find(d.name)
-		if theirs, _ := java.find(d.name); theirs == ours {
+		ours, defined := p.peek(d.name)
+		if theirs, _ := java.peek(d.name); theirs == ours {
 			continue
 		}
 		f := Finding{What: "-D" + d.name, Verdict: Ignored,
@@ -128,8 +174,11 @@ func (l *loader) checkDefinitions() {
 		return
 	}
 	for _, name := range names {
-		v, ok := l.props.files[name]
-		if _, quoted := unquoted(v); ok && (quoted || trailingComment.MatchString(v)) {
+		hasStrayText := func(c *configurer) bool {
+			_, quoted := unquoted(c.files[name])
+			return quoted || trailingComment.MatchString(c.files[name])
+		}
+		if slices.ContainsFunc(l.props.configurers, hasStrayText) {
 			l.report.add(Finding{What: "${" + name + "}", Warning: true, Reason: "its value has quotes or a trailing comment, which become part of the value, as in ActiveMQ"})
 		}
 	}

@@ -104,8 +104,7 @@ func TestDefinitions(t *testing.T) {
 	}
 }
 
-// The data directory is next to conf regardless of the working directory, unless an earlier version
-// left a store in the working directory.
+// The data directory is next to conf regardless of the working directory.
 func TestDataBesideConf(t *testing.T) {
 	write(t, map[string]string{"mq/conf/activemq.xml": `<broker/>`, "elsewhere/data/store/IDENTITY": ""})
 	wd, err := os.Getwd()
@@ -113,7 +112,7 @@ func TestDataBesideConf(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ dir, base, want string }{
-		{"mq", "", "mq/data"}, {".", "", "mq/data"}, {".", filepath.Join(wd, "base"), "base/data"}, {"elsewhere", "", "elsewhere/data"},
+		{"mq", "", "mq/data"}, {".", "", "mq/data"}, {".", filepath.Join(wd, "base"), "base/data"}, {"elsewhere", "", "mq/data"},
 	} {
 		t.Chdir(filepath.Join(wd, c.dir))
 		cfg, _, err := Load(Sources{File: filepath.Join(wd, "mq/conf/activemq.xml"), Environ: []string{"ACTIVEMQ_BASE=" + c.base}})
@@ -125,7 +124,7 @@ func TestDataBesideConf(t *testing.T) {
 	if wd, err = os.Getwd(); err != nil {
 		t.Fatal(err)
 	}
-	for dir, want := range map[string]string{"conf": "data", "old/conf": "old/conf/data"} {
+	for dir, want := range map[string]string{"conf": "data", "old/conf": "old/data"} {
 		t.Chdir(filepath.Join(wd, dir))
 		cfg, _, err := Load(Sources{File: "activemq.xml"})
 		if err != nil || cfg.DataDir != filepath.Join(wd, want) {

@@ -81,7 +81,7 @@ func TestSpellingsOfProtectiveSettings(t *testing.T) {
 		"parent bean":           {inside: `<plugins>` + forceBean + ` parent="persistent"/></plugins>`, refusal: "parent"},
 
 		"inactive profile":    {beside: `<simpleAuthenticationPlugin id="gate" anonymousAccessAllowed="false"/>`, imported: `<beans profile="dev">` + gate + `</beans>`, inside: useGate, holds: closed},
-		"two configurers":     {beside: twoFiles + `/>` + gate, inside: useGate, refusal: "${open}"},
+		"two configurers":     {beside: twoFiles + `/>` + gate, inside: useGate, holds: closed},
 		"ordered configurers": {beside: twoFiles + ` order="1"/>` + gate, inside: useGate, holds: loads},
 		"unused conflict":     {beside: twoFiles + `/>`, holds: loads},
 		"inline properties":   {beside: placer + `<property name="properties" value="open=false"/></bean>` + gate, inside: useGate, holds: closed},

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -24,50 +26,76 @@ func hasOwnProperties(e *element) bool {
 	return isConfigurer(e) && (slices.ContainsFunc(e.children, supplies) || e.attr("location")+e.attr("properties-ref") != "")
 }
 
-// configurers reads all placeholder configurers into one set of properties, in which a later value
-// replaces an earlier one.
+var foreignConfigurer = regexp.MustCompile(`(?i)property-placeholder$|(placeholder|propert)\w*configurer$`)
+
+// mayBeConfigurer also accepts a bean of another class, or with an unknown parent, that seems to replace placeholders.
+func mayBeConfigurer(e *element) bool {
+	namesSource := func(c *element) bool { return propertySource.MatchString(c.attr("name")) }
+	unknownClass := e.attr("parent") != "" && e.attr("class") == ""
+	return isConfigurer(e) || foreignConfigurer.MatchString(e.name+e.attr("class")) || unknownClass && slices.ContainsFunc(e.children, namesSource)
+}
+
+// configurers reads the placeholder configurers that Spring runs, and sorts them into its order.
 func (l *loader) configurers(root *element) {
-	for _, e := range root.children {
-		if isConfigurer(e) {
-			l.configurer(e)
+	for i, e := range root.children {
+		e = l.withParents(e)
+		replaces := func(later *element) bool { return beanID(e) != "" && beanID(later) == beanID(e) }
+		if mayBeConfigurer(e) && e.attr("abstract") != "true" && !slices.ContainsFunc(root.children[i+1:], replaces) {
+			l.readConfigurer(e)
 		}
 	}
-	l.props.singles = l.singleConfigurers(root.children)
+	slices.SortStableFunc(l.props.configurers, func(a, b *configurer) int { return cmp.Compare(a.order, b.order) })
 }
 
-// configured returns the properties of the configurers.
-func (p *placeholders) configured() map[string]string {
-	low, high := p.local, p.files
-	if p.localFirst {
-		low, high = high, low
+// withParents returns e with the class and the properties that it inherits. The result has a parent only if that bean is unknown.
+func (l *loader) withParents(e *element) *element {
+	for i := 0; i < maxDepth && l.beansByID[e.attr("parent")] != nil; i++ { // parents may form a cycle
+		parent := l.beansByID[e.attr("parent")]
+		own := slices.DeleteFunc(slices.Clone(e.attrs), func(a attribute) bool { return a.name == "parent" })
+		attrs := slices.DeleteFunc(slices.Clone(parent.attrs), func(a attribute) bool { return a.name == "id" || a.name == "name" || a.name == "abstract" })
+		children := slices.DeleteFunc(slices.Clone(parent.children), func(p *element) bool {
+			return slices.ContainsFunc(e.children, func(c *element) bool { // location also replaces locations
+				return c.name == p.name && strings.TrimSuffix(c.attr("name"), "s") == strings.TrimSuffix(p.attr("name"), "s")
+			})
+		})
+		e = &element{name: e.name, line: e.line, attrs: append(own, attrs...), children: append(children, e.children...)}
 	}
-	all := maps.Clone(low)
-	maps.Copy(all, high)
-	return all
+	return e
 }
 
-// configurer reads a placeholder configurer bean: its source precedence, its property files and its
-// inline properties.
-func (l *loader) configurer(e *element) {
-	p := l.props
-	l.finding(e, Mapped, "property files are read; environment variables and -D options also apply")
-	p.optional = allowsMissingFiles(e)
-	defer func() { p.optional = false }()
+// newConfigurer returns a configurer with the options of e, and without properties.
+func (l *loader) newConfigurer(e *element) *configurer {
+	c := &configurer{propertySet: newPropertySet(e), at: l.report.line(e.line), null: setting(e, "nullvalue"), order: math.MaxInt32}
+	if order, err := strconv.Atoi(setting(e, "order")); err == nil {
+		c.order = order
+	}
+	mode := strings.ToUpper(setting(e, "systempropertiesmode") + setting(e, "systempropertiesmodename"))
+	c.relaxed = strings.Contains(e.attr("class"), "PropertySourcesPlaceholder") ||
+		e.name == "property-placeholder" && (mode == "" || mode == "ENVIRONMENT")
+	c.environFirst = c.relaxed && !c.localFirst || !c.relaxed && (mode == "2" || strings.HasSuffix(mode, "OVERRIDE"))
+	c.noSystem = mode == "0" || strings.HasSuffix(mode, "NEVER")
+	searches, _ := parseBool(cmp.Or(setting(e, "searchsystemenvironment"), "true"))
+	c.noEnviron = c.noSystem || !searches
+	c.unknown = !isConfigurer(e) || !l.hasKnownSyntax(e)
+	c.knownFiles = l.hasKnownFiles(e)
+	return c
+}
+
+// readConfigurer adds a configurer with its property files and its inline properties.
+func (l *loader) readConfigurer(e *element) {
+	p, c := l.props, l.newConfigurer(e)
+	p.configurers, p.relaxed = append(p.configurers, c), p.relaxed || c.relaxed
+	if isConfigurer(e) {
+		l.finding(e, Mapped, "property files are read; environment variables and -D options also apply")
+	}
 	if e.name == "property-placeholder" {
-		mode := strings.ToUpper(e.attr("system-properties-mode"))
-		p.environFirst = mode == "" || mode == "ENVIRONMENT" || mode == "OVERRIDE"
-		p.relaxed = p.relaxed || mode == "" || mode == "ENVIRONMENT"
-		p.localFirst = e.attr("local-override") == "true"
-		l.locations(e, e.attr("location"))
-		l.propertiesBean(e, e.attr("properties-ref"))
+		l.locations(e, e.attr("location"), c.propertySet)
+		l.propertiesBean(e, e.attr("properties-ref"), c.propertySet)
 		return
 	}
-	if strings.Contains(e.attr("class"), "PropertySourcesPlaceholder") {
-		p.environFirst, p.relaxed = true, true
-	}
-	l.configurerParts(e)
-	for _, c := range e.children {
-		if name := c.attr("name"); c.name == "property" && !propertySource.MatchString(name) && !configurerOption.MatchString(name) {
+	l.configurerParts(e, c.propertySet)
+	for _, child := range e.children {
+		if name := child.attr("name"); child.name == "property" && !propertySource.MatchString(name) && !configurerOption.MatchString(name) {
 			p.unread = "the configurer's " + clip(name)
 		}
 	}
@@ -79,56 +107,71 @@ var (
 	configurerOption = regexp.MustCompile(`^(ignore.*|systemPropertiesMode.*|searchSystemEnvironment|localOverride|order|fileEncoding|trimValues|nullValue)$`)
 )
 
-func allowsMissingFiles(bean *element) bool {
-	allows, _ := parseBool(bean.attr("ignore-resource-not-found") + beanProperty(bean, "ignoreResourceNotFound")) // the default is false
-	return allows
+// plainName returns the same text for local-override and localOverride.
+func plainName(name string) string { return strings.ToLower(strings.ReplaceAll(name, "-", "")) }
+
+// setting returns the attribute or property of e that has a plainName.
+func setting(e *element, name string) string {
+	for _, a := range e.attrs {
+		if plainName(a.name) == name {
+			return a.value
+		}
+	}
+	for _, c := range e.children {
+		if plainName(c.attr("name")) == name {
+			return beanProperty(e, c.attr("name"))
+		}
+	}
+	return ""
 }
 
-// configurerParts reads the properties of a configurer bean recursively.
-func (l *loader) configurerParts(e *element) {
-	value := e.attr("value")
+// newPropertySet returns an empty set with the options of a configurer or a properties bean.
+func newPropertySet(e *element) *propertySet {
+	s := &propertySet{files: map[string]string{}, local: map[string]string{}}
+	s.localFirst, _ = parseBool(setting(e, "localoverride"))        // the default is false
+	s.optional, _ = parseBool(setting(e, "ignoreresourcenotfound")) // the default is false
+	return s
+}
+
+// configurerParts reads the properties of a configurer or a properties bean recursively.
+func (l *loader) configurerParts(e *element, into *propertySet) {
+	name, value := e.attr("name"), e.attr("value")
 	switch {
-	case l.exact && isPropertiesBean(e):
-		l.propertiesInto(e, l.props.local)
+	case isPropertiesBean(e):
+		maps.Copy(into.local, l.beanValues(e))
 		return
-	case l.exact && e.attr("name") == "properties" && len(e.children) == 1 && e.children[0].name == "value":
-		parseProperties(string(e.children[0].text), l.props.local)
+	case name == "properties" && len(e.children) == 1 && e.children[0].name == "value":
+		parseProperties(string(e.children[0].text), into.local)
 		return
-	case e.name == "property" && value != "" && strings.HasPrefix(e.attr("name"), "location"):
-		l.locations(e, value)
-	case e.name == "property" && strings.HasPrefix(e.attr("name"), "properties") || e.name == "ref":
-		parseProperties(value, l.props.local)
-		l.propertiesBean(e, cmp.Or(e.attr("ref"), e.attr("bean")))
-	case e.name == "property" && slices.Contains([]string{"placeholderPrefix", "placeholderSuffix", "valueSeparator"}, e.attr("name")):
-		l.report.add(Finding{Line: e.line, What: "property " + e.attr("name"), Verdict: Refused, Reason: "custom placeholder syntax is not supported: write ${name:default}"})
-	case e.name == "property" && configurerOption.MatchString(e.attr("name")):
-		value = cmp.Or(value, childText(e, "value"))
-		if e.attr("name") == "localOverride" {
-			l.props.localFirst, _ = parseBool(value) // the default is false
-		} else if strings.HasPrefix(e.attr("name"), "systemPropertiesMode") && (value == "SYSTEM_PROPERTIES_MODE_OVERRIDE" || value == "2") {
-			l.props.environFirst = true
-		}
+	case e.name == "property" && value != "" && strings.HasPrefix(name, "location"):
+		l.locations(e, value, into)
+	case e.name == "property" && strings.HasPrefix(name, "properties") || e.name == "ref":
+		parseProperties(value, into.local)
+		l.propertiesBean(e, cmp.Or(e.attr("ref"), e.attr("bean")), into)
+	case e.name == "property" && slices.Contains([]string{"placeholderPrefix", "placeholderSuffix", "valueSeparator"}, name):
+		l.report.add(Finding{Line: e.line, What: "property " + name, Verdict: Refused, Reason: "custom placeholder syntax is not supported: write ${name:default}"})
+	case e.name == "property" && configurerOption.MatchString(name):
 		return
 	case e.name == "entry":
-		l.props.local[e.attr("key")] = cmp.Or(value, childText(e, "value"))
+		into.local[e.attr("key")] = cmp.Or(value, childText(e, "value"))
 		return
 	case e.name == "value" && len(e.children) == 0:
 		if text := strings.TrimSpace(string(e.text)); strings.Contains(text, "=") {
-			parseProperties(text, l.props.local)
+			parseProperties(text, into.local)
 		} else {
-			l.locations(e, text)
+			l.locations(e, text, into)
 		}
 	case e.name == "prop":
-		l.props.local[e.attr("key")] = strings.TrimSpace(string(e.text))
+		into.local[e.attr("key")] = strings.TrimSpace(string(e.text))
 	}
 	for _, c := range e.children {
-		l.configurerParts(c)
+		l.configurerParts(c, into)
 	}
 }
 
 // propertiesBean reads the properties of a referenced bean. They have the same precedence as the
 // configurer's inline properties.
-func (l *loader) propertiesBean(e *element, id string) {
+func (l *loader) propertiesBean(e *element, id string, into *propertySet) {
 	bean := l.beansByID[id]
 	if id == "" || bean != nil && !l.use(bean) {
 		return
@@ -138,24 +181,17 @@ func (l *loader) propertiesBean(e *element, id string) {
 		l.props.unread = "the bean " + clip(id)
 		return
 	}
-	l.propertiesInto(bean, l.props.local)
+	maps.Copy(into.local, l.beanValues(bean))
 }
 
-// propertiesInto reads the properties of a bean.
-func (l *loader) propertiesInto(bean *element, all map[string]string) {
-	p := l.props
-	files, local, optional := p.files, p.local, p.optional
-	p.files, p.local, p.optional = all, all, allowsMissingFiles(bean)
-	defer func() { p.files, p.local, p.optional = files, local, optional }()
-	if l.exact {
-		p.files, p.local = map[string]string{}, map[string]string{}
-	}
-	l.locations(bean, bean.attr("location"))
+// beanValues reads the properties of a bean.
+func (l *loader) beanValues(bean *element) map[string]string {
+	own := newPropertySet(bean)
+	l.locations(bean, bean.attr("location"), own)
 	for _, c := range bean.children {
-		l.configurerParts(c)
+		l.configurerParts(c, own)
 	}
-	own := placeholders{files: p.files, local: p.local, localFirst: overridesLocally(bean)}
-	maps.Copy(all, own.configured())
+	return own.values()
 }
 
 func isPropertiesBean(e *element) bool {
@@ -163,7 +199,7 @@ func isPropertiesBean(e *element) bool {
 }
 
 // locations reads a list of property files. Later files override earlier ones.
-func (l *loader) locations(e *element, list string) {
+func (l *loader) locations(e *element, list string, into *propertySet) {
 	defer l.props.enterEnvironment()()
 	for _, location := range parseList(list) {
 		f := Finding{Line: e.line, What: fmt.Sprintf("property file %q", clip(location))}
@@ -172,17 +208,18 @@ func (l *loader) locations(e *element, list string) {
 			continue
 		}
 		if err == nil {
-			err = l.readLocation(path)
+			err = l.readLocation(path, into.files)
 		}
 		if err != nil {
 			f.Verdict, f.Reason, f.cause = Ignored, "not read: "+err.Error(), true
 			absent := path == "" || path == "file:" || errors.Is(err, fs.ErrNotExist)
-			if p := l.props; !p.optional || !absent || strings.HasPrefix(path, "http") { // Spring can read a URL
+			if p := l.props; !into.optional || !absent || strings.HasPrefix(path, "http") { // Spring can read a URL
 				source := &p.unread
 				if errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(path, "credentials.properties") { // activemq.xml is often copied without it
 					source = &p.credentials
 				}
-				*source, p.replaceable = clip(location), p.configured()
+				*source = clip(location)
+				p.noteReplaceable(into)
 			}
 		}
 		if errors.Is(err, errWildcard) {
@@ -194,23 +231,23 @@ func (l *loader) locations(e *element, list string) {
 
 // readLocation reads a property file. A location without "file:" is on Java's class path, which
 // contains the configuration directory.
-func (l *loader) readLocation(path string) error {
+func (l *loader) readLocation(path string, into map[string]string) error {
 	rest, onClassPath := strings.CutPrefix(strings.Replace(path, "classpath*:", "classpath:", 1), "classpath:")
 	if strings.HasPrefix(path, "file:") || !onClassPath && filepath.IsAbs(path) {
-		return l.readProperties(FilePath(path))
+		return l.readProperties(FilePath(path), into)
 	}
-	err := l.readProperties(filepath.Join(l.props.builtin["activemq.conf"], rest))
-	if errors.Is(err, fs.ErrNotExist) && !onClassPath && l.readProperties(path) == nil {
-		return nil // compatibility: earlier versions looked in the working directory
+	err := l.readProperties(filepath.Join(l.props.builtin["activemq.conf"], rest), into)
+	if errors.Is(err, fs.ErrNotExist) && !onClassPath && l.readProperties(path, into) == nil {
+		return nil // the file is in the working directory
 	}
 	return err
 }
 
 // readProperties reads a property file. The file may contain passwords, so it is recorded for
 // Config.AccessFiles.
-func (l *loader) readProperties(path string) error {
+func (l *loader) readProperties(path string, into map[string]string) error {
 	a := &l.target.access
-	if err := readProperties(path, l.props.files); err != nil {
+	if err := readProperties(path, into); err != nil {
 		a.missing = append(a.missing, path)
 		return cmp.Or(checkWildcard(path), err)
 	}

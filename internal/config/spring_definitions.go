@@ -169,7 +169,7 @@ func (d definitions) checkProperties(call *element) {
 	var words []string
 	for _, part := range d.reachable(call) {
 		if isPropertiesBean(part) {
-			words = slices.AppendSeq(words, maps.Keys(d.l.exactProperties(part)))
+			words = slices.AppendSeq(words, maps.Keys(d.l.silent().beanValues(part)))
 		}
 		words = append(words, propertyName.FindAllString(part.attr("key")+" "+part.attr("value")+" "+string(part.text), -1)...)
 	}

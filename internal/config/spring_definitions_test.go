@@ -24,6 +24,7 @@ func TestSpringConstructsFailClosed(t *testing.T) {
 		layered   = `<properties id="l" location="closed.properties"><prop key="open">true</prop></properties>`
 		twice     = "also defined"
 		differs   = "another value"
+		closed    = "no refusal, and a login is required"
 	)
 	open, byDefault := gate("true"), gate("${open:true}")
 	console := jettyBean("c", "util.security.Constraint", "roles", "user,admin") + jettyBean("m", "security.ConstraintMapping", "constraint", "@c", "pathSpec", "/")
@@ -70,24 +71,24 @@ func TestSpringConstructsFailClosed(t *testing.T) {
 		"not a setter":         {open + invoke(`p:targetObject-ref="x" p:targetMethod="setup"`, ""), `<bean id="x" class="x.Monitor" p:broker-ref="broker"/>`, ""},
 		"ignored setting":      {open + invoke(`p:targetObject-ref="broker" p:targetMethod="setUseJmx" p:arguments="false"`, ""), "", ""},
 		"harmless parent":      {byDefault + placer(`id="c" abstract="true" p:order="1"`, ""), placer(`parent="c" dependency-check="none" p:location="open.properties"`, ""), ""},
-		"inherited file":       {byDefault + `<bean id="c" abstract="true" p:location="closed.properties"/>`, placer(`parent="c"`, ""), differs},
-		"inherited syntax":     {byDefault + `<bean id="c" abstract="true" p:valueSeparator="?"/>`, placer(`parent="c"`, ""), differs},
-		"grandparent":          {byDefault + placer(`id="c" abstract="true"`, ""), `<bean id="d" parent="c" abstract="true"/><bean parent="d" p:location="closed.properties"/>`, differs},
+		"inherited file":       {byDefault + `<bean id="c" abstract="true" p:location="closed.properties"/>`, placer(`parent="c"`, ""), closed},
+		"inherited syntax":     {byDefault + `<bean id="c" abstract="true" p:valueSeparator="?"/>`, placer(`parent="c"`, ""), "custom placeholder syntax"},
+		"grandparent":          {byDefault + placer(`id="c" abstract="true"`, ""), `<bean id="d" parent="c" abstract="true"/><bean parent="d" p:location="closed.properties"/>`, closed},
 		"parent by name":       {byDefault + placer(`name="c" abstract="true"`, ""), `<bean parent="c" p:location="closed.properties"/>`, differs},
 		"own parent":           {byDefault, placer(`id="c" parent="c"`, ""), differs},
 		"standard separator":   {byDefault, `<property-placeholder value-separator=":"/>`, ""},
 		"unused separator":     {gate("${open}"), `<property-placeholder location="open.properties" value-separator="?"/>`, ""},
 		"other separator":      {byDefault, `<property-placeholder value-separator="?"/>`, differs},
-		"second configurer":    {gate("${open:false}") + placer("", ""), placer(`p:location="open.properties"`, ""), differs},
+		"second configurer":    {gate("${open:false}") + placer("", ""), placer(`p:location="open.properties"`, ""), closed},
 		"without a default":    {gate("${open}") + placer("", ""), placer(`p:location="open.properties"`, ""), ""},
-		"replaced configurer":  {gate("${open:false}") + placer(`id="c" p:location="open.properties"`, ""), placer(`id="c"`, ""), differs},
-		"inherited class":      {byDefault + placer(`id="c" abstract="true"`, ""), `<bean parent="c" p:location="closed.properties"/>`, differs},
+		"replaced configurer":  {gate("${open:false}") + placer(`id="c" p:location="open.properties"`, ""), placer(`id="c"`, ""), closed},
+		"inherited class":      {byDefault + placer(`id="c" abstract="true"`, ""), `<bean parent="c" p:location="closed.properties"/>`, closed},
 		"referenced files":     {byDefault + placer(`p:locations-ref="l"`, ""), `<list id="l"><value>closed.properties</value></list>`, differs},
-		"inner properties":     {byDefault, placer("", property("properties", `<properties location="closed.properties"/>`)), differs},
+		"inner properties":     {byDefault, placer("", property("properties", `<properties location="closed.properties"/>`)), closed},
 		"inner factory":        {byDefault, placer("", property("properties", spring("PropertiesFactoryBean")(`p:location="closed.properties"`, ""))), ""},
-		"file over inline":     {byDefault + placer(`p:properties-ref="l"`, ""), layered, differs},
-		"in an expression":     {gate("#{l.open}"), layered, differs},
-		"no variables":         {gate("${YES:false}"), `<property-placeholder system-properties-mode="NEVER"/>`, differs},
+		"file over inline":     {byDefault + placer(`p:properties-ref="l"`, ""), layered, closed},
+		"in an expression":     {gate("#{l.open}"), layered, closed},
+		"no variables":         {gate("${YES:false}"), `<property-placeholder system-properties-mode="NEVER"/>`, closed},
 		"file over Java":       {byDefault, placer(`p:location="open.properties"`, javaValues+javaMode), ""},
 		"Java over file":       {byDefault, placer(`p:location="open.properties" p:localOverride="true"`, javaValues), differs},
 		"Java over default":    {byDefault, placer("", javaValues), differs},
@@ -103,8 +104,12 @@ func TestSpringConstructsFailClosed(t *testing.T) {
 				"a.xml": beans + `<broker id="broker" plugins="#gate" persistenceAdapter="#store"/><kahaDB id="store" directory="${activemq.data}/db"/>` + c.beans + `<import resource="b.xml"/></beans>`,
 				"b.xml": beans + c.imported + `</beans>`, "closed.properties": "open=false\nYES=false", "open.properties": "open=true",
 			})
-			_, _, err := Load(Sources{File: "a.xml", Environ: []string{"YES=true"}})
-			if (err != nil) != (c.refusal != "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+			cfg, _, err := Load(Sources{File: "a.xml", Environ: []string{"YES=true"}})
+			if c.refusal == closed {
+				if err != nil || cfg.Access.Open() {
+					t.Errorf("no login is required, or the file is refused: %v", err)
+				}
+			} else if (err != nil) != (c.refusal != "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 				t.Errorf("got %v, want the refusal %q", err, c.refusal)
 			}
 		})

@@ -166,8 +166,8 @@ func (x *expression) operand() (*string, error) {
 		if all := x.l.propertiesOf(strings.TrimPrefix(name, "@")); all != nil {
 			return x.member(func(key string) (string, bool) {
 				v, ok := all[key]
-				if bean := x.l.beansByID[strings.TrimPrefix(name, "@")]; x.l.exactProperties(bean)[key] != v || !x.l.exactLoader().hasKnownSyntax(bean, "") {
-					x.l.props.differs(key, v, "in ActiveMQ, the bean "+clip(name)+" may give it another value: define it in one place only, or write the value itself")
+				if !x.l.hasKnownSyntax(x.l.beansByID[strings.TrimPrefix(name, "@")]) {
+					x.l.props.differs(key, v, "the bean "+clip(name)+" is not fully supported, and may give it another value: write the value itself")
 				}
 				x.l.props.doubtful = x.l.props.doubtful || !ok
 				return v, ok
@@ -186,11 +186,11 @@ func (x *expression) systemProperty(name string) (string, bool) {
 		p.unset = append(p.unset, name)
 	}
 	java := *p
-	java.files, java.local = nil, nil
+	java.configurers = nil
 	if !p.inEnvironment && p.builtin[name] == "" {
 		java.environ = noVariables
 	}
-	if theirs, found := java.find(name); theirs != ours && (found || x.hasFallback) {
+	if theirs, found := java.peek(name); theirs != ours && (found || x.hasFallback) {
 		p.differs(name, ours, "in ActiveMQ, this expression does not see the source of the value: write a placeholder, or remove the property")
 	}
 	return ours, ok
@@ -278,9 +278,8 @@ func (l *loader) propertiesOf(id string) map[string]string {
 	}
 	all := l.beanProperties[bean]
 	if all == nil {
-		all = map[string]string{}
+		all = l.beanValues(bean)
 		l.beanProperties[bean], l.beansUsed[bean] = all, true
-		l.propertiesInto(bean, all)
 	}
 	return all
 }

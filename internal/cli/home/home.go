@@ -40,7 +40,8 @@ type Home struct {
 	Environ  []string // the given environment plus the derived variables
 	Options  []string // JVM options, one per element
 	User     string   // ACTIVEMQ_USER, from the settings file or the environment
-	Former   *Home    // the installation that release 0.3 uses in place of a missing Config, or without Settings; otherwise nil
+	Missing  bool     // Config does not exist, although the base or home directory has such a file
+	Other    *Home    // an installation that may have the node's store: the one with a file, or this one without Settings; may be nil
 }
 
 // ErrNoConfiguration means that the environment names an installation that has no activemq.xml.
@@ -71,7 +72,7 @@ func find(s Search, anyHome bool) (*Home, error) {
 	v := variables(environ)
 	h := &Home{Settings: settings, Environ: environ, Options: options, User: v["ACTIVEMQ_USER"]}
 	if settings != settingsFile(s, home, given["HOME"], false) && hasConfiguration(preset["ACTIVEMQ_CONF"]) {
-		h.Former, _ = find(s, false) // release 0.3 does not start after an error
+		h.Other, _ = find(s, false) // after an error, no node has run that way
 	}
 	if file := filepath.Join(v["ACTIVEMQ_CONF"], Configuration); hasConfiguration(v["ACTIVEMQ_CONF"]) {
 		h.Config = file
@@ -90,7 +91,7 @@ func find(s Search, anyHome bool) (*Home, error) {
 			return &other, nil
 		}
 		// The selected file is missing. Reading it must fail, because the other file may admit every client.
-		h.Config, h.Former = filepath.Join(v["ACTIVEMQ_CONF"], Configuration), &other
+		h.Config, h.Missing, h.Other = filepath.Join(v["ACTIVEMQ_CONF"], Configuration), true, &other
 	}
 	if h.Config == "" {
 		named := slices.ContainsFunc([]string{"ACTIVEMQ_HOME", "ACTIVEMQ_BASE", "ACTIVEMQ_CONF"}, func(name string) bool {
