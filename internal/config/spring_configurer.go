@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/quorate/quorate/internal/base/java"
 )
 
 // isConfigurer reports whether a bean replaces placeholders.
@@ -222,7 +224,7 @@ func (l *loader) locations(e *element, list string, into *propertySet) {
 				p.noteReplaceable(into)
 			}
 		}
-		if errors.Is(err, errWildcard) {
+		if errors.Is(err, errWildcard) || errors.Is(err, java.ErrEncoding) { // ActiveMQ would read these files
 			f.Verdict = Refused
 		}
 		l.report.add(f)
