@@ -26,7 +26,7 @@ func fillStore(ctx context.Context, t *testing.T, c *proc.Cluster) storedData {
 	t.Helper()
 	all := storedData{backlog: numbered("waits ", 0, 1000), subscribed: numbered("published ", 0, 300)}
 	s := all.fixture(ctx, t, c)
-	all.subscribe(s).unsubscribe()
+	all.subscribe(s).c.Leave(ctx)
 	o := s.connect()
 	o.fill("/queue/stock.backlog", all.backlog, nil)
 	o.fill("/topic/stock", all.subscribed, nil)
@@ -57,7 +57,7 @@ func (s storedData) check(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	on.equal("the backlog", o.browse("/queue/stock.backlog"), s.backlog)
 	sub := s.subscribe(on)
 	on.equal("the durable subscription", bodies(sub.peek(len(s.subscribed))), s.subscribed)
-	sub.unsubscribe()
+	sub.c.Leave(ctx) // frees the client id for the next check
 	out, err := quorate(ctx, "job", "list", "--count", "0", "--data", c.Master(ctx).Dir)
 	if n := strings.Count(out, "stock.later"); err != nil || n != scheduledMessages {
 		t.Errorf("%d of %d scheduled messages are there: %v", n, scheduledMessages, err)
