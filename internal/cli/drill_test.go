@@ -64,7 +64,7 @@ func TestDrillRefuses(t *testing.T) {
 		return ms
 	}
 	node := console.Status{Node: "h1:61619", Role: console.Master, Master: "h1:61619", Replicas: 3, Quorum: 2, Members: up("h1:61619", "h2:61619", "h3:61619"),
-		Connectors: []console.Connector{{Address: "[::]:61613"}}}
+		Connectors: []console.Connector{{Address: "[::]:61613", Speaks: []string{"stomp"}}}}
 	with := func(change func(*console.Status)) console.Status {
 		st := node
 		change(&st)
@@ -80,7 +80,7 @@ func TestDrillRefuses(t *testing.T) {
 		want string
 	}{
 		"no master":             {with(func(s *console.Status) { s.Role, s.Master = console.Electing, "" }), []string{"--force"}, "there is no master"},
-		"a slave":               {with(func(s *console.Status) { s.Node, s.Role = "h2:61619", console.Slave }), nil, "run this command on the machine of h1:61619"},
+		"not a member":          {with(func(s *console.Status) { s.Node, s.Role = "h4:61619", console.Slave }), nil, "run this command on the machine of h1:61619"},
 		"node missing":          {missing, nil, "h3:61619 is missing"},
 		"one node":              {single, []string{"--transfer"}, "leadership cannot be transferred"},
 		"restart of one node":   {single, []string{"--restart", "true"}, "would cause an outage"},
@@ -109,7 +109,6 @@ func TestDrillRefuses(t *testing.T) {
 		connectors []console.Connector
 		want       string
 	}{
-		{[]console.Connector{{Address: ":61613"}}, overSTOMP},
 		{[]console.Connector{amqp, openWire, {Address: ":61613", Speaks: []string{"stomp"}}}, overSTOMP},
 		{[]console.Connector{amqp, openWire}, "failover:(tcp://127.0.0.1:61616,tcp://h2:61616,tcp://h3:61616)"},
 	} {

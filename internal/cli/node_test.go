@@ -153,7 +153,10 @@ func TestCluster(t *testing.T) {
 	}
 	golden(t, "testdata/cluster-status.golden", stdout)
 
-	if _, stderr, code := quorate(t, "cluster", "transfer", "--data", slaveDir); code != 1 || !strings.Contains(stderr, "run this command on the machine of h1:61619") {
+	spare := slave
+	spare.Node = "h9:61619"
+	spareDir, _ := serve(t, spare)
+	if _, stderr, code := quorate(t, "cluster", "transfer", "--data", spareDir); code != 1 || !strings.Contains(stderr, "run this command on the machine of h1:61619") {
 		t.Errorf("exit code %d, %s", code, stderr)
 	}
 	stdout, stderr, code = quorate(t, "cluster", "transfer", "h4:61619", "--data", slaveDir, "--data", masterDir)

@@ -16,7 +16,7 @@ import (
 // requests must not also give it a node's configuration, files or paths.
 
 // tokenlessPaths begin the routes that concern only messages, clients and membership.
-var tokenlessPaths = strings.Fields(`/members /destinations /groups /jobs /operate
+var tokenlessPaths = strings.Fields(`/members
 	/api/v1/destinations /api/v1/queues /api/v1/topics /api/v1/subscriptions /api/v1/subscription /api/v1/messages
 	/api/v1/consumers /api/v1/connections /api/v1/scheduled /api/v1/bin /api/v1/transactions /api/v1/preview
 	/api/v1/trace /api/v1/reasons /api/v1/cluster/history /api/v1/copies /api/v1/log`)

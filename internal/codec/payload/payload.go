@@ -149,16 +149,3 @@ func SetContent(m *message.Message, content []byte) (rawText bool) {
 	}
 	return false
 }
-
-// Inflated returns a copy of a compressed message, as if the sender had not compressed it. limit is
-// the maximum inflated size in bytes. h gets the memory of the copy.
-func Inflated(m *message.Message, limit int, h *budget.Hold) (*message.Message, error) {
-	content, err := inflate(m, limit, false, &meter{hold: h})
-	if err != nil {
-		return nil, err
-	}
-	c, w := *m, *m.Wire
-	w.Compressed, w.InflateLimit, w.RawText = false, 0, SetContent(&c, content)
-	c.Wire = &w
-	return &c, nil
-}
