@@ -290,7 +290,7 @@ func TestChangesRefuseInputThatTheyWouldIgnore(t *testing.T) {
 	u.want(400, "POST", "/configuration/reload?dryRun=true", "")
 }
 
-// Callers of version 0.3 may rely on this name.
+// Callers may rely on this name.
 func TestPropertyTimeToLiveSetsTheExpiry(t *testing.T) {
 	u := newUser(t)
 	u.want(200, "POST", "/queues/q/messages", `{"properties":{"timeToLive":3600000}}`)
